@@ -5,13 +5,22 @@ const [TOKEN, REASON] = ["tidemill-token", "tidemill-sign-out-reason"];
 /** The broker's name, whether actions are on, the user, and whether it may see the cluster and the users. Filled in before the first page is shown. */
 export const session = { broker: "", actions: false, user: null, grants: [], cluster: false, users: false };
 
+/** The path of the console, with a final slash. It is `/ui/` unless a proxy adds a prefix. */
+export const root = new URL("..", import.meta.url).pathname;
+
+/** The names that applications have declared, as far as the responses have listed them. */
+const declaredNames = new Map();
+
+/** @param {string} kind @param {string} stored @returns {{name: string, virtualHost: string | null} | undefined} */
+export const declaredName = (kind, stored) => declaredNames.get(`${kind}/${stored}`);
+
 export const isEncrypted = location.protocol === "https:";
 export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
 
 /** Keeps `token` if the broker accepts it. @param {string} token */
 export async function signIn(token) {
   if (!/^[!-~]+$/.test(token)) throw new Error("A token has only ASCII letters, digits and punctuation, and no spaces.");
-  await request("/ui/api/session", {}, token);
+  await request(`${root}api/session`, {}, token);
   sessionStorage.setItem(TOKEN, token);
   location.reload();
 }
@@ -43,12 +52,13 @@ async function request(url, options, token = sessionStorage.getItem(TOKEN)) {
   // After AUTHENTICATION_EXPIRED the token may still be valid. The next request shows that.
   if (body.code === "UNAUTHENTICATED" && session.user) signOut(`You were signed out: ${body.message}.`);
   if (!response.ok) throw Object.assign(new Error(`${body.message} (${body.code})`), { status: response.status });
+  for (const entry of body.declared ?? []) declaredNames.set(`${entry.kind}/${entry.stored}`, entry);
   return body;
 }
 
 /** @param {string} operation @param {Record<string, string | number>} [parameters] */
 export function read(operation, parameters = {}) {
-  return request(`/ui/api/${operation}?${new URLSearchParams(parameters)}`, {});
+  return request(`${root}api/${operation}?${new URLSearchParams(parameters)}`, {});
 }
 
 /** For operations that respond with bytes instead of JSON. @type {(operation: string, parameters: object) => Promise<ArrayBuffer>} */
@@ -57,5 +67,5 @@ export const readBytes = read;
 /** @param {string} operation @param {Record<string, string | boolean>} parameters */
 export function act(operation, parameters) {
   const headers = { "tidemill-console": "1" };
-  return request(`/ui/api/${operation}`, { method: "POST", headers, body: new URLSearchParams(parameters) });
+  return request(`${root}api/${operation}`, { method: "POST", headers, body: new URLSearchParams(parameters) });
 }

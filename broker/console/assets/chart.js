@@ -1,8 +1,13 @@
 // Line charts.
 
+import { read } from "./api.js";
 import { h } from "./dom.js";
+import { clock, count } from "./format.js";
 
-const POINTS = 60;
+/** The chart of a backlog has this many values, each for this long. */
+const [SLOTS, SLOT_MS] = [120, 5_000];
+/** A trend compares the first and the last of this many values. */
+const TREND_VALUES = 5;
 const SVG = "http://www.w3.org/2000/svg";
 
 function shape(tag, attributes, ...children) {
@@ -15,9 +20,10 @@ function shape(tag, attributes, ...children) {
 /**
  * A chart whose newest sample is at the right edge. A null value is a gap. With `times`, pointing at a sample shows its time and values.
  * @param {{title: string, names: string[], format: (value: number | null) => string, samples: (number | null)[][], range: string,
- *   slots?: number, times?: string[]}} options
+ *   times?: string[]}} options
  */
-export function chart({ title, names, format, samples, range, slots = Math.max(2, samples.length), times = [] }) {
+export function chart({ title, names, format, samples, range, times = [] }) {
+  const slots = Math.max(2, samples.length);
   const top = Math.max(0, ...samples.flat());
   const x = (n) => slots - samples.length + n;
   const describe = (values) => names.map((name, i) => `${name} ${format(values?.[i] ?? null)}`.trim());
@@ -38,35 +44,48 @@ export function chart({ title, names, format, samples, range, slots = Math.max(2
   return h("figure", {}, h("figcaption", {}, h("strong", {}, title), legend), shape("svg", attributes, ...lines, ...columns), scale);
 }
 
-/** The last values of one or more series that arrived while the page was open. */
-export class History {
-  /** @type {(number | null)[][]} */
-  samples = [];
-
-  /** @param {...(number | null)} values */
-  add(...values) {
-    this.samples = [...this.samples, values].slice(-POINTS);
-    return this;
-  }
-
-  /** The direction of the first series over the last five samples. */
-  trend() {
-    const values = this.samples.slice(-5).map(([value]) => value).filter((value) => value != null);
-    if (values.length < 2) return "";
-    return ["↓ shrinking", "steady", "↑ growing"][Math.sign(values.at(-1) - values[0]) + 1];
-  }
-
-  /** @param {string} title @param {string[]} names @param {(value: number | null) => string} format */
-  chart(title, names, format) {
-    return chart({ title, names, format, samples: this.samples, range: "last 2 minutes", slots: POINTS });
-  }
-}
-
 /** Returns a function that records a named value and tells its trend. */
 export function trends() {
   const all = new Map();
   return (name, value) => {
-    if (!all.has(name)) all.set(name, new History());
-    return all.get(name).add(value).trend();
+    all.set(name, [...all.get(name) ?? [], value].slice(-TREND_VALUES));
+    const known = all.get(name).filter((other) => other != null);
+    return known.length < 2 ? "" : ["↓ shrinking", "steady", "↑ growing"][Math.sign(known.at(-1) - known[0]) + 1];
+  };
+}
+
+/**
+ * The backlog of a queue or the lag of a group: what its coordinator remembers, continued with the values that the page adds.
+ * `loaded` is called when the earlier values have arrived.
+ * @param {string} title @param {string} name @param {() => void} loaded
+ */
+export function backlog(title, name, loaded) {
+  const [values, trend] = [new Map(), trends()];
+  const slotAt = (ms) => Math.floor(ms / SLOT_MS);
+  let [newest, direction] = [0, ""];
+  async function fill() {
+    // Without the earlier values, the chart still shows those of the page.
+    const earlier = await read("backlog", { name }).catch(() => ({ values: [] }));
+    earlier.values.toReversed().forEach((value, age) => {
+      const slot = slotAt(Date.now() - age * earlier.stepMs);
+      values.set(slot, values.get(slot) ?? value);
+    });
+    loaded();
+  }
+  return {
+    /** @param {number | null} value */
+    add(value) {
+      const slot = slotAt(Date.now());
+      // The page has just opened, or was hidden.
+      if (slot > newest + 1) fill();
+      [newest, direction] = [slot, trend(name, value)];
+      values.set(slot, value);
+      for (const old of values.keys()) if (old <= slot - SLOTS) values.delete(old);
+    },
+    chart() {
+      const slots = Array.from({ length: SLOTS }, (_, i) => newest - SLOTS + 1 + i);
+      const [samples, times] = [slots.map((slot) => [values.get(slot) ?? null]), slots.map((slot) => clock(slot * SLOT_MS))];
+      return chart({ title, names: [direction], format: count, samples, times, range: "last 10 minutes" });
+    },
   };
 }

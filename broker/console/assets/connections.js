@@ -1,15 +1,16 @@
 // The connections of the cluster, and the workers of a queue.
 
 import { read, session } from "./api.js";
-import { h, muted, searchableList } from "./dom.js";
-import { duration } from "./format.js";
+import { h, muted, numeric, searchableList } from "./dom.js";
+import { duration, visible } from "./format.js";
 
-const HEADS = [["User", "user", "text"], ["Protocol", "protocol", "text"], ["Address", "address", "text"], ["Broker", "broker", "text"], ["Open for", "age"]];
+const HEADS = [["User", "user", "text"], "Client name", ["Protocol", "protocol", "text"], ["Address", "address", "text"], ["Broker", "broker", "text"], ["Open for", "age"]];
 
 const seconds = (ms) => (ms < 1_000 ? "0 s" : duration(ms - (ms % 1_000)));
 
 function cells(c, unnamed) {
-  return [c.user || h("span", { class: "muted" }, unnamed), [c.protocol, c.tls && " with TLS"], c.address, c.broker, seconds(c.ageMs)];
+  return [c.user || h("span", { class: "muted" }, unnamed), h("bdi", {}, visible(c.name)),
+    [c.protocol, c.tls && " with TLS"], c.address, c.broker, seconds(c.ageMs)];
 }
 
 export function connections() {
@@ -31,7 +32,7 @@ export function workers(name) {
     title: "Workers",
     noun: "workers",
     load: (state) => read("workers", { name, ...state }),
-    heads: [...HEADS, "Last receive"],
+    heads: [...HEADS, numeric("Last receive")],
     row: (c) => [...cells(c, "another user"), c.idleMs < 1_000 ? "now" : `${seconds(c.idleMs)} ago`],
     none: "No open connection receives from this queue.",
   });

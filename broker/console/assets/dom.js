@@ -1,12 +1,14 @@
 // Building blocks of the pages. Strings always become text nodes, never markup.
 
-import { session } from "./api.js";
-import { count } from "./format.js";
+import { declaredName, root, session } from "./api.js";
+import { count, visible } from "./format.js";
 
 const REFRESH_MS = 2_000;
 /** Each denial is a line in the audit log, so a denied request is repeated less often. */
 const DENIED_MS = 30_000;
 const PAGE = 50;
+/** A cell with more characters than this may wrap. */
+const LONG_CELL = 24;
 
 /** @param {string} tag @param {Record<string, unknown>} attributes @param {...unknown} children */
 export function h(tag, attributes, ...children) {
@@ -24,21 +26,52 @@ const nodes = (children) => [children].flat(Infinity).filter((child) => child !=
 export const section = (title, ...children) => h("section", {}, h("h2", {}, title), children);
 export const muted = (...children) => h("p", { class: "muted" }, children);
 export const code = (text) => h("code", {}, text);
-// A group may be named "." or "..", which a browser removes from a path.
-export const link = (kind, name) => h("a", { href: `/ui/${kind}${/^\.\.?$/.test(name) ? "?name=" : "/"}${encodeURIComponent(name)}` }, name);
+// A group may be named "." or "..", which a browser removes from a path, or contain a slash, which a proxy may decode.
+export const href = (kind, name) => `${root}${kind}${/^\.\.?$|\//.test(name) ? "?name=" : "/"}${encodeURIComponent(name)}`;
+export const link = (kind, name) => h("a", { href: href(kind, name), title: declaredName(kind, name) ? `Stored as ${name}` : false }, shownName(kind, name));
 export const field = (label, input) => h("label", {}, label, input);
 export const problem = (text) => h("p", { class: "bad", role: "alert" }, text);
+
+/** The name that an application has declared, or else the stored one. @param {string} kind @param {string} stored */
+export function shownName(kind, stored) {
+  const declared = declaredName(kind, stored);
+  if (!declared) return stored;
+  const { name, virtualHost } = declared;
+  return [h("bdi", {}, visible(name)), virtualHost && h("span", { class: "muted" }, " in ", h("bdi", {}, visible(virtualHost)))];
+}
+
+/** Stores the page's state in its URL. An empty value removes the parameter. @param {Record<string, string | number | boolean>} parameters */
+export function remember(parameters) {
+  const url = new URL(location.href);
+  for (const [name, value] of Object.entries(parameters)) {
+    if (value) url.searchParams.set(name, value);
+    else url.searchParams.delete(name);
+  }
+  if (url.href !== location.href) history.replaceState(null, "", url);
+}
+
+/** @param {string} name */
+export const remembered = (name) => new URLSearchParams(location.search).get(name) ?? "";
 
 /** @param {[string, unknown][]} pairs */
 export function facts(pairs) {
   return h("dl", { class: "facts" }, pairs.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))));
 }
 
+/** The head of a column of numbers, which is aligned right. @param {string} label */
+export const numeric = (label) => h("th", { scope: "col", class: "number" }, label);
+
 /** A head is text, or a cell. @param {(string | HTMLElement)[]} heads @param {unknown[][]} rows */
 export function table(heads, rows) {
-  const head = h("thead", {}, h("tr", {}, heads.map((text) => (text.tagName === "TH" ? text : h("th", { scope: "col" }, text)))));
-  const body = h("tbody", {}, rows.map((row) => h("tr", {}, row.map((cell) => h("td", {}, cell)))));
-  return h("div", { class: "scroll" }, h("table", {}, head, body));
+  const columns = heads.map((text) => (text.tagName === "TH" ? text : h("th", { scope: "col" }, text)));
+  function cell(content, column) {
+    const element = h("td", {}, content);
+    if (columns[column].className === "number") element.className = "number";
+    else if (element.textContent.length > LONG_CELL) element.className = "long";
+    return element;
+  }
+  const body = h("tbody", {}, rows.map((row) => h("tr", {}, row.map(cell))));
+  return h("div", { class: "scroll" }, h("table", {}, h("thead", {}, h("tr", {}, columns)), body));
 }
 
 /** Says who owns an object, if a manifest does. @param {string | null} owner */
@@ -129,29 +162,46 @@ function sortingHead([label, column, kind], state, refresh) {
     Object.assign(state, { sort: column, reverse: state.sort === column && !state.reverse, page: 0 });
     refresh();
   }
-  return h("th", { scope: "col", "aria-sort": order }, h("button", { class: "sort", "data-key": `sort ${column}`, click }, label));
+  return h("th", { scope: "col", class: kind !== "text" && "number", "aria-sort": order }, h("button", { class: "sort", "data-key": `sort ${column}`, click }, label));
 }
 
 /**
  * A list with a search box. A head is a label, or `[label, column, kind]` if the broker can sort by it. `empty` says what to do when there is
  * nothing at all, unless grants may be the reason; `none` says it in any case. With a `title`, it is part of a page and has no search box.
+ * The search, the order and the page number are in the URL.
  */
 export function searchableList({ title, noun, load, heads, row, empty, none, sort = heads.find(Array.isArray)?.[1] ?? "", everyMs }) {
   const nothing = none ?? (session.cluster ? empty : `There are no ${noun} that your grants let you see.`);
-  const state = { search: "", page: 0, sort, reverse: false };
-  const head = (spec) => (Array.isArray(spec) ? sortingHead(spec, state, list.refresh) : spec);
+  const key = (name) => (title ? `${noun}.${name}` : name);
+  const state = {
+    search: title ? "" : remembered("search"),
+    page: /^[1-9]\d{0,8}$/.test(remembered(key("page"))) ? remembered(key("page")) - 1 : 0,
+    sort: heads.some((spec) => spec[1] === remembered(key("sort")) && Array.isArray(spec)) ? remembered(key("sort")) : sort,
+    reverse: remembered(key("reverse")) === "true",
+  };
+  function refresh() {
+    remember({
+      [key("search")]: state.search,
+      [key("sort")]: state.sort !== sort && state.sort,
+      [key("reverse")]: state.reverse,
+      [key("page")]: state.page > 0 && state.page + 1,
+    });
+    list.refresh();
+  }
+  // A cell is copied, because rendering would otherwise take it out of the table that is shown.
+  const head = (spec) => (Array.isArray(spec) ? sortingHead(spec, state, refresh) : spec.cloneNode?.(true) ?? spec);
   const list = live(() => load(state), (data) => [
     missingBrokers(data.missing),
     data.incomplete && problem("Some brokers or coordinators did not respond, so this list may be incomplete."),
     data.total > 0 ? table(heads.map(head), data.rows.map(row)) : muted(state.search ? `No ${noun} match. Try a shorter search.` : nothing),
-    pager(state, data.total, list.refresh),
+    pager(state, data.total, refresh),
   ], { everyMs });
   if (title) return section(title, list);
   const input = (event) => {
     Object.assign(state, { search: event.target.value, page: 0 });
-    list.refresh();
+    refresh();
   };
-  return h("section", {}, h("div", { class: "controls" }, field(`Search ${noun}`, h("input", { type: "search", input }))), list);
+  return h("section", {}, h("div", { class: "controls" }, field(`Search ${noun}`, h("input", { type: "search", value: state.search, input }))), list);
 }
 
 /**

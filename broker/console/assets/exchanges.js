@@ -1,7 +1,7 @@
 // The exchange pages.
 
 import { read } from "./api.js";
-import { code, facts, field, h, link, live, muted, ownership, problem, searchableList, section, show, table } from "./dom.js";
+import { code, facts, field, h, link, live, muted, numeric, ownership, problem, searchableList, section, show, table } from "./dom.js";
 import { count, duration, some } from "./format.js";
 
 /** Each refresh asks the quorum for its revision. */
@@ -15,7 +15,7 @@ export function exchanges() {
     noun: "exchanges",
     load: (state) => read("exchanges", state),
     everyMs: EXCHANGES_MS,
-    heads: ["Name", "Type", "Bindings", "Alternate"],
+    heads: ["Name", "Type", numeric("Bindings"), "Alternate"],
     row: (x) => [link("exchanges", x.name), x.type, count(x.bindings), x.alternate && link("exchanges", x.alternate)],
     empty: ["There are no exchanges yet. Create one with ", code("tidemill exchange create events --type topic"), "."],
   });
@@ -30,10 +30,19 @@ function routes({ routes: rows, total, steps }) {
   const row = (route) => [destination(route), link("exchanges", route.source), optional(route.key), optional(route.filter), route.delayMs > 0 && duration(route.delayMs)];
   return [
     h("p", {}, total > 0 ? `The message would reach ${some(total, "destination")}.` : "The message would reach no queue or topic that you may see."),
-    total > 0 && table(["Destination", "From", "Key", "Headers", "Delay"], rows.map(row)),
+    total > 0 && table(["Destination", "From", "Key", "Headers", numeric("Delay")], rows.map(row)),
     total > rows.length && muted(`Only the first ${rows.length} are shown.`),
     h("ol", {}, steps.map(step)),
   ];
+}
+
+/** The bindings that lead to a queue. @param {string} name */
+export function bindingsOf(name) {
+  const row = (binding) => [link("exchanges", binding.source), optional(binding.key), optional(binding.filter), optional(binding.owner)];
+  return section("Bindings", live(() => read("bindings", { name }), ({ rows, more }) => [
+    rows.length > 0 ? table(["Exchange", "Key", "Headers", "Owner"], rows.map(row)) : muted("No exchange that you may see is bound to this queue."),
+    more && muted(`Only the first ${rows.length} are shown. `, code(`tidemill exchange bindings --queue ${name}`), " lists all."),
+  ], { everyMs: EXCHANGES_MS }));
 }
 
 /** Shows where a message would go. @param {string} name */

@@ -1,6 +1,11 @@
-// Numbers as text. An unknown value is a dash.
+// Numbers and names as text. An unknown value is a dash.
 
 const UNKNOWN = "–";
+
+export const hex = (n, digits = 2) => n.toString(16).padStart(digits, "0");
+
+/** Control characters, and those that reverse the text after them, are shown as escapes. @param {string} text */
+export const visible = (text) => text.replace(/[^\P{Cc}\n\r\t]|[\u202a-\u202e\u2066-\u2069]/gu, (c) => `\\u${hex(c.charCodeAt(0), 4)}`);
 
 /** @param {number | null | undefined} n */
 export function count(n) {
@@ -37,3 +42,6 @@ export function time(ms) {
   const date = new Date(ms);
   return ms < 0 || Number.isNaN(date.getTime()) ? UNKNOWN : date.toISOString().replace("T", " ");
 }
+
+/** The local time of day. @param {number} ms */
+export const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");

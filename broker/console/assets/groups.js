@@ -1,8 +1,8 @@
 // The consumer group pages.
 
 import { act, read } from "./api.js";
-import { History, trends } from "./chart.js";
-import { action, actions, code, field, h, link, live, muted, ownership, pager, searchableList, section, table } from "./dom.js";
+import { backlog, trends } from "./chart.js";
+import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, searchableList, section, table } from "./dom.js";
 import { count, some } from "./format.js";
 
 /** @param {Record<string, string>} filter */
@@ -39,7 +39,7 @@ function resetOffsets(name) {
       if (execute) return `The offsets of ${some(plan.total, "partition")} were reset.`;
       previewed = to.value;
       preview.replaceChildren(
-        table(["Topic", "Partition", "Now", "After"], plan.rows.map((c) => [c.topic, c.partition, count(c.from), count(c.to)])),
+        table(["Topic", numeric("Partition"), numeric("Now"), numeric("After")], plan.rows.map((c) => [c.topic, c.partition, count(c.from), count(c.to)])),
         muted(`${some(plan.total, "partition")} in all. Nothing has changed yet.`));
       button.textContent = "Reset";
       to.addEventListener("input", () => {
@@ -54,16 +54,21 @@ function resetOffsets(name) {
 
 /** @param {string} name */
 export function group(name) {
-  const [state, lag, trend] = [{ page: 0 }, new History(), trends()];
+  const [state, lag, trend] = [{ page: 0 }, backlog("Lag in records", name, () => page.redraw()), trends()];
   const row = (p) => [link("topics", p.topic), p.partition, count(p.committed), count(p.end), count(p.lag),
-    trend(`${p.topic}/${p.partition}`, p.lag), p.client ?? "none"];
-  const page = live(() => read("group", { name, ...state }), (g) => [
+    p.trend, p.client ?? "none"];
+  async function load() {
+    const g = await read("group", { name, ...state });
+    lag.add(g.lag);
+    return { ...g, rows: g.rows.map((p) => ({ ...p, trend: trend(`${p.topic}/${p.partition}`, p.lag) })) };
+  }
+  const page = live(load, (g) => [
     ownership(g.owner) ?? actions(resetOffsets(name)),
-    lag.add(g.lag).chart("Lag in records", [lag.trend()], count),
-    section("Partitions", table(["Topic", "Partition", "Committed", "End offset", "Lag", "Trend", "Consumer"], g.rows.map(row)),
+    lag.chart(),
+    section("Partitions", table(["Topic", numeric("Partition"), numeric("Committed"), numeric("End offset"), numeric("Lag"), "Trend", "Consumer"], g.rows.map(row)),
       pager(state, g.total, page.refresh)),
     section("Members", g.members.length > 0
-      ? table(["Client", "Instance", "Partitions", "Member id"], g.members.map((m) => [m.client, m.instance, m.partitions, code(m.id)]))
+      ? table(["Client", "Instance", numeric("Partitions"), "Member id"], g.members.map((m) => [m.client, m.instance, m.partitions, code(m.id)]))
       : muted("No consumer is running, so the lag can only grow.")),
   ]);
   return page;

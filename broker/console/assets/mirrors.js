@@ -1,7 +1,7 @@
 // The mirror pages.
 
 import { read } from "./api.js";
-import { code, facts, h, link, live, missingBrokers, muted, ownership, pager, searchableList, section, table } from "./dom.js";
+import { code, facts, h, link, live, missingBrokers, muted, numeric, ownership, pager, searchableList, section, table } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 
 /** Each refresh reads the quorum and asks every broker. */
@@ -21,7 +21,7 @@ export function mirrors() {
     noun: "mirrors",
     load: (state) => read("mirrors", state),
     everyMs: MIRRORS_MS,
-    heads: ["Name", "Source", "State", "Mirroring", "Stopped", "Promoted", "Lag", "Offsets behind"],
+    heads: ["Name", "Source", "State", numeric("Mirroring"), numeric("Stopped"), numeric("Promoted"), numeric("Lag"), numeric("Offsets behind")],
     row: (m) => [link("mirrors", m.name), m.source, readiness(m), count(m.mirroring), count(m.stopped), count(m.promoted), lag(m.lagMs, m.maxLagMs), count(m.lagOffsets)],
     empty: ["There are no mirrors. ", code("tidemill up --mirror-from HOST:PORT"), " copies the topics of a Kafka or Tidemill cluster."],
   });
@@ -57,7 +57,7 @@ export function mirror(name) {
     problems(m),
     section("Topics",
       m.total > 0
-        ? table(["Topic", "State", "Promotion", "Partitions", "Lag", "Offsets behind", "Lost offsets"], m.rows.map(row(m.maxLagMs)))
+        ? table(["Topic", "State", "Promotion", numeric("Partitions"), numeric("Lag"), numeric("Offsets behind"), numeric("Lost offsets")], m.rows.map(row(m.maxLagMs)))
         : muted("The mirror has no topics that you may see."),
       pager(state, m.total, details.refresh),
       m.mirroring + m.stopped > 0 && muted("Topics are read-only until ", code(`tidemill mirror promote ${name}`), " or a manifest promotes them.")),

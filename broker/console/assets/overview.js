@@ -1,7 +1,7 @@
 // The overview page.
 
 import { read, session } from "./api.js";
-import { code, h, live, muted, problem, section, table } from "./dom.js";
+import { code, h, live, muted, numeric, problem, section, table } from "./dom.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { traffic } from "./traffic.js";
 
@@ -45,9 +45,9 @@ function members(cluster, disks) {
   const up = (ok, text) => h("span", { class: ok ? "good" : "bad" }, text);
   const { repair, offload } = cluster;
   return h("div", { class: "grid" },
-    section("Brokers", table(["Name", "State", "Partitions"],
+    section("Brokers", table(["Name", "State", numeric("Partitions")],
       cluster.brokers.map((b) => [b.name, up(b.live, b.live ? "up" : "down"), count(b.load)]))),
-    section("Bookies", table(["Name", "State", "Ledgers", "Disk use"],
+    section("Bookies", table(["Name", "State", numeric("Ledgers"), "Disk use"],
       cluster.bookies.map((b) => [b.name, up(b.live && b.state === "rw", b.live ? STATES[b.state] ?? b.state : "down"), count(b.load), diskUse(b, disks[b.id])]))),
     section("Metadata quorum", table(["Address", "Role"],
       cluster.quorum.map((m) => [m.address, up(m.reachable, m.reachable ? m.role : "unreachable")]))),
@@ -61,7 +61,7 @@ function members(cluster, disks) {
 
 function transactions(list) {
   if (list.total === 0) return muted(list.incomplete ? "Some coordinators did not respond." : "No transaction is open.");
-  return table(["Transactional id", "State", "Age", "Timeout", "Partitions"],
+  return table(["Transactional id", "State", numeric("Age"), numeric("Timeout"), numeric("Partitions")],
     list.rows.map((t) => [t.id, t.state, age(t.startedMs), duration(t.timeoutMs), count(t.partitions)]));
 }
 

@@ -1,9 +1,10 @@
 // The queue pages.
 
 import { act, read } from "./api.js";
-import { History, trends } from "./chart.js";
+import { backlog, trends } from "./chart.js";
 import { workers } from "./connections.js";
 import { action, code, facts, h, link, live, ownership, searchableList } from "./dom.js";
+import { bindingsOf } from "./exchanges.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { messages } from "./messages.js";
 
@@ -55,8 +56,13 @@ function lengthLimit({ maxLength, maxLengthBytes }) {
 
 /** @param {string} name */
 export function queue(name) {
-  const depth = new History();
-  const summary = live(() => read("queue", { name }), (q) => [
+  const depth = backlog("Backlog", name, () => summary.redraw());
+  async function load() {
+    const q = await read("queue", { name });
+    depth.add(q.available);
+    return q;
+  }
+  const summary = live(load, (q) => [
     ownership(q.owner),
     !q.temporary && pauseControl(q, summary.refresh),
     h("section", {}, facts([
@@ -73,7 +79,7 @@ export function queue(name) {
       ["Delivery limit", q.maxDeliveries ?? "none"],
       ["Topics", q.topics.map((topic) => [link("topics", topic), " "])],
     ])),
-    depth.add(q.available).chart("Backlog", [depth.trend()], count),
+    depth.chart(),
   ]);
-  return [summary, workers(name), messages(name)];
+  return [summary, bindingsOf(name), workers(name), messages(name)];
 }

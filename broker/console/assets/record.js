@@ -2,7 +2,7 @@
 
 import { readBytes } from "./api.js";
 import { code, h, link, muted, problem, show } from "./dom.js";
-import { bytes, count, some, time } from "./format.js";
+import { bytes, count, hex, some, time, visible } from "./format.js";
 
 /** Characters of a key or value in the line. */
 const LINE = 200;
@@ -14,11 +14,11 @@ const WINDOW = 64 << 10;
 const HEADERS = 20;
 /** How long a browser has to start saving a download. */
 const SAVE_MS = 10_000;
+const TOMBSTONE = "no value (tombstone)";
 
-/** Control characters, and those that reverse the text after them, are shown as escapes. @param {string} text */
-const visible = (text) => text.replace(/[^\P{Cc}\n\r\t]|[\u202a-\u202e\u2066-\u2069]/gu, (c) => `\\u${hex(c.charCodeAt(0), 4)}`);
-const hex = (n, digits = 2) => n.toString(16).padStart(digits, "0");
-const plain = (content) => (content == null ? "null" : visible(content.text ?? content.hex));
+const plain = (content) => visible(content.text ?? content.hex);
+/** No text can look like this. */
+const absent = (text) => h("em", { class: "absent" }, text);
 const decode = (data) => new TextDecoder("utf-8", { ignoreBOM: true }).decode(data);
 
 /** Indents JSON token by token, because parsing would round large numbers. @param {string} text */
@@ -52,16 +52,18 @@ function dump(data, first = 0) {
 
 /** A key or a header, with a mark if it is cut. */
 function marked(content) {
-  return [code(plain(content)), content?.cut && h("span", { class: "muted" }, `… (only the start of ${bytes(content.size)})`)];
+  if (content == null) return absent("no value");
+  return [code(plain(content)), content.cut && h("span", { class: "muted" }, `… (only the start of ${bytes(content.size)})`)];
 }
 
 function shortened(content) {
+  if (content == null) return absent(TOMBSTONE);
   const text = plain(content);
-  return code(text.length > LINE || content?.cut ? `${text.slice(0, LINE)}…` : text);
+  return code(text.length > LINE || content.cut ? `${text.slice(0, LINE)}…` : text);
 }
 
 function preview(value) {
-  if (value == null) return h("pre", {}, "null");
+  if (value == null) return h("p", {}, absent(TOMBSTONE));
   const data = value.hex?.split(" ", PREVIEW_DUMP).map((digits) => parseInt(digits, 16));
   const isCut = value.cut || (data != null && data.length < value.size);
   return [
@@ -115,7 +117,7 @@ function windowed(noun, total, size, render) {
 
 /** A key, value or header as text beside hex. @param {Uint8Array | null} data */
 function part(title, data, file) {
-  if (data == null) return [h("h3", {}, title), muted("null")];
+  if (data == null) return [h("h3", {}, title), h("p", {}, absent("none"))];
   // A window's text starts and ends between UTF-8 characters.
   const boundary = (at) => at + ([0, 1, 2, 3].find((n) => (data[at + n] & 0xc0) !== 0x80) ?? 0);
   function render(first, end) {

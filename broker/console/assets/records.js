@@ -1,7 +1,7 @@
 // The browser of a topic: pages in both directions, searching and following.
 
 import { act } from "./api.js";
-import { code, field, h, muted, problem, section, show } from "./dom.js";
+import { code, field, h, muted, problem, remember, remembered, section, show } from "./dom.js";
 import { count, some } from "./format.js";
 import { record } from "./record.js";
 
@@ -125,6 +125,7 @@ export function browser(name) {
     const { from, key, text } = form.elements;
     if (!from.value && (key.value || text.value)) from.value = "earliest";
     [query, rows, last, edges] = [Object.fromEntries(new FormData(form)), [], null, null];
+    remember(query);
     drawRows();
     start("");
   }
@@ -189,6 +190,8 @@ export function browser(name) {
     field("Key equals", h("input", { name: "key", size: "12" })),
     field("Contains text", h("input", { name: "text", size: "14" })),
     h("button", { class: "primary" }, "Browse"));
+  for (const input of form.querySelectorAll("input")) input.value = remembered(input.name);
+  query = Object.fromEntries(new FormData(form));
   start("");
   return Object.assign(section("Records", form, h("div", { class: "controls" }, newer, older, followButton, stop, more), status, list), { load });
 }

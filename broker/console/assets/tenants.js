@@ -12,7 +12,7 @@ function usage({ used, limit }, format) {
   return [`${format(used)} of ${format(limit)}`, used >= limit && h("strong", { class: "bad" }, " (full)")];
 }
 
-const patterns = (all) => (all.length > 0 ? all.map((pattern) => h("div", { class: "name" }, code(pattern))) : h("span", { class: "muted" }, "none"));
+const patterns = (all) => (all.length > 0 ? all.map((pattern) => h("div", {}, code(pattern))) : h("span", { class: "muted" }, "none"));
 
 export function tenants() {
   return searchableList({
@@ -20,8 +20,8 @@ export function tenants() {
     load: (state) => read("tenants", state),
     everyMs: TENANTS_MS,
     heads: ["Name", numeric("Partitions"), numeric("Queues"), numeric("On bookies"), "Topic names", "Queue names", "User names", "Managed by"],
-    row: (t) => [h("span", { class: "name" }, t.name), usage(t.partitions, count), usage(t.queues, count), usage(t.storedBytes, bytes),
+    row: (t) => [t.name, usage(t.partitions, count), usage(t.queues, count), usage(t.storedBytes, bytes),
       patterns(t.topicPatterns), patterns(t.queuePatterns), patterns(t.userPatterns), t.managed && "the operator"],
-    empty: ["There are no tenants yet. ", code("tidemill tenant --help"), " shows how to create one."],
+    empty: ["There are no tenants yet. Create one with ", code("tidemill tenant set shop --names 'shop-*' --max-partitions 200"), "."],
   });
 }

@@ -1,7 +1,7 @@
 // The topic pages.
 
-import { act, read } from "./api.js";
-import { action, actions, code, field, h, link, live, muted, ownership, pager, searchableList, section, table } from "./dom.js";
+import { act, declaredName, read } from "./api.js";
+import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, searchableList, section, shownName, table } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 import { groupsOf } from "./groups.js";
 import { queuesOf } from "./queues.js";
@@ -12,15 +12,23 @@ function size(topic, value) {
   return topic.measured === 0 ? bytes(null) : `${topic.measured < topic.partitions ? "at least " : ""}${bytes(value)}`;
 }
 
+/** Marks the topic that stores the messages of the queue with the same name. */
+function queueMark({ name, queue }) {
+  return queue && [
+    h("span", { class: "muted" }, " (queue", declaredName("queues", name) && [" ", shownName("queues", name)], ")"),
+    queue.paused && h("strong", { class: "bad" }, " paused"),
+  ];
+}
+
 export function topics() {
   const retention = (ms) => (ms < 0 ? "unlimited" : duration(ms));
   return searchableList({
     noun: "topics",
     load: (state) => read("topics", state),
     heads: [["Name", "name", "text"], ["Partitions", "partitions"], ["Size", "size"], ["On bookies", "disk"], ["Records/s", "rate"],
-      ["Bytes/s", "throughput"], ["Largest lag", "lag"], "Replicas", "Retention", "Cleanup"],
+      ["Bytes/s", "throughput"], ["Largest lag", "lag"], numeric("Replicas"), numeric("Retention"), "Cleanup"],
     row: (t) => [
-      link("topics", t.name),
+      [link("topics", t.name), queueMark(t)],
       [count(t.partitions), t.withoutOwner > 0 && h("span", { class: "bad" }, ` (${t.withoutOwner} without an owner)`)],
       size(t, t.storedBytes),
       size(t, t.localBytes),
@@ -66,7 +74,7 @@ export function topic(name) {
   const row = (p) => [p.partition, p.broker ?? "none", count(p.start), count(p.end), bytes(p.localBytes), bytes(p.offloadedBytes),
     p.error && h("span", { class: "bad" }, p.error)];
   const details = live(() => read("topic", { name, ...state }), (t) => [
-    section("Partitions", table(["Partition", "Broker", "First offset", "End offset", "On bookies", "In the bucket", ""], t.rows.map(row)),
+    section("Partitions", table([numeric("Partition"), "Broker", numeric("First offset"), numeric("End offset"), numeric("On bookies"), numeric("In the bucket"), ""], t.rows.map(row)),
       pager(state, t.total, details.refresh)),
     section("Configuration", ownership(t.owner), readOnly(t.config),
       table(["Key", "Value"], Object.entries(t.config).map(([key, value]) => [code(key), setting(key, value)]))),

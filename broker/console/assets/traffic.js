@@ -3,14 +3,12 @@
 import { read } from "./api.js";
 import { chart } from "./chart.js";
 import { h, live, missingBrokers, muted } from "./dom.js";
-import { bytes, count, duration } from "./format.js";
+import { bytes, clock, count, duration } from "./format.js";
 
 /** The brokers take a sample this often. */
 const SAMPLE_MS = 5_000;
 const MINUTE_MS = 60_000;
 const SPANS = [["10 minutes", 10 * MINUTE_MS], ["2 hours", 120 * MINUTE_MS], ["6 hours", 360 * MINUTE_MS]];
-
-const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
 
 /** Says so if a broker started later than the others, because it may have had traffic before. */
 function restartNote({ points, stepMs }) {

@@ -6,9 +6,12 @@ import { execFileSync, spawn } from "node:child_process";
 import { X509Certificate, createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createServer, request } from "node:http";
+import { createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { setTimeout as delay } from "node:timers/promises";
 import { connect } from "node:tls";
 import { after, before, test } from "node:test";
 
@@ -30,14 +33,16 @@ function start(...args) {
 async function up(name, ...flags) {
   const off = ["kafka", "sqs", "amqp"].filter((front) => !flags.some((flag) => flag.startsWith(`--${front}=`))).map((front) => `--${front}=off`);
   const child = start("up", `--data-dir=${join(folder, name)}`, "--listen=127.0.0.1:0", "--http=127.0.0.1:0", ...off, ...flags);
-  let server, kafka;
+  let server, kafka, amqp, management;
   for await (const line of createInterface(child.stderr)) {
     server ??= line.match(/serves on (\S+)/)?.[1];
     kafka ??= line.match(/^Kafka bootstrap server: (\S+)/)?.[1];
+    amqp ??= line.match(/^AMQP URL: amqp:\/\/(\S+)/)?.[1];
+    management ??= line.match(/^RabbitMQ management API: (\S+)/)?.[1];
     const url = line.match(/^console: (\S+)/)?.[1];
     if (url) {
       child.stderr.resume();
-      return { server, kafka, url, child };
+      return { server, kafka, amqp, management, url, child };
     }
   }
   throw new Error("tidemill up exited");
@@ -62,7 +67,7 @@ async function launch(...flags) {
 }
 
 before(async () => {
-  cluster = await up("data", "--brokers=2");
+  cluster = await up("data", "--brokers=2", "--kafka=127.0.0.1:0", "--amqp=127.0.0.1:0", "--amqp-management=127.0.0.1:0");
   await launch();
 });
 
@@ -454,6 +459,188 @@ test("a worker is shown on its queue and among the connections until it stops", 
   await see("No open connection receives from this queue.");
 });
 
+const rowWith = (text) => page.getByRole("row").filter({ hasText: text });
+const heading = (name) => page.getByRole("heading", { level: 1, name, exact: true }).waitFor();
+
+test("queues and exchanges are shown and found by their declared names, and a queue shows its bindings", async () => {
+  const durable = (vhost, name) => ({ vhost, name, durable: true, arguments: {} });
+  const definitions = {
+    queues: [durable("/", "Orders:Paid"), durable("/", "заказы"), durable("/", HOSTILE), durable("shop", "refunds")],
+    exchanges: [{ ...durable("/", "Shop:Events"), type: "topic" }],
+    bindings: [{ vhost: "/", source: "Shop:Events", destination: "Orders:Paid", destination_type: "queue", routing_key: "order.paid", arguments: {} }],
+  };
+  const imported = await fetch(`${cluster.management}definitions`, { method: "POST", body: JSON.stringify(definitions) });
+  assert.ok(imported.ok, await imported.text());
+  for (const [search, name] of [["ЗАКАЗ", "заказы"], ["<img", HOSTILE], ["refunds", "refunds in shop"], ["orders:paid", "Orders:Paid"]]) {
+    await page.goto(`${cluster.url}queues?${new URLSearchParams({ search })}`);
+    await click("link", name);
+    await heading(name);
+    assert.equal(await page.locator("main img").count(), 0);
+  }
+  await rowWith("order.paid").getByRole("link", { name: "Shop:Events" }).waitFor();
+  await screenshot("declared");
+  await click("link", "Shop:Events");
+  await heading("Shop:Events");
+  await rowWith("order.paid").getByRole("link", { name: "Orders:Paid" }).waitFor();
+  await page.goto(`${cluster.url}exchanges?search=shop:ev`);
+  await page.getByRole("link", { name: "Shop:Events" }).waitFor();
+  await page.goto(`${cluster.url}queues/Orders:Paid`);
+  await page.waitForURL(/\/queues\/Orders_Paid\.\w{16}$/);
+
+  assert.match(cli(["queue", "list", "-o", "wide"]), /^shop--refunds .* refunds \(virtual host shop\)$/m);
+  assert.match(cli(["exchange", "list", "-o", "wide"]), /^Shop_Events\.\w+ .* Shop:Events$/m);
+  assert.match(cli(["queue", "describe", "заказы"]), /^declared as: заказы$/m);
+  assert.equal(JSON.parse(cli(["exchange", "describe", "Shop:Events", "-o", "json"])).declaredName, "Shop:Events");
+  assert.throws(() => cli(["queue", "describe", "Orders:Unpaid"]), /Orders:Unpaid/);
+});
+
+test("a queue has the same state as a group and as a topic", async () => {
+  cli(["queue", "create", "resting"]);
+  cli(["queue", "pause", "resting"]);
+  await page.goto(`${cluster.url}groups/resting`);
+  await page.waitForURL(`${cluster.url}queues/resting`);
+  await see("Paused: this queue accepts messages");
+  for (const path of ["queues?search=resting", "topics?search=resting", "topics/resting"]) {
+    await page.goto(cluster.url + path);
+    await rowWith("resting").getByText("paused").waitFor();
+  }
+});
+
+test("the console works under a proxy's sub-path", async (t) => {
+  const [prefix, outside] = ["/tools/tidemill", []];
+  const proxy = createServer((incoming, response) => {
+    if (!incoming.url.startsWith(`${prefix}/`)) {
+      outside.push(incoming.url);
+      return response.writeHead(404).end();
+    }
+    const options = { method: incoming.method, headers: incoming.headers, path: incoming.url.slice(prefix.length), agent: false };
+    const forwarded = request(cluster.url, options, (reply) => reply.pipe(response.writeHead(reply.statusCode, reply.headers)));
+    incoming.pipe(forwarded.on("error", (error) => response.destroy(error)));
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  t.after(() => proxy.close().closeAllConnections());
+  const url = `http://127.0.0.1:${proxy.address().port}${prefix}/ui`;
+  cli(["topic", "create", "proxied", "--partitions=1"]);
+  cli(["group", "reset", "proxied/reader", "--topic=proxied", "--to=earliest", "--execute"]);
+  await page.goto(url);
+  await page.getByRole("link", { name: "Overview" }).and(page.locator("[aria-current]")).waitFor();
+  await click("link", "Groups");
+  await click("link", "proxied/reader");
+  await click("link", "proxied");
+  await page.waitForURL(`${url}/topics/proxied`);
+  await click("button", "Send a test record");
+  await confirm("Send");
+  await see("The record is stored in partition 0 at offset 0.");
+  await click("link", "Tenants");
+  await heading("Tenants");
+  assert.deepEqual(outside, []);
+});
+
+test("connections show Kafka's client id and AMQP's connection name", async (t) => {
+  const number = (size, n) => Buffer.from(n.toString(16).padStart(2 * size, "0"), "hex");
+  const sized = (size, ...parts) => {
+    const data = Buffer.concat(parts.map((part) => Buffer.from(part)));
+    return Buffer.concat([number(size, data.length), data]);
+  };
+  async function open(address, greeting) {
+    const socket = createConnection(Number(address.split(":")[1]), "127.0.0.1");
+    t.after(() => socket.destroy());
+    socket.write(greeting);
+    await once(socket, "data");
+    return socket;
+  }
+  // ApiVersions, version 0.
+  await open(cluster.kafka, sized(4, number(2, 18), number(2, 0), number(4, 1), sized(2, HOSTILE)));
+  // The protocol header, and then connection.start-ok, tune-ok and open.
+  const method = (id, ...fields) => Buffer.concat([Buffer.from([1, 0, 0]), sized(4, number(2, 10), number(2, id), ...fields), Buffer.from([0xce])]);
+  const amqp = await open(cluster.amqp, "AMQP\0\0\x09\x01");
+  const properties = sized(4, sized(1, "connection_name"), "S", sized(4, "billing-worker"));
+  amqp.write(method(11, properties, sized(1, "PLAIN"), sized(4, "\0guest\0guest"), sized(1, "en_US")));
+  await once(amqp, "data");
+  amqp.write(Buffer.concat([method(31, number(2, 1), number(4, 4096), number(2, 0)), method(40, sized(1, "/"), number(2, 0))]));
+  await once(amqp, "data");
+  await page.goto(`${cluster.url}connections`);
+  await page.getByLabel("Search connections").fill("onerror");
+  await rowWith(HOSTILE).getByText("kafka").waitFor();
+  assert.equal(await page.locator("main img").count(), 0);
+  await page.getByLabel("Search connections").fill("billing-w");
+  await rowWith("billing-worker").getByText("amqp").waitFor();
+});
+
+test("tenants show what they use of their limits", async () => {
+  await page.goto(`${cluster.url}tenants`);
+  await see("There are no tenants yet.");
+  cli(["tenant", "set", "acme", "--names=acme-*", "--max-partitions=2", "--max-stored-bytes=1GiB"]);
+  cli(["topic", "create", "acme-orders", "--partitions=2"]);
+  await page.reload();
+  for (const text of ["2 of 2 (full)", "0, no limit", "of 1 GiB", "acme-*"]) await rowWith("acme").filter({ hasText: text }).waitFor();
+  await screenshot("tenants");
+});
+
+test("the backlog and lag charts show the time before the page was opened", async () => {
+  cli(["queue", "create", "earlier", "--partitions=1"]);
+  cli(["queue", "send", "earlier"], "job\n".repeat(7));
+  cli(["group", "reset", "earlier-reader", "--topic=earlier", "--to=earliest", "--execute"]);
+  for (const name of ["earlier", "earlier-reader"]) {
+    const samples = async () => (await (await fetch(`${cluster.url}api/backlog?name=${name}`)).json()).values.filter((value) => value === 7);
+    const deadline = AbortSignal.timeout(LIMIT_MS);
+    while ((await samples()).length < 3) await delay(500, null, { signal: deadline });
+  }
+  cli(["queue", "purge", "earlier", "--yes"]);
+  cli(["group", "reset", "earlier-reader", "--topic=earlier", "--to=latest", "--execute"]);
+  for (const [kind, name] of [["queues", "earlier"], ["groups", "earlier-reader"]]) {
+    await page.goto(`${cluster.url}${kind}/${name}`);
+    await see("peak 7");
+    await screenshot(name);
+  }
+});
+
+test("sorting and searches are in the URL", async () => {
+  cli(["topic", "create", "linked-a", "--partitions=2"]);
+  cli(["topic", "create", "linked-b", "--partitions=1"]);
+  cli(["produce", "linked-b"], "needle\nhay\n");
+  await page.goto(`${cluster.url}topics?sort=unknown&page=-1`);
+  await page.getByLabel("Search topics").fill("linked-");
+  await click("button", "Partitions");
+  await click("button", "Partitions");
+  await page.waitForURL((url) => url.searchParams.get("reverse") === "true");
+  await page.reload();
+  await firstName().filter({ hasText: "linked-b" }).waitFor();
+  assert.equal(await page.getByLabel("Search topics").inputValue(), "linked-");
+  assert.equal(await page.getByRole("columnheader", { name: "Partitions" }).getAttribute("aria-sort"), "ascending");
+  await click("link", "linked-b");
+  await page.getByLabel("Contains text").fill("needle");
+  await page.keyboard.press("Enter");
+  await page.waitForURL(/text=needle/);
+  await page.reload();
+  await see("Showing 1 record from 1 partition, newest first. The search is complete: 2 records scanned.");
+});
+
+test("numbers are aligned right, and a long name leaves all columns in view", async () => {
+  const name = `long${"W".repeat(200)}`;
+  cli(["queue", "create", name, "--partitions=1"]);
+  for (const [kind, column] of [["topics", 1], ["queues", 2]]) {
+    await page.goto(`${cluster.url}${kind}?search=longW`);
+    await page.getByRole("link", { name }).waitFor();
+    const layout = await page.evaluate((column) => {
+      const table = document.querySelector("table");
+      return [...[...table.rows].map((row) => getComputedStyle(row.cells[column]).textAlign), table.offsetWidth <= table.parentElement.offsetWidth];
+    }, column);
+    await screenshot(`long-${kind}`);
+    assert.deepEqual(layout, ["right", "right", true], kind);
+  }
+});
+
+test("a tombstone does not look like the text null", async () => {
+  cli(["topic", "create", "erased", "--partitions=1"]);
+  cli(["produce", "erased", "--json"], '{"key":"a","value":"null"}\n{"key":"b","value":null}\n');
+  await page.goto(`${cluster.url}topics/erased`);
+  await see("Showing 2 records");
+  assert.deepEqual(await page.locator("summary > code").allTextContents(), ["null"]);
+  assert.deepEqual(await page.locator("summary > em").allTextContents(), ["no value (tombstone)"]);
+  await screenshot("tombstone");
+});
+
 test("a broker whose figures are missing is named", async () => {
   await page.route("**/api/topics?*", async (route) => {
     const json = await (await route.fetch()).json();
@@ -595,6 +782,7 @@ test("a secure console shows each user what its grants allow", async () => {
   const env = { ...process.env, TIDEMILL_CA_FILE: caFile, TIDEMILL_TOKEN: admin };
   const manage = (...args) => execFileSync(BINARY, [`--server=${server}`, ...args], { env, encoding: "utf8", stdio: "pipe" }).trim();
   for (const name of ["orders", "salaries"]) manage("topic", "create", name, "--partitions=1");
+  manage("queue", "create", "payroll");
   const token = manage("user", "create", "reader", "--allow=read:topic:orders", "-o", "token");
   const slow = manage("user", "create", "slow", "--allow=read:queue:jobs-*", "--quota-bytes-out=1", "-o", "token");
   await browser.close();
@@ -616,7 +804,7 @@ test("a secure console shows each user what its grants allow", async () => {
   await screenshot("limited");
   await click("link", "Topics");
   await page.getByRole("link", { name: "orders" }).waitFor();
-  assert.doesNotMatch(await page.locator("body").innerText(), /salaries|Users/);
+  assert.doesNotMatch(await page.locator("body").innerText(), /salaries|Users|Tenants/);
   await click("link", "orders");
   await see("End offset");
   await click("button", "Send a test record");
@@ -627,9 +815,12 @@ test("a secure console shows each user what its grants allow", async () => {
   await click("link", "Connections");
   await page.getByRole("cell", { name: "reader", exact: true }).first().waitFor();
   assert.deepEqual(new Set(await page.locator("tbody td:first-child").allTextContents()), new Set(["reader"]));
-  for (const path of ["cluster", "disks", "traffic", "users", "mirrors", "mirror?name=m", "workers?name=q", "groups?topic=salaries", "queues?topic=salaries", "topic?name=salaries", "records?name=salaries", "record?name=salaries&partition=0&offset=0", "group?name=g", "queue?name=q", "messages?name=q", "message?name=q&from=1-0-0", "exchange?name=x", "route?name=x"]) {
+  for (const path of ["cluster", "disks", "traffic", "users", "tenants", "backlog?name=q", "bindings?name=q", "mirrors", "mirror?name=m", "workers?name=q", "groups?topic=salaries", "queues?topic=salaries", "topic?name=salaries", "records?name=salaries", "record?name=salaries&partition=0&offset=0", "group?name=g", "queue?name=q", "messages?name=q", "message?name=q&from=1-0-0", "exchange?name=x", "route?name=x"]) {
     assert.deepEqual([await status(path), await status(path, token)], [401, 403], path);
   }
+  const resolved = (bearer) => page.evaluate((bearer) =>
+    fetch("/ui/api/resolve?kind=queues&name=payroll", { headers: { authorization: `Bearer ${bearer}` } }).then((r) => r.json()), bearer);
+  assert.deepEqual([(await resolved(token)).stored, (await resolved(admin)).stored], [null, "payroll"]);
   let log = "";
   child.stderr.on("data", (chunk) => { log += chunk; });
   assert.equal(await status("records?name=orders&text=needle", token), 200);
