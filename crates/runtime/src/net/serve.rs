@@ -90,6 +90,8 @@ fn settings(max_streams: u32, keep_alive: Duration) -> http2::Builder<On> {
         .max_header_list_size(MAX_HEADER_LIST)
         // Counted over the whole life of a connection, and late data of a call that has ended is one.
         .max_local_error_reset_streams(None)
+        // A broker cancels many forwarded requests at once when their client leaves. The default of 20 would close the connection.
+        .max_pending_accept_reset_streams(max_streams as usize)
         .keep_alive_interval(keep_alive)
         .keep_alive_timeout(keep_alive);
     settings
