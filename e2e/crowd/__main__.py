@@ -16,9 +16,11 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
-from cluster import WAIT_LIMIT_SECONDS
+from cluster import WAIT_LIMIT_SECONDS, wait_until
+from crowd import grpc_clients, kafka_clients
 from crowd.admin import Admin, connected_channel
 from crowd.client import Client, Crowd, Role
+from crowd.flow import Load
 from crowd.memory import SCRAPE_SECONDS, PoolWatch, ProcessWatch
 from crowd.population import ROLES
 from crowd.report import Report, Violation
@@ -59,6 +61,17 @@ def prepare_process() -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
+def create_internal_topics(crowd: Crowd) -> None:
+    """Use groups, queues and transactions once. Their internal topics are created then, and are never deleted."""
+
+    def use(client: Client) -> None:
+        kafka_clients.churn(client)
+        grpc_clients.churn(client)
+        kafka_clients.open_transaction(client, Load(1, 1), hold_seconds=0)
+
+    wait_until("the first client to succeed", Client(crowd, Role("first", use, 1), 0, first_broker=0).run_round)
+
+
 def start_clients(crowd: Crowd, roles: list[Role], seed: int) -> list[Client]:
     starts = random.Random(seed)
     clients: list[Client] = []
@@ -81,6 +94,8 @@ def watch_pools_while(pools: PoolWatch, condition: Callable[[], bool], limit: fl
 
 def run_crowd(crowd: Crowd, pools: PoolWatch, arguments: argparse.Namespace) -> None:
     report = crowd.report
+    create_internal_topics(crowd)
+    pools.include_internal_topics()
     clients = start_clients(crowd, arguments.roles, arguments.seed)
 
     watch_pools_while(pools, lambda: True, arguments.duration)

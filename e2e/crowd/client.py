@@ -122,6 +122,17 @@ class Client:
         except Exception as error:
             self.record_error(error)
 
+    def run_round(self) -> bool:
+        """Run one round, delete what it has created, and return whether it ended without an error."""
+        succeeded = False
+        with self.recording_errors():
+            self.role.run_round(self)
+            succeeded = True
+        if not (succeeded and self.role.deletes) and (problem := self.crowd.admin.delete_all(f"{self.name}_")):
+            self.violation(Violation.NOT_DELETED, problem)
+        self._round += 1
+        return succeeded
+
     def start(self, delay: float) -> None:
         self._thread = threading.Thread(target=self._run, args=[delay], daemon=True)
         self._thread.start()
@@ -137,12 +148,6 @@ class Client:
     def _run(self, delay: float) -> None:
         while self.pause(delay):
             started = time.monotonic()
-            succeeded = False
-            with self.recording_errors():
-                self.role.run_round(self)
-                succeeded = True
-            if not (succeeded and self.role.deletes) and (problem := self.crowd.admin.delete_all(f"{self.name}_")):
-                self.violation(Violation.NOT_DELETED, problem)
-            self._round += 1
+            succeeded = self.run_round()
             delay = self.role.period - (time.monotonic() - started) if self.took_part else 0
             delay = max(delay, 0 if succeeded else RETRY_SECONDS)

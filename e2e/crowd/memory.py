@@ -8,19 +8,22 @@ import os
 import re
 import threading
 import time
-import urllib.request
-from collections import defaultdict
+from collections import Counter, defaultdict, deque
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from cluster import WAIT_LIMIT_SECONDS
+from cluster import WAIT_LIMIT_SECONDS, wait_until
 from crowd.admin import connected_channel
 from crowd.report import Report, Violation
-from crowd.servers import MEMORY_CAP, MIB, Servers
+from crowd.servers import INTERNAL_PARTITIONS, INTERNAL_TOPICS, MEMORY_CAP, MIB, Servers
 
 SAMPLE_SECONDS = 0.2
 SCRAPE_SECONDS = 3
+OBJECTS_POOL = "objects"
+# At least 3 seconds, which is several of the brokers' updates.
+STABLE_SCRAPES = 30
 POOL_SERIES = re.compile(r'^tidemill_broker_memory_(used|capacity)_bytes\{[^}]*\bpool="([^"]+)"[^}]*\} (\S+)$', re.M)
+OWNED_SERIES = re.compile(r"^tidemill_broker_partitions_owned\{.*\} (\d+)$", re.M)
 
 
 class Process:
@@ -131,19 +134,18 @@ class PoolWatch:
         with ExitStack() as peers:
             for broker in brokers * (len(brokers) - 1):
                 peers.enter_context(connected_channel(broker.grpc))
-            self._idle = self.scrape()
+            used = self.scrape()
+        self._idle = totals(used)
         for broker in brokers:
-            if not any(name == broker.name for name, _ in self._idle):
+            if not any(name == broker.name for name, _ in used):
                 report.violation(Violation.NO_POOL_METRICS, broker.name, "no tidemill_broker_memory_used_bytes")
 
     def scrape(self) -> dict[tuple[str, str], int]:
         """Return the bytes in use by broker and pool. A broker that does not respond has no entries."""
         used: dict[tuple[str, str], int] = {}
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         for broker in self._brokers:
             try:
-                with opener.open(f"http://{broker.http}/metrics", timeout=WAIT_LIMIT_SECONDS) as response:
-                    text = response.read().decode()
+                text = broker.metrics()
             except OSError as error:
                 self._report.violation(Violation.NO_POOL_METRICS, broker.name, f"cannot read /metrics: {error}")
                 continue
@@ -161,12 +163,28 @@ class PoolWatch:
                 self._fullest[broker.name] = process.current, pools
         return used
 
+    def include_internal_topics(self) -> None:
+        """Add the topics that exist now to the idle level. Brokers update that charge periodically."""
+        levels: deque[int] = deque(maxlen=STABLE_SCRAPES)
+
+        def are_owned() -> bool:
+            owned = sum(int(count) for broker in self._brokers for count in OWNED_SERIES.findall(broker.metrics()))
+            return owned == INTERNAL_TOPICS * INTERNAL_PARTITIONS
+
+        def is_stable() -> bool:
+            levels.append(totals(self.scrape())[OBJECTS_POOL])
+            return levels.count(levels[0]) == STABLE_SCRAPES
+
+        wait_until("the partitions of the internal topics to have owners", are_owned)
+        wait_until("the charge for internal topics to settle", is_stable)
+        self._idle[OBJECTS_POOL] = levels[0]
+
     def wait_until_idle(self) -> None:
         deadline = time.monotonic() + WAIT_LIMIT_SECONDS
         while (above := self._above_idle()) and time.monotonic() < deadline:
             time.sleep(1)
-        for (broker, pool), size in above.items():
-            text = f"{broker} uses {size} bytes; its idle level is {self._idle.get((broker, pool), 0)}"
+        for pool, sizes in above.items():
+            text = f"the brokers use {' + '.join(map(str, sizes))} bytes; the idle level is {self._idle[pool]}"
             self._report.violation(Violation.POOL_NOT_IDLE, pool, text)
 
     def print_peaks(self) -> None:
@@ -184,6 +202,18 @@ class PoolWatch:
         print_row("all pools", [None, None, *(sum(pools.values()) for _, pools in fullest)])
         print_row("anonymous memory", [None, None, *(memory for memory, _ in fullest)])
 
-    def _above_idle(self) -> dict[tuple[str, str], int]:
-        pools = self.scrape().items()
-        return {key: size for key, size in pools if size > self._idle.get(key, 0) and not key[1].endswith("_cache")}
+    def _above_idle(self) -> dict[str, list[int]]:
+        used = self.scrape()
+        return {
+            pool: [used.get((broker.name, pool), 0) for broker in self._brokers]
+            for pool, total in totals(used).items()
+            if total > self._idle[pool] and not pool.endswith("_cache")
+        }
+
+
+def totals(used: dict[tuple[str, str], int]) -> Counter[str]:
+    """Add up each pool over all brokers, because the partitions of internal topics move between them."""
+    sums: Counter[str] = Counter()
+    for (_, pool), size in used.items():
+        sums[pool] += size
+    return sums

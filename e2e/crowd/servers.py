@@ -1,21 +1,24 @@
 """The cluster under test: three brokers, their bookies and one quorum member, each as a process."""
 
 import json
+import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster import free_addresses, start_cluster
+from cluster import WAIT_LIMIT_SECONDS, free_addresses, start_cluster
 
 MIB = 1 << 20
 MEMORY_BYTES = 64 * MIB
 MEMORY_CAP = MEMORY_BYTES * 3 // 2 + 64 * MIB
 BROKERS = 3
+INTERNAL_TOPICS = 3
+INTERNAL_PARTITIONS = 6
 
 SETTINGS = [
     f"broker.memory-bytes={MEMORY_BYTES}",
-    "broker.internal-partitions=6",
+    f"broker.internal-partitions={INTERNAL_PARTITIONS}",
     # A busy machine must not cause a failover, which would disconnect clients.
     "meta.session-ttl-ms=600000",
     "broker.ensemble-change-delay-ms=600000",
@@ -35,6 +38,11 @@ class Broker:
     sqs: str
     amqp: str
     http: str
+
+    def metrics(self) -> str:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{self.http}/metrics", timeout=WAIT_LIMIT_SECONDS) as response:
+            return str(response.read().decode())
 
 
 @dataclass(frozen=True)
