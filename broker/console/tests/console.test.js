@@ -1,5 +1,5 @@
 // The console in headless Chromium, against a real cluster. Screenshots go to the working directory.
-// With CONSOLE_PICTURE set to an absolute path, it also runs traffic for a few minutes and saves the README's picture there.
+// With CONSOLE_PICTURE set to an absolute path, it also runs traffic for a few minutes and saves a picture there.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";

@@ -17,6 +17,10 @@ const PARTS: u64 = 128;
 const TOTAL: u64 = 176;
 /// The part of [`max_resident_bytes`] that does not depend on `memory-bytes`.
 const BASE_BYTES: u64 = 64 << 20;
+/// Parts of [`BASE_BYTES`] that are added to two guarantees. Messages can wait for the reserve, but a connection or a channel
+/// would be refused, so a small broker needs room for a few hundred of each whatever the other pools hold.
+const BASE_CONNECTION_BYTES: u64 = 14 << 20;
+const BASE_CHANNEL_BYTES: u64 = 6 << 20;
 /// The cache of message bodies holds several batches of the default size, however small the budget is.
 const MIN_BODY_CACHE_BYTES: u64 = 8 << 20;
 const MIN_GROUP_BYTES: u64 = 32 << 20;
@@ -120,6 +124,11 @@ fn spec(config: &BrokerConfig, name: &'static str, kind: PoolKind, parts: [u64; 
         "deduplication" if config.memory_bytes >= defaults::BROKER_MEMORY => (4 * capacity, 4 * per_holder),
         _ => (capacity, per_holder),
     };
+    let guaranteed = match name {
+        "connections" => guaranteed + BASE_CONNECTION_BYTES,
+        "channels" => guaranteed + BASE_CHANNEL_BYTES,
+        _ => guaranteed,
+    };
     PoolSpec { name, kind, guaranteed, capacity, per_holder, set_aside }
 }
 
@@ -150,8 +159,9 @@ mod tests {
             assert!(caches.iter().all(|cache| cache.fit_cache(u64::MAX) == cache.spec().guaranteed));
             let used: u64 = all.iter().map(Pool::used).sum();
             // A pool without a guarantee still accepts one charge.
-            assert!(used.abs_diff(memory_bytes / 8 * 11) <= 4 * STEP as u64, "{used} of {memory_bytes}");
-            assert!(used + BASE_BYTES < max_resident_bytes(memory_bytes));
+            let total = memory_bytes / 8 * 11 + BASE_CONNECTION_BYTES + BASE_CHANNEL_BYTES;
+            assert!(used.abs_diff(total) <= 4 * STEP as u64, "{used} of {memory_bytes}");
+            assert!(used + BASE_BYTES / 4 * 3 < max_resident_bytes(memory_bytes));
         }
     }
 
@@ -177,6 +187,14 @@ mod tests {
             let _greedy = fill(&pool, Some(&Holder::default()));
             assert!(pool.try_charge(Some(&Holder::default()), 1 << 20).is_some(), "{pool:?}");
         }
+    }
+
+    #[test]
+    fn hundreds_of_clients_can_connect_while_messages_have_the_reserve() {
+        let Pools { connections, channels, staged, temporary_messages, .. } = pools(BUDGETS[0]);
+        let _reserve = (fill(&staged, None), fill(&temporary_messages, None));
+        assert_eq!(staged.room() / STEP as u64, 0);
+        assert_eq!((connections.room() >> 20, channels.room() >> 20), (16, 7));
     }
 
     #[test]
