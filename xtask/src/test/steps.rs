@@ -363,6 +363,15 @@ pub(super) static STEPS: &[Step] = &[
         after: &["build"],
         run: |job| BUCKET.run(job),
     },
+    // Last in its lane, because it needs about one CPU and most other steps have ended by then.
+    Step {
+        name: "crowd",
+        about: "about 200 clients of all protocols on three brokers with little memory",
+        lane: Lane::Clients,
+        needs: &[&BASH, &PYTHON],
+        after: &["build", "venv"],
+        run: |job| job.exec(&job.workspace.program("e2e/crowd/run.sh", &[], ".")),
+    },
     Step {
         name: "kubernetes",
         about: "the image, the charts and the operator on a Kubernetes cluster",
