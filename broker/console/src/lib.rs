@@ -12,6 +12,7 @@ use std::{
 use axum::{
     Router,
     extract::{ConnectInfo, Request},
+    http::uri::PathAndQuery,
     middleware::from_fn_with_state,
     response::Redirect,
     routing::{any, get},
@@ -63,7 +64,8 @@ pub fn redirect_to(address: SocketAddr) -> Router {
     let redirect = get(async move |request: Request| {
         let info = request.extensions().get::<ConnectInfo<ConnectionInfo>>();
         let scheme = if info.is_some_and(|info| info.peer != Peer::Plaintext) { "https" } else { "http" };
-        Redirect::temporary(&format!("{scheme}://{address}{}", request.uri().path()))
+        let target = request.uri().path_and_query().map_or("/ui/", PathAndQuery::as_str);
+        Redirect::temporary(&format!("{scheme}://{address}{target}"))
     });
     Router::new()
         .route("/ui", redirect.clone())
@@ -91,12 +93,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_redirect_keeps_the_scheme() {
+    async fn a_redirect_keeps_the_scheme_and_the_query() {
         for (peer, scheme) in [(Peer::Plaintext, "http"), (Peer::Client(None), "https")] {
             let info = ConnectInfo(ConnectionInfo { remote_addr: None, peer });
-            let request = Request::builder().uri("/ui/topics").extension(info).body(Body::empty()).unwrap();
+            let request =
+                Request::builder().uri("/ui/topics?page=2").extension(info).body(Body::empty()).unwrap();
             let response = redirect_to("127.0.0.1:1".parse().unwrap()).oneshot(request).await.unwrap();
-            assert_eq!(response.headers()["location"], format!("{scheme}://127.0.0.1:1/ui/topics"));
+            assert_eq!(response.headers()["location"], format!("{scheme}://127.0.0.1:1/ui/topics?page=2"));
         }
     }
 }
