@@ -30,7 +30,7 @@ pub(super) fn of_patterns(manifests: &[Manifest]) {
             Object::User(user) => m.warn(user.warnings.clone()),
             // The manifest has been validated, so it has a configuration.
             Object::Mirror(mirror) => {
-                m.warn(tidemill_crd::mirror::config(mirror).iter().flat_map(crate::mirror::pattern_problems))
+                m.warn(tidemill_crd::mirror::config(mirror).iter().flat_map(crate::mirror::pattern_problems));
             }
             _ => {}
         }
