@@ -116,7 +116,9 @@ impl ChargedBody {
                 let (length, memory) = sizes(*prefix);
                 if memory > SMALL && length <= LARGEST && self.held.strong_count() > 0 {
                     let (budget, deadline) = (self.memory.clone(), Deadline::within(WAIT));
-                    let charge = async move { budget.reserve_request(memory, deadline).await }.boxed();
+                    let charge =
+                        async move { budget.reserve_buffered_request(memory, length, deadline).await }
+                            .boxed();
                     let missing = length.saturating_sub(data.len() - taken);
                     self.stage = Stage::Waiting(charge, data, missing);
                     return None;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_runtime::defaults::CONNECTION_WINDOW;
 use tokio::time::Instant;
 
 use crate::{
@@ -35,6 +36,32 @@ impl SessionMemory {
     /// `OVERLOADED` if there is no room within `produce-wait-ms` or before the deadline.
     pub async fn reserve_request(&self, bytes: usize, deadline: Deadline) -> Result<Charge, RequestError> {
         self.memory.reserve(&self.memory.pools().requests, Some(&self.holder), bytes, deadline).await
+    }
+
+    /// As [`Self::reserve_request`], for a transport that receives up to `buffered` bytes of the request while it waits. It fails
+    /// at once if there is no memory for those either.
+    ///
+    /// # Errors
+    /// `OVERLOADED`.
+    pub async fn reserve_buffered_request(
+        &self,
+        bytes: usize,
+        buffered: usize,
+        deadline: Deadline,
+    ) -> Result<Charge, RequestError> {
+        let (pools, holder) = (self.memory.pools(), Some(&self.holder));
+        if let Some(mut charge) = pools.requests.try_charge(holder, bytes) {
+            charge.watch();
+            return Ok(charge);
+        }
+        let window_left =
+            u64::from(CONNECTION_WINDOW).saturating_sub(pools.waiting_requests.leased(&self.holder));
+        let buffered = buffered.min(usize::try_from(window_left).unwrap_or(usize::MAX));
+        let waiting = pools.waiting_requests.try_charge(holder, buffered);
+        let _waiting = waiting.ok_or_else(|| {
+            RequestError::overloaded("too many large requests wait for the broker's memory")
+        })?;
+        self.reserve_request(bytes, deadline).await
     }
 
     /// An empty charge for requests whose total size is not known in advance, such as interleaved messages.

@@ -15,6 +15,8 @@ pub use self::table::{budget_within, max_resident_bytes};
 pub(crate) use self::{records::record_bytes, table::Pools};
 use crate::{access::RequestContext, config::BrokerConfig, deadline::Deadline, error::RequestError};
 
+const MIN_STREAM_CREDIT: usize = 64 << 10;
+
 /// The memory of a request. A client that stalls before [`Charge::unwatch`] is disconnected when others need the memory.
 pub type RequestCharge = Charge;
 /// The memory of a response. A front keeps it until the last byte of the response has been sent.
@@ -53,6 +55,12 @@ impl Memory {
         }
         self.bucket_cache.lock().set(self.pools.bucket_cache.capacity());
         self.pools.bucket_cache.capacity()
+    }
+
+    /// Reserves the credit of a produce stream: `wanted` bytes, or fewer if many streams are open.
+    pub(crate) fn stream_credit(&self, wanted: u64) -> Charge {
+        let (pool, wanted) = (&self.pools.stream_credit, usize::try_from(wanted).unwrap_or(usize::MAX));
+        pool.count(None, wanted.min(pool.fair_room(None).max(MIN_STREAM_CREDIT)))
     }
 
     /// The most that the broker keeps for a bookie that is behind the ack quorum. It must exceed the writes in flight.
@@ -125,6 +133,14 @@ mod tests {
         assert!(memory.reserve_response(&system(), 320).await.is_ok());
         drop(first);
         assert!(futures::poll!(&mut second).is_ready());
+    }
+
+    #[test]
+    fn the_credit_of_produce_streams_shrinks_as_more_are_opened() {
+        let memory = Memory::new(&BrokerConfig::default());
+        let streams: Vec<Charge> = (0..200).map(|_| memory.stream_credit(16 << 20)).collect();
+        assert_eq!((streams[7].bytes(), streams[199].bytes()), (16 << 20, MIN_STREAM_CREDIT));
+        assert!(memory.pools.stream_credit.used() < 270 << 20);
     }
 
     #[tokio::test(start_paused = true)]

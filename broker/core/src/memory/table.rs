@@ -71,6 +71,10 @@ pools! {
     channels: Work, 2, 32, 16, 2;
     /// Request bodies, until they are answered or count as writes.
     requests: Transfer(Inbound), 4, 32, 16, 2;
+    /// Requests that wait for that memory in a transport which has received them already.
+    waiting_requests: Work, 1, 32, 16, 0;
+    /// What the clients of produce streams may send ahead.
+    stream_credit: Work, 1, 32, 16, 0;
     /// The items of requests with so many that they take far more memory than their bodies.
     decoded: Transfer(Outbound), 1, 16, 16, 0;
     /// Messages that wait for the commit of their connection's transaction.

@@ -33,6 +33,7 @@ use crate::{
     api::{Credit, Flow, Payload, ProduceEvent, ProduceFrame},
     error::RequestError,
     limits,
+    memory::Charge,
     metadata::{Topic, name_of},
 };
 
@@ -60,6 +61,7 @@ impl Writes {
         streams.inc();
         let session = Session {
             in_flight: InFlight::new(self),
+            credit: self.node.memory().stream_credit(self.node.config().stream_credit_bytes),
             writes: self.clone(),
             ctx,
             tx,
@@ -131,6 +133,8 @@ struct Session {
     /// The room that unfinished frames have in queues, by correlation.
     permits: Vec<(u64, Vec<RoomPermit>)>,
     enrolling: Enrolling<Held>,
+    /// What the client may send ahead. It waits in the transport while the stream is blocked.
+    credit: Charge,
     in_flight: InFlight,
     frames_in_flight: usize,
     results: Vec<(u64, Result<ProduceOutcome, RequestError>)>,
@@ -140,7 +144,7 @@ impl Session {
     async fn serve(mut self, mut frames: Frames) {
         let config = self.writes.node.config();
         let credit = Credit {
-            stream_bytes: config.stream_credit_bytes,
+            stream_bytes: self.credit.bytes() as u64,
             partition_bytes: config.partition_credit_bytes,
         };
         if self.tx.send(Ok(ProduceEvent::Credit(credit))).await.is_err() {
@@ -321,9 +325,7 @@ impl Session {
     ) -> Result<(Arc<PartitionLog>, Append), RequestError> {
         let log = self.writes.ownership.log(topic, id, f.epoch)?;
         // Frames may wait for a takeover, so that they keep their order, but they must leave credit for other partitions.
-        if log.state() == LogState::Recovering
-            && self.in_flight.bytes() > self.writes.node.config().stream_credit_bytes / 2
-        {
+        if log.state() == LogState::Recovering && self.in_flight.bytes() > self.credit.bytes() as u64 / 2 {
             return Err(RequestError::opening(&name_of(topic, id)));
         }
         let payload = Payload::Batches(f.batches);
