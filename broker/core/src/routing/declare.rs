@@ -70,6 +70,7 @@ macro_rules! declare_requests {
                     $target $((Clone::clone($key)))?
                 }
 
+                #[allow(clippy::unused_unit)]
                 fn fields(&self) -> impl serde::Serialize {
                     let Self $(($($item),+))? $({ $($field),+ })? = self;
                     ($($($item,)+)? $($($field,)+)?)
