@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_client::Client;
+use tidemill_client::{Client, ErrorCode, v1};
+use tidemill_placement::{BOOKIE_POOLS, OWNER_ZONES, pool_of};
 use tidemill_types::exchange::Binding;
 
 /// Settings by key. An empty value is unset.
@@ -14,8 +15,15 @@ impl<'a> Config<'a> {
         Self(settings.into_iter().map(|(key, value)| (key.as_str(), value.as_str())).collect())
     }
 
-    fn get(&self, key: &str) -> Option<&'a str> {
+    /// The value of a key that is set.
+    pub(crate) fn get(&self, key: &str) -> Option<&'a str> {
         self.0.get(key).copied().filter(|value| !["", "-1"].contains(value))
+    }
+
+    /// The settings that are set and whose keys begin with `prefix`, in order of key.
+    pub(crate) fn with_prefix(&self, prefix: &str) -> Vec<String> {
+        let found = self.0.iter().filter(|(key, value)| key.starts_with(prefix) && !value.is_empty());
+        found.map(|(key, value)| format!("{key}={value}")).collect()
     }
 
     /// A warning for each of these keys that is set.
@@ -65,6 +73,32 @@ pub(crate) async fn without_bucket(client: &Client, given: &Config<'_>) -> Vec<S
     }
 }
 
+/// Checks the `given` pools and zones of a topic against the members, if the user may list them.
+pub(crate) async fn without_members(client: &Client, given: &Config<'_>) -> Vec<String> {
+    if given.get(BOOKIE_POOLS).is_none() && given.get(OWNER_ZONES).is_none() {
+        return Vec::new();
+    }
+    match client.admin().cluster_status().await {
+        Ok(status) => of_placement(given, &status.members),
+        Err(_) => Vec::new(),
+    }
+}
+
+fn of_placement(given: &Config<'_>, members: &[v1::Member]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for pool in given.get(BOOKIE_POOLS).unwrap_or_default().split_terminator(',') {
+        if !members.iter().any(|m| m.role == "bookie" && pool_of(&m.name) == pool) {
+            warnings.push(format!("{BOOKIE_POOLS} names the pool {pool:?}, which has no bookie"));
+        }
+    }
+    for zone in given.get(OWNER_ZONES).unwrap_or_default().split_terminator(',') {
+        if !members.iter().any(|m| m.role == "broker" && m.zone == zone) {
+            warnings.push(format!("{OWNER_ZONES} names the zone {zone:?}, which has no broker"));
+        }
+    }
+    warnings
+}
+
 /// Checks the `given` settings of a queue against all that it has with them.
 pub(crate) fn of_queue(given: &Config<'_>, all: &Config<'_>) -> Vec<String> {
     // `queue.dead.letter.exchange` is empty for the default exchange.
@@ -78,6 +112,10 @@ pub(crate) fn of_queue(given: &Config<'_>, all: &Config<'_>) -> Vec<String> {
     if number("queue.backoff.ms") == 0 && number("queue.max.backoff.ms") > 0 {
         warnings.extend(given.unused(&["queue.max.backoff.ms"], "without a backoff"));
     }
+    let sets_backoff = given.get("queue.backoff.ms").is_some() || given.get("queue.max.backoff.ms").is_some();
+    if sets_backoff && (1..number("queue.backoff.ms")).contains(&number("queue.max.backoff.ms")) {
+        warnings.extend(all.unused(&["queue.max.backoff.ms"], "while it is less than queue.backoff.ms"));
+    }
     if !has("queue.filter.header.") && given.get("queue.filter.match") == Some("any") {
         warnings.extend(given.unused(&["queue.filter.match"], "without a filter on headers"));
     }
@@ -86,6 +124,24 @@ pub(crate) fn of_queue(given: &Config<'_>, all: &Config<'_>) -> Vec<String> {
             .extend(given.unused(&["queue.dead.letter.expired"], "without a dead-letter topic or exchange"));
     }
     warnings
+}
+
+/// Checks the `given` scope of deduplication. A FIFO queue always has a window.
+pub(crate) fn of_deduplication(given: &Config<'_>, all: &Config<'_>, fifo: bool) -> Vec<String> {
+    let deduplicates =
+        fifo || all.get("queue.dedup.window.ms").is_some() || all.get("queue.dedup.content") == Some("true");
+    if deduplicates || given.get("queue.dedup.scope") != Some("group") {
+        return Vec::new();
+    }
+    given.unused(&["queue.dedup.scope"], "unless the queue or its topic has a deduplication window")
+}
+
+/// Checks that the `given` dead-letter exchange exists. Only a definite answer is worth a warning.
+pub(crate) async fn without_exchange(client: &Client, given: &Config<'_>) -> Option<String> {
+    let name = given.get("queue.dead.letter.exchange")?;
+    let error = client.exchanges().describe(name).await.err()?;
+    (error.code == Some(ErrorCode::UnknownTopic))
+        .then(|| format!("queue.dead.letter.exchange has no effect until exchange {name:?} exists"))
 }
 
 /// Checks the key of a binding against the type of its exchange.
@@ -146,11 +202,40 @@ mod tests {
             ("queue.max.length.bytes=5", "queue.overflow=reject-publish", ""),
             ("", "queue.max.backoff.ms=5", "queue.max.backoff.ms"),
             ("queue.backoff.ms=1", "queue.max.backoff.ms=5", ""),
+            ("queue.backoff.ms=10", "queue.max.backoff.ms=5", "queue.max.backoff.ms"),
+            ("queue.max.backoff.ms=5", "queue.backoff.ms=10", "queue.max.backoff.ms"),
+            ("queue.max.backoff.ms=5", "queue.backoff.ms=5", ""),
             ("", "queue.filter.match=any", "queue.filter.match"),
             ("", "queue.dead.letter.expired=true", "queue.dead.letter.expired"),
             ("queue.dead.letter.exchange=", "queue.dead.letter.expired=true", ""),
         ] {
             assert_eq!(reported(of_queue, stored, given), keys, "{given}");
+        }
+    }
+
+    #[test]
+    fn a_scope_needs_deduplication() {
+        let given = config("queue.dedup.scope=group");
+        assert_eq!(of_deduplication(&given, &given, false).len(), 1);
+        assert!(of_deduplication(&given, &given, true).is_empty());
+        assert!(of_deduplication(&given, &config("queue.dedup.window.ms=1000"), false).is_empty());
+    }
+
+    #[test]
+    fn pools_and_zones_need_members() {
+        let members =
+            [("bookie", "ssd-1", "b"), ("broker", "broker-1", "a")].map(|(role, name, zone)| v1::Member {
+                role: role.to_owned(),
+                name: name.to_owned(),
+                zone: zone.to_owned(),
+                ..v1::Member::default()
+            });
+        for (given, warnings) in [
+            ("placement.bookie.pools=ssd placement.owner.zones=a", 0),
+            ("placement.bookie.pools=ssd,hdd", 1),
+            ("placement.owner.zones=a,b", 1),
+        ] {
+            assert_eq!(of_placement(&config(given), &members).len(), warnings, "{given}");
         }
     }
 

@@ -16,6 +16,7 @@ mod reachability;
 pub mod runtime;
 pub mod security;
 pub mod store;
+pub mod stored_name;
 pub mod table;
 pub mod tls;
 pub mod values;

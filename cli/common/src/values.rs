@@ -14,3 +14,26 @@ pub fn key_value(text: &str) -> Result<(String, String), String> {
         _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
+
+/// A warning for each value of the repeatable `flag` that looks like several `KEY=VALUE` pairs.
+pub fn joined_pairs(flag: &str, pairs: &[(String, String)]) -> Vec<String> {
+    pairs
+        .iter()
+        .filter(|(_, value)| value.split(',').skip(1).any(|rest| key_value(rest).is_ok()))
+        .map(|(key, value)| {
+            format!("{flag} gives {key:?} the single value {value:?}; repeat the flag for each pair")
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_comma_before_another_pair_is_reported() {
+        for (text, warnings) in [("a=1,b=2", 1), ("a=1,2", 0), ("a=b=c", 0)] {
+            assert_eq!(joined_pairs("--header", &[key_value(text).unwrap()]).len(), warnings, "{text}");
+        }
+    }
+}

@@ -28,6 +28,7 @@ const BATCH_BYTES: usize = 1 << 20;
 #[derive(Debug, Args)]
 pub struct PublishArgs {
     /// Exchange name.
+    #[arg(value_parser = tidemill_cli_common::stored_name::of_exchange)]
     name: String,
     /// Message bodies. Without any, each line of the input is one message, and empty lines are skipped.
     #[arg(conflicts_with = "file")]

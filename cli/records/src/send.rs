@@ -104,12 +104,13 @@ pub(crate) fn split_key<'a>(text: &'a [u8], separator: &str) -> Result<(&'a [u8]
 }
 
 /// Runs `tidemill queue send`.
-pub fn run(global: &Global, args: SendArgs) -> Result<(), CliError> {
+pub fn run(global: &Global, mut args: SendArgs) -> Result<(), CliError> {
     if args.ttl == Some(0) {
         return Err(CliError::usage("--ttl", "expected a duration of at least 1ms"));
     }
     let input = open_input(args.file.as_deref(), args.raw)?;
     connect::run(global, |client| async move {
+        args.name = tidemill_cli_common::stored_name::of_queue(&client, &args.name).await;
         let mut sender = Sender { args: &args, queues: client.queues(), stored: 0, duplicates: 0 };
         let result = if args.body.is_empty() {
             sender.send_lines(input).await

@@ -1,7 +1,12 @@
 //! `tidemill exchange bind` and `unbind`.
 
 use clap::Args;
-use tidemill_cli_common::{connect::failed, error::CliError, output, values::key_value};
+use tidemill_cli_common::{
+    connect::failed,
+    error::CliError,
+    output, stored_name,
+    values::{joined_pairs, key_value},
+};
 use tidemill_client::{Exchanges, v1};
 use tidemill_types::exchange::{Binding, HeaderCondition, HeaderFilter};
 
@@ -14,12 +19,12 @@ use crate::{confirm::Confirm, no_effect};
 pub struct DestinationArgs {
     /// The destination is this queue. [default: none]
     #[arg(long, value_name = "NAME")]
-    queue: Option<String>,
+    pub(super) queue: Option<String>,
     /// The destination is this topic. [default: none]
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
     /// The destination is this exchange. [default: none]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = stored_name::of_exchange)]
     exchange: Option<String>,
 }
 
@@ -35,9 +40,10 @@ impl DestinationArgs {
 #[derive(Debug, Args)]
 pub struct BindingArgs {
     /// Name of the exchange that the messages come from.
+    #[arg(value_parser = stored_name::of_exchange)]
     name: String,
     #[command(flatten)]
-    to: DestinationArgs,
+    pub(super) to: DestinationArgs,
     /// The routing key for a direct exchange, or a pattern such as 'orders.*.eu' for a topic exchange. `*` is one word, `#` any
     /// number of words. [default: empty]
     #[arg(long)]
@@ -52,6 +58,7 @@ pub struct BindingArgs {
 
 impl BindingArgs {
     fn binding(self) -> Result<Binding, CliError> {
+        output::warn(joined_pairs("--header", &self.headers));
         let missing = || CliError::usage("a destination is required", "give --queue, --topic or --exchange");
         let message = v1::Binding {
             source: self.name,

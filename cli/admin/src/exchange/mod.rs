@@ -9,7 +9,7 @@ use tidemill_cli_common::{
     connect::{self, failed},
     error::CliError,
     global::Global,
-    output,
+    output, stored_name,
     table::Output,
 };
 use tidemill_client::{Client, Exchanges, v1};
@@ -28,7 +28,7 @@ pub enum Request {
         #[arg(long = "type", value_name = "TYPE", default_value = "direct", value_parser = ["direct", "fanout", "topic", "headers"])]
         kind: String,
         /// The exchange that gets the messages which match no binding. [default: none]
-        #[arg(long, value_name = "EXCHANGE")]
+        #[arg(long, value_name = "EXCHANGE", value_parser = stored_name::of_exchange)]
         alternate: Option<String>,
         /// Delay each message by the milliseconds in this header, such as x-delay. [default: none]
         #[arg(long, value_name = "NAME")]
@@ -46,9 +46,10 @@ pub enum Request {
     /// Change an exchange's options.
     Alter {
         /// Exchange name.
+        #[arg(value_parser = stored_name::of_exchange)]
         name: String,
         /// The exchange that gets the messages which match no binding. An empty value removes it. [default: unchanged]
-        #[arg(long, value_name = "EXCHANGE")]
+        #[arg(long, value_name = "EXCHANGE", value_parser = stored_name::of_exchange)]
         alternate: Option<String>,
         /// Delay each message by the milliseconds in this header. An empty value removes it. [default: unchanged]
         #[arg(long, value_name = "NAME")]
@@ -91,6 +92,7 @@ pub enum Request {
     /// List bindings, optionally those of one exchange or to one destination.
     Bindings {
         /// Exchange name. Without it, the bindings of all exchanges are listed.
+        #[arg(value_parser = stored_name::of_exchange)]
         name: Option<String>,
         /// Where they lead.
         #[command(flatten)]
@@ -104,6 +106,7 @@ pub enum Request {
     /// Delete an exchange and its bindings. On a terminal, this asks for confirmation.
     Delete {
         /// Exchange name.
+        #[arg(value_parser = stored_name::of_exchange)]
         name: String,
         /// Fail if the exchange has bindings.
         #[arg(long)]
@@ -118,7 +121,21 @@ async fn describe(exchanges: &Exchanges, name: &str) -> Result<v1::Exchange, Cli
     exchanges.describe(name).await.map_err(|e| failed(&e))
 }
 
-async fn execute(client: Client, request: Request) -> Result<(), CliError> {
+impl Request {
+    /// The queue that it names as a destination.
+    fn queue(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Bind(binding) | Self::Unbind { binding, .. } => binding.to.queue.as_mut(),
+            Self::Bindings { to, .. } => to.queue.as_mut(),
+            _ => None,
+        }
+    }
+}
+
+async fn execute(client: Client, mut request: Request) -> Result<(), CliError> {
+    if let Some(name) = request.queue() {
+        *name = stored_name::of_queue(&client, name.as_str()).await;
+    }
     let exchanges = client.exchanges();
     match request {
         Request::Create { name, kind, alternate, delay_header, internal, auto_delete, output } => {

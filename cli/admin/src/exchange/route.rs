@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use tidemill_cli_common::{
     connect::failed,
     error::CliError,
-    output,
+    output, stored_name,
     table::{self, Output},
-    values::key_value,
+    values::{joined_pairs, key_value},
 };
 use tidemill_client::{Exchanges, v1};
 use tidemill_types::{exchange::Binding, units::format_millis};
@@ -18,6 +18,7 @@ use super::show::{binding_json, decoded};
 #[derive(Debug, Args)]
 pub struct RouteArgs {
     /// Exchange name.
+    #[arg(value_parser = stored_name::of_exchange)]
     name: String,
     /// The message's routing key.
     key: Option<String>,
@@ -43,6 +44,7 @@ fn step(step: v1::RouteStep) -> Result<(String, Value), CliError> {
 }
 
 pub(super) async fn run(exchanges: &Exchanges, args: RouteArgs) -> Result<(), CliError> {
+    output::warn(joined_pairs("--header", &args.headers));
     let header = |(key, value): (String, String)| v1::Header { key, value: Some(value.into()) };
     let request = v1::ExplainRouteRequest {
         exchange: args.name,

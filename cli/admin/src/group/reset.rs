@@ -9,6 +9,7 @@ use tidemill_cli_common::{
 };
 use tidemill_client::{Client, ErrorCode, ResetTo, Start};
 
+use super::retention;
 use crate::confirm::Confirm;
 
 /// Partitions listed before the question.
@@ -24,6 +25,30 @@ pub(super) fn target(to: Start) -> ResetTo {
 }
 
 pub(super) async fn run(
+    client: &Client,
+    name: &str,
+    topics: &[String],
+    partitions: &[u32],
+    to: &ResetTo,
+    options: (bool, Confirm, Output),
+) -> Result<(), CliError> {
+    let Err(mut error) = Box::pin(change(client, name, topics, partitions, to, options)).await else {
+        return Ok(());
+    };
+    if error.code == ErrorCode::UnknownGroup.wire() || error.code == ErrorCode::Unsupported.wire() {
+        // If this lookup fails too, the first error is reported as it is.
+        let stored = client.groups().config(name).await.ok().flatten();
+        if stored.is_some_and(|(config, _)| retention::is_queue(&config)) {
+            error.why = "it is a queue, which has no committed offsets".to_owned();
+            error = error.help(format!(
+                "`tidemill queue purge {name}` removes its messages, `tidemill queue create NAME --topic TOPIC --from POSITION` reads a topic again"
+            ));
+        }
+    }
+    Err(error)
+}
+
+async fn change(
     client: &Client,
     name: &str,
     topics: &[String],

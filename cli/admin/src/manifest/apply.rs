@@ -21,20 +21,30 @@ use super::{
     topics::{self, Done},
     users, warnings,
 };
+use crate::confirm::Confirm;
 
-/// Applies everything that can be; what was refused is told at the end.
+/// Applies everything that can be; what was refused is told at the end. Without `confirm`, it never asks.
 pub(super) async fn apply(
     client: &Client,
     manifests: &[Manifest],
     dry_run: bool,
     wait: Duration,
     form: Output,
+    confirm: Option<Confirm>,
 ) -> Result<(), CliError> {
     cluster::warn(manifests);
     let seen = observe::named(client, topics::names(manifests)).await?;
     let plans = topics::plans(manifests, &seen, false);
     warnings::of_patterns(manifests);
     Box::pin(warnings::of_topics(client, &plans, &seen)).await;
+    if let Some(confirm) = confirm.filter(|confirm| !dry_run && confirm.is_needed()) {
+        let mut lines = topics::irreversible(&plans, &seen);
+        lines.extend(Box::pin(groups::irreversible(client, manifests)).await?);
+        if let Some(last) = lines.pop() {
+            output::warn(lines);
+            confirm.ask(last).await?;
+        }
+    }
     let clusters = manifests.iter().filter(|m| m.kind() == Kind::Cluster).map(|m| (m, Done::Unchanged));
     let mut done: Vec<(&Manifest, Done)> = clusters.collect();
     done.extend(topics::apply(client, plans, dry_run, wait).await?);
@@ -63,7 +73,7 @@ pub(super) fn note_paused(done: &[(&Manifest, Done)]) {
 pub fn apply_files<'a>(client: &'a Client, files: &'a [PathBuf]) -> LocalBoxFuture<'a, Result<(), CliError>> {
     Box::pin(async move {
         let manifests = read::all(files, false, "default")?;
-        apply(client, &manifests, false, Duration::from_secs(10), Output::Table).await
+        apply(client, &manifests, false, Duration::from_secs(10), Output::Table, None).await
     })
 }
 

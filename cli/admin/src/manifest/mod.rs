@@ -61,6 +61,8 @@ pub struct ApplyArgs {
     /// How long to wait for every partition to get an owner (at most 30s), and for readOnly to take effect.
     #[arg(long, default_value = "10s", value_parser = tidemill_types::units::parse_duration)]
     wait: Duration,
+    #[command(flatten)]
+    confirm: Confirm,
     /// Output format.
     #[arg(long, short, value_enum, default_value = "table")]
     output: Output,
@@ -140,7 +142,8 @@ pub fn apply(global: &Global, args: ApplyArgs) -> Result<(), CliError> {
     // Nothing is asked of a cluster for manifests that are wrong.
     let manifests = read::all(&args.files.files, args.files.recursive, &args.files.namespace)?;
     connect::run(global, |client| async move {
-        apply::apply(&client, &manifests, args.dry_run, args.wait, args.output).await
+        Box::pin(apply::apply(&client, &manifests, args.dry_run, args.wait, args.output, Some(args.confirm)))
+            .await
     })
 }
 

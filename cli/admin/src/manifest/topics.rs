@@ -15,6 +15,7 @@ use super::{
     observe::Observed,
     read::{Manifest, Object},
 };
+use crate::topic::changes;
 
 /// Wishes of one call.
 const BATCH: usize = 1_000;
@@ -74,6 +75,22 @@ pub(super) fn names(manifests: &[Manifest]) -> Vec<String> {
     names.sort_unstable();
     names.dedup();
     names
+}
+
+/// What cannot be undone in the plans, one line for each topic.
+pub(super) fn irreversible(plans: &[(&Manifest, TopicPlan)], seen: &Observed) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (_, plan) in plans {
+        if let Some(Request::Apply(wish)) = plan.actions.first().cloned().map(wire::topic::request)
+            && let Some(before) = seen.topics.get(&wish.name)
+        {
+            let grows = wish.partitions > before.partitions;
+            // A key that the manifest omits gets its default.
+            let requested: Vec<(String, String)> = seen.defaults().into_iter().chain(wish.config).collect();
+            lines.extend(changes::consequence(&before.name, &before.config, grows, &requested));
+        }
+    }
+    lines
 }
 
 /// Carries the plans out, or tries them.

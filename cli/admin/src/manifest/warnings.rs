@@ -52,6 +52,7 @@ pub(super) async fn of_topics(client: &Client, plans: &[(&Manifest, TopicPlan)],
             let given = Config::new(&wish.config);
             m.warn(no_effect::of_topic(&given, &Config::new(defaults.iter().chain(&wish.config))));
             m.warn(no_effect::without_bucket(client, &given).await);
+            m.warn(no_effect::without_members(client, &given).await);
         }
     }
 }

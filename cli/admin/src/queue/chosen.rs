@@ -10,7 +10,7 @@ use crate::confirm;
 #[derive(Debug, Args)]
 pub struct DeleteMessagesArgs {
     /// Queue name.
-    name: String,
+    pub(super) name: String,
     /// Up to 1000 positions, as `queue peek` prints them.
     #[arg(required = true, value_name = "POSITION", value_delimiter = ',')]
     position: Vec<String>,

@@ -1,6 +1,7 @@
 //! `tidemill queue`.
 
 mod chosen;
+pub(crate) mod losses;
 mod numbers;
 mod peek;
 mod receive;
@@ -17,10 +18,10 @@ use tidemill_cli_common::{
     connect::{self, failed},
     error::CliError,
     global::Global,
-    output,
+    output, stored_name,
     table::Output,
 };
-use tidemill_client::{Client, Settlement};
+use tidemill_client::{Client, Settlement, v1};
 use tidemill_types::units::parse_duration;
 
 pub use self::work::{WorkArgs, run as work};
@@ -39,7 +40,7 @@ use crate::{
 pub enum Request {
     /// Create a queue, with a topic of the same name unless --topic is given.
     Create(CreateArgs),
-    /// Change a queue's settings. On a terminal, this asks before a lower TTL or length limit removes messages.
+    /// Change a queue's settings. On a terminal, this asks before a change that can remove messages or the queue.
     Alter {
         /// Queue name.
         name: String,
@@ -151,13 +152,35 @@ pub struct Confirmed {
     yes: bool,
 }
 
-async fn execute(client: Client, request: Request) -> Result<(), CliError> {
+impl Request {
+    /// The names of the queues that must exist. `describe` tries a declared name itself.
+    fn names(&mut self) -> Vec<&mut String> {
+        match self {
+            Self::Create(_) | Self::List(_) | Self::Describe { .. } => Vec::new(),
+            Self::Alter { name, .. } | Self::Pause { name } | Self::Resume { name } => vec![name],
+            Self::Peek(args) => vec![&mut args.name],
+            Self::Receive(args) => vec![&mut args.name],
+            Self::DeleteMessages(args) => vec![&mut args.name],
+            Self::Ack(receipts)
+            | Self::Release { receipts, .. }
+            | Self::Reject { receipts, .. }
+            | Self::Extend { receipts, .. } => vec![&mut receipts.name],
+            Self::Purge(queue) | Self::Delete(queue) => vec![&mut queue.name],
+            Self::Redrive { name, to, .. } => std::iter::once(name).chain(to.as_mut()).collect(),
+        }
+    }
+}
+
+async fn execute(client: Client, mut request: Request) -> Result<(), CliError> {
+    for name in request.names() {
+        *name = stored_name::of_queue(&client, name.as_str()).await;
+    }
     let queues = client.queues();
     match request {
         Request::Create(args) => {
             let (form, request) = (args.output, args.request()?);
             let queue = queues.create(request.clone()).await.map_err(|e| failed(&e))?;
-            output::warn(no_effect::of_queue(&Config::new(&request.settings), &Config::new(&queue.settings)));
+            warn_of_unused(&client, &request.settings, &queue).await;
             output::warn(no_effect::without_bucket(&client, &Config::new(&request.topic_config)).await);
             show::definition(form, &queue)
         }
@@ -167,9 +190,9 @@ async fn execute(client: Client, request: Request) -> Result<(), CliError> {
                 return Err(CliError::usage("queue alter", "no change was given")
                     .help("`tidemill queue alter --help` lists the settings"));
             }
-            confirm_limits(&client, &name, &changes, confirm).await?;
+            confirm_losses(&client, &name, &changes, confirm).await?;
             let queue = queues.alter(&name, changes.clone()).await.map_err(|e| failed(&e))?;
-            output::warn(no_effect::of_queue(&Config::new(&changes), &Config::new(&queue.settings)));
+            warn_of_unused(&client, &changes, &queue).await;
             show::definition(output, &queue)
         }
         Request::List(args) => match args.view() {
@@ -213,30 +236,28 @@ async fn execute(client: Client, request: Request) -> Result<(), CliError> {
     }
 }
 
-/// Asks before a queue that holds messages gets a lower TTL or length limit.
-async fn confirm_limits(
+async fn warn_of_unused(client: &Client, given: &HashMap<String, String>, queue: &v1::Queue) {
+    let (given, all) = (Config::new(given), Config::new(&queue.settings));
+    output::warn(no_effect::of_queue(&given, &all));
+    output::warn(no_effect::of_deduplication(&given, &all, queue.fifo));
+    output::warn(no_effect::without_exchange(client, &given).await);
+}
+
+/// Asks before a change that can remove messages or the queue.
+async fn confirm_losses(
     client: &Client,
     name: &str,
     changes: &HashMap<String, String>,
     confirm: Confirm,
 ) -> Result<(), CliError> {
-    const LIMITS: [&str; 3] = ["queue.ttl.ms", "queue.max.length", "queue.max.length.bytes"];
-    if !confirm.is_needed() || !LIMITS.iter().any(|key| changes.contains_key(*key)) {
+    if !confirm.is_needed() {
         return Ok(());
     }
     let queue =
         client.queues().describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:queue"))?;
-    let limit = |settings: &HashMap<String, String>, key: &str| {
-        settings.get(key).and_then(|value| value.parse().ok()).unwrap_or(u64::MAX)
-    };
-    let messages = total(&queue.counts.unwrap_or_default());
-    match LIMITS.iter().find(|key| limit(changes, key) < limit(&queue.settings, key)) {
-        Some(key) if messages > 0 => {
-            confirm
-                .ask(format!("a lower {key} can remove some of the {messages} messages of queue {name}"))
-                .await
-        }
-        _ => Ok(()),
+    match losses::of(&queue, &Config::new(queue.settings.iter().chain(changes))) {
+        Some(consequence) => confirm.ask(consequence).await,
+        None => Ok(()),
     }
 }
 

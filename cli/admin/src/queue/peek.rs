@@ -14,7 +14,7 @@ const PAGE: u32 = 1_000;
 #[derive(Debug, Args)]
 pub struct PeekArgs {
     /// Queue name.
-    name: String,
+    pub(super) name: String,
     /// Start at this position. [default: the start of the queue]
     #[arg(long, value_name = "POSITION")]
     from: Option<String>,

@@ -18,7 +18,7 @@ const SHOWN: usize = 200;
 #[derive(Debug, Args)]
 pub struct ReceiveArgs {
     /// Queue name.
-    name: String,
+    pub(super) name: String,
     /// Maximum number of messages.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     max: u32,

@@ -3,7 +3,12 @@
 use std::collections::HashMap;
 
 use clap::{Args, builder::PossibleValue};
-use tidemill_cli_common::{error::CliError, from, table::Output, values::key_value};
+use tidemill_cli_common::{
+    error::CliError,
+    from, output,
+    table::Output,
+    values::{joined_pairs, key_value},
+};
 use tidemill_client::{Start, v1};
 use tidemill_types::units::{parse_millis, parse_size};
 
@@ -129,6 +134,7 @@ fn overflow_policies() -> [PossibleValue; 3] {
 
 impl SettingsArgs {
     pub(super) fn pairs(self) -> HashMap<String, String> {
+        output::warn(joined_pairs("--filter-header", &self.filter_header));
         let number = |value: Option<u64>| value.map(|n| n.to_string());
         let delivery = *self.delivery;
         let flags = [

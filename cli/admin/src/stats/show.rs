@@ -150,7 +150,14 @@ pub(super) fn queues(page: &PageArgs, list: &v1::ListQueueStatisticsResponse) ->
         "ACKNOWLEDGED/S",
         "PAUSED",
     ];
-    print(page, &heads, rows.collect(), list.summary.as_ref())
+    print(page, &heads, rows.collect(), list.summary.as_ref())?;
+    let search = page.search.as_deref().unwrap_or_default().to_lowercase();
+    if list.queues.iter().any(|q| !q.name.to_lowercase().contains(&search)) {
+        output::note(
+            "note: the search also matches declared names; `tidemill queue list -o wide` without --search shows them",
+        );
+    }
+    Ok(())
 }
 
 fn connection(c: &v1::ClientConnection) -> Row {

@@ -1,6 +1,6 @@
 //! What `topic alter` changed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use tidemill_client::v1;
 
@@ -10,8 +10,19 @@ pub(super) fn irreversible(
     partitions: Option<u32>,
     requested: &[(String, String)],
 ) -> Option<String> {
+    let grows = partitions.is_some_and(|n| n as usize > before.partitions.len());
+    consequence(&before.name, &before.config, grows, requested)
+}
+
+/// As [`irreversible`], for a topic with `config`. With `grows`, the change adds partitions.
+pub(crate) fn consequence(
+    topic: &str,
+    config: &HashMap<String, String>,
+    grows: bool,
+    requested: &[(String, String)],
+) -> Option<String> {
     let wanted = |key: &str| requested.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.as_str());
-    let stored = |key: &str| before.config.get(key).map_or("", String::as_str);
+    let stored = |key: &str| config.get(key).map_or("", String::as_str);
     let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
     let is_lowered = |key: &str| wanted(key).is_some_and(|value| limit(value) < limit(stored(key)));
     let old = stored("cleanup.policy");
@@ -20,10 +31,7 @@ pub(super) fn irreversible(
     let keeps_less =
         !old.contains("delete") || is_lowered("retention.ms") || is_lowered("retention.bytes") && !rejects;
     let effects: Vec<&str> = [
-        (
-            partitions.is_some_and(|n| n as usize > before.partitions.len()),
-            "adds partitions that can never be removed",
-        ),
+        (grows, "adds partitions that can never be removed"),
         (new.contains("delete") && keeps_less, "permanently deletes the records beyond the retention"),
         (
             new.contains("compact") && !old.contains("compact"),
@@ -33,7 +41,7 @@ pub(super) fn irreversible(
     .into_iter()
     .filter_map(|(applies, effect)| applies.then_some(effect))
     .collect();
-    (!effects.is_empty()).then(|| format!("this change of topic {} {}", before.name, effects.join(", and ")))
+    (!effects.is_empty()).then(|| format!("this change of topic {topic} {}", effects.join(", and ")))
 }
 
 /// One line for each change, and for each requested number that the cluster replaced.

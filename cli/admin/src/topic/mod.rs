@@ -1,6 +1,6 @@
 //! `tidemill topic`.
 
-mod changes;
+pub(crate) mod changes;
 mod compaction;
 mod config;
 mod copies;
@@ -198,6 +198,7 @@ async fn warn_of_unused(client: &Client, given: &[(String, String)], topic: &v1:
     let given = Config::new(given.iter().map(|(key, value)| (key, value)));
     tidemill_cli_common::output::warn(no_effect::of_topic(&given, &Config::new(&topic.config)));
     tidemill_cli_common::output::warn(no_effect::without_bucket(client, &given).await);
+    tidemill_cli_common::output::warn(no_effect::without_members(client, &given).await);
 }
 
 fn json_of(t: &v1::Topic) -> serde_json::Value {

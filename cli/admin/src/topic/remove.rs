@@ -38,7 +38,15 @@ pub(super) async fn delete(
     if !yes && confirm::is_interactive() {
         let contents = match tokio::time::timeout(COUNT_TIMEOUT, contents(client, name)).await {
             Ok(Ok(contents)) => contents,
-            Ok(Err(e)) => format!("all its records (they cannot be counted: {})", e.why),
+            Ok(Err(e)) => {
+                // A deleted topic that still has its records cannot be counted either.
+                if e.code == ErrorCode::UnknownTopic.wire()
+                    && matches!(state::find(client, name).await, Ok(None))
+                {
+                    return Err(CliError { what: format!("delete topic {name}"), ..e });
+                }
+                format!("all its records (they cannot be counted: {})", e.why)
+            }
             Err(_) => "all its records (counting them timed out)".to_owned(),
         };
         let queues = state::affected_queues(client, name).await;

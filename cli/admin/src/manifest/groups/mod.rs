@@ -30,7 +30,10 @@ use super::{
     show::not_found,
     topics::Done,
 };
-use crate::no_effect::{self, Config};
+use crate::{
+    no_effect::{self, Config},
+    queue::losses,
+};
 
 /// Groups that are asked for at once.
 const AT_ONCE: usize = 16;
@@ -73,6 +76,28 @@ async fn planned(
     let object = GroupObject { group, uid: &uid, owner: &owner, deleted };
     let plan = plan_group(object, &GroupObserved { gate: ClusterGate::Open, group: seen, behind: None });
     Ok((plan, declared))
+}
+
+/// What existing queues can lose by their manifests, one line for each.
+pub(super) async fn irreversible(client: &Client, manifests: &[Manifest]) -> Result<Vec<String>, CliError> {
+    let (groups, queues) = (client.groups(), client.queues());
+    let mut lines = Vec::new();
+    for (m, group) in groups_of(manifests) {
+        let (plan, declared) =
+            planned(&groups, m, group, false).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
+        for action in plan.actions {
+            let GroupAction::Declare { wish, .. } = action else { continue };
+            if !declared || wish.mode == GroupMode::Stream {
+                continue;
+            }
+            match queues.describe(&wish.name).await {
+                Ok(queue) => lines.extend(losses::of(&queue, &Config::new(&wish.settings))),
+                Err(e) if e.code == Some(ErrorCode::UnknownQueue) => {}
+                Err(e) => return Err(lookup_failed(&e, "manage:queue")),
+            }
+        }
+    }
+    Ok(lines)
 }
 
 /// Makes each group be as its manifest says, or tells what that would change.
@@ -131,6 +156,7 @@ async fn applied(
             if let (GroupAction::Declare { wish, .. }, 0) = (&action, round) {
                 let settings = Config::new(&wish.settings);
                 m.warn(no_effect::of_queue(&settings, &settings));
+                m.warn(no_effect::of_deduplication(&settings, &settings, wish.mode == GroupMode::FifoQueue));
             }
             let result = match action {
                 action if !dry_run => carry_out(groups, action).await,
