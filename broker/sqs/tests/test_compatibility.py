@@ -1,6 +1,7 @@
 """Behaviour that clients depend on and that other SQS servers have got wrong."""
 
 import json
+import select
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from xml.etree import ElementTree
@@ -224,11 +225,13 @@ def test_malformed_requests_get_errors_of_sqs(cluster):
 
 
 def test_stalled_uploads_are_disconnected_when_others_need_the_memory(cluster):
-    # Two of these need more than the 16 MiB that this broker has for requests.
+    # Three of these need more than the 32 MiB that this broker has for requests.
     head = {"Content-Length": str(6 << 20), "Expect": "100-continue"}
-    stalled = start_request(cluster.sqs, headers=head)
-    assert stalled.sock.recv(100).startswith(b"HTTP/1.1 100")
+    stalled = [start_request(cluster.sqs, headers=head) for _ in range(2)]
+    assert all(upload.sock.recv(100).startswith(b"HTTP/1.1 100") for upload in stalled)
     body = b"{}" + b" " * (6 << 20)
     assert any(post_json(cluster.sqs, "ListQueues", body)[0] == 200 for _ in range(10))
-    assert stalled.sock.recv(100) == b""
-    stalled.close()
+    closed, _, _ = select.select([upload.sock for upload in stalled], [], [], 30)
+    assert closed[0].recv(100) == b""
+    for upload in stalled:
+        upload.close()

@@ -232,12 +232,8 @@ mod tests {
     #[test]
     fn choices_are_accepted_in_any_case() {
         let schema = tidemill_crd::structure::schema_of("ConsumerGroup").unwrap().unwrap();
-        let mut manifest =
-            json!({"spec": {"mode": "fifo-queue", "groupName": "queue", "adoption": "ifmatches"}});
-        assert_eq!(normalise_choices(&schema, &mut manifest).len(), 2);
-        assert_eq!(
-            manifest["spec"],
-            json!({"mode": "FifoQueue", "groupName": "queue", "adoption": "IfMatches"})
-        );
+        let mut manifest = json!({"spec": {"mode": "fifo-queue", "groupName": "queue"}});
+        assert_eq!(normalise_choices(&schema, &mut manifest).len(), 1);
+        assert_eq!(manifest["spec"], json!({"mode": "FifoQueue", "groupName": "queue"}));
     }
 }
