@@ -484,6 +484,8 @@ test("queues and exchanges are shown and found by their declared names, and a qu
   await rowWith("order.paid").getByRole("link", { name: "Orders:Paid" }).waitFor();
   await page.goto(`${cluster.url}exchanges?search=shop:ev`);
   await page.getByRole("link", { name: "Shop:Events" }).waitFor();
+  await page.goto(`${cluster.url}topics?search=orders:paid`);
+  await rowWith("Orders_Paid").waitFor();
   await page.goto(`${cluster.url}queues/Orders:Paid`);
   await page.waitForURL(/\/queues\/Orders_Paid\.\w{16}$/);
 
@@ -491,6 +493,8 @@ test("queues and exchanges are shown and found by their declared names, and a qu
   assert.match(cli(["exchange", "list", "-o", "wide"]), /^Shop_Events\.\w+ .* Shop:Events$/m);
   assert.match(cli(["queue", "describe", "заказы"]), /^declared as: заказы$/m);
   assert.equal(JSON.parse(cli(["exchange", "describe", "Shop:Events", "-o", "json"])).declaredName, "Shop:Events");
+  cli(["queue", "send", "заказы", "first order"]);
+  assert.match(cli(["queue", "peek", "заказы"]), /first order/);
   assert.throws(() => cli(["queue", "describe", "Orders:Unpaid"]), /Orders:Unpaid/);
 });
 

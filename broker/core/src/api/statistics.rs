@@ -44,6 +44,8 @@ pub struct MissingBroker {
 pub struct TopicStatistics {
     /// Its name.
     pub name: String,
+    /// What an application has called the queue of the same name, if the caller may describe that queue.
+    pub declared: Option<ApplicationName>,
     /// Its number of partitions.
     pub partitions: u32,
     /// How many of them the sizes include.

@@ -79,6 +79,7 @@ fn missing_from(first: &Gathered, second: &Gathered) -> Vec<MissingBroker> {
 impl Row for TopicStatistics {
     const COLUMNS: &'static [&'static str] =
         &["name", "partitions", "size", "disk", "rate", "throughput", "lag"];
+    const SEARCHED: &'static [&'static str] = &["declared"];
 
     fn key(&self, column: &str) -> Key<'_> {
         let is_measured = self.measured_partitions > 0;
@@ -89,6 +90,7 @@ impl Row for TopicStatistics {
             "rate" => Key::Number(self.records_per_second),
             "throughput" => Key::Number(self.bytes_per_second),
             "lag" => Key::count(self.largest_lag),
+            "declared" => self.declared.as_ref().map_or(Key::Unknown, |declared| Key::Text(&declared.name)),
             _ => Key::Text(&self.name),
         }
     }
@@ -170,8 +172,12 @@ impl Statistics {
             let is_listed = !topic.deleting && !topic.name.is_internal() && !table.is_tombstone(topic.id);
             if is_listed && may_describe(ctx, Resource::Topic(topic.name.as_str())) {
                 let sums = totals.get(&topic.id).copied().unwrap_or_default();
+                let name = topic.name.as_str();
+                let queue = GroupName::new(name).ok().and_then(|name| table.group(&name));
+                let queue = queue.filter(|_| may_describe(ctx, Resource::Group(name)));
                 rows.push(TopicStatistics {
-                    name: topic.name.to_string(),
+                    name: name.to_owned(),
+                    declared: queue.and_then(|queue| ApplicationName::of(name, &queue.config.settings)),
                     partitions: topic.partitions,
                     measured_partitions: sums.partitions.min(topic.partitions),
                     local_bytes: sums.local_bytes,
