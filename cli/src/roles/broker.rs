@@ -61,7 +61,7 @@ impl Role for Broker {
         ("meta", "Addresses of the metadata quorum's members, comma-separated"),
         (
             "memory-bytes",
-            "Memory budget for writes, caches and responses; the default is lowered to half of a container memory limit",
+            "Memory budget; the process needs 1.5 times this plus 64MiB, and the default is lowered to fit a container limit",
         ),
         ("produce-wait-ms", "How long a write waits for memory before it fails with OVERLOADED"),
         ("stream-credit-bytes", "Maximum unacknowledged data per produce stream"),

@@ -66,7 +66,7 @@ fn a_broker_stays_within_a_low_memory_limit() -> Result<()> {
     let config =
         exec(ns, &broker, &["tidemill", "broker", "--meta=unused:1", "--print-config"], b"")?.ok()?.stdout;
     let budget = config.lines().find(|line| line.starts_with("memory-bytes")).context("no memory-bytes")?;
-    ensure!(budget.contains("104857600") || budget.contains("100MiB"), "not half of the limit: {budget}");
+    ensure!(budget.contains("95070890"), "not two thirds of the limit less 64 MiB: {budget}");
 
     client(
         ns,
