@@ -73,6 +73,7 @@ impl Queue {
     ) -> Vec<(PartitionId, Grant)> {
         self.advance(options, now);
         self.note_receive(options, now);
+        self.end_waiting_receive(request.max);
         let mut grants = Vec::new();
         for (id, partition) in &mut self.partitions {
             grants.extend(partition.repeat(request, now).into_iter().map(|grant| (*id, grant)));

@@ -130,6 +130,8 @@ pub(crate) struct Consumers {
     credit: BTreeMap<u64, u32>,
     /// In a queue with a length limit, the holders that have more room than credit, each with the time of its latest lease.
     windowed: BTreeMap<u64, Duration>,
+    /// How many messages the receives that wait would take, as last reported.
+    waiting_receives: u64,
     /// Since when the queue has waited for their credit without catching up.
     behind_since: Option<Duration>,
     /// The position in the roster at which the next round begins.

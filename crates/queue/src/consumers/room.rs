@@ -76,7 +76,8 @@ impl Queue {
         let credits = self.consumers.credit.iter().filter(|(holder, _)| is_served(**holder));
         let credit = match self.length().fits(options.length_limit()) {
             true => {
-                credits.map(|(_, credit)| u64::from(*credit)).sum::<u64>().saturating_sub(available + unread)
+                let credit: u64 = credits.map(|(_, credit)| u64::from(*credit)).sum();
+                (credit + self.consumers.waiting_receives).saturating_sub(available + unread)
             }
             // Otherwise messages that cannot be delivered yet could exceed the limits without end.
             false => 0,
@@ -88,6 +89,19 @@ impl Queue {
         ConsumerRoom { credit, expects_credit }
     }
 
+    /// Reports how many messages the receives that wait for this queue would take. Call it before new messages are added.
+    pub fn set_waiting_receives(&mut self, room: u64, options: &Options) {
+        self.consumers.waiting_receives = room;
+        if room > 0 && self.length().fits(options.length_limit()) {
+            self.consumers.behind_since = None;
+        }
+    }
+
+    /// A receive for up to `max` messages runs, so it is not waiting.
+    pub(crate) fn end_waiting_receive(&mut self, max: usize) {
+        self.consumers.waiting_receives = self.consumers.waiting_receives.saturating_sub(max as u64);
+    }
+
     /// Whether messages beyond the limits stay for now, because consumers are about to take them.
     pub(crate) fn awaits_credit(&mut self, is_over_limit: bool, options: &Options, now: Now) -> bool {
         if !is_over_limit {
@@ -96,7 +110,8 @@ impl Queue {
             }
             return false;
         }
-        self.consumer_room(0, options, now).expects_credit
+        let is_awaited = self.consumers.waiting_receives > 0 && self.is_ready(options);
+        (is_awaited || self.consumer_room(0, options, now).expects_credit)
             && now.mono < self.consumers.behind_since.get_or_insert(now.mono).saturating_add(BURST)
     }
 

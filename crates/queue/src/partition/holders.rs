@@ -18,6 +18,7 @@ impl Queue {
     ) -> Vec<(PartitionId, Grant)> {
         self.advance(options, now);
         self.note_receive(options, now);
+        self.end_waiting_receive(request.max);
         let mut grants = Vec::new();
         for id in partitions {
             let Some(partition) = self.partitions.get_mut(id) else { continue };

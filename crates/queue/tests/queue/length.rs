@@ -168,6 +168,21 @@ fn the_limit_applies_once_a_consumer_stops_reading_or_stays_behind() {
 }
 
 #[test]
+fn a_waiting_receive_has_room_beyond_the_limit() {
+    let mut w = world(&[(keys::MAX_LENGTH, "1")]);
+    let options = w.options.clone();
+    for _ in 0..2 {
+        w.whole().set_waiting_receives(5, &options);
+        assert_eq!(room(&mut w), (5, false));
+        send(&mut w, &[0; 8]);
+        assert_eq!(w.receive(5).len(), 5);
+        w.dispatch();
+        assert_eq!(w.receive(5).len(), 1, "the limit applies to the rest");
+        w.pass(6_000);
+    }
+}
+
+#[test]
 fn only_credit_that_a_new_message_would_use_counts_as_room() {
     let limit = [(keys::MAX_LENGTH, "1"), (keys::OVERFLOW, "reject-publish")];
     let (mut w, mut a) = (world(&limit), Broker::new(1));

@@ -9,7 +9,7 @@ use tidemill_queue::{Grant, Listed, MessageState, Queue};
 use tidemill_record::Record;
 use tidemill_types::{GroupName, PartitionId};
 
-use super::{Coordinator, feed::FAR_BEHIND};
+use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
     access::RequestContext,
     api::{ListedMessage, MessagePage, ReceivedMessage},

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tidemill_queue::{Now, PartitionQueue, Reason, SkipReason};
 use tidemill_types::GroupName;
 
-use super::{Coordinator, feed::FAR_BEHIND};
+use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
     access::RequestContext,
     error::RequestError,

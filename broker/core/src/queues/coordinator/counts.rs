@@ -6,7 +6,7 @@ use tidemill_partition_log::OffsetSpec;
 use tidemill_queue::{PartitionQueue, Queue};
 use tidemill_types::{ErrorCode, GroupName, PartitionId, Subcode};
 
-use super::{Coordinator, feed::FAR_BEHIND};
+use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
     access::RequestContext,
     api::{DeleteConditions, Isolation, QueueAccounts, QueueStats},

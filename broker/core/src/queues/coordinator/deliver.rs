@@ -10,7 +10,7 @@ use tidemill_queue::{Action, Grant, GrantRequest, Now, Options, SettleError, Sto
 use tidemill_record::Record;
 use tidemill_types::PartitionId;
 
-use super::{Coordinator, feed::FAR_BEHIND};
+use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
     access::RequestContext,
     api::{Received, ReceivedMessage},
@@ -209,6 +209,7 @@ impl Coordinator {
                 self.metadata.wait_until(until, || self.catalog.is_replaced(queue)).await;
             });
             let key = activity.name.clone();
+            let _waiting = activity.waiting_receives.add(receive.max_messages.max(1).into());
             Ok(activity.handle.apply_when(ctx.deadline, ended, key, is_ready, operation).await?.flatten())
         })
     }

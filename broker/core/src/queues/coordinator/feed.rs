@@ -13,13 +13,12 @@ use super::{
     selection::{Selection, Selector},
 };
 use crate::{
-    access::RequestContext,
     api::Isolation,
     deadline::Deadline,
     error::RequestError,
     memory::Charge,
     queues::{
-        bodies::{offloaded, read::Read},
+        bodies::read::Read,
         catalog::{definition::Definition, start},
         headers,
         machines::{activity::Activity, feeds::Progress, machine::Changes},
@@ -39,10 +38,6 @@ const MAX_JOURNAL_BYTES: usize = 256 << 10;
 const POLL: Duration = Duration::from_secs(5);
 /// Feeds keep waiting for records this long after a request.
 const LINGER: Duration = Duration::from_secs(30);
-/// The longest that a request waits for the feeds to catch up.
-const CATCH_UP: Duration = Duration::from_secs(10);
-/// A receive does not wait for a feed that is more records behind than this.
-pub(super) const FAR_BEHIND: u64 = 20_000;
 
 impl Coordinator {
     /// Starts the feed of a partition unless it runs. If no request wants it, it ends once it has caught up.
@@ -73,115 +68,6 @@ impl Coordinator {
         activity.feeds.lock().wanted_until = Some(Instant::now() + LINGER);
         queue.log_partitions().map(|id| self.feed(activity, id)).collect()
     }
-
-    /// Waits for a while until the queue has read everything that was appended before the call, except from partitions in
-    /// which it is more than `max_lag` records behind or has a full index. Messages whose records were deleted leave the queue.
-    /// Returns the end of each partition.
-    pub(super) async fn catch_up(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        activity: &Arc<Activity>,
-        queue: &Definition,
-        max_lag: u64,
-    ) -> Vec<Result<(PartitionId, u64), RequestError>> {
-        self.wait_for_feeds(ctx, activity, queue, max_lag, None).await
-    }
-
-    /// [`Self::catch_up`] before a delivery, which does not wait for feeds that are waiting for the bucket. If there are any, it
-    /// extends `wait`, so that they get their time unless other messages arrive. Returns how long to wait for messages.
-    pub(super) async fn catch_up_to_deliver(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        activity: &Arc<Activity>,
-        queue: &Definition,
-        wait: Deadline,
-    ) -> Deadline {
-        let patience = ctx.deadline.at_most(offloaded::PATIENCE);
-        // A partition that does not respond must not keep the others from being served.
-        let _ends = self.wait_for_feeds(ctx, activity, queue, FAR_BEHIND, Some(patience)).await;
-        let mut feeds = activity.feeds.lock();
-        feeds.stalled.retain(|id, _| queue.topic(id.topic).is_some());
-        if feeds.stalled.is_empty() {
-            return wait;
-        }
-        let extended = catch_up_deadline(ctx);
-        if wait.remaining() < extended.remaining() { extended } else { wait }
-    }
-
-    /// From `bucket_patience` on, it does not wait for feeds that are waiting for the bucket.
-    async fn wait_for_feeds(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        activity: &Arc<Activity>,
-        queue: &Definition,
-        max_lag: u64,
-        bucket_patience: Option<Deadline>,
-    ) -> Vec<Result<(PartitionId, u64), RequestError>> {
-        let mut cursors = self.follow(activity, queue).into_iter();
-        let extents = self.bodies.extents(ctx, queue).await;
-        let deadline = catch_up_deadline(ctx);
-        let mut results = Vec::with_capacity(extents.len());
-        for extent in extents {
-            let end =
-                extent.and_then(|(id, offsets)| activity.trim(id, offsets.start).map(|()| (id, offsets.end)));
-            if let (Some(mut cursor), &Ok((id, end))) = (cursors.next(), &end) {
-                // A feed that is far behind is awaited only for its next read.
-                let mut first = None;
-                let mut done = move |progress: &Progress| {
-                    progress.paused
-                        || progress.cursor.is_some_and(|at| {
-                            at >= end || (*first.get_or_insert(at) != at && end - at > max_lag)
-                        })
-                };
-                let mut stalled = None;
-                if !done(&cursor.borrow()) {
-                    let feed = cursor.clone();
-                    let stall = Box::pin(self.find_stall(activity, queue, (id, feed), bucket_patience));
-                    tokio::select! {
-                        biased;
-                        _ = async { cursor.wait_for(done).await.is_ok() } => {}
-                        at = stall => stalled = Some(at),
-                        () = deadline.wait() => {}
-                    }
-                }
-                if bucket_patience.is_some() {
-                    activity.feeds.lock().note_stall(id, stalled);
-                }
-            }
-            results.push(end);
-        }
-        results
-    }
-
-    /// Resolves with the feed's cursor once it is found waiting for the bucket, and never without `patience`.
-    async fn find_stall(
-        &self,
-        activity: &Activity,
-        queue: &Definition,
-        (id, feed): (PartitionId, watch::Receiver<Progress>),
-        patience: Option<Deadline>,
-    ) -> Option<u64> {
-        let Some(patience) = patience else { return std::future::pending().await };
-        let cursor = || feed.borrow().cursor;
-        let at = cursor();
-        if activity.feeds.lock().stalled.get(&id) == Some(&at) {
-            return at;
-        }
-        patience.wait().await;
-        let searches = matches!(queue.record.config.start_at, Some(StartAt::Timestamp(_)));
-        loop {
-            let at = cursor();
-            if (at.is_some() || searches) && self.bodies.bucket_only_end(id, at.unwrap_or(0)).await.is_some()
-            {
-                return at;
-            }
-            tokio::time::sleep(offloaded::PATIENCE).await;
-        }
-    }
-}
-
-fn catch_up_deadline(ctx: &RequestContext) -> Deadline {
-    ctx.deadline.at_most(ctx.deadline.remaining().map_or(CATCH_UP, |left| CATCH_UP.min(left / 2)))
 }
 
 /// What a feed does before its next read.
@@ -443,7 +329,11 @@ impl Feed {
     /// records can join the following one.
     async fn index(&self, step: Step, options: Arc<Options>) -> Result<Option<(u64, Next)>, RequestError> {
         let (id, can_store) = (self.id, !self.activity.handle.disks_are_full());
+        let waiting = self.activity.waiting_receives.clone();
         let indexed = self.activity.apply_ahead(step_context().deadline, move |machine, name, now| {
+            if let Some(queue) = machine.store.queue_mut(&name) {
+                waiting.report(queue, &options);
+            }
             let mut stores = false;
             let outcome = machine.with_memory(&name, id, |partition| {
                 let next = step.add_to(partition, &options, now);

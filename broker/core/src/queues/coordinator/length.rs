@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidemill_queue::Admission;
 use tidemill_types::{GroupName, TopicId};
 
-use super::{Coordinator, counts, feed::FAR_BEHIND};
+use super::{Coordinator, catch_up::FAR_BEHIND, counts};
 use crate::{
     access::RequestContext,
     error::RequestError,
@@ -46,10 +46,12 @@ impl Coordinator {
         activity: &Arc<Activity>,
     ) -> Result<Measured, RequestError> {
         let (Definition { options, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
+        let waiting = activity.waiting_receives.clone();
         let measured = activity.apply(ctx.deadline, move |machine, name, now| {
             let unread = counts::accounts(machine.store.queue(&name), ends.into_iter()).stats.unread;
             let mut measured = machine.store.queue_mut(&name).map_or_else(Measured::default, |queue| {
                 queue.advance(&options, now);
+                waiting.report(queue, &options);
                 Measured { length: queue.length(), consumers: queue.consumer_room(unread, &options, now) }
             });
             measured.length.messages += unread;

@@ -6,7 +6,7 @@ use tidemill_queue::{Now, PartitionQueue, Reason, Runs};
 use tidemill_record::Record;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
-use super::{Coordinator, feed::FAR_BEHIND};
+use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
     access::RequestContext,
     error::RequestError,

@@ -1,6 +1,7 @@
 //! What requests do at a queue's coordinator.
 
 mod browse;
+mod catch_up;
 mod chosen;
 pub(super) mod counts;
 mod deliver;

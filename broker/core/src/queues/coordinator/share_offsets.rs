@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::PartitionId;
 
-use super::{Coordinator, feed::FAR_BEHIND};
+use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
     access::RequestContext,
     api::{Isolation, ShareOffset},

@@ -98,6 +98,7 @@ impl Coordinator {
             let is_ready = move |machine: &QueueMachine| {
                 ids.iter().find_map(|id| machine.store.partition(&name, *id)?.next_priority(&options))
             };
+            let _waiting = activity.waiting_receives.add(grant.max as u64);
             match wait.bound(activity.handle.park(activity.name.clone(), is_ready)).await {
                 Ok(ready) => ready?,
                 Err(_) => return Ok(Vec::new()),

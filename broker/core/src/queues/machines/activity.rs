@@ -16,6 +16,7 @@ use super::{
     Machines,
     feeds::Feeds,
     machine::{Changes, Opening, QueueMachine, queue_time},
+    waiting::WaitingReceives,
     withheld::Withheld,
 };
 use crate::{
@@ -54,6 +55,7 @@ pub(in crate::queues) struct Activity {
     pub(in crate::queues) moves_blocked: tokio::sync::watch::Sender<bool>,
     /// The average size of the messages that were delivered last, or 0.
     pub(in crate::queues) message_bytes: AtomicUsize,
+    pub(in crate::queues) waiting_receives: WaitingReceives,
     _memory: Charge,
 }
 
@@ -243,6 +245,7 @@ impl Machines {
             mover: Arc::default(),
             moves_blocked: tokio::sync::watch::Sender::new(false),
             message_bytes: AtomicUsize::new(0),
+            waiting_receives: WaitingReceives::default(),
         });
         active.insert(name.clone(), Arc::downgrade(&activity));
         activity

@@ -8,6 +8,7 @@ pub(super) mod machine;
 mod reports;
 mod run;
 mod sessions;
+mod waiting;
 pub(super) mod withheld;
 
 use std::sync::Arc;

@@ -79,9 +79,11 @@ impl TemporaryQueues {
         let records: Vec<_> = put.records.into_iter().map(|record| messages::copy(record, now_ms)).collect();
         let is_reply =
             GeneratedName::parse(name.as_str()).is_some_and(|parts| parts.sharing == Sharing::Reply);
+        let waiting = activity.waiting_receives.clone();
         let added = activity.update(ctx.deadline, move |store, name, now| {
             // A queue for replies keeps no backlog.
             let queue = store.queue_mut(name).filter(|queue| !is_reply || queue.consumer_count() > 0)?;
+            waiting.report(queue, &hosted.options);
             Some(hosted.put(queue, records, now))
         });
         added.await?.ok_or_else(|| unknown_queue(name))?

@@ -1,0 +1,35 @@
+//! Counts the room of the receives that wait for a queue's messages. A length limit does not apply to what they will take.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+use tidemill_queue::{Options, Queue};
+
+/// The sum for one queue. Clones share it.
+#[derive(Clone, Default)]
+pub(in crate::queues) struct WaitingReceives(Arc<AtomicU64>);
+
+/// One receive's part, until it is dropped.
+pub(in crate::queues) struct Waiting<'a>(&'a WaitingReceives, u64);
+
+impl WaitingReceives {
+    pub(in crate::queues) fn add(&self, max_messages: u64) -> Waiting<'_> {
+        self.0.fetch_add(max_messages, Ordering::Relaxed);
+        Waiting(self, max_messages)
+    }
+
+    /// Passes the sum to the queue's state, if it has a length limit.
+    pub(in crate::queues) fn report(&self, queue: &mut Queue, options: &Options) {
+        if options.has_length_limit() {
+            queue.set_waiting_receives(self.0.load(Ordering::Relaxed), options);
+        }
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(self.1, Ordering::Relaxed);
+    }
+}
