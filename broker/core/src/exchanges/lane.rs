@@ -38,7 +38,8 @@ const BATCH_BYTES: usize = 1 << 20;
 /// How long one batch is retried while its destination has no owner or too few bookies, if its client is told the outcome.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long batches that wait for memory, disk space or their destination are retried after the publisher is
-/// dropped, and after its latest copy was stored. While disks are full, those of a client that is not told have no limit.
+/// dropped, and after its latest copy was stored. Those of a client that is not told have no limit, unless other
+/// publishers need their memory and the disks are not full.
 const LINGER: Duration = Duration::from_secs(30);
 
 /// What the copies of a message share.
@@ -168,7 +169,12 @@ impl Lanes {
     fn may_retry(&self) -> bool {
         let is_due = self.closed.lock().is_some_and(|closed| closed.retry_until.passed());
         !self.exchanges.node.stopping().is_cancelled()
-            && (!is_due || (self.is_forgotten() && self.has_full_disks()))
+            && (!is_due || (self.is_forgotten() && (self.has_spare_memory() || self.has_full_disks())))
+    }
+
+    fn has_spare_memory(&self) -> bool {
+        let pool = &self.exchanges.unfinished;
+        pool.used() <= pool.capacity() / 2 && !pool.is_exhausted()
     }
 
     /// Whether a copy that has failed with `error` is written again.
