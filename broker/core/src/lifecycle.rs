@@ -274,10 +274,7 @@ impl Lifecycle {
         let ledgers = LedgerClient::new(access.clone(), ledgers);
         let session = Arc::new(CurrentSession(client.clone()));
         let (log_config, memory) = (log_config(&config), self.slot.memory().clone());
-        let mut tier = bucket.as_ref().map(|bucket| bucket.for_logs(&config));
-        if let Some(tier) = &mut tier {
-            tier.config.uploads = tier.config.uploads.min(memory.max_uploads());
-        }
+        let tier = bucket.as_ref().map(|bucket| bucket.for_logs(&config));
         let logs = LogContext::with_memory(
             ledgers,
             access,

@@ -12,14 +12,14 @@ use std::{
 use tidemill_broker_core::{
     AuthMode, Broker, Deadline, RequestContext,
     api::Connection,
-    listener::{Meter, Operation},
+    listener::{Meter, Operation, SessionMemory},
 };
 use tidemill_kafka_wire::{ApiKey, RequestHeader};
 use tidemill_types::{
     ErrorCode,
     user::{Permission, ResourceKind},
 };
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 
 use crate::{
     codes::{self, Refusal},
@@ -44,8 +44,6 @@ pub(crate) struct Settings {
     /// The listener's operation for each API.
     pub(crate) operations: HashMap<ApiKey, Operation>,
     pub(crate) metrics: crate::metrics::ListenerMetrics,
-    /// What its share sessions may still use.
-    pub(crate) share_budget: Arc<Semaphore>,
     pub(crate) warnings: Warnings,
 }
 
@@ -57,6 +55,7 @@ pub(crate) struct Call {
     /// It has no deadline until [`Self::started`] or [`Self::with_timeout`].
     pub(crate) ctx: RequestContext,
     pub(crate) meter: Meter,
+    pub(crate) memory: Arc<SessionMemory>,
     /// The number of its connection.
     pub(crate) connection: Connection,
     pub(crate) refused_writes: Arc<RefusedWrites>,

@@ -214,6 +214,7 @@ impl Connection {
                 header,
                 ctx,
                 meter,
+                memory: self.session.memory().clone(),
                 connection,
                 refused_writes: Arc::clone(&refused_writes),
                 share_sessions: Arc::clone(&share_sessions),

@@ -10,7 +10,7 @@ use tidemill_broker_core::{
 use tidemill_kafka_wire::ApiKey;
 use tidemill_runtime::net::{self, tls::Protocol};
 
-use crate::{call::Settings, connection, metrics::ListenerMetrics, share_sessions, turn_away::Warnings};
+use crate::{call::Settings, connection, metrics::ListenerMetrics, turn_away::Warnings};
 
 /// Maximum number of open connections of one listener. Further ones are closed at once.
 const MAX_CONNECTIONS: usize = 10_000;
@@ -47,12 +47,10 @@ fn named(socket: net::Listener, name: ListenerName, config: &BrokerConfig) -> Fr
     Front::new(name.0, move |context| {
         let listener = Listener::new(policy(name), &context);
         let metrics = ListenerMetrics::register(&context.metrics, &member, name, listener.connections());
-        let share_budget = share_sessions::budget();
         let operations =
             ApiKey::ALL.iter().map(|api| (*api, listener.operation(&format!("{api:?}")))).collect();
         let warnings = Warnings::default();
-        let settings =
-            Arc::new(Settings { auto_create_topics, auth, operations, metrics, share_budget, warnings });
+        let settings = Arc::new(Settings { auto_create_topics, auth, operations, metrics, warnings });
         let slot = context.slot;
         listener.serve(socket, transport, move |session, socket| {
             connection::serve(session, socket, settings.clone(), slot.clone()).boxed()

@@ -7,11 +7,10 @@ use std::{
 };
 
 use tidemill_broker_core::{
-    Broker, Deadline, RequestContext, api::ShareHolder, limits::MAX_FETCH_PARTITIONS,
+    Broker, Deadline, RequestCharge, RequestContext, api::ShareHolder, limits::MAX_FETCH_PARTITIONS,
 };
 use tidemill_kafka_wire::Code;
 use tidemill_types::{GroupName, PartitionId};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::{call::Call, codes::Refusal};
 
@@ -21,17 +20,11 @@ pub(crate) const CLOSE: i32 = -1;
 /// A client has one session on a connection.
 const MAX_SESSIONS: usize = 16;
 const MAX_MEMBER_BYTES: usize = 128;
-/// The partitions in all sessions of a listener, which take about 32 MiB.
-const MAX_PARTITIONS: usize = 1 << 20;
-/// A session itself counts as this many partitions.
-const SESSION_WEIGHT: usize = 32;
+/// The memory of a session, and of each of its partitions.
+const SESSION_BYTES: usize = 1 << 10;
+const PARTITION_BYTES: usize = 32;
 /// Time to release the records of a session whose connection has closed. Otherwise their leases run out.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// What the sessions of a listener may use.
-pub(crate) fn budget() -> Arc<Semaphore> {
-    Arc::new(Semaphore::new(MAX_PARTITIONS))
-}
 
 pub(crate) struct Session {
     pub(crate) group: GroupName,
@@ -40,7 +33,7 @@ pub(crate) struct Session {
     /// How often it has asked for records.
     pub(crate) requests: u32,
     next_epoch: i32,
-    charge: OwnedSemaphorePermit,
+    charge: RequestCharge,
     /// Set while it may hold records.
     release: Option<(Arc<Broker>, RequestContext)>,
 }
@@ -53,12 +46,8 @@ fn limit_reached(why: String) -> Refusal {
     Refusal(Code::SHARE_SESSION_LIMIT_REACHED, why)
 }
 
-fn charge(call: &Call, partitions: usize) -> Result<OwnedSemaphorePermit, Refusal> {
-    let permit =
-        call.settings.share_budget.clone().try_acquire_many_owned(partitions.try_into().unwrap_or(u32::MAX));
-    permit.map_err(|_| {
-        limit_reached(format!("the share sessions of this listener have {MAX_PARTITIONS} partitions"))
-    })
+fn no_memory() -> Refusal {
+    limit_reached("the broker has no memory for the share sessions of this connection".to_owned())
 }
 
 impl Sessions {
@@ -94,7 +83,7 @@ impl Sessions {
                 partitions: BTreeSet::new(),
                 requests: 0,
                 next_epoch: OPEN,
-                charge: charge(call, SESSION_WEIGHT)?,
+                charge: call.memory.keep_open("share sessions", SESSION_BYTES).map_err(|_| no_memory())?,
                 release: None,
             }),
         };
@@ -125,7 +114,6 @@ impl Session {
     /// Adds and removes partitions. After an error it has none, and the client opens it again.
     pub(crate) fn update(
         &mut self,
-        call: &Call,
         added: impl Iterator<Item = PartitionId>,
         forgotten: impl Iterator<Item = PartitionId>,
     ) -> Result<(), Refusal> {
@@ -138,11 +126,8 @@ impl Session {
             let why = format!("a share session has at most {MAX_FETCH_PARTITIONS} partitions on a broker");
             return Err(Refusal(Code::INVALID_REQUEST, why));
         }
-        let (has, needs) = (self.charge.num_permits(), SESSION_WEIGHT + partitions.len());
-        if needs > has {
-            self.charge.merge(charge(call, needs - has)?);
-        } else {
-            drop(self.charge.split(has - needs));
+        if !self.charge.try_resize_spare(SESSION_BYTES + PARTITION_BYTES * partitions.len()) {
+            return Err(no_memory());
         }
         self.partitions = partitions;
         Ok(())
@@ -171,7 +156,7 @@ impl Drop for Session {
             return;
         };
         // The charge limits the number of these tasks.
-        let (group, holder, charge) = (self.group.clone(), self.holder, self.charge.split(SESSION_WEIGHT));
+        let (group, holder, charge) = (self.group.clone(), self.holder, self.charge.split(SESSION_BYTES));
         runtime.spawn(async move {
             release(&broker, &ctx, &group, holder).await;
             drop(charge);

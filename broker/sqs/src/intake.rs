@@ -14,7 +14,6 @@ use tidemill_broker_core::{
 };
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::ErrorCode;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::{
     body,
@@ -22,19 +21,15 @@ use crate::{
     service::UNCHARGED_BYTES,
 };
 
-/// The size of all bodies whose senders are not known yet.
-pub(crate) const UNVERIFIED_BYTES: usize = 32 << 20;
-/// How long such a body waits for room. It leaves time to read it before the connection must have authenticated.
+/// How long a body whose sender is not known yet waits for room. It leaves time to read it before the connection must have authenticated.
 const UNVERIFIED_WAIT: Duration = Duration::from_secs(3);
 
 /// Takes in one request.
 pub(crate) struct Intake<'a, 's> {
     pub(crate) request: &'a mut Request<'s>,
-    /// Has a permit for each of [`UNVERIFIED_BYTES`].
-    pub(crate) unverified: &'a Semaphore,
 }
 
-impl<'a> Intake<'a, '_> {
+impl Intake<'_, '_> {
     /// Authenticates the request, waits for its quotas without charging them, and returns the body.
     pub(crate) async fn run(mut self, head: &Parts, body: &mut Body) -> Result<(Vec<u8>, RequestCharge)> {
         let session = self.request.session();
@@ -93,14 +88,14 @@ impl<'a> Intake<'a, '_> {
     }
 
     /// A small body needs no room, so a client can authenticate however many large ones are pending.
-    async fn room_for(&self, size: usize) -> Result<Option<SemaphorePermit<'a>>> {
+    async fn room_for(&self, size: usize) -> Result<Option<RequestCharge>> {
         if size <= UNCHARGED_BYTES {
             return Ok(None);
         }
-        let room = self.unverified.acquire_many(u32::try_from(size).unwrap_or(u32::MAX));
+        let room = self.request.session().memory().reserve_unverified(size);
         match tokio::time::timeout(UNVERIFIED_WAIT, room).await {
-            Ok(Ok(room)) => Ok(Some(room)),
-            _ => Err(SqsError::new(
+            Ok(room) => Ok(Some(room)),
+            Err(_) => Err(SqsError::new(
                 Kind::ServiceUnavailable,
                 "Too many large requests on new connections are waiting for their signature check.",
             )),

@@ -16,7 +16,6 @@ use tidemill_broker_core::{
     listener::{self, Admitted, Operation, Session},
 };
 use tidemill_runtime::net::{self, tls::Peer};
-use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 use crate::{
@@ -25,7 +24,7 @@ use crate::{
     address::Endpoint,
     body,
     error::{Kind, Result, SqsError},
-    intake::{Intake, UNVERIFIED_BYTES},
+    intake::Intake,
     protocol::Protocol,
     server,
 };
@@ -41,7 +40,6 @@ struct Service {
     context: FrontContext,
     public_url: Option<String>,
     listen: String,
-    unverified: Semaphore,
     requests: Family<[(&'static str, &'static str); 2], Counter>,
 }
 
@@ -51,9 +49,7 @@ pub fn front(listener: net::Listener, config: &BrokerConfig) -> Front {
     let (name, public_url) = (config.name.clone(), config.sqs_public_url.clone());
     Front::new("SQS server", move |context: FrontContext| {
         let listen = listener.local_addr().to_string();
-        let unverified = Semaphore::new(UNVERIFIED_BYTES);
-        let service =
-            Service { context: context.clone(), public_url, listen, unverified, requests: Family::default() };
+        let service = Service { context: context.clone(), public_url, listen, requests: Family::default() };
         service.context.metrics.register("broker", &[("member", &name)], |registry| {
             registry.register("sqs_requests", "SQS requests by action and result", service.requests.clone());
         });
@@ -122,8 +118,7 @@ impl Service {
         check_head(head)?;
         let broker = self.context.slot.get()?;
         let session = pending.session();
-        let (bytes, charge) =
-            Intake { request: &mut *pending, unverified: &self.unverified }.run(head, body).await?;
+        let (bytes, charge) = Intake { request: &mut *pending }.run(head, body).await?;
         let protocol = Protocol::of(&head.headers);
         let request = protocol.decode(head, &bytes);
         *decoded = request.as_ref().ok().map(|(action, _)| *action);

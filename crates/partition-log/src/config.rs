@@ -51,6 +51,8 @@ pub struct PartitionLogConfig {
     pub compacted_ledger_bytes: u64,
     /// Bytes of the table of keys of the one compaction that runs at a time.
     pub compaction_keys_bytes: u64,
+    /// Memory for the idempotent producers of all partitions.
+    pub producer_bytes: u64,
     /// Bytes a second that compactions read and write.
     pub compaction_bytes_per_second: u64,
     /// Least and longest wait between tries of a metadata command or a recovery.
@@ -137,6 +139,7 @@ impl Default for PartitionLogConfig {
             delete_horizon: defaults::DELETE_HORIZON,
             compacted_ledger_bytes: defaults::COMPACTED_LEDGER_BYTES,
             compaction_keys_bytes: defaults::COMPACTION_KEYS_BYTES,
+            producer_bytes: crate::memory::UNLIMITED,
             compaction_bytes_per_second: defaults::COMPACTION_BYTES_PER_SECOND,
             retry: (Duration::from_millis(20), Duration::from_secs(1)),
         }

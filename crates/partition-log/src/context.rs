@@ -92,6 +92,9 @@ pub struct LogContext {
     /// Since when appends find the bookies' disks full: ms of the boot clock and one, 0 = they are not.
     pub(crate) full_since: AtomicU64,
     pub(crate) catch_up: Pool,
+    pub(crate) producers: Pool,
+    pub(crate) compaction_keys: Pool,
+    pub(crate) uploads: Pool,
     pub(crate) write_priority: Arc<WritePriority>,
     pub(crate) tail_cache: Arc<TailCache>,
     pub(crate) trims: Arc<Semaphore>,
@@ -137,7 +140,7 @@ impl LogContext {
         session: Arc<dyn OwnerSession>,
         config: PartitionLogConfig,
         bucket: Option<Bucket>,
-        LogMemory { in_flight, catch_up, tail_cache }: LogMemory,
+        LogMemory { in_flight, catch_up, tail_cache, producers, compaction_keys, uploads }: LogMemory,
     ) -> Arc<Self> {
         let tier = Tier::new(meta.clone(), bucket);
         let permits = |count: usize| Arc::new(Semaphore::new(count));
@@ -145,6 +148,9 @@ impl LogContext {
             source: Box::new(TieredSource { bookies: BookieSource(ledgers.clone()), tier: tier.clone() }),
             tier,
             in_flight,
+            producers,
+            compaction_keys,
+            uploads,
             failures: Failures::default(),
             calls: AtomicU64::new(0),
             full_since: AtomicU64::new(0),

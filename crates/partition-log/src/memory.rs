@@ -4,6 +4,9 @@ use tidemill_memory::Pool;
 
 use crate::PartitionLogConfig;
 
+/// A size that no pool reaches.
+pub(crate) const UNLIMITED: u64 = 1 << 50;
+
 /// The pools that partition logs use.
 #[derive(Clone, Debug)]
 pub struct LogMemory {
@@ -13,6 +16,12 @@ pub struct LogMemory {
     pub catch_up: Pool,
     /// The newest entries.
     pub tail_cache: Pool,
+    /// What partitions remember of idempotent producers.
+    pub producers: Pool,
+    /// The keys of the partition that is being compacted.
+    pub compaction_keys: Pool,
+    /// The buffers of uploads to the bucket.
+    pub uploads: Pool,
 }
 
 impl LogMemory {
@@ -22,6 +31,9 @@ impl LogMemory {
             in_flight: Pool::fixed(config.in_flight_bytes as u64),
             catch_up: Pool::fixed(config.catch_up_bytes as u64),
             tail_cache: Pool::fixed(config.tail_cache_bytes),
+            producers: Pool::fixed(config.producer_bytes),
+            compaction_keys: Pool::fixed(config.compaction_keys_bytes),
+            uploads: Pool::fixed(UNLIMITED),
         }
     }
 }

@@ -78,6 +78,8 @@ pub struct Coordinator {
     /// The oldest connection that may end each open transaction (T10). It is never stored.
     pub(crate) connections: BTreeMap<TransactionalId, Connection>,
     effects: Effects,
+    /// The sum of [`Entry::memory`].
+    memory: usize,
 }
 
 impl Coordinator {
@@ -89,10 +91,14 @@ impl Coordinator {
 
     /// Applies one record of the log, in order.
     pub fn replay(&mut self, record: Record) {
-        for producer in self.entries.remove(&record.id).iter().flat_map(Entry::producer_ids) {
-            self.by_producer.remove(&producer);
+        if let Some(old) = self.entries.remove(&record.id) {
+            self.memory -= old.memory(&record.id);
+            for producer in old.producer_ids() {
+                self.by_producer.remove(&producer);
+            }
         }
         if let Some(entry) = record.entry {
+            self.memory += entry.memory(&record.id);
             self.by_producer.extend(entry.producer_ids().map(|producer| (producer, record.id.clone())));
             self.entries.insert(record.id, entry);
         }
@@ -126,6 +132,12 @@ impl Coordinator {
     /// All ids in order: what a replay of the log gives.
     pub fn entries(&self) -> impl ExactSizeIterator<Item = (&TransactionalId, &Entry)> {
         self.entries.iter()
+    }
+
+    /// An estimate of the bytes that the ids take in memory.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        self.memory
     }
 
     /// The ids with a transaction that is open or waits for markers.

@@ -6,13 +6,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     AbortReason, Decision, Flow, LAST_EPOCH, Marker, Participant, Producer, TransactionError,
-    TransactionOutcome, TransactionState,
+    TransactionOutcome, TransactionState, TransactionalId,
 };
 
 /// Outcomes that are kept of the current producer's transactions.
 const RECENT_OUTCOMES: usize = 8;
 /// Outcomes that are kept for replaced producers: two for each.
 const REPLACED_OUTCOMES: usize = 128;
+/// The memory of an entry in maps that are half full, and that of each outcome or participant.
+const ENTRY_BYTES: usize = 512;
+const ITEM_BYTES: usize = 64;
 
 /// Everything that is stored about a transactional id.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -51,6 +54,13 @@ pub struct Transaction {
 }
 
 impl Entry {
+    /// An estimate of its bytes in a coordinator, with the entries of the indexes.
+    pub(crate) fn memory(&self, id: &TransactionalId) -> usize {
+        let participants = self.transaction.as_ref().map_or(0, |transaction| transaction.participants.len());
+        let outcomes = self.recent.len() + self.replaced.len();
+        ENTRY_BYTES + 2 * id.as_str().len() + ITEM_BYTES * (participants + outcomes)
+    }
+
     pub(crate) fn new(producer: Producer, flow: Flow, timeout_ms: u32) -> Self {
         Self {
             producer,

@@ -31,6 +31,9 @@ pub enum TransactionError {
     /// The coordinator is full.
     #[error("a coordinator holds at most {0} transactional ids")]
     TooManyIds(usize),
+    /// The caller has no memory for another id.
+    #[error("the broker has no memory for more transactional ids: reuse ids, or raise memory-bytes")]
+    NoMemory,
     /// A field has an invalid value.
     #[error("invalid {field}: expected {allowed}")]
     Invalid {
@@ -52,7 +55,7 @@ impl TransactionError {
             Self::InvalidState(_) => ErrorCode::InvalidTransactionState,
             Self::Completing => ErrorCode::ConcurrentTransactions,
             Self::ReplacedConnection | Self::NeedsProducerId => ErrorCode::NotReady,
-            Self::TooManyIds(_) => ErrorCode::Overloaded,
+            Self::TooManyIds(_) | Self::NoMemory => ErrorCode::Overloaded,
             Self::Invalid { .. } => ErrorCode::InvalidArgument,
         }
     }

@@ -41,8 +41,10 @@ impl Control {
                 return Err(RequestError::deadline_not_written());
             }
             let (mut results, mut valid, mut applied) = (Vec::new(), Vec::new(), Vec::new());
+            let mut added = 0;
             for (position, spec) in specs.into_iter().enumerate() {
-                match Box::pin(self.validate_spec(ctx, spec)).await {
+                let spec = Box::pin(self.validate_spec(ctx, spec)).await;
+                match spec.and_then(|spec| self.check_memory(&spec, &mut added).map(|()| spec)) {
                     Ok(spec) => valid.push((position, spec)),
                     Err(e) => results.push((position, Err(e))),
                 }
@@ -92,6 +94,17 @@ impl Control {
             claim: spec.claim,
             adoption: spec.adoption,
         })
+    }
+
+    /// Adds the new partitions of `spec` to `added`, unless there is no memory for them all.
+    fn check_memory(&self, spec: &TopicWish, added: &mut u64) -> Result<(), RequestError> {
+        let old = self.metadata.mirror().table().topic_by_name(&spec.name).map_or(0, |old| old.partitions);
+        if spec.partitions > old {
+            let sum = *added + u64::from(spec.partitions - old);
+            self.metadata.check_memory_for_partitions(sum)?;
+            *added = sum;
+        }
+        Ok(())
     }
 
     /// Waits for this broker to see the changes, and then for owners. The results say how many partitions still have none.

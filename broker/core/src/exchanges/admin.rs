@@ -142,6 +142,9 @@ impl Exchanges {
             authorize(ctx, Permission::Manage, Resource::Exchange(name.as_str()))?;
             config.check().map_err(|e| invalid(&e))?;
             self.authorize_alternate(ctx, &name, &config)?;
+            if self.find_in_mirror(name.as_str()).is_none() {
+                self.metadata.check_memory_for("exchanges")?;
+            }
             let action = format!("apply exchange {name}");
             let change = RoutingChange::ApplyExchange { name, config, claim, adoption, version };
             self.change(ctx, &action, change, dry_run).await

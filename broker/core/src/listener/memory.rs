@@ -64,6 +64,12 @@ impl SessionMemory {
         self.reserve_request(bytes, deadline).await
     }
 
+    /// Waits for the memory of a body that must be read before its sender can be authenticated. It has a pool of its own, so that
+    /// strangers take nothing from users.
+    pub fn reserve_unverified(&self, bytes: usize) -> BoxFuture<'_, Charge> {
+        Box::pin(self.memory.pools().unverified_requests.charge(None, bytes))
+    }
+
     /// An empty charge for requests whose total size is not known in advance, such as interleaved messages.
     #[must_use]
     pub fn for_requests(&self) -> Charge {

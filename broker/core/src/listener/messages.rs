@@ -1,7 +1,7 @@
 //! Quotas for a protocol whose requests and responses are streams of messages on a shared connection.
 //!
-//! A waiting message stays in the connection's flow-control window, which slows the client and takes none of the broker's
-//! memory. Reads wait for the quota of bytes out in the core's operations.
+//! A waiting message stays in the connection's flow-control window, which slows the client.
+//! Reads wait for the quota of bytes out in the core's operations.
 
 use std::time::Duration;
 

@@ -54,13 +54,17 @@ impl Session {
             client.add_user(principal.name());
             admission.grant();
         }
+        let memory = Arc::new(SessionMemory::new(listener.slot.memory().clone()));
         Self {
-            memory: Arc::new(SessionMemory::new(listener.slot.memory().clone())),
+            window: Window::new(
+                listener.slot.memory().pools().waiting_requests.clone(),
+                memory.holder().clone(),
+            ),
+            memory,
             _charge: charge,
             login: watch::Sender::new(open.clone().unwrap_or_default()),
             certificate_expiry: watch::Sender::new(None),
             users: Mutex::default(),
-            window: Window::default(),
             listener,
             info,
             client,

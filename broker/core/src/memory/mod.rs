@@ -15,6 +15,8 @@ pub use self::table::{budget_within, max_resident_bytes};
 pub(crate) use self::{records::record_bytes, table::Pools};
 use crate::{access::RequestContext, config::BrokerConfig, deadline::Deadline, error::RequestError};
 
+/// The memory of a partition log with an open ledger, without its records.
+pub(crate) const LOG_BYTES: usize = 4 << 10;
 const MIN_STREAM_CREDIT: usize = 64 << 10;
 
 /// The memory of a request. A client that stalls before [`Charge::unwatch`] is disconnected when others need the memory.
@@ -30,13 +32,15 @@ pub struct Memory {
     wait: Duration,
     /// Held for the cache of blocks from the bucket.
     bucket_cache: Mutex<Share>,
+    bookie_backlog: Mutex<Share>,
 }
 
 impl Memory {
     pub(crate) fn new(config: &BrokerConfig) -> Self {
         let pools = Pools::new(config);
         let bucket_cache = Mutex::new(Share::new(pools.bucket_cache.clone()));
-        Self { pools, wait: config.produce_wait(), bucket_cache }
+        let bookie_backlog = Mutex::new(Share::new(pools.bookie_backlog.clone()));
+        Self { pools, wait: config.produce_wait(), bucket_cache, bookie_backlog }
     }
 
     pub(crate) fn pools(&self) -> &Pools {
@@ -44,8 +48,15 @@ impl Memory {
     }
 
     pub(crate) fn for_logs(&self) -> LogMemory {
-        let Pools { writes, catch_up, tail_cache, .. } = &self.pools;
-        LogMemory { in_flight: writes.clone(), catch_up: catch_up.clone(), tail_cache: tail_cache.clone() }
+        let pools = &self.pools;
+        LogMemory {
+            in_flight: pools.writes.clone(),
+            catch_up: pools.catch_up.clone(),
+            tail_cache: pools.tail_cache.clone(),
+            producers: pools.producers.clone(),
+            compaction_keys: pools.compaction_keys.clone(),
+            uploads: pools.uploads.clone(),
+        }
     }
 
     /// Returns the size of the cache of blocks from the bucket, and takes it from the budget unless it has memory of its own.
@@ -65,12 +76,12 @@ impl Memory {
 
     /// The most that the broker keeps for a bookie that is behind the ack quorum. It must exceed the writes in flight.
     pub(crate) fn max_bookie_backlog(&self) -> u64 {
-        2 * self.pools.writes.capacity()
+        self.pools.bookie_backlog.capacity()
     }
 
-    /// How many uploads to the bucket may run at once. Each has two parts of 16 MiB.
-    pub(crate) fn max_uploads(&self) -> usize {
-        usize::try_from(self.pools.writes.capacity() >> 25).unwrap_or(usize::MAX).max(1)
+    /// Records what the slowest bookie has not stored yet. The writes in flight are a part of that, and have their own pool.
+    pub(crate) fn note_bookie_backlog(&self, bytes: u64) {
+        self.bookie_backlog.lock().set(bytes.saturating_sub(self.pools.writes.used()));
     }
 
     /// The most memory that the items of one request may take. Beyond the capacity of their pool, the request runs alone.

@@ -38,7 +38,7 @@ pub const fn budget_within(limit: u64) -> u64 {
 }
 
 macro_rules! pools {
-    ($($(#[$doc:meta])* $name:ident: $kind:expr, $guaranteed:expr, $capacity:expr, $per_holder:expr, $set_aside:expr;)*) => {
+    ($($(#[$doc:meta])* $name:ident: $kind:expr, $guaranteed:expr, $capacity:expr, $per_holder:expr, $set_aside:expr $(, $adjust:expr)?;)*) => {
         /// The pools of a broker.
         #[derive(Debug)]
         pub(crate) struct Pools {
@@ -49,8 +49,13 @@ macro_rules! pools {
             pub(super) fn new(config: &BrokerConfig) -> Self {
                 let reserve = TOTAL - (0 $(+ $guaranteed + $set_aside)*);
                 let budget = Budget::new(config.memory_bytes / PARTS * reserve);
-                let pool = |name, kind, parts| budget.pool(spec(config, name, kind, parts));
-                Self { $($name: pool(stringify!($name), $kind, [$guaranteed, $capacity, $per_holder, $set_aside]),)* }
+                Self {
+                    $($name: {
+                        let spec = spec(config, stringify!($name), $kind, [$guaranteed, $capacity, $per_holder, $set_aside]);
+                        $(let spec = $adjust(spec, config);)?
+                        budget.pool(spec)
+                    },)*
+                }
             }
 
             pub(crate) fn all(&self) -> Vec<Pool> {
@@ -61,18 +66,20 @@ macro_rules! pools {
 }
 
 // The numbers are 128ths of `memory-bytes`: what a pool is guaranteed, what it can reach by borrowing, the most for one holder,
-// and what it sets aside for holders that have very little. `spec` has the exceptions.
+// and what it sets aside for holders that have very little. A function in the last column adjusts them.
 pools! {
     /// Topics, partitions, queues, exchanges and bindings, without their messages.
     objects: Work, 2, 96, 96, 0;
     /// Open connections. Each listener is a holder.
-    connections: Work, 4, 96, 64, 0;
+    connections: Work, 4, 96, 64, 0, guarantee_more::<BASE_CONNECTION_BYTES>;
     /// What clients keep open on their connections: channels, consumers, streams and running requests.
-    channels: Work, 2, 32, 16, 2;
+    channels: Work, 2, 32, 16, 2, guarantee_more::<BASE_CHANNEL_BYTES>;
     /// Request bodies, until they are answered or count as writes.
     requests: Transfer(Inbound), 4, 32, 16, 2;
-    /// Requests that wait for that memory in a transport which has received them already.
+    /// Requests that wait for that memory, or for a quota, in a transport which has received them already.
     waiting_requests: Work, 1, 32, 16, 0;
+    /// Request bodies that must be read before their sender can be authenticated.
+    unverified_requests: Work, 0, 4, 4, 0;
     /// What the clients of produce streams may send ahead.
     stream_credit: Work, 1, 32, 16, 0;
     /// The items of requests with so many that they take far more memory than their bodies.
@@ -83,6 +90,8 @@ pools! {
     responses: Transfer(Outbound), 6, 32, 16, 2;
     /// Writes that the bookies have not acknowledged.
     writes: Work, 8, 32, 32, 0;
+    /// Acknowledged writes that a slow bookie still has to store.
+    bookie_backlog: Work, 0, 64, 64, 0;
     /// The newest records of all partitions.
     tail_cache: Cache, 4, 32, 32, 0;
     /// Reads from bookies for consumers that are behind.
@@ -91,6 +100,10 @@ pools! {
     bucket_cache: Work, 0, 16, 16, 0;
     /// Finished reads from the bucket that a fetch has not collected.
     bucket_reads: Work, 0, 4, 4, 0;
+    /// The buffers of uploads to the bucket.
+    uploads: Work, 0, 32, 32, 0;
+    /// The keys of the partition that is being compacted.
+    compaction_keys: Work, 0, 16, 16, 0;
     /// The responses of mirrors' sources.
     mirror_sources: Work, 1, 16, 16, 0;
     /// `Publish` requests of the Messages service.
@@ -100,19 +113,23 @@ pools! {
     /// Messages that were published to exchanges and are not stored yet.
     exchanges: Work, 2, 16, 4, 1;
     /// The offsets and members of consumer groups. Each user is a holder.
-    groups: Work, 8, 64, 16, 0;
+    groups: Work, 8, 64, 16, 0, at_least::<MIN_GROUP_BYTES>;
+    /// What partitions remember of idempotent producers. Each partition has a share.
+    producers: Work, 2, 96, 48, 0;
+    /// Transactional ids and their open transactions.
+    transactional_ids: Work, 1, 32, 32, 0;
     /// The indexes and deliveries of queues.
     queue_state: Work, 6, 32, 16, 0;
     /// Large reads with which queues fill their indexes.
     queue_reads: Work, 1, 4, 4, 0;
     /// The bodies of messages that queues are about to deliver.
-    body_cache: Cache, 4, 4, 4, 0;
+    body_cache: Cache, 4, 4, 4, 0, at_least::<MIN_BODY_CACHE_BYTES>;
     /// Temporary queues, without their messages.
     temporary_queues: Work, 1, 16, 12, 1;
     /// The messages of temporary queues. Each queue is a holder.
     temporary_messages: Work, 1, 72, 36, 2;
     /// Deduplication ids.
-    deduplication: Work, 2, 32, 16, 0;
+    deduplication: Work, 2, 32, 16, 0, with_released_window;
     /// Writes that wait for their deduplication.
     deduplicated_writes: Work, 1, 4, 4, 0;
 }
@@ -120,25 +137,28 @@ pools! {
 fn spec(config: &BrokerConfig, name: &'static str, kind: PoolKind, parts: [u64; 4]) -> PoolSpec {
     let [guaranteed, capacity, per_holder, set_aside] =
         parts.map(|parts| config.memory_bytes / PARTS * parts);
-    let (capacity, per_holder) = match name {
-        "body_cache" => (capacity.max(MIN_BODY_CACHE_BYTES), per_holder),
-        "groups" => (capacity.max(MIN_GROUP_BYTES), per_holder.max(MIN_GROUP_BYTES / 2)),
-        // A window cannot continue in the log, so its size limits the rate of sends. Commit 27bdf8e allowed 3 million ids in
-        // each partition, and the default budget must hold that for three of them.
-        "deduplication" if config.memory_bytes >= defaults::BROKER_MEMORY => (4 * capacity, 4 * per_holder),
-        _ => (capacity, per_holder),
-    };
-    let guaranteed = match name {
-        "connections" => guaranteed + BASE_CONNECTION_BYTES,
-        "channels" => guaranteed + BASE_CHANNEL_BYTES,
-        _ => guaranteed,
-    };
     PoolSpec { name, kind, guaranteed, capacity, per_holder, set_aside }
+}
+
+fn guarantee_more<const BYTES: u64>(spec: PoolSpec, _: &BrokerConfig) -> PoolSpec {
+    PoolSpec { guaranteed: spec.guaranteed + BYTES, ..spec }
+}
+
+fn at_least<const BYTES: u64>(spec: PoolSpec, _: &BrokerConfig) -> PoolSpec {
+    PoolSpec { capacity: spec.capacity.max(BYTES), per_holder: spec.per_holder.max(BYTES / 2), ..spec }
+}
+
+/// A window cannot continue in the log, so its size limits the rate of sends. Commit 27bdf8e allowed 3 million ids in each
+/// partition, and the default budget must hold that for three of them.
+fn with_released_window(spec: PoolSpec, config: &BrokerConfig) -> PoolSpec {
+    let factor = if config.memory_bytes >= defaults::BROKER_MEMORY { 4 } else { 1 };
+    PoolSpec { capacity: factor * spec.capacity, per_holder: factor * spec.per_holder, ..spec }
 }
 
 #[cfg(test)]
 mod tests {
     use tidemill_memory::{Charge, Holder};
+    use tidemill_partition_log::producers::{MAX_PRODUCERS, PRODUCER_BYTES};
 
     use super::*;
 
@@ -164,7 +184,7 @@ mod tests {
             let used: u64 = all.iter().map(Pool::used).sum();
             // A pool without a guarantee still accepts one charge.
             let total = memory_bytes / 8 * 11 + BASE_CONNECTION_BYTES + BASE_CHANNEL_BYTES;
-            assert!(used.abs_diff(total) <= 4 * STEP as u64, "{used} of {memory_bytes}");
+            assert!(used.abs_diff(total) <= 8 * STEP as u64, "{used} of {memory_bytes}");
             assert!(used + BASE_BYTES / 4 * 3 < max_resident_bytes(memory_bytes));
         }
     }
@@ -209,6 +229,12 @@ mod tests {
             (256 << 20, 256 << 20, 640 << 20)
         );
         assert_eq!((queue_state.limit(0), deduplication.limit(0)), (128 << 20, 512 << 20));
+    }
+
+    #[test]
+    fn the_default_budget_holds_the_most_producers_of_a_partition() {
+        let most = (MAX_PRODUCERS * PRODUCER_BYTES) as u64;
+        assert!(pools(defaults::BROKER_MEMORY).producers.limit(most) > most);
     }
 
     #[test]

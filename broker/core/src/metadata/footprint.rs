@@ -1,9 +1,9 @@
 //! Charges the objects in the mirror of the metadata to the broker's memory.
 
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, MemberRole};
 
 use super::Metadata;
-use crate::error::RequestError;
+use crate::{error::RequestError, memory::LOG_BYTES};
 
 /// A topic, a group or an exchange, with its name, its settings and its entries in indexes.
 const RECORD_BYTES: usize = 1_280;
@@ -28,9 +28,19 @@ impl Metadata {
 
     /// Refuses to create an object while those that exist use all of their memory. `what` names its kind, in the plural.
     pub(crate) fn check_memory_for(&self, what: &str) -> Result<(), RequestError> {
+        self.check_memory(what, 0)
+    }
+
+    /// Refuses `more` partitions unless each broker has memory for its part of them.
+    pub(crate) fn check_memory_for_partitions(&self, more: u64) -> Result<(), RequestError> {
+        let brokers = self.mirror.table().members_of(MemberRole::Broker).count().max(1);
+        self.check_memory("topics and partitions", more * (PARTITION_BYTES + LOG_BYTES / brokers) as u64)
+    }
+
+    fn check_memory(&self, what: &str, bytes: u64) -> Result<(), RequestError> {
         self.charge_objects();
         let pool = &self.node.pools().objects;
-        if pool.used() < pool.capacity() {
+        if pool.used() + bytes < pool.capacity() {
             return Ok(());
         }
         let why = format!(

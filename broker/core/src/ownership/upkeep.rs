@@ -10,9 +10,7 @@ use tidemill_runtime::MirrorRules;
 use tidemill_types::{PartitionId, TopicConfig, TopicId, Version};
 
 use super::Ownership;
-
-/// The memory of a partition log with an open ledger, without its records.
-const LOG_BYTES: usize = 4 << 10;
+use crate::memory::LOG_BYTES;
 
 /// Runs each serving log's maintenance and updates the metrics. Returns the partitions whose logs were dropped.
 pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
@@ -42,6 +40,7 @@ pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
     m.degraded_ledgers.set(degraded.into());
     ownership.memory.lock().set(memory);
     ownership.metadata.charge_objects();
+    ownership.node.memory().note_bookie_backlog(ownership.logs.ledgers.largest_backlog());
     ownership.logs.fit_tail_cache();
     m.tail_cache_bytes.set(ownership.logs.tail_cache_bytes());
     let (hits, misses) = ownership.logs.tail_cache_reads();

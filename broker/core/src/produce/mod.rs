@@ -9,6 +9,7 @@ mod full;
 mod idempotence;
 mod lane;
 mod pause;
+mod read_ahead;
 mod room;
 mod routed;
 mod stream;

@@ -26,6 +26,7 @@ use super::{
     append::{Append, InFlight, Usage},
     enrolling::Enrolling,
     lane::{Frame, Item, Lane, State},
+    read_ahead::ReadAhead,
     topic_cache::TopicCache,
 };
 use crate::{
@@ -61,6 +62,7 @@ impl Writes {
         streams.inc();
         let session = Session {
             in_flight: InFlight::new(self),
+            unread: ReadAhead::new(self.node.pools().waiting_requests.empty(ctx.holder.as_ref())),
             credit: self.node.memory().stream_credit(self.node.config().stream_credit_bytes),
             writes: self.clone(),
             ctx,
@@ -114,7 +116,7 @@ enum Held {
     Failed(Topic, PartitionId, Frame, RequestError),
 }
 
-/// Why no further frame is read.
+/// Why no further frame is processed.
 enum Blocked {
     Credit(Validated),
     Budget(Validated, Reserving),
@@ -128,13 +130,14 @@ struct Session {
     lanes: HashMap<PartitionId, (Topic, Lane<LogHandle, LaneResult>)>,
     heads: FuturesUnordered<Head>,
     blocked: Option<Blocked>,
-    /// A frame that waits to learn whether the queues of its topic have room. No further frame is read meanwhile.
+    /// A frame that waits to learn whether the queues of its topic have room. No further frame is processed meanwhile.
     admitting: Option<(Validated, BoxFuture<'static, Admitted>)>,
     /// The room that unfinished frames have in queues, by correlation.
     permits: Vec<(u64, Vec<RoomPermit>)>,
     enrolling: Enrolling<Held>,
-    /// What the client may send ahead. It waits in the transport while the stream is blocked.
+    /// What the client may send ahead. It waits in `unread` while the stream is blocked.
     credit: Charge,
+    unread: ReadAhead,
     in_flight: InFlight,
     frames_in_flight: usize,
     results: Vec<(u64, Result<ProduceOutcome, RequestError>)>,
@@ -157,16 +160,21 @@ impl Session {
         let mut end: Option<Result<(), RequestError>> = None;
         let error = loop {
             self.collect_ready();
+            while self.has_room()
+                && let Some(frame) = self.unread.pop()
+            {
+                self.accept(frame);
+            }
             if !self.flush().await {
                 // The client is gone. Submitted writes continue without it.
                 return;
             }
-            match end.take_if(|_| self.frames_in_flight == 0) {
+            match end.take_if(|_| self.frames_in_flight == 0 && self.unread.is_empty()) {
                 Some(Ok(())) => return,
                 Some(Err(error)) => break error,
                 None => {}
             }
-            let read = end.is_none() && self.has_room();
+            let read = end.is_none() && !self.unread.is_full();
             tokio::select! {
                 () = &mut passed => break RequestError::deadline_unknown(),
                 () = stopping.cancelled(), if end.is_none() => end = Some(Err(RequestError::stopping())),
@@ -180,7 +188,13 @@ impl Session {
                 }
                 result = admitted(&mut self.admitting), if self.blocked.is_none() => self.admission_done(result),
                 frame = frames.next(), if read => match frame {
-                    Some(Ok(frame)) => self.accept(frame),
+                    Some(Ok(frame)) if self.has_room() => self.accept(frame),
+                    Some(Ok(frame)) => {
+                        if let Err(error) = self.unread.push(frame, self.credit.bytes()) {
+                            // This frees what the transport has received.
+                            (frames, end) = (futures::stream::empty().boxed(), Some(Err(error)));
+                        }
+                    }
                     Some(Err(error)) => end = Some(Err(error)),
                     None => end = Some(Ok(())),
                 },
@@ -189,7 +203,7 @@ impl Session {
         let _gone = self.tx.send(Err(error)).await;
     }
 
-    /// Frames beyond the client's credit wait in the transport.
+    /// Whether another frame can be processed.
     fn has_room(&self) -> bool {
         self.blocked.is_none()
             && self.admitting.is_none()

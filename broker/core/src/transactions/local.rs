@@ -25,6 +25,7 @@ fn rejected(id: &TransactionalId, e: &TransactionError) -> RequestError {
     match e {
         TransactionError::Invalid { field, allowed } => error.with_field(field, allowed),
         TransactionError::TooManyIds(max) => error.with_field("transactional_ids", &format!("at most {max}")),
+        TransactionError::NoMemory => error.with_field("transactional_ids", "as many as fit memory-bytes"),
         _ => error,
     }
 }
@@ -81,10 +82,15 @@ impl<'a> Local<'a> {
         loop {
             let (subject, operation) = (subject.clone(), operation.clone());
             let attempt = move |machine: &mut TransactionMachine, now: tidemill_group::Now| {
-                let state = &mut machine.state;
+                let state = &machine.state;
                 let id = subject.or_else(|producer_id| state.id_of(producer_id).map_err(|_| producer_id));
-                let result = id.map(|id| (operation(state, &id, fresh, now_of(now)), id));
-                (state.take_effects(), result)
+                let result = id.map(|id| match operation(&mut machine.state, &id, fresh, now_of(now)) {
+                    Err(e @ TransactionError::NeedsProducerId) => {
+                        (machine.check_memory_for(&id).and(Err(e)), id)
+                    }
+                    result => (result, id),
+                });
+                (machine.state.take_effects(), result)
             };
             let applied = match completing.take() {
                 None => self.handle.apply(self.ctx.deadline, attempt).await?,
@@ -160,6 +166,20 @@ mod tests {
             deletes: false,
             retention_ms: None,
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_new_ids_are_refused_while_their_memory_is_full() {
+        let transactions = Arc::new(transactions());
+        let pool = transactions.node.pools().transactional_ids.clone();
+        let mut machine = TransactionMachine::new(transactions, COORDINATOR);
+        let [known, new] = ["known", "new"].map(|id| TransactionalId::new(id).unwrap());
+        machine.state.init(&known, Init::default(), Some(9), now_of(NOW)).unwrap();
+        assert_eq!(machine.check_memory_for(&new), Ok(()));
+        assert!(pool.used() > 0);
+        let _others = pool.count(None, usize::try_from(pool.room()).unwrap());
+        assert_eq!(machine.check_memory_for(&new), Err(TransactionError::NoMemory));
+        assert_eq!(machine.check_memory_for(&known), Ok(()));
     }
 
     #[tokio::test(start_paused = true)]

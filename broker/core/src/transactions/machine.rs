@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tidemill_group::Now;
 use tidemill_partition_log::StoredBatch;
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
-use tidemill_transaction::{Coordinator, Effects, Settings, TransactionalId, log::Record};
+use tidemill_transaction::{Coordinator, Effects, Settings, TransactionError, TransactionalId, log::Record};
 use tidemill_types::{Offset, PartitionId};
 use tokio::task::JoinSet;
 
@@ -14,6 +14,7 @@ use crate::{
     access::next_connection,
     coordinator::machine::{self, Pieces, StateMachine},
     limits,
+    memory::Charge,
 };
 
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
@@ -34,12 +35,30 @@ pub(super) struct TransactionMachine {
     /// One task for each decided transaction. They stop with this coordinator, and the next one starts them again.
     completions: JoinSet<()>,
     next_expiry: Duration,
+    memory: Charge,
 }
 
 impl TransactionMachine {
     pub(super) fn new(transactions: Arc<Transactions>, partition: PartitionId) -> Self {
         let state = Coordinator::new(Settings::default());
-        Self { state, transactions, partition, completions: JoinSet::new(), next_expiry: Duration::ZERO }
+        let memory = transactions.node.pools().transactional_ids.empty(None);
+        Self {
+            state,
+            transactions,
+            partition,
+            completions: JoinSet::new(),
+            next_expiry: Duration::ZERO,
+            memory,
+        }
+    }
+
+    /// Refuses an id that the coordinator does not know while the ids of this broker use all of their memory.
+    pub(super) fn check_memory_for(&mut self, id: &TransactionalId) -> Result<(), TransactionError> {
+        self.memory.set(self.state.memory());
+        if self.state.entry(id).is_ok() || self.transactions.node.pools().transactional_ids.room() > 0 {
+            return Ok(());
+        }
+        Err(TransactionError::NoMemory)
     }
 }
 
@@ -87,6 +106,7 @@ impl StateMachine for TransactionMachine {
         let started =
             self.state.unfinished().filter_map(|entry| Some(entry.transaction.as_ref()?.started_ms));
         metrics.note_coordinator(self.partition.index, started);
+        self.memory.set(self.state.memory());
         if now.mono >= self.next_expiry {
             self.next_expiry = now.mono + EXPIRY_INTERVAL;
             // Ids expire only once both the quorum's clock and this broker's say so.

@@ -168,7 +168,7 @@ async fn try_fetch(call: &Call, mut request: ShareFetchRequest) -> Result<ShareF
     let added = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| partition(t.id, p.index)));
     let forgotten =
         request.forgotten.iter().flat_map(|t| t.partitions.iter().map(|index| partition(t.id, *index)));
-    session.update(call, added, forgotten)?;
+    session.update(added, forgotten)?;
     let mut results = settle(call, session, &request.topics).await;
     request.max_bytes = request.max_bytes.min(call.record_bytes().unwrap_or(0));
     let wants_records = !request.is_renewal && request.max_records > 0 && request.max_bytes > 0;

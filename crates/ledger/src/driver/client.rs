@@ -1,6 +1,9 @@
 //! One per process: connections to bookies, health, and the factory of writers and readers.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use futures::{StreamExt, future::BoxFuture};
 use tidemill_types::{BookieId, ClusterId, Entry, EntryId, LedgerId, LedgerRecord};
@@ -185,6 +188,12 @@ impl LedgerClient {
     #[must_use]
     pub fn has_headroom(&self, bookie: &BookieInfo) -> bool {
         self.shared.has_headroom(bookie)
+    }
+
+    /// The bytes that the slowest bookie has not acknowledged.
+    #[must_use]
+    pub fn largest_backlog(&self) -> u64 {
+        self.shared.links().iter().map(|link| link.unacked.load(Ordering::Relaxed)).max().unwrap_or(0)
     }
 
     /// A reader of a CLOSED ledger (up to its last entry); of another one it reads nothing.

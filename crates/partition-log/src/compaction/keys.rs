@@ -41,6 +41,12 @@ impl KeyMap {
     pub fn new(budget: u64, expected: u64) -> Self {
         Self::with_hashers(budget, expected, [RandomState::new(), RandomState::new()])
     }
+
+    /// The most that a map for so many keys takes. Its slots are a power of two, and an eighth of them stays free.
+    #[must_use]
+    pub fn bytes_for(keys: u64) -> usize {
+        usize::try_from(keys.max(LEAST_SLOTS).saturating_mul(SLOT_BYTES * 16 / 7)).unwrap_or(usize::MAX)
+    }
 }
 
 impl<S: BuildHasher> KeyMap<S> {

@@ -31,6 +31,8 @@ pub(crate) use transactions::{decode_marker, encode_marker};
 
 /// Most producers of one partition.
 pub const MAX_PRODUCERS: usize = 1 << 20;
+/// The memory of one producer: its slot in a map that is half full, and a list of up to eight batches.
+pub const PRODUCER_BYTES: usize = 320;
 /// Most expired producers whose last batch a partition keeps.
 const MAX_EXPIRED: usize = 256;
 
@@ -297,6 +299,16 @@ impl Producers {
         Saved(ids.map(|id| (id, self.map.get(&id).cloned())).collect())
     }
 
+    /// The memory of the known and the closed producers.
+    pub(crate) fn memory(&self) -> usize {
+        (self.map.len() + self.closed.as_ref().map_or(0, |closed| closed.len())) * PRODUCER_BYTES
+    }
+
+    /// Whether a batch of this producer would add to [`Self::memory`].
+    pub(crate) fn is_new(&self, id: i64) -> bool {
+        !self.map.contains_key(&id)
+    }
+
     /// Whether one more producer may be known.
     pub(crate) fn has_room_for(&self, id: i64) -> bool {
         self.map.len() + self.expired.len() < MAX_PRODUCERS || self.map.contains_key(&id)
@@ -319,8 +331,8 @@ impl Producers {
                 self.closed = None;
             }
         }
-        if self.map.is_empty() {
-            self.map = HashMap::new();
+        if self.map.len() <= self.map.capacity() / 4 {
+            self.map.shrink_to_fit();
         }
     }
 }

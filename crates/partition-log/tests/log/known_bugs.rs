@@ -229,3 +229,30 @@ async fn a_hundred_thousand_producers_are_known_after_a_take_over() {
     let last = c.serve(&c.broker(3)).await;
     assert_eq!(last.describe().producers, usize::try_from(PRODUCERS).unwrap());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_without_memory_serves_known_producers_and_forgets_idle_ones_early() {
+    let c = Cluster::with(|c| c.producer_bytes = 64 << 10);
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    let write = async |id, sequence| log.produce(vec![batch(&["x"], Some((id, 0, sequence)))]).await;
+    let mut known = 0;
+    while write(known, 0).await.is_ok() {
+        known += 1;
+        assert!(known < 200, "the producers have no limit");
+    }
+    assert!(matches!(write(known, 0).await, Err(ProduceError::Overloaded { .. })));
+    assert!(write(1, 0).await.unwrap().duplicate);
+
+    let pass = |minutes: u32, total: i64| {
+        c.quorum.own(Command::Tick { wall_ms: NOW_MS + total * 60_000, jump: true });
+        b.tick(&log, Duration::from_mins(minutes.into()));
+    };
+    pass(14, 14);
+    assert_eq!(log.describe().producers, usize::try_from(known).unwrap());
+    write(0, 1).await.unwrap();
+    pass(2, 16);
+    assert_eq!(log.describe().producers, 1);
+    write(known, 0).await.unwrap();
+    assert!(write(0, 1).await.unwrap().duplicate);
+}

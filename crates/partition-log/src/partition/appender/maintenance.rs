@@ -44,12 +44,13 @@ impl Appender {
         }
         if now.saturating_sub(Duration::from_secs(state.expired_at)) >= EXPIRY_INTERVAL {
             state.expired_at = now.as_secs();
-            let expired = self.expired_before(state.sequenced.append_time_ms.max(self.quorum_bound()));
-            state.producers.expire(expired);
+            let now_ms = state.sequenced.append_time_ms.max(self.quorum_bound());
+            self.expire_producers(&mut state, now_ms);
             if let Some(transactions) = state.producers.transactions() {
-                transactions.expire(expired, self.chain.log_start());
+                transactions.expire(self.expired_before(now_ms), self.chain.log_start());
             }
         }
+        self.charge_producers(&mut state);
         self.drive_if_needed(&mut state);
         true
     }

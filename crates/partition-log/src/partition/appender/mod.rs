@@ -7,6 +7,7 @@ mod fullness;
 mod maintenance;
 mod mirror;
 mod outcome;
+mod producer_memory;
 mod read_only;
 mod recover;
 mod roll;

@@ -78,6 +78,8 @@ pub(super) struct State {
     /// The position after everything that was submitted to the open ledger.
     pub(super) submitted: LogPosition,
     pub(super) producers: Producers,
+    /// The charge for `producers`, unless there are none.
+    pub(super) producer_memory: Option<Box<tidemill_memory::Charge>>,
     /// Entries that have offsets but are in no ledger yet, in order.
     pub(super) queued: VecDeque<PendingEntry>,
     /// Requests that arrived during the takeover.
@@ -121,6 +123,7 @@ impl State {
             sequenced: start,
             submitted: start,
             producers: Producers::default(),
+            producer_memory: None,
             queued: VecDeque::new(),
             deferred: VecDeque::new(),
             open: None,

@@ -249,6 +249,7 @@ impl Appender {
                         if mine >= tidemill_runtime::defaults::PRODUCER_BATCHES {
                             return Err(ProduceError::Rebatched);
                         }
+                        self.admit_producer(state, s.id)?;
                         state.producers.push(&s, next, append_time_ms, hwm);
                     }
                     next = Offset(next.0 + i64::from(records(b)));

@@ -2,7 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
+use tidemill_memory::Charge;
 use tidemill_record::BatchHeader;
+use tidemill_runtime::defaults::COMPACTION_KEYS_BYTES;
 use tidemill_types::{Cleanup, LedgerId, LedgerRecord, Offset, tier::TierSegment};
 
 use super::{
@@ -22,6 +24,9 @@ use crate::{
 
 /// Size of an output entry. It is small because fetching one record reads a whole entry.
 const ENTRY_BYTES: usize = 256 << 10;
+
+/// What a pass takes for its keys however little is left.
+const MIN_KEY_BYTES: u64 = 1 << 20;
 
 /// The work of one pass.
 pub(super) struct Job {
@@ -53,7 +58,8 @@ impl Compactor<'_> {
     pub(super) async fn pass(&self, mut job: Job) -> Result<(), RewriteError> {
         let started = self.owner.ctx.clock.boottime();
         self.note_progress(0);
-        let index = self.index_keys(&job).await?;
+        let mut memory = self.key_memory();
+        let index = self.index_keys(&job, &mut memory).await?;
         let can_end = |(_, base): &(LedgerRecord, Offset)| manifest_around(&job.manifests, *base).is_none();
         if let Some(n) = (index.ledgers..job.input.len()).find(|n| can_end(&job.input[*n])) {
             job.end = job.input[n].1;
@@ -80,11 +86,20 @@ impl Compactor<'_> {
         Ok(())
     }
 
+    /// The memory for the keys of one pass. With less of it, a partition needs more passes. A setting above the default is
+    /// taken whole, because its user has made room for it.
+    fn key_memory(&self) -> Charge {
+        let (pool, wanted) = (&self.owner.ctx.compaction_keys, self.owner.ctx.config.compaction_keys_bytes);
+        let room = if wanted > COMPACTION_KEYS_BYTES { wanted } else { pool.room().max(MIN_KEY_BYTES) };
+        pool.count(None, usize::try_from(wanted.min(room)).unwrap_or(usize::MAX))
+    }
+
     /// Indexes as many whole dirty ledgers as fit, or a part of the first one.
-    async fn index_keys(&self, job: &Job) -> Result<KeyIndex, RewriteError> {
+    async fn index_keys(&self, job: &Job, memory: &mut Charge) -> Result<KeyIndex, RewriteError> {
         let dirty = job.input.get(job.clean..).unwrap_or_default();
         let expected = dirty.iter().map(|(l, _)| l.records.unwrap_or(0)).sum();
-        let mut keys = KeyMap::new(self.owner.ctx.config.compaction_keys_bytes, expected);
+        let mut keys = KeyMap::new(memory.bytes() as u64, expected);
+        memory.set(memory.bytes().min(KeyMap::bytes_for(expected)));
         for (i, (ledger, base)) in dirty.iter().enumerate() {
             let mut input = Input::new(&self.owner.ctx, self.appender, ledger);
             while let Some(read) = input.next().await? {

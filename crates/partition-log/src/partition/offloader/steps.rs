@@ -22,6 +22,8 @@ use crate::{
 
 /// Bytes of one read from the bookies.
 const READ_BYTES: usize = 1 << 20;
+/// An upload fills one part of 16 MiB while it sends another.
+const UPLOAD_BYTES: usize = 32 << 20;
 
 /// Why a step did not finish.
 pub(super) enum StepError {
@@ -99,6 +101,9 @@ impl Offloader<'_> {
         let mut chain = view.ledgers.iter().zip(&view.partition.chain);
         let (record, element) = chain.find(|(l, _)| l.id == ledger).ok_or(StepError::Changed)?;
         let _permit = self.while_serving(async { Ok(ctx.tier.uploads.acquire().await) }).await?;
+        let buffered = record.length.and_then(|length| usize::try_from(length).ok());
+        let buffered = buffered.map_or(UPLOAD_BYTES, |length| length.min(UPLOAD_BYTES));
+        let _memory = self.while_serving(async { Ok(ctx.uploads.charge(None, buffered).await) }).await?;
         let topic = ctx.meta.query(Query::Topic(partition.topic)).await.map_err(TierError::from)?;
         let Answer::Topic(Some(topic)) = topic else { return Err(StepError::Changed) };
 
