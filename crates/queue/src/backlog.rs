@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use roaring::RoaringTreemap;
 
-use crate::{Rules, event::Indexed, groups::Groups, sizes::Sizes, timers::Timers};
+use crate::{Rules, event::Indexed, groups::Groups, retries::Retries, sizes::Sizes, timers::Timers};
 
 /// Messages that are appended within this time share one entry of [`Backlog::ages`].
 const AGE_STEP_MS: i64 = 1_000;
@@ -44,7 +44,9 @@ pub(crate) struct Backlog {
     pub(crate) groups: Option<Groups>,
     /// Messages before this offset are not delivered for now. It is not stored.
     pub(crate) withheld_before: u64,
-    /// What can be delivered, by priority. A FIFO queue lists only the heads of unlocked groups, so that no group hides
+    /// Only in a FIFO queue: the heads that come back after a delivery. They wait behind the groups that were ready by then.
+    pub(crate) retries: Retries,
+    /// What else can be delivered, by priority. A FIFO queue lists only the heads of unlocked groups, so that no group hides
     /// another.
     ready: BTreeMap<u8, RoaringTreemap>,
 }
@@ -89,10 +91,21 @@ impl Backlog {
             && self.groups.as_ref().is_none_or(|groups| groups.leases_of_head(offset).is_some_and(unlocked));
         let priority = self.priorities.iter().find(|(_, set)| set.contains(offset)).map_or(0, |(p, _)| *p);
         let set = self.ready.entry(priority).or_default();
-        if ready {
-            set.insert(offset);
-        } else {
+        if !ready {
             set.remove(offset);
+            self.retries.remove(offset);
+        } else if self.retries.failed.contains(offset) {
+            set.remove(offset);
+            self.retries.push(offset, priority, set.max());
+        } else {
+            set.insert(offset);
+        }
+    }
+
+    /// Notes that a message has had a delivery that counts.
+    pub(crate) fn note_failure(&mut self, offset: u64) {
+        if self.groups.is_some() {
+            self.retries.failed.insert(offset);
         }
     }
 
@@ -101,7 +114,9 @@ impl Backlog {
         self.sizes.recount(&self.held);
         self.ready.clear();
         if let Some(heads) = self.groups.as_ref().map(|groups| groups.heads_before(u64::MAX)) {
-            return heads.into_iter().for_each(|head| self.refresh(head));
+            let (failed, others): (Vec<u64>, Vec<u64>) =
+                heads.into_iter().partition(|head| self.retries.failed.contains(*head));
+            return others.into_iter().chain(failed).for_each(|head| self.refresh(head));
         }
         let mut rest = &self.live - &self.held;
         rest -= self.delayed.runs().flat_map(|(run, _)| run).collect::<RoaringTreemap>();
@@ -129,6 +144,7 @@ impl Backlog {
         self.held |= set;
         self.cancel_delays(set, before);
         self.ready.values_mut().for_each(|ready| *ready -= set);
+        self.retries.remove_all(set);
     }
 
     /// Makes a message deliverable again, now or at `due_ms`.
@@ -157,6 +173,8 @@ impl Backlog {
         let was_held = self.held.remove(offset);
         self.sizes.remove(offset, was_held);
         self.delivered.remove(offset);
+        self.retries.remove(offset);
+        self.retries.failed.remove(offset);
         self.delayed.remove(offset..offset + 1);
         if let Some(run) = self.expiring.run_of(offset) {
             self.prune_expiry(run);
@@ -174,7 +192,9 @@ impl Backlog {
         if !self.sizes.is_empty() {
             set.iter().for_each(|offset| self.sizes.remove(offset, self.held.contains(offset)));
         }
-        let sets = [&mut self.live, &mut self.held, &mut self.delivered].into_iter();
+        self.retries.remove_all(set);
+        let sets =
+            [&mut self.live, &mut self.held, &mut self.delivered, &mut self.retries.failed].into_iter();
         sets.chain(self.ready.values_mut()).chain(self.priorities.values_mut()).for_each(|s| *s -= set);
         self.cancel_delays(set, before);
         let mut next = before;
@@ -257,7 +277,7 @@ impl Backlog {
         let bitmaps: u64 =
             sets.chain(self.ready.values()).chain(self.priorities.values()).map(bitmap_memory).sum();
         let timers = self.delayed.memory() + self.expiring.memory();
-        let groups = self.groups.as_ref().map_or(0, Groups::memory);
+        let groups = self.groups.as_ref().map_or(0, Groups::memory) + self.retries.memory();
         bitmaps + timers + AGE_BYTES * self.ages.len() as u64 + groups + self.sizes.memory()
     }
 
@@ -296,13 +316,16 @@ impl Backlog {
             (first, false) => set.max() >= Some(first),
             (first, true) => (set & &self.delivered).max() >= Some(first),
         };
-        self.ready.iter().rev().find(|(_, set)| has_next(set)).map(|(priority, _)| *priority)
+        let top = self.ready.iter().rev().find(|(_, set)| has_next(set)).map(|(priority, _)| *priority);
+        top.max(self.retries.top_priority(self.withheld_before))
     }
 
     /// The next `max` messages of the top priority, each with its group. A group is taken up to its first message that
     /// cannot be delivered. At most `max_new` of them were never leased.
     pub(crate) fn next(&self, max: usize, max_new: usize) -> Vec<(u64, u64)> {
-        let Some(ready) = self.top_priority(max_new == 0).and_then(|p| self.ready.get(&p)) else {
+        let Some((priority, ready)) =
+            self.top_priority(max_new == 0).and_then(|p| self.ready.get_key_value(&p))
+        else {
             return Vec::new();
         };
         let retries = (max_new == 0).then(|| ready & &self.delivered);
@@ -315,7 +338,8 @@ impl Backlog {
         let Some(groups) = &self.groups else {
             return ready.take(max).map(|o| (o, 0)).take_while(fits).collect();
         };
-        let of_group = ready.filter_map(|head| groups.of_head(head)).flat_map(|(id, offsets)| {
+        let heads = self.retries.merge(*priority, self.withheld_before, ready);
+        let of_group = heads.filter_map(|head| groups.of_head(head)).flat_map(|(id, offsets)| {
             let live = offsets.iter().filter(|offset| self.live.contains(*offset));
             live.take_while(|o| !self.held.contains(*o) && !self.delayed.contains(*o)).map(move |o| (o, id))
         });

@@ -18,6 +18,7 @@ mod model;
 mod offset_list;
 mod options;
 mod partition;
+mod retries;
 mod runs;
 mod sizes;
 mod store;

@@ -45,6 +45,9 @@ impl PartitionQueue {
                 if let Some(delivery) = self.deliveries.get_mut(offset).filter(|_| *refund) {
                     delivery.count = delivery.count.saturating_sub(1);
                 }
+                if self.deliveries.get(offset).is_some_and(|delivery| delivery.count > 0) {
+                    self.backlog.note_failure(*offset);
+                }
                 self.unmark(*offset);
                 self.backlog.unhold(*offset, *due_ms);
             }

@@ -232,5 +232,6 @@ impl PartitionQueue {
 impl std::hash::Hash for PartitionQueue {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         (self.snapshot(), &self.leases, &self.journal, self.backlog.withheld_before, self.paused).hash(state);
+        self.backlog.retries.hash(state);
     }
 }

@@ -111,6 +111,9 @@ impl PartitionQueue {
                     let lease = delivery.lease;
                     self.error_bytes += delivery.error_bytes();
                     self.backlog.delivered.insert(offset);
+                    if delivery.count > u32::from(lease.is_some()) {
+                        self.backlog.note_failure(offset);
+                    }
                     self.deliveries.insert(offset, delivery);
                     if let Some(lease) = lease {
                         self.begin_lease(offset, lease, Duration::ZERO);

@@ -5,6 +5,7 @@ mod accounts;
 mod changes;
 mod consumers;
 mod dead_letter_exchange;
+mod fairness;
 mod format;
 mod holders;
 mod inspect;

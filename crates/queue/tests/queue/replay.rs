@@ -106,7 +106,15 @@ proptest! {
         replayed.fail_over();
         prop_assert_eq!(replayed.store.snapshot(None, usize::MAX), w.store.snapshot(None, usize::MAX));
         prop_assert_eq!(replayed.queue().counts(), w.queue().counts());
-        prop_assert_eq!(offsets(&replayed.clone().receive(5)), offsets(&w.clone().receive(5)));
-        prop_assert_eq!(drain(replayed), drain(w));
+        if !fifo {
+            prop_assert_eq!(offsets(&replayed.clone().receive(5)), offsets(&w.clone().receive(5)));
+        }
+        let (mut replayed, mut original) = (drain(replayed), drain(w));
+        if fifo {
+            // The order among the groups that have come back is not stored.
+            replayed.sort_unstable();
+            original.sort_unstable();
+        }
+        prop_assert_eq!(replayed, original);
     }
 }
