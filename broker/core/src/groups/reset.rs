@@ -10,7 +10,7 @@ use tidemill_types::{ErrorCode, Offset, PartitionId};
 use super::{Groups, find::group_error};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, permits},
-    api::{OffsetChange, PartitionRef, ResetRequest, ResetResult, ResetTarget},
+    api::{Isolation, OffsetChange, PartitionRef, ResetRequest, ResetResult, ResetTarget},
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
 };
@@ -31,7 +31,7 @@ impl Groups {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `UNKNOWN_GROUP`, the group has members, another broker coordinates it, or an open transaction
-    /// hides the end that it should move to.
+    /// hides the position that it should move to.
     pub fn reset_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -115,6 +115,7 @@ impl Groups {
             }
             ResetTarget::Offset(offset) => {
                 let ids = self.reset_partitions(ctx, r, before)?;
+                Box::pin(self.wait_if_hidden(ctx, r, &ids, OffsetSpec::Latest, Offset(offset))).await?;
                 let ranges = self.reads.partition_ranges(ctx, &ids).await.into_iter();
                 return plan(
                     ids,
@@ -130,9 +131,38 @@ impl Groups {
             self.reads
                 .wait_for_transactions(ctx, &ids, &format!("reset group {} to the end", r.group))
                 .await?;
+        } else if spec != OffsetSpec::Earliest {
+            Box::pin(self.wait_if_hidden(ctx, r, &ids, spec, Offset(i64::MAX))).await?;
         }
         let queries: Vec<_> = ids.iter().map(|id| (*id, spec)).collect();
         plan(ids, self.reads.partition_offsets(ctx, &queries).await.into_iter())
+    }
+
+    /// Waits for the open transactions that would make a reset stop before its target, which is `spec` but at most `max`.
+    async fn wait_if_hidden(
+        &self,
+        ctx: &RequestContext,
+        r: &ResetRequest,
+        ids: &[PartitionId],
+        spec: OffsetSpec,
+        max: Offset,
+    ) -> Result<(), RequestError> {
+        // The caller's quota pays for the lookups of the plan.
+        let elevated = &ctx.elevated();
+        let queries = |spec| ids.iter().map(|id| (*id, spec)).collect::<Vec<_>>();
+        let (targets, ends) = (queries(spec), queries(OffsetSpec::Latest));
+        let targets = self.reads.partition_offsets_with(elevated, &targets, Isolation::ReadUncommitted).await;
+        let stable = self.reads.partition_offsets(elevated, &ends).await;
+        let mut hidden = Vec::new();
+        for ((id, target), stable) in ids.iter().zip(targets).zip(stable) {
+            if target?.min(max) > stable? {
+                hidden.push(*id);
+            }
+        }
+        if hidden.is_empty() {
+            return Ok(());
+        }
+        self.reads.wait_for_transactions(ctx, &hidden, &format!("reset group {}", r.group)).await
     }
 
     async fn plan_exact(

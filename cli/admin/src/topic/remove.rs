@@ -1,6 +1,6 @@
 //! `topic truncate` and `topic delete`. On a terminal, both show what will be deleted and ask first.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tidemill_cli_common::{
@@ -12,7 +12,7 @@ use tidemill_cli_common::{
     progress::{count, time},
     table::{self, Output, Row},
 };
-use tidemill_client::{At, Client, ErrorCode, Start, TopicPartition, v1};
+use tidemill_client::{At, Client, ErrorCode, Isolation, Start, TopicPartition, v1};
 use tidemill_crd::{plan, wire};
 use tidemill_types::units::format_millis;
 
@@ -23,6 +23,9 @@ use crate::confirm;
 const FAR_FUTURE_MS: i64 = 366 * 86_400_000;
 /// How long `delete` waits for the record count. An unavailable topic must still be deletable.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long `truncate` waits for open transactions, and how often it checks them.
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(5);
+const TRANSACTION_POLL: Duration = Duration::from_millis(100);
 /// Partitions listed before the question.
 const LISTED: usize = 20;
 
@@ -103,7 +106,7 @@ async fn delete_restorably(
 }
 
 async fn contents(client: &Client, name: &str) -> Result<String, CliError> {
-    let all = partitions(client, name).await?;
+    let (all, client) = (partitions(client, name).await?, &client.with_isolation(Isolation::ReadUncommitted));
     let (starts, ends) =
         (known_offsets(client, &all, At::Earliest).await?, known_offsets(client, &all, At::Latest).await?);
     Ok(format!("{} partitions and up to {} records", all.len(), count(records(&starts, &ends))))
@@ -129,7 +132,8 @@ pub(super) async fn truncate(
         _ => {}
     }
     let selected = select(name, partitions(client, name).await?, &chosen)?;
-    let cuts = cuts(client, &selected, before).await?;
+    let cuts = cuts(&client.with_isolation(Isolation::ReadUncommitted), &selected, before).await?;
+    wait_for_transactions(client, name, &selected, &cuts).await?;
     if !yes && confirm::is_interactive() {
         preview(client, name, &selected, &cuts).await?;
     }
@@ -180,6 +184,29 @@ async fn cuts(client: &Client, selected: &[TopicPartition], before: Start) -> Re
             let found = offsets(client, selected, At::Timestamp(ms)).await?;
             Ok(found.into_iter().zip(ends).map(|(first, end)| first.unwrap_or(end)).collect())
         }
+    }
+}
+
+/// A partition cannot be truncated beyond the first record of an open transaction. This fails before any partition has changed.
+async fn wait_for_transactions(
+    client: &Client,
+    name: &str,
+    selected: &[TopicPartition],
+    cuts: &[i64],
+) -> Result<(), CliError> {
+    let (client, start) = (client.with_isolation(Isolation::ReadCommitted), Instant::now());
+    loop {
+        let stable = known_offsets(&client, selected, At::Latest).await?;
+        let held = selected.iter().zip(stable).zip(cuts).find(|((_, stable), cut)| stable < *cut);
+        let Some(((partition, stable), _)) = held else { return Ok(()) };
+        if start.elapsed() >= TRANSACTION_TIMEOUT {
+            let why = format!(
+                "a transaction is open in {partition} from offset {stable} on, so nothing was deleted"
+            );
+            return Err(CliError::new(format!("truncate topic {name}"), why, ErrorCode::WrongState)
+                .help("retry when it has ended, or find it with `tidemill transaction list` and abort it"));
+        }
+        tokio::time::sleep(TRANSACTION_POLL).await;
     }
 }
 

@@ -35,6 +35,41 @@ fn open_transaction(cluster: &Cluster, value: &str) -> Result<Process> {
 }
 
 #[test]
+fn truncation_and_resets_fail_instead_of_stopping_at_an_open_transaction() -> Result<()> {
+    let mut cluster = start()?;
+    run(&cluster, "topic create t --partitions 1", "")?.ok()?;
+    run(&cluster, "produce t", "early\n")?.ok()?;
+    let _producer = open_transaction(&cluster, "pending")?;
+    run(&cluster, "produce t", "late\n")?.ok()?;
+    let commands = [
+        "group reset g --topic t --to 3 --execute",
+        "group reset g --topic t --to 2100-01-01T00:00:00Z --execute",
+        "topic truncate t --before 2100-01-01T00:00:00Z --yes",
+        "topic truncate t --before latest --yes",
+    ];
+    let server = &*format!("--server={}", cluster.server());
+    // Each waits for a few seconds.
+    let results = std::thread::scope(|scope| {
+        commands
+            .map(|line| {
+                scope
+                    .spawn(move || tidemill(&line.split(' ').chain([server]).collect::<Vec<_>>(), b"", LIMIT))
+            })
+            .map(|thread| thread.join().unwrap())
+    });
+    for (line, result) in commands.iter().zip(results) {
+        let result = result?;
+        ensure!(result.code == Some(4) && result.stderr.contains("transaction list"), "{line}: {result:?}");
+    }
+    assert_eq!(uncommitted(&cluster, "t")?, ["early", "late", "pending"]);
+    run(&cluster, "group reset g --topic t --to 1 --execute", "")?.ok()?;
+    run(&cluster, "transaction abort p", "")?.ok()?;
+    run(&cluster, "topic truncate t --before latest", "")?.ok()?;
+    ensure!(uncommitted(&cluster, "t")?.is_empty());
+    cluster.stop()
+}
+
+#[test]
 fn produce_commits_at_the_end_of_its_input_and_never_otherwise() -> Result<()> {
     let mut cluster = start()?;
     run(&cluster, "topic create t --partitions 3", "")?.ok()?;
