@@ -6,8 +6,9 @@ import { some } from "./format.js";
 import { readWhole, record } from "./record.js";
 
 /** What an action on selected messages did, and why it skipped the others. */
-function outcome({ messages, skipped }, past) {
+function outcome({ messages, skipped, remaining }, past) {
   const reasons = [...new Set(skipped)].map((why) => ` Skipped ${some(skipped.filter((other) => other === why).length, "message")}: ${why}.`);
+  if (remaining > 0) reasons.push(` Still here: ${some(remaining, "message")}. A message stays if it is leased, or if its queue is full or gone.`);
   return `${some(messages, "message")} ${past}.${reasons.join("")}`;
 }
 

@@ -112,5 +112,6 @@ pub(super) async fn redrive(call: &Call<'_>) -> Reply {
                 .await?
         }
     };
-    Ok(json!({ "messages": moved }))
+    let remaining = call.broker.queues().admin().count_remaining(&call.ctx, call.text("name")).await;
+    Ok(json!({ "messages": moved, "remaining": remaining }))
 }

@@ -319,7 +319,9 @@ impl Queues for QueuesService {
             optional(r.destination.as_str()),
             optional(r.max_messages),
         );
-        reply(moved.await.map(|moved| v1::RedriveQueueResponse { moved }))
+        let moved = moved.await.map_err(status)?;
+        let remaining = broker.queues().admin().count_remaining(&ctx, &r.name).await;
+        reply(Ok(v1::RedriveQueueResponse { moved, remaining }))
     }
 
     async fn peek_messages(

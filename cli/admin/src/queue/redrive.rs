@@ -35,8 +35,9 @@ pub(super) async fn run(
         return Ok(());
     }
     let why = format!(
-        "{left} messages have no queue to return to, would expire there before its delay ends, or its topic is compacted or cannot take their size"
+        "{left} messages were not moved: their queue is at its length limit, they have no queue to return to, they would expire there before its delay ends, or its topic is compacted or refuses them"
     );
-    Err(CliError::new(format!("redrive queue {name}"), why, ErrorCode::WrongState)
-        .help("name a destination with --to, or receive the messages"))
+    Err(CliError::new(format!("redrive queue {name}"), why, ErrorCode::WrongState).help(
+        "repeat the command when their queue has room, name a destination with --to, or receive the messages",
+    ))
 }

@@ -58,7 +58,7 @@ pub enum SkipReason {
     #[error("the queue has not read it yet")]
     Unread,
     /// A redrive cannot place it.
-    #[error("it has no queue to return to, or its destination cannot take it")]
+    #[error("it has no queue to return to, or its destination is full or cannot take it")]
     NoDestination,
 }
 

@@ -35,6 +35,25 @@ const BROKER_STOPPED: &str =
 const NO_QUEUE: &str = "The specified queue does not exist.";
 
 impl QueueAdmin {
+    /// The messages in any state that a redrive has left in the queue `name`. It returns `None` instead of an error, which would
+    /// hide the result of the redrive.
+    pub fn count_remaining<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Option<u64>> {
+        Box::pin(async move {
+            let timeout = ctx.deadline.remaining().map_or(REQUEST_TIMEOUT, |left| left / 2);
+            match self.describe_queue(&ctx.with_deadline(Deadline::within(timeout)), name).await {
+                Ok((_, s)) => Some(s.available + s.unread + s.delayed + s.in_flight + s.moving),
+                Err(error) => {
+                    tracing::debug!(queue = name, %error, "cannot count the messages that a redrive has left");
+                    None
+                }
+            }
+        })
+    }
+
     /// Checks that `queue` is a dead-letter queue that the caller may redrive.
     ///
     /// # Errors
@@ -164,7 +183,7 @@ impl From<RequestError> for Failure {
 fn left_behind(messages: u64) -> Failure {
     Failure(format!(
         "Messages that were not moved: {messages}. They are in flight, have no queue to return to, or their destination \
-         cannot take them. Start another task, with a destination if they have no queue."
+         is full or cannot take them. Start another task, with a destination if they have no queue."
     ))
 }
 

@@ -327,6 +327,7 @@ impl QueueAdmin {
 
     /// Moves up to `max` waiting messages of the queue `name` to the queue `destination`, or else each to the queue that
     /// gave it up, and returns their number. It stops early if time runs short, so repeat it until it returns 0.
+    /// Messages stay if their queue is gone or at its length limit.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, or `WRONG_STATE` while an earlier transaction stays open. After `OUTCOME_UNKNOWN` some messages

@@ -6,7 +6,11 @@ use futures::future::BoxFuture;
 use tidemill_queue::{Now, PartitionQueue, Reason, SkipReason};
 use tidemill_types::GroupName;
 
-use super::{Coordinator, catch_up::FAR_BEHIND};
+use super::{
+    Coordinator,
+    catch_up::FAR_BEHIND,
+    redrive_room::{RedriveRoom, RedriveTarget},
+};
 use crate::{
     access::RequestContext,
     error::RequestError,
@@ -81,27 +85,32 @@ impl Coordinator {
         let (activity, queue) = self.open_for_chosen(ctx, name).await?;
         let check: Step = Box::new(|partition, _, offset, _| partition.check_waiting(offset));
         let waiting = apply_to_each(ctx, (&*activity, &queue), positions.clone(), check).await?;
-        let mut reasons: Vec<Result<Reason, SkipReason>> = Vec::new();
+        let mut targets: Vec<Result<RedriveTarget, SkipReason>> = Vec::new();
         for (position, waits) in positions.iter().zip(waiting) {
             let id = position.partition;
             let topic = match waits.and(queue.topic(id.topic).ok_or(SkipReason::Gone)) {
                 Ok(topic) => topic,
                 Err(why) => {
-                    reasons.push(Err(why));
+                    targets.push(Err(why));
                     continue;
                 }
             };
             let record = Box::pin(self.bodies.body(ctx, &activity, (topic, id), position.offset)).await?;
-            reasons.push(match record.map(|record| self.redrive_target(&record, destination.as_ref())) {
-                Some(Some((target, reason))) => {
+            targets.push(match record.map(|record| self.redrive_target(&record, destination.as_ref())) {
+                Some(Some(target)) => {
                     // The target can come from the message's headers, which its writer chose.
-                    authorize_redrive_target(ctx, name, &target)?;
-                    Ok(reason)
+                    authorize_redrive_target(ctx, name, &target.topic)?;
+                    Ok(target)
                 }
                 Some(None) => Err(SkipReason::NoDestination),
                 None => Err(SkipReason::Gone),
             });
         }
+        let mut room = RedriveRoom::default();
+        let _turns = self.measure_room(ctx, &mut room, targets.iter().flatten().collect()).await?;
+        let mut fitting = |target: RedriveTarget| room.take(&target).then_some(target.reason);
+        let reasons: Vec<Result<Reason, SkipReason>> =
+            targets.into_iter().map(|target| fitting(target?).ok_or(SkipReason::NoDestination)).collect();
         let mark: Step = Box::new(move |partition, i, offset, now| {
             let reason = reasons.get(i).copied().unwrap_or(Err(SkipReason::Gone))?;
             partition.check_waiting(offset)?;

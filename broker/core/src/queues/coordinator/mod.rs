@@ -13,6 +13,8 @@ mod length;
 mod links;
 mod maintain;
 mod mirrored;
+mod redrive;
+mod redrive_room;
 mod selection;
 mod share_holder;
 mod share_offsets;
@@ -24,7 +26,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use self::figures::Figures;
+use self::{figures::Figures, redrive_room::RedriveTurns};
 use super::{bodies::Bodies, calls::QueueCalls, catalog::Catalog, machines::Machines, mover::Mover};
 use crate::{
     admin::Admin, fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, node::Node,
@@ -47,6 +49,7 @@ pub(crate) struct Coordinator {
     /// The memory of the feeds that read much at once.
     large_reads: Pool,
     figures: Mutex<Figures>,
+    redrive_turns: RedriveTurns,
 }
 
 impl Coordinator {
@@ -67,6 +70,7 @@ impl Coordinator {
         Self {
             large_reads: node.pools().queue_reads.clone(),
             figures: Mutex::default(),
+            redrive_turns: RedriveTurns::default(),
             node,
             metadata,
             ownership,

@@ -1,0 +1,158 @@
+//! Redrives all waiting messages of a queue at its coordinator.
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_queue::Reason;
+use tidemill_record::Record;
+use tidemill_types::{ErrorCode, GroupName, PartitionId};
+
+use super::{
+    Coordinator,
+    redrive_room::{RedriveRoom, RedriveTarget},
+};
+use crate::{
+    access::RequestContext,
+    error::RequestError,
+    queues::{
+        catalog::{definition::Definition, grants::authorize_redrive_target},
+        headers,
+        machines::activity::Activity,
+    },
+    routing::leaves_doubt,
+};
+
+/// Messages that a redrive marks at once.
+const REDRIVE_STEP: u64 = 1_000;
+
+/// The error of a redrive whose step failed with `error` after `moved` messages. If nothing was done, it is the step's own,
+/// so that the request follows a coordinator that has moved.
+fn stopped_redrive(error: RequestError, moved: u64) -> RequestError {
+    let why = format!("the redrive stopped after {moved} messages: {error}");
+    match error.code() {
+        ErrorCode::PermissionDenied => RequestError::new(ErrorCode::PermissionDenied, why),
+        _ if moved == 0 && !leaves_doubt(&error) => error,
+        // Part of the work may be done, so the caller must not repeat it blindly.
+        _ => RequestError::outcome_unknown(why),
+    }
+}
+
+impl Coordinator {
+    /// Marks the waiting messages to be moved, a step at a time, and counts those that have left. Those for which
+    /// their queue has no room stay.
+    pub(in crate::queues) async fn redrive(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        destination: Option<GroupName>,
+        max: u64,
+    ) -> Result<u64, RequestError> {
+        // No step begins in the second half of the time, so that the last one can end.
+        let last_step = ctx.deadline.at_most(ctx.deadline.remaining().unwrap_or(Duration::from_secs(20)) / 2);
+        self.wait_for_transactions(ctx, &activity.name, "redrive").await?;
+        let (queue, ends) = self.caught_up(ctx, activity, u64::MAX).await?;
+        let (mut moved, mut room) = (0, RedriveRoom::default());
+        for (id, end) in ends {
+            let mut from = Some(0);
+            while let Some(start) = from.filter(|_| moved < max) {
+                let has_result = moved > 0 || room.has_full_queue();
+                if has_result && last_step.passed() || destination.is_some() && room.has_full_queue() {
+                    return Ok(moved);
+                }
+                let range = (id, start..end);
+                let step = self
+                    .redrive_step(
+                        ctx,
+                        activity,
+                        &queue,
+                        range,
+                        (destination.as_ref(), max - moved),
+                        &mut room,
+                    )
+                    .await;
+                let (count, next) = step.map_err(|e| stopped_redrive(e, moved))?;
+                (moved, from) = (moved + count, next);
+            }
+        }
+        Ok(moved)
+    }
+
+    /// Returns how many messages have moved, and where to continue. Only after an error that leaves doubt can any be marked.
+    async fn redrive_step(
+        &self,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        queue: &Definition,
+        (id, range): (PartitionId, std::ops::Range<u64>),
+        (destination, max): (Option<&GroupName>, u64),
+        room: &mut RedriveRoom,
+    ) -> Result<(u64, Option<u64>), RequestError> {
+        let Some(topic) = queue.topic(id.topic) else { return Ok((0, None)) };
+        let max = usize::try_from(max.min(REDRIVE_STEP)).unwrap_or(1);
+        let idle =
+            activity.update_partition(ctx.deadline, id, move |p, _| p.idle(range.start, range.end, max));
+        let idle = idle.await?.unwrap_or_default();
+        let mut targets = Vec::new();
+        for &offset in &idle {
+            let record = self.bodies.body(ctx, activity, (topic, id), offset).await?;
+            let Some(target) = record.and_then(|record| self.redrive_target(&record, destination)) else {
+                continue;
+            };
+            // The target can come from the message's headers, which its writer chose.
+            authorize_redrive_target(ctx, queue.name(), &target.topic)?;
+            targets.push((offset, target));
+        }
+        let _turns = self.measure_room(ctx, room, targets.iter().map(|(_, target)| target).collect()).await?;
+        let fitting = targets.into_iter().filter(|(_, target)| room.take(target));
+        let marks: Vec<_> = fitting.map(|(offset, target)| (offset, target.reason)).collect();
+        let marked = activity.update_partition(ctx.deadline, id, move |partition, now| {
+            let marked = marks.into_iter().filter(|(offset, reason)| partition.mark(*offset, *reason, now));
+            marked.map(|(offset, _)| offset).collect::<Vec<_>>()
+        });
+        let (marked, name) = (marked.await?.unwrap_or_default(), activity.name.clone());
+        let next = idle.last().map(|last| last + 1);
+        if marked.is_empty() {
+            return Ok((0, next));
+        }
+        self.mover.start_mover(activity);
+        let gone = activity.handle.park(activity.name.clone(), move |machine| {
+            let Some(partition) = machine.store.partition(&name, id) else { return Some(0) };
+            let done = marked.iter().all(|offset| partition.reason(*offset).is_none());
+            done.then(|| marked.iter().filter(|offset| !partition.contains(**offset)).count() as u64)
+        });
+        let count = ctx.deadline.bound(gone).await.map_err(|_| RequestError::deadline_unknown())?;
+        Ok((count.map_err(|e| RequestError::outcome_unknown(e.to_string()))?, next))
+    }
+
+    /// `None` leaves the message where it is, because it is no dead letter or its queue is gone. It also stays if the
+    /// target is compacted: there it would replace a later record with its key for all readers. And it stays if the target
+    /// would remove it before the queue's delay ends.
+    pub(super) fn redrive_target(
+        &self,
+        record: &Record,
+        destination: Option<&GroupName>,
+    ) -> Option<RedriveTarget> {
+        let origin = headers::dead_letter(record);
+        let name = destination.cloned().or_else(|| GroupName::new(&origin.as_ref()?.queue).ok())?;
+        let queue = self.catalog.stored_definition(&name).ok()?;
+        let same = queue.topics.iter().find(|topic| origin.as_ref().is_some_and(|o| o.topic == *topic.name));
+        let topic = same.or(queue.topics.first()).filter(|topic| !topic.compacted)?;
+        queue.options.check_timing(None, None, topic.retention_ms).ok()?;
+        let reason = Reason::Redrive { topic: topic.id, queue: headers::recipient(&name, &queue.options) };
+        let bytes = record.value.as_ref().map_or(0, |body| body.len() as u64);
+        let limit = queue.options.has_length_limit().then(|| queue.options.length_limit());
+        Some(RedriveTarget { queue: name, topic: topic.name.clone(), reason, limit, bytes })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_redrive_that_did_nothing_is_retried() {
+        let loading = || RequestError::not_ready("the coordinator is loading");
+        assert_eq!(stopped_redrive(loading(), 0).code(), ErrorCode::NotReady);
+        assert_eq!(stopped_redrive(loading(), 1).code(), ErrorCode::OutcomeUnknown);
+        assert_eq!(stopped_redrive(RequestError::deadline_unknown(), 0).code(), ErrorCode::OutcomeUnknown);
+    }
+}
