@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::check::{check_count, create_time, framing};
 use crate::compression::inflate;
 use crate::record::{Header, Layout, PlacedRecord};
-use crate::{BatchError, BatchHeader, Compression, HEADER_BYTES, Limits, Record, TimestampType};
+use crate::{BatchError, BatchHeader, Compression, HEADER_BYTES, Limits, Provenance, Record, TimestampType};
 
 /// Opens one whole batch. Uncompressed records are slices of `batch`; others are inflated first, up to
 /// [`Limits::inflated`] bytes. The CRC is not computed here: [`crate::check()`] or [`crate::check_stored`] did that.
@@ -67,6 +67,15 @@ impl Records {
     #[must_use]
     pub fn data(&self) -> &Bytes {
         &self.data
+    }
+
+    /// Who has written the broker headers of the next record.
+    #[must_use]
+    pub fn next_provenance(&self) -> Provenance {
+        match self.header.attributes.compression() {
+            Ok(Compression::None) => Provenance::read(&self.data, self.at),
+            _ => Provenance::Client,
+        }
     }
 
     /// As [`Iterator::next`], without a counted reference for key and value. The record's headers are appended to `headers`.

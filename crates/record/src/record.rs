@@ -111,7 +111,7 @@ impl Layout {
         };
         let body = outer.take("record", bytes)?;
         let mut c = Cursor::new(data.get(..body.end).unwrap_or_default(), body.start);
-        // No attribute of a record has a meaning yet; readers have to skip what they do not know.
+        // Only `Provenance` reads the attributes.
         c.byte("record attributes")?;
         let timestamp_delta = c.varlong("timestamp delta")?;
         let offset_delta = c.varint("offset delta")?;

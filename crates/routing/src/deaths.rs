@@ -32,7 +32,7 @@ pub struct Death {
 pub struct Deaths(Vec<Death>);
 
 impl Deaths {
-    /// Reads the value of the header. Any producer can set it, so a malformed one counts as no history.
+    /// Reads the value of the header. A malformed one counts as no history.
     #[must_use]
     pub fn parse(value: &[u8]) -> Self {
         let mut entries: Vec<Death> = serde_json::from_slice(value).unwrap_or_default();

@@ -67,6 +67,7 @@ const QUEUES_ORDER: &[&str] = &[
     "bounds",
     "step",
     "records",
+    "original",
     "headers",
     "position",
     "receipt",

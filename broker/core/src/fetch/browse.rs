@@ -74,7 +74,6 @@ impl Reads {
                 .ok_or_else(|| RequestError::internal("read records", "the response is empty"))?;
             let bytes = found.records.iter().map(|(_, record)| records::size(record)).sum();
             ctx.principal.charge_work(Work::Read(bytes));
-            self.hide_redriven(&mut found);
             found.error.take().map_or(Ok(found), Err)
         })
     }

@@ -64,7 +64,7 @@ impl Reads {
         Box::pin(async move { self.fetch_with(ctx, request, Some(patience), !ctx.forwarded).await })
     }
 
-    /// Unless it is `for_client`, the result includes redriven messages.
+    /// Unless it is `for_client`, the batches include redriven messages. Decoded records are always for a client.
     async fn fetch_with(
         &self,
         ctx: &RequestContext,
@@ -92,7 +92,7 @@ impl Reads {
             if is_single { ctx.deadline } else { ctx.deadline.at_most(max_wait.max(MIN_BUCKET_WAIT)) };
         let until = Until { min_bytes, wait: ctx.deadline.at_most(max_wait), bucket_wait };
         let start = TURN.fetch_add(1, Ordering::Relaxed) % request.partitions.len();
-        let isolation = request.isolation;
+        let (isolation, for_client) = (request.isolation, for_client || request.decode);
         let item = move |partition: FetchPartition| Item::new(self, ctx, partition, isolation, for_client);
         let mut items: Vec<Item> = request.partitions.into_iter().map(item).collect();
         let mut inflate_limit = records::USUAL_INFLATE_LIMIT;

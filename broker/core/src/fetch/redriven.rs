@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use tidemill_partition_log::StoredBatch;
 use tidemill_queue::REDRIVE_TO_HEADER;
-use tidemill_record::{BatchHeader, Compression, Limits, Record, records};
+use tidemill_record::{BatchHeader, Compression, Limits, Provenance, records};
 use tidemill_types::Offset;
 
 use super::Reads;
@@ -16,7 +16,7 @@ use crate::api::FetchedPartition;
 /// The digits of the largest 64-bit number.
 const MAX_DIGITS: usize = 20;
 
-/// Whether a redrive wrote the batch. Such a batch is not compressed and ends with the header, so no other is opened.
+/// Whether a redrive wrote the batch, and not a client that copied its header. Such a batch is not compressed and ends with the header, so no other is opened.
 fn is_redriven(batch: &StoredBatch) -> bool {
     let digits = batch.bytes.iter().rev().take(MAX_DIGITS).take_while(|byte| byte.is_ascii_digit()).count();
     // One byte, which is no digit, has the length of the header's value.
@@ -26,11 +26,16 @@ fn is_redriven(batch: &StoredBatch) -> bool {
     }
     let is_plain = BatchHeader::parse(&batch.bytes)
         .is_ok_and(|header| matches!(header.attributes.compression(), Ok(Compression::None)));
-    let has_header =
-        |record: Record| record.headers.last().is_some_and(|h| h.key == REDRIVE_TO_HEADER.as_bytes());
     let limits = Limits { batch: usize::MAX, ..Limits::DEFAULT };
-    is_plain
-        && records(&batch.bytes, &limits).is_ok_and(|mut all| all.all(|record| record.is_ok_and(has_header)))
+    let Some(Ok(mut all)) = is_plain.then(|| records(&batch.bytes, &limits)) else { return false };
+    while let (provenance, Some(record)) = (all.next_provenance(), all.next()) {
+        let has_header =
+            record.is_ok_and(|r| r.headers.last().is_some_and(|h| h.key == REDRIVE_TO_HEADER.as_bytes()));
+        if provenance != Provenance::Broker || !has_header {
+            return false;
+        }
+    }
+    true
 }
 
 /// Removes the batches that a redrive wrote, and returns their offsets.
@@ -48,13 +53,12 @@ pub(super) fn remove_redriven(batches: &mut Vec<StoredBatch>) -> Vec<Range<Offse
 }
 
 impl Reads {
-    /// Removes the redriven messages from what this broker has fetched for a client.
+    /// Removes the redriven messages from the batches that this broker has fetched for a client.
     pub(crate) fn hide_redriven(&self, found: &mut FetchedPartition) {
         if self.metadata.topic(&found.topic).is_ok_and(|topic| topic.compacted) {
             return;
         }
         found.batches.retain(|batch| !is_redriven(batch));
-        found.records.retain(|(_, record)| record.headers.last().is_none_or(|h| h.key != REDRIVE_TO_HEADER));
     }
 }
 

@@ -5,7 +5,7 @@ use std::{collections::VecDeque, sync::Arc};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemill_record::{
-    BatchBuilder, BatchError, BatchOptions, HEADER_BYTES, HeaderRef, Limits, ProducerFields,
+    BatchBuilder, BatchError, BatchOptions, HEADER_BYTES, HeaderRef, Limits, ProducerFields, Provenance,
 };
 use tidemill_types::{ErrorCode, Offset};
 use tokio::sync::Notify;
@@ -18,6 +18,7 @@ type Outcome = Result<Option<Offset>, RequestError>;
 /// Shared by the request and the partition's sender. Records are written strictly in order.
 pub(super) struct Submission {
     records: Vec<Record>,
+    provenance: Provenance,
     progress: Mutex<Progress>,
     finished: Notify,
     _charge: Arc<Charge>,
@@ -59,8 +60,8 @@ fn size_bound(r: &Record) -> usize {
 }
 
 impl Submission {
-    pub(super) fn new(records: Vec<Record>, charge: Arc<Charge>) -> Self {
-        Self { records, progress: Mutex::default(), finished: Notify::new(), _charge: charge }
+    pub(super) fn new(records: Vec<Record>, provenance: Provenance, charge: Arc<Charge>) -> Self {
+        Self { records, provenance, progress: Mutex::default(), finished: Notify::new(), _charge: charge }
     }
 
     /// Resolves once every record has an outcome.
@@ -135,8 +136,11 @@ impl Batch {
     pub(super) fn encode_with(&self, options: &BatchOptions) -> Result<Bytes, BatchError> {
         let mut builder = BatchBuilder::new(Limits { batch: self.bytes, ..Limits::DEFAULT });
         builder.reserve(self.bytes);
-        for r in self.parts.iter().flat_map(|(s, range)| &s.records[range.clone()]) {
-            builder.append(r.timestamp_ms, r.key.as_deref(), r.value.as_deref(), &header_refs(r))?;
+        for (submission, range) in &self.parts {
+            for r in &submission.records[range.clone()] {
+                let (key, value) = (r.key.as_deref(), r.value.as_deref());
+                builder.append_as(submission.provenance, r.timestamp_ms, key, value, &header_refs(r))?;
+            }
         }
         builder.finish_with(options)
     }
@@ -197,7 +201,7 @@ mod tests {
         let record = Record { value: Some(vec![7; 1_000].into()), timestamp_ms: 1, ..Record::default() };
         let all: Vec<_> = sizes
             .iter()
-            .map(|n| Arc::new(Submission::new(vec![record.clone(); *n], Arc::default())))
+            .map(|n| Arc::new(Submission::new(vec![record.clone(); *n], Provenance::Client, Arc::default())))
             .collect();
         (all.clone(), all.into())
     }
@@ -253,7 +257,8 @@ mod tests {
             timestamp_ms,
         };
         let records = [1, i64::MAX].repeat(200).into_iter().map(record).collect();
-        let mut queue = VecDeque::from([Arc::new(Submission::new(records, Arc::default()))]);
+        let mut queue =
+            VecDeque::from([Arc::new(Submission::new(records, Provenance::Client, Arc::default()))]);
         let batch = Batch::fill(&mut queue, 50_000).unwrap();
         assert!((45_000..=50_000).contains(&batch.encode(PRODUCER).unwrap().len()));
     }

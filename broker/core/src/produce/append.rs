@@ -7,7 +7,7 @@ use tidemill_partition_log::{
     PartitionLog, ProduceError, ProduceHandle, ProduceOutcome, Reservation,
     producers::{ExpiredProducer, producer_of},
 };
-use tidemill_record::Batch;
+use tidemill_record::{Batch, Provenance};
 use tidemill_types::{ErrorCode, PartitionId, Subcode};
 
 use super::{Demand, LengthCheck, Writes, batches, encode, pause};
@@ -49,10 +49,16 @@ impl Append {
         arrived: Instant,
         check: LengthCheck,
     ) -> Result<Self, RequestError> {
+        // A broker marks the records of its clients when it encodes them.
+        let marked = |mut all: Vec<Batch>| match check {
+            LengthCheck::Needed => batches::mark_client_headers(&mut all).map(|()| all),
+            LengthCheck::Done => Ok(all),
+        };
         let mut batches = match payload {
             Payload::Batches(bytes) => {
                 let mut inflated = 0;
                 let checked = batches::split(bytes, topic.max_batch, topic.compacted, &mut inflated)
+                    .and_then(marked)
                     .and_then(|all| writes.check_batch_timing(topic, &all, &mut inflated).map(|()| all));
                 ctx.principal.charge_work(Work::Inflated(inflated));
                 checked?
@@ -61,14 +67,14 @@ impl Append {
                 if let Some(i) = records.iter().position(|r| topic.compacted && r.key.is_none()) {
                     return Err(batches::no_key(&format!("records[{i}]")));
                 }
-                writes.check_record_timing(topic, &records)?;
-                vec![encode::traced_batch(
+                writes.check_record_timing(topic, &records, Provenance::Client)?;
+                marked(vec![encode::traced_batch(
                     ctx,
                     &records,
                     compression,
                     writes.node.clock().realtime_ms(),
                     topic.max_batch,
-                )?]
+                )?])?
             }
         };
         if topic.stamps {

@@ -66,6 +66,14 @@ fn check_keys(
     Ok(())
 }
 
+/// Makes sure that a client's copies of broker headers have no effect.
+pub(super) fn mark_client_headers(batches: &mut [Batch]) -> Result<(), RequestError> {
+    for (i, batch) in batches.iter_mut().enumerate() {
+        batch.mark_client_headers().map_err(|e| RequestError::batch(i, &e))?;
+    }
+    Ok(())
+}
+
 /// Gives every record the timestamp `now_ms`. It copies the batches, but does not open them.
 pub(super) fn stamp(batches: &mut [Batch], now_ms: i64) -> Result<(), RequestError> {
     for (i, batch) in batches.iter_mut().enumerate() {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use tidemill_queue::{DELAY_HEADER, MESSAGE_ID_HEADER, TTL_HEADER, Undeliverable};
-use tidemill_record::{Batch, Limits};
+use tidemill_record::{Batch, Limits, Provenance};
 use tidemill_routing::EXCHANGE_HEADER;
 use tidemill_types::ErrorCode;
 
@@ -15,11 +15,16 @@ use crate::{
 
 impl Writes {
     /// Checks records that are not encoded yet.
-    pub(crate) fn check_record_timing(&self, topic: &Topic, records: &[Record]) -> Result<(), RequestError> {
+    pub(crate) fn check_record_timing(
+        &self,
+        topic: &Topic,
+        records: &[Record],
+        provenance: Provenance,
+    ) -> Result<(), RequestError> {
         let Some(readers) = self.metadata.readers(&topic.name) else { return Ok(()) };
         for (i, record) in records.iter().enumerate() {
             let headers = record.headers.iter().map(|h| (h.key.as_bytes(), h.value.as_ref()));
-            check(&readers, topic, record.key.as_deref(), &headers)
+            check(&readers, topic, record.key.as_deref(), &headers, provenance)
                 .map_err(|e| refusal(&format!("records[{i}]"), e))?;
         }
         Ok(())
@@ -36,10 +41,10 @@ impl Writes {
         let Some(readers) = self.metadata.readers(&topic.name) else { return Ok(()) };
         let limits = Limits { batch: topic.max_batch, ..Limits::DEFAULT };
         for (i, batch) in batches.iter().enumerate() {
-            let Ok(records) = batch.records_counted(&limits, inflated) else { continue };
-            for record in records.map_while(Result::ok) {
+            let Ok(mut records) = batch.records_counted(&limits, inflated) else { continue };
+            while let (provenance, Some(Ok(record))) = (records.next_provenance(), records.next()) {
                 let headers = record.headers.iter().map(|h| (&h.key[..], h.value.as_ref()));
-                check(&readers, topic, record.key.as_deref(), &headers)
+                check(&readers, topic, record.key.as_deref(), &headers, provenance)
                     .map_err(|e| refusal(&format!("batches[{i}].records[{}]", record.offset_delta), e))?;
             }
         }
@@ -53,14 +58,16 @@ fn check<'a>(
     topic: &Topic,
     key: Option<&[u8]>,
     headers: &(impl DoubleEndedIterator<Item = (&'a [u8], Option<&'a Bytes>)> + Clone),
+    provenance: Provenance,
 ) -> Result<(), Undeliverable> {
     let last = |name: &str| headers.clone().rfind(|(key, _)| *key == name.as_bytes());
     let number = |name: &str| {
         let value: &Bytes = last(name)?.1?;
         std::str::from_utf8(value).ok()?.parse::<u64>().ok()
     };
+    let has_broker_header = |name: &str| provenance == Provenance::Broker && last(name).is_some();
     // A routed message with a time to live of 0 is meant only for a consumer that is waiting.
-    let ttl_ms = number(TTL_HEADER).filter(|ms| *ms > 0 || last(EXCHANGE_HEADER).is_none());
+    let ttl_ms = number(TTL_HEADER).filter(|ms| *ms > 0 || !has_broker_header(EXCHANGE_HEADER));
     let delay_ms = number(DELAY_HEADER);
     let has_header = |name: &str, value: &[u8]| {
         headers.clone().any(|(key, found)| key == name.as_bytes() && found.is_some_and(|v| v[..] == *value))
@@ -76,7 +83,7 @@ fn check<'a>(
         }
     }
     // A message that a queue moves here was accepted earlier, and has no sender to tell.
-    if last(MESSAGE_ID_HEADER).is_some() { Ok(()) } else { result }
+    if has_broker_header(MESSAGE_ID_HEADER) { Ok(()) } else { result }
 }
 
 fn refusal(field: &str, error: Undeliverable) -> RequestError {

@@ -1,7 +1,7 @@
 //! Copies a request's trace context into its records. A record that has no room for it is written without it.
 
 use bytes::Bytes;
-use tidemill_record::{BatchBuilder, HEADER_BYTES, HeaderRef, Limits};
+use tidemill_record::{BatchBuilder, HEADER_BYTES, HeaderRef, Limits, RESERVED_PREFIX};
 use tidemill_types::trace::TraceContext;
 
 use crate::{
@@ -14,8 +14,6 @@ use crate::{
 const MAX_HEADERS: usize = limits::MAX_HEADERS - 24;
 /// The most that the copies of `tracestate` may add to one request, in bytes. Beyond it, records get only `traceparent`.
 const MAX_STATE_COPIES_BYTES: usize = 1 << 20;
-/// The prefix of the broker's own headers, some of which must stay the last of their record.
-const RESERVED_PREFIX: &str = "tidemill-";
 
 /// Adds the trace context of `ctx` to the records that stay within `max_batch` bytes, each as a batch of its own. The added bytes
 /// count against the caller's quota.
@@ -45,6 +43,7 @@ pub(crate) fn add(trace: &TraceContext, record: &mut Record, max_batch: usize) -
         return 0;
     }
     let state = trace.state.as_ref().filter(|_| !has(TraceContext::STATE));
+    // Some reserved headers must stay the last of their record.
     let first = record.headers.iter().rposition(|h| !h.key.starts_with(RESERVED_PREFIX)).map_or(0, |i| i + 1);
     let headers = [(TraceContext::PARENT, Some(&trace.parent)), (TraceContext::STATE, state)];
     let mut added = 0;

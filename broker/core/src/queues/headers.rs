@@ -1,14 +1,18 @@
-//! The reserved headers that carry a message's properties. Values are text, so that any producer can set them.
+//! The reserved headers that carry a message's properties. Values are text, so that any producer can set a delay, a time to live
+//! or a priority. The others count only if a broker has written them.
 
 use bytes::Bytes;
 use tidemill_queue::{Message, Options, Pending, Reason, stable_hash};
-use tidemill_record::Record as Stored;
+use tidemill_record::{Provenance, Record as Stored, is_broker_header};
 use tidemill_routing::{CC_HEADER, DEATHS_HEADER, EXCHANGE_HEADER};
 use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 
+use super::original::{self, FIRST_KEY};
 use crate::api::{DeadLetter, Header, Record};
 
-pub(crate) const PREFIX: &str = "tidemill-";
+pub(crate) const PREFIX: &str = tidemill_record::RESERVED_PREFIX;
+/// Precedes the name of a client's copy of a broker header while a queue reads the record. It is never stored.
+const CLIENT_COPY: &[u8] = b"tidemill-client:";
 pub(super) const DELAY: &str = tidemill_queue::DELAY_HEADER;
 pub(super) const TTL: &str = tidemill_queue::TTL_HEADER;
 pub(crate) const PRIORITY: &str = "tidemill-priority";
@@ -35,6 +39,19 @@ const REDRIVE_TO: &str = tidemill_queue::REDRIVE_TO_HEADER;
 pub(super) const MAX_ERROR_BYTES: usize = 1 << 10;
 /// Room for the headers that a move adds.
 pub(super) const MOVE_BYTES: usize = 2 << 10;
+
+/// Renames a client's copies of broker headers, so that nothing that looks for those finds them.
+pub(super) fn escape_client_copies(headers: &mut [tidemill_record::Header], provenance: Provenance) {
+    let count = provenance.client_headers(headers.len());
+    for header in headers[..count].iter_mut().filter(|h| is_broker_header(&h.key)) {
+        header.key = [CLIENT_COPY, &header.key].concat().into();
+    }
+}
+
+/// The name of a header before [`escape_client_copies`].
+pub(super) fn stored_name(header: &tidemill_record::Header) -> &[u8] {
+    header.key.strip_prefix(CLIENT_COPY).unwrap_or(&header.key)
+}
 
 pub(super) fn header(name: &str, value: &impl ToString) -> Header {
     Header { key: name.to_owned(), value: Some(Bytes::from(value.to_string())) }
@@ -68,7 +85,7 @@ pub(super) fn is_redriven(record: &Stored) -> bool {
 /// What the queue with the [`recipient`] number `queue` needs to know about a record, unless it does not take it.
 pub(super) fn message(record: &Stored, offset: u64, queue: u64, options: &Options) -> Option<Message> {
     let has_header = |name: &str, value: &[u8]| {
-        record.headers.iter().any(|h| h.key == name.as_bytes() && h.value.as_deref() == Some(value))
+        record.headers.iter().any(|h| stored_name(h) == name.as_bytes() && h.value.as_deref() == Some(value))
     };
     let taken = match number::<u64>(record, REDRIVE_TO) {
         Some(only) => only == queue,
@@ -127,11 +144,23 @@ pub(super) struct Origin<'a> {
     pub(super) partition: PartitionId,
 }
 
-/// The record that a move appends. It keeps the ID, the time, the priority and how it was routed, but neither delay nor time to live.
+/// The record that a move appends. It keeps the ID, the time and the priority, but neither delay nor time to live. A dead letter
+/// keeps how it was routed, and a redriven message gets the key and the routing of its first send.
 pub(super) fn moved(record: &Stored, pending: &Pending, from: &Origin<'_>) -> Record {
     let mut headers = of_user(record);
-    let kept = [PRIORITY, DEDUP_ID, EXCHANGE_HEADER, CC_HEADER, DEATHS_HEADER];
-    headers.extend(kept.iter().filter_map(|name| Some(header(name, &text(record, name)?))));
+    let kept = |names: &[&str]| -> Vec<Header> {
+        let last = |name: &&str| record.headers.iter().rfind(|h| h.key == name.as_bytes());
+        let copy =
+            |h: &tidemill_record::Header| Header { key: h.key_str().into_owned(), value: h.value.clone() };
+        names.iter().filter_map(last).map(copy).collect()
+    };
+    headers.extend(kept(&[PRIORITY, DEDUP_ID]));
+    let is_redrive = matches!(pending.reason, Reason::Redrive { .. });
+    let (key, routing) = match is_redrive.then(|| original::of(record)).flatten() {
+        Some(original) => (original.key, original.routing),
+        None => (record.key.clone(), kept(&[EXCHANGE_HEADER, CC_HEADER, DEATHS_HEADER, FIRST_KEY])),
+    };
+    headers.extend(routing);
     headers.push(header(MESSAGE_ID, &id_of(record, from.cluster, from.partition, pending.offset)));
     let reason = match pending.reason {
         Reason::MaxDeliveries => Some("max-deliveries"),
@@ -154,5 +183,5 @@ pub(super) fn moved(record: &Stored, pending: &Pending, from: &Origin<'_>) -> Re
         ]);
         headers.extend(pending.error.iter().map(|error| header(LAST_ERROR, error)));
     }
-    Record { key: record.key.clone(), value: record.value.clone(), headers, timestamp_ms: record.timestamp }
+    Record { key, value: record.value.clone(), headers, timestamp_ms: record.timestamp }
 }

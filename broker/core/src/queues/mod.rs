@@ -34,6 +34,7 @@ pub(crate) mod host;
 mod hosted;
 pub(crate) mod machines;
 mod mover;
+mod original;
 mod parts;
 mod position;
 mod receipt;

@@ -154,8 +154,8 @@ handle_requests! {
 handle_requests! {
     (queues: &Queues, ctx, scope);
 
-    Append => |Append { partition, window_ms, records }| {
-        Box::pin(queues.sends().append_new(ctx, partition, window_ms, records)).await
+    Append => |Append { partition, window_ms, records, from_client }| {
+        Box::pin(queues.sends().append_new(ctx, partition, window_ms, records, from_client)).await
     }
 
     GroupUsage => |GroupUsage(group)| { queues.configs().group_usage(ctx, &group).await }

@@ -183,7 +183,7 @@ impl Partition {
         end: Offset,
         write: Write,
     ) -> Result<Durable, MirrorError> {
-        let (append, withheld) = match write {
+        let (mut append, withheld) = match write {
             Write::Append(append) => (append, Vec::new()),
             Write::Incomplete(append, withheld) => (append, withheld),
             Write::Start(offset) => {
@@ -196,6 +196,14 @@ impl Partition {
                 return local.log.append_lost(end, to).await;
             }
         };
+        if !is_tidemill(&local.copy.source_cluster) {
+            for batch in &mut append.batches {
+                // No reader gets the headers of a malformed batch, so it is copied as it is.
+                if let Err(error) = batch.mark_client_headers() {
+                    tracing::debug!(topic = %self.topic, partition = self.index, %error, "copying a malformed batch");
+                }
+            }
+        }
         if !append.batches.is_empty() {
             context.mirrors.check_room(local).map_err(|e| unavailable(&e))?;
         }
@@ -281,6 +289,13 @@ pub(super) async fn store_starts(context: &Context, partitions: &[Arc<Partition>
             false
         }
     }
+}
+
+/// Whether the cluster ID is a hyphenated UUID, which Kafka's is not. The records of a Tidemill source show which of their headers
+/// a broker has written. In any other source, clients have written them all.
+fn is_tidemill(cluster: &str) -> bool {
+    cluster.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && cluster.chars().all(|c| c == '-' || c.is_ascii_hexdigit())
 }
 
 fn unavailable(error: &RequestError) -> MirrorError {

@@ -1,10 +1,12 @@
 //! A source that does what Tidemill never does.
 
 use tidemill_broker_core::api::MirrorProblemKind;
+use tidemill_kafka_wire::RecordBatch;
 use tidemill_types::mirror::{MirrorSpec, PromotionMode, StopReason};
 
 use crate::{
     harness::{PEER, Site, becomes, everything, promoting, source},
+    kafka::redriven_batch,
     scripted::Scripted,
 };
 
@@ -81,4 +83,14 @@ fn a_planned_promotion_waits_while_some_groups_have_no_coordinator() {
     cluster.problem(MirrorProblemKind::PromotionBlocked, "partition 0 of __consumer_offsets has no leader");
     kafka.change("__consumer_offsets", |topic| topic.is_offline = false);
     assert_eq!(cluster.promoted("orders"), [2]);
+}
+
+#[test]
+fn broker_headers_from_kafka_have_no_effect() {
+    let kafka = Scripted::start(&["orders"], None);
+    kafka.change("orders", |topic| topic.log[1].rest = redriven_batch().slice(RecordBatch::PREFIX..));
+    let cluster = Site::new().start(vec![source(PEER, kafka.address)]);
+    cluster.apply(everything());
+    cluster.caught_up("orders", &[2]);
+    assert_eq!(cluster.kafka().values("orders"), "0:a 1:again");
 }

@@ -11,7 +11,7 @@ use tidemill_bookie::{BookieConfig, BookieHandle};
 use tidemill_broker::{BrokerConfig, Front};
 use tidemill_broker_core::{
     Broker, Deadline, FrontContext, ListenerName, RequestContext, SourceConfig,
-    api::{ApplyMirror, MirrorProblemKind, MirrorStatus},
+    api::{ApplyMirror, ExpiredProducer, MirrorProblemKind, MirrorStatus, Payload, ProduceRequest},
     listener::{Authentication, Listener, Operation, Policy, QuotaPolicy},
 };
 use tidemill_meta::{MetaConfig, MetaHandle};
@@ -19,14 +19,14 @@ use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_mirror::Timing;
 use tidemill_runtime::{Health, Metrics, Supervisor, SystemClock, net};
 use tidemill_types::{
-    ClusterId,
+    ClusterId, Epoch,
     meta::Adoption,
     mirror::{MirrorPromotion, MirrorSpec, MirrorState, PromotionMode, StopReason},
     user::NamePattern,
 };
 use tokio::runtime::Runtime;
 
-use crate::kafka::Kafka;
+use crate::kafka::{Kafka, redriven_batch};
 
 /// What has not happened by then never will.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -51,6 +51,8 @@ pub(crate) struct Site {
 pub(crate) struct Cluster {
     pub(crate) core: Arc<Broker>,
     pub(crate) ctx: RequestContext,
+    /// That of a request from another broker.
+    broker_ctx: RequestContext,
     pub(crate) address: SocketAddr,
     pub(crate) metrics: Metrics,
     broker_sup: Supervisor,
@@ -135,7 +137,7 @@ impl Site {
             ..BrokerConfig::default()
         };
         let metrics = Metrics::new();
-        let (broker_sup, core, ctx) = runtime.block_on(Box::pin(async {
+        let (broker_sup, core, ctx, broker_ctx) = runtime.block_on(Box::pin(async {
             let (sup, (sender, context)) = (Supervisor::new(Health::new()), tokio::sync::oneshot::channel());
             let spy = Front::new("test", move |context| async move { drop(sender.send(context)) });
             let fronts = vec![
@@ -148,15 +150,15 @@ impl Site {
             started.await.unwrap();
             tokio::time::timeout(PATIENCE, sup.health().ready()).await.unwrap();
             let context: FrontContext = context.await.unwrap();
-            let (core, ctx) = (context.slot.get().unwrap().clone(), open_context(&context).await);
-            (sup, core, ctx)
+            let (core, ctx) = (context.slot.get().unwrap().clone(), open_context(&context, false).await);
+            (sup, core, ctx, open_context(&context, true).await)
         }));
         let meta = Some(meta);
-        Cluster { core, ctx, address, metrics, broker_sup, meta, bookie, sup, runtime, _dir: dir }
+        Cluster { core, ctx, broker_ctx, address, metrics, broker_sup, meta, bookie, sup, runtime, _dir: dir }
     }
 }
 
-async fn open_context(context: &FrontContext) -> RequestContext {
+async fn open_context(context: &FrontContext, is_forwarded: bool) -> RequestContext {
     let policy = Policy {
         name: ListenerName("test"),
         max_connections: 1,
@@ -166,6 +168,7 @@ async fn open_context(context: &FrontContext) -> RequestContext {
     };
     let session = Listener::new(policy, context).attach(net::ConnectionInfo::default()).unwrap();
     let mut request = session.request(Operation::OTHER);
+    assert!(request.trust_broker(is_forwarded, None).await.unwrap());
     request.admit(0, Deadline::NONE).await.unwrap().ctx
 }
 
@@ -173,6 +176,19 @@ impl Cluster {
     pub(crate) fn run<T>(&self, work: impl Future<Output = T>) -> T {
         let work = Box::pin(work);
         self.runtime.block_on(async { tokio::time::timeout(PATIENCE, work).await.expect("it took too long") })
+    }
+
+    /// Writes a record to partition 0 as a redrive does, and returns its offset.
+    pub(crate) fn redrive(&self, topic: &str) -> i64 {
+        let request = ProduceRequest {
+            topic: topic.to_owned(),
+            topic_id: None,
+            partition: Some(0),
+            epoch: Epoch(0),
+            payload: Payload::Batches(redriven_batch()),
+            expired_producer: ExpiredProducer::Refuse,
+        };
+        self.run(self.core.writes().produce(&self.broker_ctx, request)).unwrap().outcome.base_offset.0
     }
 
     pub(crate) fn kafka(&self) -> Kafka {

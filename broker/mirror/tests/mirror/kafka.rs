@@ -41,6 +41,14 @@ pub(crate) fn batch(values: &[&str], options: &BatchOptions) -> Bytes {
     builder.finish_with(&BatchOptions { compression: Compression::Lz4, ..*options }).unwrap()
 }
 
+/// A batch as a redrive writes it.
+pub(crate) fn redriven_batch() -> Bytes {
+    let mut builder = BatchBuilder::new(Limits::DEFAULT);
+    let header = HeaderRef { key: "tidemill-redrive-to", value: Some(b"7") };
+    builder.append(1_700_000_000_000, None, Some(b"again"), &[header]).unwrap();
+    builder.finish(Compression::None, None).unwrap()
+}
+
 impl Kafka {
     pub(crate) fn connect(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).unwrap();
@@ -129,12 +137,9 @@ impl Kafka {
         self.produce(topic, partition, batch(values, &BatchOptions::default()), None)
     }
 
-    /// Writes a record to partition 0 as a redrive does.
-    pub(crate) fn redrive(&mut self, topic: &str) -> Result<i64, Code> {
-        let mut builder = BatchBuilder::new(Limits::DEFAULT);
-        let header = HeaderRef { key: "tidemill-redrive-to", value: Some(b"7") };
-        builder.append(1_700_000_000_000, None, Some(b"again"), &[header]).unwrap();
-        self.produce(topic, 0, builder.finish(Compression::None, None).unwrap(), None)
+    /// Writes a client's copy of a redriven message to partition 0.
+    pub(crate) fn forward_redriven(&mut self, topic: &str) -> Result<i64, Code> {
+        self.produce(topic, 0, redriven_batch(), None)
     }
 
     /// Writes to partition 0 of a topic that has just been made writable.

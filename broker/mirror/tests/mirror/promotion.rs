@@ -44,7 +44,7 @@ fn a_redriven_message_is_counted_and_holds_up_the_promotion_until_its_queue_has_
     old.create("work", 1, &[]);
     new.create("work", 1, &[]);
     assert_eq!(old.write("work", 0, &["a"]), Ok(0));
-    assert_eq!(old.redrive("work"), Ok(1));
+    assert_eq!(east.redrive("work"), 1);
     assert_eq!(old.write("work", 0, &["b"]), Ok(2));
     old.start_queue("jobs", "work", 0);
     new.start_queue("jobs", "work", 0);
@@ -56,6 +56,17 @@ fn a_redriven_message_is_counted_and_holds_up_the_promotion_until_its_queue_has_
     old.start_queue("jobs", "work", 2);
     assert_eq!(west.promoted("work"), [3]);
     assert_eq!(new.values("work"), "0:a 2:b");
+}
+
+#[test]
+fn a_forwarded_copy_of_a_redriven_message_is_an_ordinary_record_in_both_clusters() {
+    let (east, west) = pair();
+    let (mut old, mut new) = (east.kafka(), west.kafka());
+    old.create("results", 1, &[]);
+    assert_eq!(old.forward_redriven("results"), Ok(0));
+    west.apply(promoting(PromotionMode::Planned));
+    assert_eq!(west.promoted("results"), [1]);
+    assert_eq!([old.values("results"), new.values("results")], ["0:again"; 2]);
 }
 
 #[test]

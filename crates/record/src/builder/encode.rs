@@ -3,7 +3,7 @@
 //! | field | type |
 //! | --- | --- |
 //! | length of what follows | varint |
-//! | attributes | 1 byte, 0 |
+//! | attributes | 1 byte, 0 unless it has a [`crate::Provenance`] |
 //! | timestamp less the base timestamp | varlong |
 //! | offset less the base offset | varint |
 //! | key length, key | varint (-1 = null), bytes |

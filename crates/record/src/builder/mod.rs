@@ -10,7 +10,9 @@ pub use options::BatchOptions;
 
 use crate::compression::Compressor;
 use crate::header::{FRAME_BYTES, seal};
-use crate::{BatchError, BatchHeader, Compression, HEADER_BYTES, Limits, ProducerFields};
+use crate::{
+    BatchError, BatchHeader, Compression, HEADER_BYTES, Limits, ProducerFields, Provenance, is_broker_header,
+};
 
 /// Collects records and makes batches of them, one after the other. Each record is encoded once, at
 /// [`BatchBuilder::append`], behind room for the header; an uncompressed batch is then that buffer itself. Memory is
@@ -121,6 +123,27 @@ impl BatchBuilder {
         self.max_timestamp = self.max_timestamp.max(timestamp);
         let offset_delta = self.count;
         self.count += 1;
+        Ok(offset_delta)
+    }
+
+    /// [`Self::append`] for a record whose broker headers may be a client's.
+    ///
+    /// # Errors
+    /// As [`Self::append`].
+    pub fn append_as(
+        &mut self,
+        provenance: Provenance,
+        timestamp: i64,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[HeaderRef<'_>],
+    ) -> Result<i32, BatchError> {
+        let at = self.size();
+        let offset_delta = self.append(timestamp, key, value, headers)?;
+        let of_client = &headers[..provenance.client_headers(headers.len())];
+        if of_client.iter().any(|header| is_broker_header(header.key.as_bytes())) {
+            provenance.write(&mut self.buf, at);
+        }
         Ok(offset_delta)
     }
 

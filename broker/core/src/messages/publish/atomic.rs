@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tidemill_record::Provenance;
 use tidemill_types::ErrorCode;
 use tokio::{sync::Semaphore, time::Instant};
 
@@ -62,7 +63,9 @@ impl Messages {
         records: Vec<Record>,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         Box::pin(async move {
-            let mut routed = self.route_records(ctx, topic, records, None, LengthCheck::Needed).await?;
+            let mut routed = self
+                .route_records(ctx, topic, records, None, LengthCheck::Needed, Provenance::Client)
+                .await?;
             // The transaction is the broker's own.
             routed.ctx = routed.ctx.elevated();
             let busy =

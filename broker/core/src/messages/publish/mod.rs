@@ -11,7 +11,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use tidemill_record::{BatchBuilder, HEADER_BYTES, Limits, partition_for_key};
+use tidemill_record::{BatchBuilder, HEADER_BYTES, Limits, Provenance, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
 
 use super::{
@@ -61,10 +61,11 @@ impl Messages {
         topic: &'a str,
         records: Vec<Record>,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
-        self.publish_with(ctx, topic, records, LengthCheck::Needed)
+        self.publish_as(ctx, topic, records, LengthCheck::Needed, Provenance::Client)
     }
 
-    /// [`Self::publish`], which can leave out the length limits of the topic's queues.
+    /// [`Self::publish`] for records whose broker headers this broker has written. It can leave out the length limits of the
+    /// topic's queues.
     pub(crate) fn publish_with<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
@@ -72,9 +73,20 @@ impl Messages {
         records: Vec<Record>,
         check: LengthCheck,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
+        self.publish_as(ctx, topic, records, check, Provenance::Broker)
+    }
+
+    fn publish_as<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        topic: &'a str,
+        records: Vec<Record>,
+        check: LengthCheck,
+        provenance: Provenance,
+    ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         Box::pin(async move {
             let Routed { ctx, topic, routes, parts, permits: _permits, routed_charge } =
-                self.route_records(ctx, topic, records, None, check).await?;
+                self.route_records(ctx, topic, records, None, check, provenance).await?;
             let submitted = Submitted(parts);
             for (&index, submission) in &submitted.0 {
                 sender::submit(self, PartitionId { topic: topic.id, index }, submission.clone());
@@ -100,6 +112,7 @@ impl Messages {
         mut records: Vec<Record>,
         default_key: Option<&[u8]>,
         check: LengthCheck,
+        provenance: Provenance,
     ) -> Result<Routed, RequestError> {
         authorize(ctx, Permission::Write, Resource::Topic(topic))?;
         user_topic_name("topic", topic)?;
@@ -109,7 +122,7 @@ impl Messages {
         trace::add_to_all(&ctx, &mut records, topic.max_batch);
         let memory = validate(&topic, &mut records, self.node.clock().realtime_ms())?;
         // The owner checks this too, but there the record would take the rest of its batch with it.
-        self.writes.check_record_timing(&topic, &records)?;
+        self.writes.check_record_timing(&topic, &records, provenance)?;
         let permits = match check {
             LengthCheck::Needed => {
                 self.writes.check_storage(&topic)?;
@@ -138,7 +151,8 @@ impl Messages {
         }
         let (charge, routed_charge) =
             if ctx.give_up.is_some() { (Arc::default(), Some(charge)) } else { (Arc::new(charge), None) };
-        let submission = |(index, records)| (index, Arc::new(Submission::new(records, charge.clone())));
+        let submission =
+            |(index, records)| (index, Arc::new(Submission::new(records, provenance, charge.clone())));
         Ok(Routed {
             ctx,
             topic,

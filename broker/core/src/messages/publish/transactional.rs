@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
-use tidemill_record::{BatchOptions, ProducerFields};
+use tidemill_record::{BatchOptions, ProducerFields, Provenance};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::{Routed, results};
@@ -49,7 +49,14 @@ impl Messages {
         Box::pin(async move {
             authorize(ctx, Permission::Write, Resource::Transaction(transaction.id.as_str()))?;
             let routed = self
-                .route_records(ctx, topic, records, Some(&default_key(&transaction)), LengthCheck::Needed)
+                .route_records(
+                    ctx,
+                    topic,
+                    records,
+                    Some(&default_key(&transaction)),
+                    LengthCheck::Needed,
+                    Provenance::Client,
+                )
                 .await?;
             let cause = match write_all(self, routed, &mut transaction).await {
                 Ok(results) => return Ok((results, transaction)),

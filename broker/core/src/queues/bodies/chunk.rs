@@ -4,7 +4,10 @@ use bytes::Bytes;
 use tidemill_partition_log::StoredBatch;
 use tidemill_record::{BatchError, BatchHeader, Compression, Limits, PlacedRecord, Record, Records};
 
-use crate::{limits, queues::records::unsigned};
+use crate::{
+    limits,
+    queues::{headers::escape_client_copies, records::unsigned},
+};
 
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
 /// A search for a record passes about this many bytes.
@@ -64,7 +67,7 @@ impl Chunk {
         Self { end, unreadable_from: Some(from), ..Self::default() }
     }
 
-    /// The records from offset `from` on, each with its offset.
+    /// The records from offset `from` on, each with its offset. A client's copies of broker headers are escaped.
     pub(in crate::queues) fn records_from(&self, from: u64) -> impl Iterator<Item = (u64, Record)> + use<> {
         let mark = self.marks.partition_point(|(offset, _)| *offset <= from).saturating_sub(1);
         let (mut reader, base) = (self.marks.get(mark).map(|(_, reader)| reader.clone()), self.base);
@@ -72,11 +75,13 @@ impl Chunk {
             let (records, mut headers) = (reader.as_mut()?, Vec::new());
             loop {
                 headers.clear();
+                let provenance = records.next_provenance();
                 // `decode` has read every record without an error.
                 let PlacedRecord { offset_delta, timestamp, key, value } =
                     records.next_placed(&mut headers)?.ok()?;
                 let offset = offset_at(base, offset_delta);
                 if offset >= from {
+                    escape_client_copies(&mut headers, provenance);
                     let data = records.data();
                     let (key, value) = (key.map(|at| data.slice(at)), value.map(|at| data.slice(at)));
                     return Some((offset, Record { offset_delta, timestamp, key, value, headers }));

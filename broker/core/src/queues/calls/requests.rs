@@ -12,7 +12,7 @@ use tidemill_types::{
 
 use super::{
     responsible::{Queue, Session},
-    wire::{Inspected, Leased, Outcomes},
+    wire::{FromClient, Inspected, Leased, Outcomes},
 };
 use crate::{
     api::{
@@ -173,7 +173,7 @@ declare_requests! {
 
     /// Appends the records whose deduplication keys are new within the window. Returns the offset of each record, and whether
     /// it was a duplicate.
-    Append { partition: PartitionId, window_ms: u64, records: Vec<Record> } -> Vec<(u64, bool)>
+    Append { partition: PartitionId, window_ms: u64, records: Vec<Record>, from_client: FromClient } -> Vec<(u64, bool)>
     where tag = [1], response_tag = [6], target = Owner(partition), level = 0, repeatable = true
 
     /// Asks whether a consumer group is claimed, and whether it has members or offsets.

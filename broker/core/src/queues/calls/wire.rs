@@ -1,4 +1,4 @@
-//! The values in the responses about queues that only brokers use.
+//! The values in the requests and responses about queues that only brokers use.
 
 use serde::{Deserialize, Serialize};
 use tidemill_queue::{Granted, SkipReason};
@@ -34,4 +34,21 @@ pub(in crate::queues) struct Inspected {
 
 pub(in crate::queues) fn unexpected() -> RequestError {
     Service::Queues.wrong_response()
+}
+
+/// Whether the headers before the deduplication key of each record are a client's. It must be the last field of its request:
+/// older brokers do not send it, and ignore it.
+#[derive(Clone, Copy)]
+pub(in crate::queues) struct FromClient(pub(in crate::queues) bool);
+
+impl Serialize for FromClient {
+    fn serialize<S: serde::Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        if self.0 { output.serialize_bool(true) } else { output.serialize_unit() }
+    }
+}
+
+impl<'de> Deserialize<'de> for FromClient {
+    fn deserialize<D: serde::Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        Ok(Self(bool::deserialize(input).unwrap_or(false)))
+    }
 }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use tidemill_queue::{Action, Admission, ConsumerRoom, Length, SettleError, SkipReason};
 use tidemill_types::{GroupName, Offset, PartitionId, SessionId, TopicId};
 
-use super::requests::*;
+use super::{requests::*, wire::FromClient};
 use crate::{
     api::{AcquireRequest, DeleteConditions, Header, QueueAccounts, Record, ShareHolder},
     produce::Measured,
@@ -137,8 +137,14 @@ fn requests_for_share_groups_keep_their_bytes() {
 
 #[test]
 fn requests_to_other_targets_keep_their_bytes() {
-    let append = Append { partition: PARTITION, window_ms: 7, records: records() };
-    assert_eq!(bytes(append), [&[1, 8, 5, 7], RECORDS].concat());
+    let append =
+        Append { partition: PARTITION, window_ms: 7, records: records(), from_client: FromClient(false) };
+    assert_eq!(bytes(append.clone()), [&[1, 8, 5, 7], RECORDS].concat());
+    let marked = Append { from_client: FromClient(true), ..append };
+    assert_eq!(bytes(marked), [&[1, 8, 5, 7], RECORDS, &[1]].concat());
+    for (end, from_client) in [(&[][..], false), (&[1], true)] {
+        assert_eq!(Append::decode(&[&[8, 5, 7], RECORDS, end].concat()).unwrap().from_client.0, from_client);
+    }
     assert_eq!(response::<Append>(&[1, 6, 2, 21, 1, 22, 0]), [(21, true), (22, false)]);
     assert_eq!(bytes(GroupUsage(name("g"))), [2, 1, b'g']);
     assert_eq!(response::<GroupUsage>(&[1, 7, 1, 0]), (true, false));

@@ -18,6 +18,7 @@ use crate::{
     queues::{
         bodies::leases::{LeasedRecord, LeasesRead},
         catalog::definition::Definition,
+        headers::stored_name,
         machines::{activity::Activity, machine::QueueMachine},
         mover::wait::Moves,
         records::signed,
@@ -43,7 +44,8 @@ fn encode(leased: &[LeasedRecord<'_>]) -> Result<Vec<AcquiredBatch>, BatchError>
     for run in leased.chunk_by(continues) {
         let (Some(first), Some(last)) = (run.first(), run.last()) else { continue };
         for LeasedRecord { record, .. } in run {
-            let names: Vec<_> = record.headers.iter().map(tidemill_record::Header::key_str).collect();
+            let names: Vec<_> =
+                record.headers.iter().map(|h| String::from_utf8_lossy(stored_name(h))).collect();
             let headers = names.iter().zip(&record.headers);
             let headers: Vec<_> =
                 headers.map(|(key, h)| HeaderRef { key, value: h.value.as_deref() }).collect();

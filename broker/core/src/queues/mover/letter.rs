@@ -9,7 +9,10 @@ use tidemill_types::exchange::MAX_KEY_LEN;
 use crate::{
     api::{Header, Record},
     limits::MAX_ROUTING_KEYS,
-    queues::headers::{self, header},
+    queues::{
+        headers::{self, header},
+        original::{self, FIRST_KEY},
+    },
 };
 
 /// A dead letter before it is routed.
@@ -22,7 +25,7 @@ pub(super) struct Letter {
     pub(super) deaths: Deaths,
 }
 
-/// Any producer can set the header, so a malformed one has no keys.
+/// A malformed header has no keys.
 fn listed_keys(stored: &Stored, name: &str) -> Vec<String> {
     let keys: Option<Vec<String>> =
         headers::text(stored, name).and_then(|list| serde_json::from_str(list).ok());
@@ -40,7 +43,7 @@ impl Letter {
         let (key, cc) = (stored.key.clone().unwrap_or_default(), listed_keys(stored, CC_HEADER));
         let reason =
             record.headers.iter().rfind(|h| h.key == headers::REASON).and_then(|h| h.value.as_deref());
-        let shown = String::from_utf8_lossy(&key[..key.len().min(MAX_KEY_LEN)]).into_owned();
+        let shown = original::key_in_history(&key);
         let mut deaths = Deaths::parse(headers::text(stored, DEATHS_HEADER).unwrap_or_default().as_bytes());
         deaths.record(Death {
             queue: queue.to_owned(),
@@ -54,13 +57,15 @@ impl Letter {
             keys: std::iter::once(shown).chain(cc.iter().cloned()).collect(),
             ..Death::default()
         });
-        record.headers.retain(|h| h.key != EXCHANGE_HEADER && h.key != DEATHS_HEADER);
+        record.headers.retain(|h| ![EXCHANGE_HEADER, DEATHS_HEADER, FIRST_KEY].contains(&h.key.as_str()));
         record
             .headers
             .push(header(EXCHANGE_HEADER, &options.dead_letter_exchange.as_deref().unwrap_or_default()));
         record.headers.push(Header { key: DEATHS_HEADER.to_owned(), value: Some(deaths.encode().into()) });
-        if let Some(replaced) = &options.dead_letter_key {
-            let key = Bytes::from(replaced.clone());
+        let replaced = options.dead_letter_key.clone().map(Bytes::from);
+        let new_key = replaced.as_ref().or(stored.key.as_ref());
+        record.headers.extend(original::first_key_header(stored, new_key, &deaths));
+        if let Some(key) = replaced {
             record.headers.retain(|h| h.key != CC_HEADER);
             record.key = Some(key.clone());
             return Self { record, keys: vec![key], hidden_keys: None, deaths };
@@ -133,5 +138,47 @@ mod tests {
         assert_eq!(letter.keys, ["failed"]);
         assert_eq!(letter.record.key, Some("failed".into()));
         assert!(values(&letter, CC_HEADER).is_empty() && letter.hidden_keys.is_none());
+    }
+
+    fn stored(record: Record) -> Stored {
+        let header = |h: Header| tidemill_record::Header { key: h.key.into(), value: h.value };
+        let headers = record.headers.into_iter().map(header).collect();
+        Stored { offset_delta: 0, timestamp: 1, key: record.key, value: record.value, headers }
+    }
+
+    fn moved(stored: &Stored, reason: Reason) -> Record {
+        let (cluster, partition) =
+            (ClusterId(uuid::Uuid::nil()), PartitionId { topic: TopicId(1), index: 0 });
+        let pending = Pending { offset: 0, reason, deliveries: 0, error: None };
+        headers::moved(stored, &pending, &headers::Origin { cluster, queue: "q", topic: "q", partition })
+    }
+
+    #[test]
+    fn a_redrive_undoes_every_route() {
+        // A hop goes to a dead-letter topic, or through an exchange that may replace the key.
+        let hops = [None, Some(None), Some(Some("failed")), Some(Some(""))];
+        let keys: [Option<&[u8]>; 5] = [None, Some(b""), Some(b"k"), Some(b"\xff"), Some(&[b'k'; 300])];
+        let routed = vec![header(EXCHANGE_HEADER, &"orders"), header(CC_HEADER, &r#"["cc"]"#)];
+        for (key, routing) in keys.into_iter().flat_map(|key| [(key, Vec::new()), (key, routed.clone())]) {
+            let (key, headers) = (key.map(Bytes::copy_from_slice), [vec![header("a", &1)], routing].concat());
+            let sent = Record { key, value: Some("job".into()), headers, timestamp_ms: 1 };
+            for route in (0..64).map(|n| [hops[n % 4], hops[n / 4 % 4], hops[n / 16]]) {
+                let mut current = stored(sent.clone());
+                for (hop, queue) in route.into_iter().zip(["a", "b", "a"]) {
+                    let mut next = moved(&current, Reason::Rejected);
+                    if let Some(key) = hop {
+                        let (dead_letter_exchange, dead_letter_key) =
+                            (Some("dead".into()), key.map(Into::into));
+                        let options = Options { dead_letter_exchange, dead_letter_key, ..Options::default() };
+                        next = Letter::new(&current, next, (queue, &options), 7).record;
+                    }
+                    current = stored(next);
+                    let mut back = moved(&current, Reason::Redrive { topic: TopicId(1), queue: 2 });
+                    // The message's ID, and its recipient.
+                    back.headers.truncate(back.headers.len() - 2);
+                    assert_eq!(back, sent, "{route:?}");
+                }
+            }
+        }
     }
 }

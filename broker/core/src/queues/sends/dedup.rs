@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tidemill_partition_log::{PartitionLog, ProduceError};
 use tidemill_queue::MAX_DEDUP_WINDOW_MS;
-use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, Limits};
+use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, Limits, Provenance};
 use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId, Subcode};
 use tokio::sync::{mpsc, oneshot};
 
@@ -20,8 +20,12 @@ use crate::{
     error::RequestError,
     limits,
     memory::{Charge, Pool, Share},
+    messages::submission::header_refs,
     metadata::Topic,
-    queues::records::{append, encoded_size, unsigned},
+    queues::{
+        calls::wire::FromClient,
+        records::{encoded_size, unsigned},
+    },
 };
 
 /// Requests that may wait for one partition.
@@ -38,6 +42,7 @@ struct Job {
     topic: Topic,
     window_ms: u64,
     records: Vec<(u128, Record)>,
+    provenance: Provenance,
     bytes: usize,
     reply: oneshot::Sender<Outcome>,
     _charge: Charge,
@@ -67,6 +72,7 @@ impl Sends {
         id: PartitionId,
         window_ms: u64,
         records: Vec<Record>,
+        FromClient(from_client): FromClient,
     ) -> Result<Vec<(u64, bool)>, RequestError> {
         let name = self
             .metadata
@@ -90,7 +96,16 @@ impl Sends {
             .bound(self.appenders.budget.charge(None, bytes));
         let (reply, outcome) = oneshot::channel();
         let window_ms = window_ms.min(MAX_DEDUP_WINDOW_MS);
-        let job = Job { topic, window_ms, records, bytes, reply, _charge: charge.await.map_err(|_| busy())? };
+        let provenance = if from_client { Provenance::ClientExceptLast } else { Provenance::Broker };
+        let job = Job {
+            topic,
+            window_ms,
+            records,
+            provenance,
+            bytes,
+            reply,
+            _charge: charge.await.map_err(|_| busy())?,
+        };
         self.appender(log).try_send(job).map_err(|_| busy())?;
         let outcome = ctx.deadline.bound(outcome).await.map_err(|_| RequestError::deadline_unknown())?;
         outcome.map_err(|_| RequestError::outcome_unknown("the partition moved"))?
@@ -200,7 +215,7 @@ impl Appender {
                 } else {
                     positions.insert(*key, new.len() as u64);
                     placed.push((new.len() as u64, false, true));
-                    new.push(record);
+                    new.push((record, job.provenance));
                 }
             }
         }
@@ -243,13 +258,19 @@ impl Appender {
 }
 
 /// Encodes records as batches of at most `max_batch` bytes. Each record fits one alone.
-fn batches(records: &[&Record], max_batch: usize) -> Result<Vec<Batch>, BatchError> {
+fn batches(records: &[(&Record, Provenance)], max_batch: usize) -> Result<Vec<Batch>, BatchError> {
     let empty = || BatchBuilder::new(Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT });
     let (mut batches, mut builder) = (Vec::new(), empty());
-    for (i, record) in records.iter().enumerate() {
-        append(&mut builder, record)?;
+    for (i, &(r, provenance)) in records.iter().enumerate() {
+        builder.append_as(
+            provenance,
+            r.timestamp_ms,
+            r.key.as_deref(),
+            r.value.as_deref(),
+            &header_refs(r),
+        )?;
         // The offset and time within the batch take up to 16 more bytes.
-        if records.get(i + 1).is_none_or(|next| builder.size() + encoded_size(next) + 16 > max_batch) {
+        if records.get(i + 1).is_none_or(|(next, _)| builder.size() + encoded_size(next) + 16 > max_batch) {
             let bytes = std::mem::replace(&mut builder, empty()).finish(Compression::None, None)?;
             batches.push(Batch { header: BatchHeader::parse(&bytes)?, bytes });
         }

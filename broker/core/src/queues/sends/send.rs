@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::future::{BoxFuture, join_all};
 use sha2::{Digest, Sha256};
 use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY};
-use tidemill_record::{HEADER_BYTES, partition_for_key};
+use tidemill_record::{HEADER_BYTES, Provenance, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
 
 use super::{
@@ -23,7 +23,10 @@ use crate::{
     produce::trace,
     queues::{
         bounds::{bounded_ms, check_id},
-        calls::{requests::Append, wire},
+        calls::{
+            requests::Append,
+            wire::{self, FromClient},
+        },
         catalog::{definition::Definition, grants::authorize_sender},
         headers::{self, header},
         receipt::hex,
@@ -228,8 +231,9 @@ impl Sends {
             }
             trace::add_to_all(ctx, &mut records, topic.max_batch);
             publish::validate(&topic, &mut records, self.node.clock().realtime_ms())?;
-            self.writes.check_record_timing(&topic, &records)?;
-            let placed = Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?;
+            self.writes.check_record_timing(&topic, &records, Provenance::Client)?;
+            let placed =
+                Box::pin(self.append_once(ctx, &topic, window_ms, records, FromClient(true))).await?;
             let published =
                 |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
             Ok(placed.into_iter().map(published).collect())
@@ -244,6 +248,7 @@ impl Sends {
         topic: &Topic,
         window_ms: u64,
         records: Vec<Record>,
+        from_client: FromClient,
     ) -> Result<Vec<Placed>, RequestError> {
         let ctx = &with_retry_deadline(ctx);
         let _permits = self.writes.admit_records(topic, &records, None, ctx.deadline).await?;
@@ -257,9 +262,9 @@ impl Sends {
         let mut writes = Vec::new();
         for (index, records) in parts {
             let partition = PartitionId { topic: topic.id, index };
-            writes.push(
-                async move { (index, self.append_in_order(ctx, partition, window_ms, &records).await) },
-            );
+            writes.push(async move {
+                (index, self.append_in_order(ctx, partition, window_ms, &records, from_client).await)
+            });
         }
         let mut results: BTreeMap<_, _> =
             join_all(writes).await.into_iter().map(|(i, r)| (i, r.into_iter())).collect();
@@ -275,6 +280,7 @@ impl Sends {
         partition: PartitionId,
         window_ms: u64,
         records: &[Record],
+        from_client: FromClient,
     ) -> Vec<Result<(u64, bool), RequestError>> {
         let mut results = Vec::with_capacity(records.len());
         while results.len() < records.len() {
@@ -286,7 +292,9 @@ impl Sends {
             let part = &rest[..fitting.count().max(1)];
             let error = match self
                 .calls
-                .call_responsible(ctx, || Scoped((), Append { partition, window_ms, records: part.to_vec() }))
+                .call_responsible(ctx, || {
+                    Scoped((), Append { partition, window_ms, records: part.to_vec(), from_client })
+                })
                 .await
             {
                 Ok(placed) if placed.len() == part.len() => {

@@ -4,6 +4,7 @@ use std::slice;
 
 use futures::future::BoxFuture;
 use tidemill_queue::keys;
+use tidemill_record::Provenance;
 use tidemill_types::ErrorCode;
 
 use super::{
@@ -16,7 +17,9 @@ use crate::{
     api::{OutgoingMessage, Published, Record},
     error::RequestError,
     metadata::Topic,
+    produce::LengthCheck,
     queues::{
+        calls::wire::FromClient,
         catalog::{definition::Definition, storage::Storage},
         records::unsigned,
     },
@@ -73,7 +76,7 @@ impl Sends {
     pub(super) fn check_copy_timing(&self, sink: &Sink, record: &Record) -> Result<(), RequestError> {
         match sink.in_memory() {
             Some(_) => Ok(()),
-            None => self.writes.check_record_timing(&sink.topic, slice::from_ref(record)),
+            None => self.writes.check_record_timing(&sink.topic, slice::from_ref(record), Provenance::Broker),
         }
     }
 
@@ -96,14 +99,17 @@ impl Sends {
         let ctx = untraced.as_deref().unwrap_or(ctx);
         self.fix_start(ctx, queue).await?;
         let placed = match window_ms {
-            Some(window_ms) => Box::pin(self.append_once(ctx, topic, window_ms, records)).await?,
+            Some(window_ms) => {
+                Box::pin(self.append_once(ctx, topic, window_ms, records, FromClient(false))).await?
+            }
             None => {
                 let lost =
                     || RequestError::outcome_unknown("the message was stored, but its offset is unknown");
                 let place = |p: Published| {
                     (p.partition, p.offset.and_then(|o| Ok((unsigned(o.ok_or_else(lost)?), false))))
                 };
-                let published = Box::pin(self.messages.publish(ctx, &topic.name, records)).await?;
+                let published =
+                    self.messages.publish_with(ctx, &topic.name, records, LengthCheck::Needed).await?;
                 published.into_iter().map(place).collect()
             }
         };

@@ -10,12 +10,14 @@ mod dedup;
 mod delivery;
 mod exchanges;
 mod failover;
+mod headers;
 mod inspect;
 mod leftovers;
 mod length;
 mod limits;
 mod memory;
 mod mirrors;
+mod redrive;
 mod space;
 mod temporary;
 
