@@ -98,6 +98,8 @@ class Flow:
                 time.sleep(0.1)
             yield
         finally:
+            # A sender may have been blocked for longer than the wait limit.
+            self._last_change = time.monotonic()
             while self.is_waiting():
                 time.sleep(0.1)
             with self._lock:
