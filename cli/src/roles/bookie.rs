@@ -63,6 +63,10 @@ impl Role for Bookie {
         }
     }
 
+    fn allocator_settings(_config: &BookieConfig) -> Option<String> {
+        Some(super::allocator::few_arenas())
+    }
+
     fn check(config: &BookieConfig) -> Result<(), CliError> {
         config.check().map_err(|e| start_failed(Self::NAME, &e.to_string(), e.code()))
     }

@@ -162,8 +162,8 @@ impl Role for Broker {
         }
     }
 
-    fn has_little_memory(config: &BrokerConfig) -> bool {
-        config.memory_bytes < 256 << 20
+    fn allocator_settings(config: &BrokerConfig) -> Option<String> {
+        (config.memory_bytes < 256 << 20).then(|| super::allocator::FRUGAL.to_owned())
     }
 
     fn routes(listen: SocketAddr) -> axum::Router {

@@ -129,8 +129,8 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
         logs::start(global, logs::level(global, logs::SERVER))?;
     }
     if !flags.print_config
-        && R::has_little_memory(&config)
-        && let Err(error) = allocator::restart_frugally(flags.config.as_deref())
+        && let Some(settings) = R::allocator_settings(&config)
+        && let Err(error) = allocator::restart_with(&settings, flags.config.as_deref())
     {
         tracing::warn!(%error, "cannot configure the allocator; the process may exceed its memory budget");
     }

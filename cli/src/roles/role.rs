@@ -20,9 +20,9 @@ pub(crate) trait Role {
     const CORES_PER_WORKER: usize = 1;
     /// Whether records go out through it, so that it needs `bulk_threads`.
     const SERVES_READERS: bool = false;
-    /// Whether its budget is so small that the allocator must return freed memory at once.
-    fn has_little_memory(_config: &Self::Config) -> bool {
-        false
+    /// The settings that its allocator needs to stay within the role's memory, if any.
+    fn allocator_settings(_config: &Self::Config) -> Option<String> {
+        None
     }
 
     /// Its defaults in a container with this memory limit, in bytes. No budget exceeds the ordinary default.
