@@ -9,7 +9,7 @@ use tidemill_cli_admin::{
     transaction, user,
 };
 use tidemill_cli_bench::BenchArgs;
-use tidemill_cli_common::{global::Global, table::Output};
+use tidemill_cli_common::{global::Global, stored_name::VirtualHost, table::Output};
 use tidemill_cli_records::{consume, copy, produce, publish, send, verify};
 
 use crate::{
@@ -168,11 +168,9 @@ pub(crate) enum ClientCommand {
     #[command(subcommand)]
     Group(group::GroupCommand),
     /// Create work queues, and send, receive and acknowledge their messages.
-    #[command(subcommand)]
-    Queue(QueueCommand),
+    Queue(InVirtualHost<QueueCommand>),
     /// Route messages to queues and topics by their keys and headers.
-    #[command(subcommand)]
-    Exchange(ExchangeCommand),
+    Exchange(InVirtualHost<ExchangeCommand>),
     /// Copy topics from a Kafka or Tidemill cluster with their offsets, and promote them.
     #[command(subcommand)]
     Mirror(mirror::MirrorCommand),
@@ -234,6 +232,16 @@ pub(crate) enum AdminCommand {
     Verify(Box<verify::VerifyArgs>),
     /// Measure throughput and latency.
     Bench(Box<BenchArgs>),
+}
+
+/// Subcommands that all accept `--vhost`.
+#[derive(Debug, Args)]
+#[command(subcommand_required = true, arg_required_else_help = true)]
+pub(crate) struct InVirtualHost<C: Subcommand> {
+    #[command(flatten)]
+    pub(crate) host: VirtualHost,
+    #[command(subcommand)]
+    pub(crate) command: C,
 }
 
 /// Below `tidemill queue`.

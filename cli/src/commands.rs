@@ -10,7 +10,8 @@ use tidemill_cli_records::{consume, copy, produce, publish, send, verify};
 
 use crate::{
     args::{
-        AdminCommand, BookieArgs, BookieCommand, Cli, ClientCommand, Command, ExchangeCommand, QueueCommand,
+        AdminCommand, BookieArgs, BookieCommand, Cli, ClientCommand, Command, ExchangeCommand, InVirtualHost,
+        QueueCommand,
     },
     completion, roles, up, version,
 };
@@ -62,11 +63,15 @@ fn client(global: &Global, command: ClientCommand) -> Result<(), CliError> {
         ClientCommand::Produce(a) => produce::run(global, a),
         ClientCommand::Consume(a) => consume::run(global, a),
         ClientCommand::Group(c) => group::run(global, c),
-        ClientCommand::Queue(QueueCommand::Send(a)) => send::run(global, a),
-        ClientCommand::Queue(QueueCommand::Work(a)) => queue::work(global, a),
-        ClientCommand::Queue(QueueCommand::Request(r)) => queue::run(global, r),
-        ClientCommand::Exchange(ExchangeCommand::Publish(a)) => publish::run(global, a),
-        ClientCommand::Exchange(ExchangeCommand::Request(r)) => exchange::run(global, r),
+        ClientCommand::Queue(InVirtualHost { host, command }) => match command {
+            QueueCommand::Send(a) => send::run(global, &host, a),
+            QueueCommand::Work(a) => queue::work(global, &host, a),
+            QueueCommand::Request(r) => queue::run(global, &host, r),
+        },
+        ClientCommand::Exchange(InVirtualHost { host, command }) => match command {
+            ExchangeCommand::Publish(a) => publish::run(global, &host, a),
+            ExchangeCommand::Request(r) => exchange::run(global, &host, r),
+        },
         ClientCommand::Mirror(c) => mirror::run(global, c),
         ClientCommand::Copy(a) => copy::run(global, a),
         ClientCommand::Transaction(c) => transaction::run(global, c),

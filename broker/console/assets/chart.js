@@ -6,8 +6,8 @@ import { clock, count } from "./format.js";
 
 /** The chart of a backlog has this many values, each for this long. */
 const [SLOTS, SLOT_MS] = [120, 5_000];
-/** A trend compares the first and the last of this many values. */
-const TREND_VALUES = 5;
+/** A trend compares the first and the last of this many values, which is half a minute in a chart. */
+const TREND_VALUES = 7;
 const SVG = "http://www.w3.org/2000/svg";
 
 function shape(tag, attributes, ...children) {
@@ -44,13 +44,18 @@ export function chart({ title, names, format, samples, range, times = [] }) {
   return h("figure", {}, h("figcaption", {}, h("strong", {}, title), legend), shape("svg", attributes, ...lines, ...columns), scale);
 }
 
-/** Returns a function that records a named value and tells its trend. */
+/** @param {(number | null)[]} values The oldest first. */
+function direction(values) {
+  const known = values.filter((value) => value != null);
+  return known.length < 2 ? "" : ["↓ shrinking", "steady", "↑ growing"][Math.sign(known.at(-1) - known[0]) + 1];
+}
+
+/** Returns a function that tells the trend of a named value: since the `earlier` one that a broker remembers, or else since those that it was given. */
 export function trends() {
   const all = new Map();
-  return (name, value) => {
+  return (name, value, earlier) => {
     all.set(name, [...all.get(name) ?? [], value].slice(-TREND_VALUES));
-    const known = all.get(name).filter((other) => other != null);
-    return known.length < 2 ? "" : ["↓ shrinking", "steady", "↑ growing"][Math.sign(known.at(-1) - known[0]) + 1];
+    return direction(earlier == null ? all.get(name) : [earlier, value]);
   };
 }
 
@@ -60,9 +65,9 @@ export function trends() {
  * @param {string} title @param {string} name @param {() => void} loaded
  */
 export function backlog(title, name, loaded) {
-  const [values, trend] = [new Map(), trends()];
+  const values = new Map();
   const slotAt = (ms) => Math.floor(ms / SLOT_MS);
-  let [newest, direction] = [0, ""];
+  let newest = 0;
   async function fill() {
     // Without the earlier values, the chart still shows those of the page.
     const earlier = await read("backlog", { name }).catch(() => ({ values: [] }));
@@ -78,14 +83,14 @@ export function backlog(title, name, loaded) {
       const slot = slotAt(Date.now());
       // The page has just opened, or was hidden.
       if (slot > newest + 1) fill();
-      [newest, direction] = [slot, trend(name, value)];
+      newest = slot;
       values.set(slot, value);
       for (const old of values.keys()) if (old <= slot - SLOTS) values.delete(old);
     },
     chart() {
       const slots = Array.from({ length: SLOTS }, (_, i) => newest - SLOTS + 1 + i);
       const [samples, times] = [slots.map((slot) => [values.get(slot) ?? null]), slots.map((slot) => clock(slot * SLOT_MS))];
-      return chart({ title, names: [direction], format: count, samples, times, range: "last 10 minutes" });
+      return chart({ title, names: [direction(samples.slice(-TREND_VALUES).flat())], format: count, samples, times, range: "last 10 minutes" });
     },
   };
 }

@@ -13,7 +13,7 @@ function groupList(filter, options) {
     load: (state) => read("groups", { ...filter, ...state }),
     heads: [["Name", "name", "text"], "State", ["Members", "members"], ["Lag", "lag"], "Trend", ["Committed/s", "rate"]],
     row: (g) => [link("groups", g.name), g.members === 0 ? "empty" : g.settled ? "stable" : "rebalancing", count(g.members),
-      count(g.lag), trend(g.name, g.lag), count(g.recordsPerSecond)],
+      count(g.lag), trend(g.name, g.lag, g.earlierLag), count(g.recordsPerSecond)],
     ...options,
   });
 }
@@ -60,7 +60,7 @@ export function group(name) {
   async function load() {
     const g = await read("group", { name, ...state });
     lag.add(g.lag);
-    return { ...g, rows: g.rows.map((p) => ({ ...p, trend: trend(`${p.topic}/${p.partition}`, p.lag) })) };
+    return { ...g, rows: g.rows.map((p) => ({ ...p, trend: trend(`${p.topic}/${p.partition}`, p.lag, p.earlierLag) })) };
   }
   const page = live(load, (g) => [
     ownership(g.owner) ?? actions(resetOffsets(name)),

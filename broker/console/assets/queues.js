@@ -8,15 +8,18 @@ import { bindingsOf } from "./exchanges.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { messages } from "./messages.js";
 
+/** The state that `tidemill queue list` shows. @param {{state: string}} queue */
+export const queueState = ({ state }) => (state === "paused" ? h("strong", { class: "bad" }, state) : state);
+
 /** @param {Record<string, string>} filter */
 function queueList(filter, options) {
   const trend = trends();
   return searchableList({
     noun: "queues",
     load: (state) => read("queues", { ...filter, ...state }),
-    heads: [["Name", "name", "text"], "Type", ["Available", "available"], "Trend", ["In flight", "in-flight"], ["Delayed", "delayed"], ["Oldest", "oldest"],
+    heads: [["Name", "name", "text"], "Type", "State", ["Available", "available"], "Trend", ["In flight", "in-flight"], ["Delayed", "delayed"], ["Oldest", "oldest"],
       ["Dead-lettered", "dead-lettered"], ["Size", "size"], ["Written/s", "rate"], ["Acknowledged/s", "acknowledged"]],
-    row: (q) => [link("queues", q.name), [q.fifo ? "FIFO" : "standard", q.paused && h("strong", { class: "bad" }, " paused")], count(q.available), trend(q.name, q.available),
+    row: (q) => [link("queues", q.name), q.fifo ? "FIFO" : "standard", queueState(q), count(q.available), trend(q.name, q.available, q.earlierAvailable),
       count(q.inFlight), count(q.delayed), age(q.oldestMs), count(q.deadLettered), bytes(q.storedBytes), count(q.writtenPerSecond), count(q.acknowledgedPerSecond)],
     ...options,
   });
@@ -66,6 +69,7 @@ export function queue(name) {
     ownership(q.owner),
     !q.temporary && pauseControl(q, summary.refresh),
     h("section", {}, facts([
+      ["State", queueState(q)],
       ["Available", count(q.available)],
       ["In flight", count(q.inFlight)],
       ["Delayed", count(q.delayed)],

@@ -4,7 +4,7 @@ import { act, declaredName, read } from "./api.js";
 import { action, actions, code, field, h, link, live, muted, numeric, ownership, pager, searchableList, section, shownName, table } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 import { groupsOf } from "./groups.js";
-import { queuesOf } from "./queues.js";
+import { queueState, queuesOf } from "./queues.js";
 import { browser } from "./records.js";
 
 /** A size that lacks some partitions is a lower bound. */
@@ -14,10 +14,7 @@ function size(topic, value) {
 
 /** Marks the topic that stores the messages of the queue with the same name. */
 function queueMark({ name, queue }) {
-  return queue && [
-    h("span", { class: "muted" }, " (queue", declaredName("queues", name) && [" ", shownName("queues", name)], ")"),
-    queue.paused && h("strong", { class: "bad" }, " paused"),
-  ];
+  return queue && h("span", { class: "muted" }, " (queue", declaredName("queues", name) && [" ", shownName("queues", name)], ", ", queueState(queue), ")");
 }
 
 export function topics() {

@@ -466,7 +466,7 @@ test("queues and exchanges are shown and found by their declared names, and a qu
   const durable = (vhost, name) => ({ vhost, name, durable: true, arguments: {} });
   const definitions = {
     queues: [durable("/", "Orders:Paid"), durable("/", "заказы"), durable("/", HOSTILE), durable("shop", "refunds")],
-    exchanges: [{ ...durable("/", "Shop:Events"), type: "topic" }],
+    exchanges: [{ ...durable("/", "Shop:Events"), type: "topic" }, { ...durable("shop", "returns"), type: "fanout" }],
     bindings: [{ vhost: "/", source: "Shop:Events", destination: "Orders:Paid", destination_type: "queue", routing_key: "order.paid", arguments: {} }],
   };
   const imported = await fetch(`${cluster.management}definitions`, { method: "POST", body: JSON.stringify(definitions) });
@@ -496,17 +496,36 @@ test("queues and exchanges are shown and found by their declared names, and a qu
   cli(["queue", "send", "заказы", "first order"]);
   assert.match(cli(["queue", "peek", "заказы"]), /first order/);
   assert.throws(() => cli(["queue", "describe", "Orders:Unpaid"]), /Orders:Unpaid/);
+  assert.match(cli(["queue", "list", "--search=ЗАКАЗ"]), / заказы$/m);
+  assert.match(cli(["topic", "list", "--search=refunds"]), /^shop--refunds .* refunds \(virtual host shop\)$/m);
+  assert.match(cli(["exchange", "list", "--search=shop:ev"]), /^NAME.*\nShop_Events\.\w+ .* Shop:Events\n$/);
+  assert.throws(() => cli(["queue", "describe", "refunds"]), /add --vhost shop/);
+  assert.throws(() => cli(["exchange", "describe", "returns"]), /add --vhost shop/);
+  assert.throws(() => cli(["queue", "delete", "refunds"]), /UNKNOWN_QUEUE/);
+  assert.throws(() => cli(["queue", "create", "other", "--vhost=shop"]), /begin the name with shop--/);
+  cli(["exchange", "bind", "returns", "--queue=refunds", "--vhost=shop"]);
+  cli(["exchange", "--vhost=shop", "publish", "returns", "first refund"]);
+  assert.match(cli(["queue", "peek", "refunds", "--vhost=shop"]), /first refund/);
+  assert.equal(cli(["queue", "list", "--vhost=shop", "-o", "name"]), "shop--refunds\n");
 });
 
 test("a queue has the same state as a group and as a topic", async () => {
-  cli(["queue", "create", "resting"]);
-  cli(["queue", "pause", "resting"]);
-  await page.goto(`${cluster.url}groups/resting`);
-  await page.waitForURL(`${cluster.url}queues/resting`);
-  await see("Paused: this queue accepts messages");
-  for (const path of ["queues?search=resting", "topics?search=resting", "topics/resting"]) {
-    await page.goto(cluster.url + path);
-    await rowWith("resting").getByText("paused").waitFor();
+  for (const [state, command] of [
+    ["empty", ["create", "resting"]],
+    ["waiting", ["send", "resting", "job"]],
+    ["active", ["receive", "resting", "--lease=1h", "--wait=60s"]],
+    ["paused", ["pause", "resting"]],
+  ]) {
+    cli(["queue", ...command]);
+    assert.equal(JSON.parse(cli(["queue", "list", "-o", "json"])).find((queue) => queue.name === "resting").state, state);
+    await page.goto(`${cluster.url}groups/resting`);
+    await page.waitForURL(`${cluster.url}queues/resting`);
+    await page.getByText(state, { exact: true }).waitFor();
+    for (const path of ["queues?search=resting", "topics?search=resting", "topics/resting"]) {
+      await page.goto(cluster.url + path);
+      await rowWith("resting").getByText(state).waitFor();
+    }
+    assert.equal(JSON.parse(cli(["queue", "list", "--search=resting", "-o", "json"]))[0].state, state);
   }
 });
 
@@ -569,6 +588,8 @@ test("connections show Kafka's client id and AMQP's connection name", async (t) 
   assert.equal(await page.locator("main img").count(), 0);
   await page.getByLabel("Search connections").fill("billing-w");
   await rowWith("billing-worker").getByText("amqp").waitFor();
+  assert.match(cli(["stats", "connections", "--search=billing-w"]), / amqp .* billing-worker$/m);
+  assert.equal(JSON.parse(cli(["stats", "connections", "--search=onerror", "-o", "json"]))[0].name, HOSTILE);
 });
 
 test("tenants show what they use of their limits", async () => {
@@ -581,7 +602,7 @@ test("tenants show what they use of their limits", async () => {
   await screenshot("tenants");
 });
 
-test("the backlog and lag charts show the time before the page was opened", async () => {
+test("the trends and the charts of backlog and lag show the time before the page was opened", async () => {
   cli(["queue", "create", "earlier", "--partitions=1"]);
   cli(["queue", "send", "earlier"], "job\n".repeat(7));
   cli(["group", "reset", "earlier-reader", "--topic=earlier", "--to=earliest", "--execute"]);
@@ -589,6 +610,15 @@ test("the backlog and lag charts show the time before the page was opened", asyn
     const samples = async () => (await (await fetch(`${cluster.url}api/backlog?name=${name}`)).json()).values.filter((value) => value === 7);
     const deadline = AbortSignal.timeout(LIMIT_MS);
     while ((await samples()).length < 3) await delay(500, null, { signal: deadline });
+  }
+  // The first response of a new page must give the trend, because it gets no second one.
+  for (const [path, operation] of [["queues?search=earlier", "queues"], ["groups?search=earlier", "groups"], ["groups/earlier-reader", "group"]]) {
+    let responses = 0;
+    await page.goto("about:blank");
+    await page.route(`**/api/${operation}?*`, (route) => (responses++ === 0 ? route.continue() : route.abort()));
+    await page.goto(cluster.url + path);
+    await rowWith("earlier").getByText(/steady|growing/).waitFor();
+    await page.unrouteAll({ behavior: "wait" });
   }
   cli(["queue", "purge", "earlier", "--yes"]);
   cli(["group", "reset", "earlier-reader", "--topic=earlier", "--to=latest", "--execute"]);
@@ -623,7 +653,7 @@ test("sorting and searches are in the URL", async () => {
 test("numbers are aligned right, and a long name leaves all columns in view", async () => {
   const name = `long${"W".repeat(200)}`;
   cli(["queue", "create", name, "--partitions=1"]);
-  for (const [kind, column] of [["topics", 1], ["queues", 2]]) {
+  for (const [kind, column] of [["topics", 1], ["queues", 3]]) {
     await page.goto(`${cluster.url}${kind}?search=longW`);
     await page.getByRole("link", { name }).waitFor();
     const layout = await page.evaluate((column) => {

@@ -1,7 +1,8 @@
 //! The names that AMQP applications have declared for queues and exchanges that are stored under other names.
 
 use serde_json::{Value, json};
-use tidemill_client::ClientError;
+use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_client::{ClientError, v1};
 use tidemill_routing::{namespace_prefix, scoped_name};
 
 /// The head of the column that `-o wide` has if any row has a declared name.
@@ -10,6 +11,13 @@ pub(crate) const HEAD: &str = "DECLARED-AS";
 pub(crate) struct DeclaredName {
     name: String,
     virtual_host: Option<String>,
+}
+
+impl From<&v1::DeclaredName> for DeclaredName {
+    fn from(declared: &v1::DeclaredName) -> Self {
+        let virtual_host = Some(declared.virtual_host.clone()).filter(|host| !host.is_empty());
+        Self { name: declared.name.clone(), virtual_host }
+    }
 }
 
 impl DeclaredName {
@@ -32,6 +40,11 @@ impl DeclaredName {
         }
     }
 
+    /// Whether the name contains `search`, which is in lower case.
+    pub(crate) fn contains(&self, search: &str) -> bool {
+        self.name.to_lowercase().contains(search)
+    }
+
     pub(crate) fn add_to(&self, object: &mut Value) {
         object["declaredName"] = json!(self.name);
         object["virtualHost"] = json!(self.virtual_host.as_deref().unwrap_or("/"));
@@ -39,9 +52,23 @@ impl DeclaredName {
 }
 
 /// The stored name to try after a lookup of `name` has failed, in case an application declared it in the default virtual host.
-pub(crate) fn alternative(name: &str, error: &ClientError) -> Option<String> {
-    let is_final = error.code.is_some_and(|code| !code.retryable());
-    Some(scoped_name("", name)).filter(|stored| is_final && stored != name)
+pub(crate) fn alternative(name: &str) -> Option<String> {
+    Some(scoped_name("", name)).filter(|stored| stored != name)
+}
+
+/// The error of a failed lookup of `name`. Its help names the virtual hosts in which one of `others` is declared under that name.
+pub(crate) fn not_found(
+    name: &str,
+    error: &ClientError,
+    others: impl Iterator<Item = DeclaredName>,
+) -> CliError {
+    let hosts: Vec<String> =
+        others.filter(|other| other.name == name).filter_map(|other| other.virtual_host).collect();
+    match hosts.first() {
+        Some(first) => failed(error)
+            .help(format!("this name is declared in virtual host {}; add --vhost {first}", hosts.join(", "))),
+        None => failed(error),
+    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@ use tidemill_cli_common::{
     error::CliError,
     global::Global,
     output,
-    values::key_value,
+    stored_name::VirtualHost,
+    values::{joined_pairs, key_value},
 };
 use tidemill_client::{Exchanges, Routed, v1};
 use tidemill_types::{ErrorCode, units::parse_millis};
@@ -28,7 +29,6 @@ const BATCH_BYTES: usize = 1 << 20;
 #[derive(Debug, Args)]
 pub struct PublishArgs {
     /// Exchange name.
-    #[arg(value_parser = tidemill_cli_common::stored_name::of_exchange)]
     name: String,
     /// Message bodies. Without any, each line of the input is one message, and empty lines are skipped.
     #[arg(conflicts_with = "file")]
@@ -70,10 +70,12 @@ struct Publisher<'a> {
 }
 
 /// Runs `tidemill exchange publish`.
-pub fn run(global: &Global, args: PublishArgs) -> Result<(), CliError> {
+pub fn run(global: &Global, host: &VirtualHost, mut args: PublishArgs) -> Result<(), CliError> {
     if args.ttl == Some(0) {
         return Err(CliError::usage("--ttl", "expected a duration of at least 1ms"));
     }
+    output::warn(joined_pairs("--header", &args.headers));
+    args.name = host.exchange(&args.name);
     let input = open_input(args.file.as_deref(), args.raw)?;
     connect::run(global, |client| async move {
         let unit = if args.body.is_empty() { "line" } else { "message" };

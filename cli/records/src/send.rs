@@ -13,7 +13,8 @@ use tidemill_cli_common::{
     error::{CliError, unreadable},
     global::Global,
     output,
-    values::key_value,
+    stored_name::VirtualHost,
+    values::{joined_pairs, key_value},
 };
 use tidemill_client::{ClientError, Queues, v1};
 use tidemill_types::{ErrorCode, units::parse_millis};
@@ -104,13 +105,14 @@ pub(crate) fn split_key<'a>(text: &'a [u8], separator: &str) -> Result<(&'a [u8]
 }
 
 /// Runs `tidemill queue send`.
-pub fn run(global: &Global, mut args: SendArgs) -> Result<(), CliError> {
+pub fn run(global: &Global, host: &VirtualHost, mut args: SendArgs) -> Result<(), CliError> {
     if args.ttl == Some(0) {
         return Err(CliError::usage("--ttl", "expected a duration of at least 1ms"));
     }
+    output::warn(joined_pairs("--header", &args.headers));
     let input = open_input(args.file.as_deref(), args.raw)?;
     connect::run(global, |client| async move {
-        args.name = tidemill_cli_common::stored_name::of_queue(&client, &args.name).await;
+        args.name = host.queue(&client, &args.name).await;
         let mut sender = Sender { args: &args, queues: client.queues(), stored: 0, duplicates: 0 };
         let result = if args.body.is_empty() {
             sender.send_lines(input).await

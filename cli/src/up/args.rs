@@ -57,10 +57,10 @@ pub(crate) struct UpArgs {
     #[arg(long, value_enum, default_value = "always")]
     pub(crate) restart: Restart,
     /// Set a configuration key for all members of a role, such as bookie.gc-pass-ms=1m, or for one member, such as
-    /// bookie-0.zone=a. Repeatable. [default: none]
-    #[arg(long = "set", value_name = "ROLE.KEY=VALUE", value_parser = parse_set)]
-    pub(crate) set: Vec<Setting>,
-    /// Manifests to apply once the cluster is ready. Repeatable. [default: none]
+    /// bookie-0.zone=a. Comma-separated or repeated. [default: none]
+    #[arg(long = "set", value_name = "ROLE.KEY=VALUE", value_parser = parse_sets)]
+    pub(super) set: Vec<Settings>,
+    /// Manifests to apply once the cluster is ready. Comma-separated or repeated. [default: none]
     #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-")]
     pub(crate) manifests: Vec<PathBuf>,
     #[command(flatten)]
@@ -69,13 +69,36 @@ pub(crate) struct UpArgs {
     pub(crate) mirror: Box<MirrorArgs>,
 }
 
-/// One `--set`.
+impl UpArgs {
+    /// The settings of all `--set` flags, in order.
+    pub(crate) fn settings(&self) -> Vec<Setting> {
+        self.set.iter().flat_map(|settings| settings.0.clone()).collect()
+    }
+}
+
+/// The value of one `--set`.
+#[derive(Clone, Debug)]
+pub(super) struct Settings(Vec<Setting>);
+
+/// One setting of `--set`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
     /// A role, or the name of one member.
     pub(crate) target: String,
     pub(crate) key: String,
     pub(crate) value: String,
+}
+
+/// A comma belongs to the value, which can be a list, unless another setting starts after it.
+fn parse_sets(text: &str) -> Result<Settings, String> {
+    let mut all: Vec<String> = Vec::new();
+    for part in text.split(',') {
+        match all.last_mut().filter(|_| parse_set(part).is_err()) {
+            Some(last) => last.extend([",", part]),
+            None => all.push(part.to_owned()),
+        }
+    }
+    all.iter().map(|setting| parse_set(setting)).collect::<Result<_, _>>().map(Settings)
 }
 
 fn parse_set(text: &str) -> Result<Setting, String> {
@@ -137,6 +160,8 @@ mod tests {
         let want = Setting { target: "bookie".into(), key: "segment-bytes".into(), value: "1".into() };
         assert_eq!(parse_set("bookie.segment-bytes=1"), Ok(want));
         assert_eq!(parse_set("broker-2.zone=a").unwrap().target, "broker-2");
+        let Settings(two) = parse_sets("bookie.data-dirs=a,b,broker-0.zone=c").unwrap();
+        assert_eq!(two.iter().map(|setting| setting.value.as_str()).collect::<Vec<_>>(), ["a,b", "c"]);
         assert!(parse_set("x.y=1").is_err() && parse_set("bookie=1").is_err() && parse_metas("2").is_err());
     }
 }

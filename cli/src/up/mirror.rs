@@ -223,7 +223,7 @@ mod tests {
         let line = format!("tidemill up --mirror-from 127.0.0.1:1,127.0.0.1:2 {flags}");
         let cli = Cli::try_parse_from(line.split_whitespace()).map_err(|e| e.to_string())?;
         let Command::Up(args) = cli.command else { panic!("not up") };
-        let (key, value) = args.mirror.broker_key(&args.set).map_err(|e| e.to_string())?.unwrap();
+        let (key, value) = args.mirror.broker_key(&args.settings()).map_err(|e| e.to_string())?.unwrap();
         let mut layers = Layers::new(&BrokerConfig::default()).unwrap();
         layers.flag(&key, &value).unwrap();
         let config = layers.build::<BrokerConfig>().unwrap();

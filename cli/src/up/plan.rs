@@ -58,7 +58,7 @@ impl Plan {
                 ("meta".to_owned(), meta_list.clone()),
             ]
         })?;
-        let mirror_source = args.mirror.broker_key(&args.set)?;
+        let mirror_source = args.mirror.broker_key(&args.settings())?;
         let mut brokers = members(args.brokers, "broker", layout, |layout, _| {
             let mut keys = vec![("meta".to_owned(), meta_list.clone())];
             keys.push(("memory-bytes".to_owned(), BROKER_MEMORY.to_string()));
@@ -106,9 +106,9 @@ impl Plan {
         }
         let mut plan = Self { metas, bookies, brokers };
         for member in plan.metas.iter_mut().chain(&mut plan.bookies).chain(&mut plan.brokers) {
-            member.finish(&args.set);
+            member.finish(&args.settings());
         }
-        plan.check_targets(&args.set)?;
+        plan.check_targets(&args.settings())?;
         Ok(plan)
     }
 

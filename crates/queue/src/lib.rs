@@ -21,6 +21,7 @@ mod partition;
 mod retries;
 mod runs;
 mod sizes;
+mod state;
 mod store;
 mod tally;
 mod timers;
@@ -45,6 +46,7 @@ pub use partition::{
     SkipReason, Unread,
 };
 pub use runs::Runs;
+pub use state::QueueActivity;
 pub use store::{CONSUMERS, Queue, RETIRED, Store};
 pub use tally::Tally;
 pub use tidemill_types::RecordFilter as Filter;

@@ -25,6 +25,7 @@ impl Subcode<'static> {
         Self::TENANT_LIMIT,
         Self::TOPIC_FULL,
         Self::TOPIC_READ_ONLY,
+        Self::TOPIC_OF_QUEUE,
         Self::UNKNOWN_MIRROR,
         Self::MIRROR_CLAIMED,
     ];
@@ -50,6 +51,8 @@ impl Subcode<'static> {
     pub const TOPIC_FULL: Self = Self("TOPIC_FULL");
     /// With `WRONG_STATE`: a topic is a mirror that is not promoted yet, or has `read.only` set.
     pub const TOPIC_READ_ONLY: Self = Self("TOPIC_READ_ONLY");
+    /// With `INVALID_ARGUMENT`: a topic cannot be deleted, because it is the own topic of a queue.
+    pub const TOPIC_OF_QUEUE: Self = Self("TOPIC_OF_QUEUE");
     /// With `UNKNOWN_TOPIC`: no mirror has this name.
     pub const UNKNOWN_MIRROR: Self = Self("UNKNOWN_MIRROR");
     /// With `TOPIC_CLAIMED`: a resource manages the mirror, or the mirror may not be adopted.

@@ -4,6 +4,7 @@ use std::{fs, process::Command, time::Duration};
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
+use tidemill_client::{Client, ClientConfig, v1};
 use tidemill_e2e::{Cluster, Finished, Options, binary, program, run, tidemill};
 
 const LIMIT: Duration = Duration::from_secs(90);
@@ -32,6 +33,18 @@ fn manifest(kind: &str, name: &str, spec: &str) -> String {
     )
 }
 
+/// What a deletion without `protect_queue` would do. Released clients send it, and the operator once no ConsumerGroup is left.
+fn plain_deletion(cluster: &Cluster, name: &str) -> Result<v1::DeletionDone> {
+    let claim_uid = format!("manifest:default/{name}");
+    let topics = vec![v1::TopicDeletion { name: name.to_owned(), claim_uid, ..Default::default() }];
+    tokio::runtime::Runtime::new()?.block_on(async {
+        let client = Client::connect(ClientConfig::new([cluster.server()])).await?;
+        let response =
+            client.control().delete_topics(v1::DeleteTopicsRequest { topics, dry_run: true }).await?;
+        Ok(response.results[0].done())
+    })
+}
+
 #[test]
 fn no_form_of_delete_removes_the_topic_of_a_queue() -> Result<()> {
     let mut cluster = start()?;
@@ -49,7 +62,41 @@ fn no_form_of_delete_removes_the_topic_of_a_queue() -> Result<()> {
             "{line}: {done:?}"
         );
     }
+    let adopted = manifest(
+        "Topic",
+        "jobs",
+        "partitions: 1, adoption: Take, deleteOnAck: true, retention: {time: Unlimited}",
+    );
+    cli(&cluster, "apply -f -", &adopted)?.ok()?;
+    for line in ["delete -f -", "delete -f - --dry-run"] {
+        let done = cli(&cluster, line, &adopted)?;
+        ensure!(done.code == Some(4) && done.stderr.contains("UsedByQueue"), "{line}: {done:?}");
+    }
+    assert_eq!(plain_deletion(&cluster, "jobs")?, v1::DeletionDone::Refused);
     assert_eq!(stdout(&cluster, "queue receive jobs --wait 60s -o value")?, "one\n");
+    stdout(&cluster, "queue delete jobs")?;
+    cli(&cluster, "delete -f -", &adopted)?.ok()?;
+    assert_eq!(json(&cluster, "topic describe jobs")?["state"], "deleted");
+
+    for (name, policy) in [("retained", "Retain"), ("removed", "Delete")] {
+        let topic = manifest("Topic", name, "partitions: 1, deleteOnAck: true");
+        let both = topic.clone()
+            + &manifest("ConsumerGroup", name, &format!("mode: Queue, deletionPolicy: {policy}"));
+        cli(&cluster, "apply -f -", &both)?.ok()?;
+        for (line, input) in
+            [("delete -f -".to_owned(), topic.as_str()), (format!("delete topic {name}"), "")]
+        {
+            let done = cli(&cluster, &line, input)?;
+            ensure!(
+                done.code != Some(0) && done.stderr.contains("delete the queue first"),
+                "{line}: {done:?}"
+            );
+        }
+        assert_eq!(plain_deletion(&cluster, name)?, v1::DeletionDone::Tombstoned);
+        cli(&cluster, "delete -f - --dry-run", &both)?.ok()?;
+        cli(&cluster, "delete -f -", &both)?.ok()?;
+        assert_eq!(json(&cluster, &format!("topic describe {name}"))?["state"], "deleted");
+    }
     cluster.stop()
 }
 
@@ -61,6 +108,9 @@ fn a_terminal_is_asked_before_anything_that_cannot_be_undone() -> Result<()> {
     cli(&cluster, "produce t", "a\nb\n")?.ok()?;
     let file = cluster.root().join("exchange.yaml");
     fs::write(&file, manifest("Exchange", "managed", "type: Topic"))?;
+    let queue_file = cluster.root().join("queue.yaml");
+    fs::write(&queue_file, manifest("ConsumerGroup", "q", "mode: Queue, delivery: {ttl: 1h}"))?;
+    let apply_queue = format!("apply -f {}", queue_file.display());
     for line in [
         "consume t --group g --until-end",
         "queue create q",
@@ -94,6 +144,7 @@ fn a_terminal_is_asked_before_anything_that_cannot_be_undone() -> Result<()> {
         "topic alter t --partitions 2",
         "topic alter t --retention 1h",
         "queue alter q --ttl 1s",
+        &apply_queue,
         "exchange unbind x --queue q --all",
         "tenant delete shop",
         "user rotate u",
@@ -104,6 +155,8 @@ fn a_terminal_is_asked_before_anything_that_cannot_be_undone() -> Result<()> {
         ensure!(declined.code == Some(4) && declined.stdout.contains("Continue?"), "{line}: {declined:?}");
     }
     assert_eq!(state()?, before);
+    on_terminal(&apply_queue, b"y\n")?.ok()?;
+    assert_eq!(json(&cluster, "queue describe q")?["settings"]["queue.ttl.ms"], "3600000");
     on_terminal("group delete g", b"y\n")?.ok()?;
     assert_eq!(cli(&cluster, "group describe g", "")?.code, Some(3));
     on_terminal("delete exchange x --yes", b"")?.ok()?;
@@ -156,6 +209,8 @@ fn patterns_and_settings_that_do_nothing_are_reported() -> Result<()> {
         ("topic alter t -c local.retention.ms=1h", String::new(), "until the cluster has a bucket"),
         ("queue create q --overflow reject", String::new(), "queue.overflow has no effect"),
         ("exchange bind x --queue q --key k", String::new(), "has no effect"),
+        ("produce t --key k --header a=1,b=2", "value\n".to_owned(), "repeat the flag"),
+        ("queue send q one --header a=1,b=2", String::new(), "repeat the flag"),
         ("apply -f -", manifest("User", "v", "grants: ['read:topic:a,read:group:b']"), "matches nothing"),
         (
             "apply -f -",

@@ -20,12 +20,15 @@ fn lag(group: &GroupOverview) -> Option<i64> {
 pub(super) async fn list(call: &Call<'_>) -> Reply {
     let query = lists::query(call)?;
     let page = call.broker.statistics().groups(&call.ctx, lists::topic(call), &query).await?;
+    let listed: Vec<&str> = page.rows.iter().map(|g| g.name.as_str()).collect();
+    let earlier = call.broker.statistics().earlier_backlogs(&call.ctx, lists::topic(call), &listed).await?;
     let row = |g: &GroupStatistics| {
         json!({
             "name": g.name,
             "members": g.members,
             "settled": g.settled,
             "lag": g.lag,
+            "earlierLag": earlier.get(&g.name),
             "recordsPerSecond": g.records_per_second,
         })
     };
@@ -33,7 +36,9 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
-    let group = call.broker.groups().group_overview(&call.ctx, &group_name(call.text("name"))?).await?;
+    let name = group_name(call.text("name"))?;
+    let group = call.broker.groups().group_overview(&call.ctx, &name).await?;
+    let earlier = call.broker.statistics().earlier_lags(&call.ctx, &name).await?;
     let row = |p: &PartitionOverview| {
         json!({
             "topic": p.topic,
@@ -41,6 +46,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
             "committed": p.committed,
             "end": p.end,
             "lag": p.lag,
+            "earlierLag": earlier.get(&(p.topic.clone(), p.partition)),
             "client": group.members.iter().find(|m| Some(&m.id) == p.member.as_ref()).map(|m| &m.client),
         })
     };

@@ -17,6 +17,7 @@ fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
         "name": queue.name,
         "fifo": queue.fifo,
         "paused": queue.paused,
+        "state": queue.state(stats),
         "topics": queue.topics.iter().map(|t| &t.name).collect::<Vec<_>>(),
         "leaseMs": queue.options.lease_ms,
         "maxDeliveries": queue.options.max_deliveries,
@@ -34,8 +35,11 @@ fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
 pub(super) async fn list(call: &Call<'_>) -> Reply {
     let query = lists::query(call)?;
     let page = call.broker.statistics().queues(&call.ctx, lists::topic(call), &query).await?;
+    let listed: Vec<&str> = page.rows.iter().map(|q| q.info.name.as_str()).collect();
+    let earlier = call.broker.statistics().earlier_backlogs(&call.ctx, None, &listed).await?;
     let with_figures = |q: &QueueStatistics| {
         let mut value = row(&q.info, q.stats);
+        value["earlierAvailable"] = json!(earlier.get(&q.info.name));
         value["storedBytes"] = json!(q.stored_bytes);
         value["writtenPerSecond"] = json!(q.written_per_second);
         value["acknowledgedPerSecond"] = json!(q.acknowledged_per_second);

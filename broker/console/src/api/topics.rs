@@ -32,13 +32,15 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     let described =
         if names.is_empty() { Vec::new() } else { call.broker.admin().describe(&call.ctx, names)?.topics };
     let queues: Vec<QueueInfo> = page.rows.iter().filter_map(|t| own_queue(call, &t.name)).collect();
+    let queue_names: Vec<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
+    let counts = call.broker.statistics().queue_counts(&call.ctx, &queue_names).await?;
     let row = |t: &TopicStatistics| {
         let queue = queues.iter().find(|queue| queue.name == t.name);
         let info = described.iter().find(|info| info.topic.name.as_str() == t.name);
         json!({
             "name": t.name,
             "partitions": t.partitions,
-            "queue": queue.map(|queue| json!({ "paused": queue.paused })),
+            "queue": queue.map(|queue| json!({ "state": queue.state(counts.get(&queue.name).copied()) })),
             "measured": t.measured_partitions,
             "storedBytes": t.stored_bytes,
             "localBytes": t.local_bytes,

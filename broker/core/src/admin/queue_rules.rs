@@ -1,7 +1,9 @@
 //! Refuses the changes to a topic that would lose or reorder the messages of its queues.
 
+use std::sync::Arc;
+
 use tidemill_queue::{Options, keys};
-use tidemill_types::{ErrorCode, GroupMode, GroupRecord, TopicConfig, TopicName, TopicRecord};
+use tidemill_types::{ErrorCode, GroupMode, GroupRecord, Subcode, TopicConfig, TopicName, TopicRecord};
 
 use super::Admin;
 use crate::{
@@ -120,21 +122,32 @@ impl Admin {
         refuse("config.cleanup.policy", &why, &allowed)
     }
 
-    /// Refuses to delete the topic that was created with a queue.
-    pub(super) async fn check_not_own_topic(
+    /// The queue whose own topic this is, according to the mirror.
+    pub(crate) fn queue_owning(&self, name: &str) -> Option<Arc<GroupRecord>> {
+        let id = self.metadata.topic_id_of(name)?;
+        let is_consumed = {
+            let table = self.metadata.mirror().table();
+            !table.is_tombstone(id) && deletes_on_ack(&table.topic(id)?.config)
+        };
+        let readers = self.metadata.readers(name).filter(|_| is_consumed)?;
+        readers.queues().find(|(_, options)| options.topics.is_empty()).map(|(queue, _)| queue.clone())
+    }
+
+    /// Refuses to delete a queue's own topic. The caller has refreshed the metadata.
+    pub(crate) fn check_not_own_topic(
         &self,
         ctx: &RequestContext,
-        topic: &TopicRecord,
+        name: &str,
+        is_claimed: bool,
     ) -> Result<(), RequestError> {
-        if !deletes_on_ack(&topic.config) {
-            return Ok(());
-        }
-        self.metadata.refresh_metadata(ctx).await?;
-        let name = &topic.name;
-        let Some(readers) = self.metadata.readers(name.as_str()) else { return Ok(()) };
-        let owner = readers.queues().find(|(_, options)| options.topics.is_empty());
-        let Some((queue, _)) = owner else { return Ok(()) };
-        let why = format!("topic {name} holds the messages of {}", label(ctx, queue));
-        refuse("topic", &why, "a topic that is not a queue's own; `tidemill queue delete` deletes both")
+        let Some(queue) = self.queue_owning(name) else { return Ok(()) };
+        let why = format!("topic {name} holds the messages of {}", label(ctx, &queue));
+        let remedy = if is_claimed {
+            "delete the queue first, or keep the topic with deletionPolicy: Retain"
+        } else {
+            "`tidemill queue delete` deletes both"
+        };
+        refuse("topic", &why, &format!("a topic that is not a queue's own; {remedy}"))
+            .map_err(|e| e.with_subcode(Subcode::TOPIC_OF_QUEUE))
     }
 }

@@ -138,7 +138,8 @@ impl Admin {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Delete, Resource::Topic(name)).await?;
             let topic = self.existing_user_topic(ctx, name).await?;
-            self.check_not_own_topic(ctx, &topic).await?;
+            self.metadata.refresh_metadata(ctx).await?;
+            self.check_not_own_topic(ctx, name, false)?;
             self.remove_topic(ctx, name, topic.id).await
         })
     }

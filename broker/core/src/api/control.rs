@@ -79,6 +79,8 @@ pub struct DeletionSpec {
     pub purge_after_ms: i64,
     /// Fail if the topic has records.
     pub only_if_empty: bool,
+    /// Whether to fail if it is a queue's own topic. `None` fails unless the queue is claimed. Ignored without `claim_uid`.
+    pub protect_queue: Option<bool>,
 }
 
 /// The result of a [`DeletionSpec`].

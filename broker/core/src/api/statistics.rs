@@ -1,5 +1,7 @@
 //! Sizes, rates, lag, connections and recent traffic, gathered from all brokers. Rates are averages over the last 30 seconds.
 
+use tidemill_queue::QueueActivity;
+
 use super::{ApplicationName, QueueInfo, QueueStats};
 
 /// Selects one page of a list.
@@ -92,6 +94,15 @@ pub struct QueueStatistics {
     pub written_per_second: f64,
     /// Messages acknowledged per second.
     pub acknowledged_per_second: f64,
+}
+
+impl QueueInfo {
+    /// The queue's state with these counts: `empty`, `waiting`, `active`, `paused` or `unknown`.
+    #[must_use]
+    pub fn state(&self, stats: Option<QueueStats>) -> String {
+        let counts = stats.map(|s| (s.in_flight, s.available + s.unread + s.delayed + s.moving));
+        QueueActivity::word(self.paused, counts)
+    }
 }
 
 /// One user of a connection. A proxy's connection can have several.

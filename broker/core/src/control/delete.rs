@@ -24,7 +24,7 @@ const ACTION: &str = "delete topics";
 
 impl Control {
     /// Deletes topics, keeping their data until they are purged. Returns one result for each spec. Fronts call
-    /// `QueueAdmin::delete_topics`, which first lets queues count them.
+    /// `QueueAdmin::delete_topics`, which first refreshes the metadata, decides on `protect_queue`, and lets queues count them.
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or the quorum is unavailable.
@@ -125,6 +125,9 @@ impl Control {
     ) -> Result<TopicDeletion, RequestError> {
         authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
         let name = topic_name(&spec.name)?;
+        if spec.claim_uid.is_none() || spec.protect_queue != Some(false) {
+            self.admin.check_not_own_topic(ctx, &spec.name, spec.claim_uid.is_some())?;
+        }
         // Checked beforehand too, so that a topic that has records is not deleted even briefly.
         if spec.only_if_empty {
             self.check_empty(ctx, &name, false).await?;

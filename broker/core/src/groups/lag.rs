@@ -26,6 +26,9 @@ type Key = (GroupName, PartitionId);
 /// The lag of each group in each of its topics. The key has the form that the history of backlogs uses.
 pub(crate) type TopicLags = BTreeMap<(GroupName, Option<TopicId>), u64>;
 
+/// The lags of each group by partition.
+pub(super) type PartitionLags = BTreeMap<GroupName, Vec<(PartitionId, u64)>>;
+
 /// Updates the metric for the groups that this broker coordinates, until it stops.
 pub(crate) async fn watch(groups: Arc<Groups>) {
     let mut ticks = tokio::time::interval(INTERVAL);
@@ -61,12 +64,18 @@ async fn update(groups: &Groups) {
     let ranges: BTreeMap<_, _> =
         ids.into_iter().zip(found).filter_map(|(id, r)| Some((id, r.ok()?))).collect();
     let mut sums = BTreeMap::<_, Option<u64>>::new();
+    let mut by_partition = PartitionLags::new();
     // The limit may have cut off some partitions of the last group.
     let partial = committed.keys().next_back().filter(|_| omitted > 0).map(|(group, _)| group);
     for ((group, p), offset) in committed.iter().filter(|((group, _), _)| Some(group) != partial) {
         let lag = ranges.get(p).map(|range| partition_lag(*offset, groups.start_of(group), *range));
         let sum = sums.entry((group.clone(), Some(p.topic))).or_insert(Some(0));
         *sum = sum.zip(lag).map(|(sum, lag)| sum + lag.unsigned_abs());
+        by_partition.entry(group.clone()).or_default().extend(lag.map(|lag| (*p, lag.unsigned_abs())));
+    }
+    {
+        let [older, newer] = &mut *groups.partition_lags.lock();
+        *older = std::mem::replace(newer, by_partition);
     }
     *groups.latest_lags.lock() = sums.into_iter().filter_map(|(key, sum)| Some((key, sum?))).collect();
     // A partition whose owner did not respond has no series: a wrong figure is worse than none.
@@ -84,6 +93,11 @@ impl Groups {
     /// The lags that were known at the last update of the metric.
     pub(crate) fn latest_lags(&self) -> TopicLags {
         self.latest_lags.lock().clone()
+    }
+
+    /// A group's lags at the update before the last one, or at the last one if the group is newer.
+    pub(crate) fn earlier_lags(&self, group: &GroupName) -> Vec<(PartitionId, u64)> {
+        self.partition_lags.lock().iter().find_map(|lags| lags.get(group)).cloned().unwrap_or_default()
     }
 
     /// Where a group is configured to start in a partition without a commit.

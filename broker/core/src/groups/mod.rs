@@ -51,6 +51,8 @@ pub struct Groups {
     /// Groups whose restored offsets are not stored yet. They are not served, or their members would start without offsets.
     restoring: Mutex<BTreeSet<GroupName>>,
     latest_lags: Mutex<lag::TopicLags>,
+    /// The lags at the last two updates of the metric, the older ones first.
+    partition_lags: Mutex<[lag::PartitionLags; 2]>,
 }
 
 impl Groups {
@@ -67,6 +69,7 @@ impl Groups {
             coordinators: Coordinators::default(),
             restoring: Mutex::new(restoring),
             latest_lags: Mutex::default(),
+            partition_lags: Mutex::default(),
             node,
             metadata,
             listeners,

@@ -1,5 +1,7 @@
 //! The recent backlog of a queue, and the recent lag of a consumer group.
 
+use std::collections::BTreeMap;
+
 use futures::future::BoxFuture;
 use tidemill_types::{GroupName, TopicId};
 
@@ -29,10 +31,7 @@ impl Statistics {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(name.as_str()))?;
             let gathered = self.gather(ctx.deadline, Question::Backlog { name: name.clone() }).await?;
-            let counts = |id: TopicId| {
-                let topic = self.metadata.topic_name_of(id);
-                topic.is_some_and(|topic| may_describe(ctx, Resource::Topic(&topic)))
-            };
+            let counts = |id: TopicId| self.visible_topic(ctx, id).is_some();
             let mut values = Samples::new();
             for (_, report) in &gathered.reports {
                 fill_gaps(&mut values, &total(&report.appended.backlog, &counts));
@@ -40,6 +39,67 @@ impl Statistics {
             values.reverse();
             Ok(BacklogSamples { values, step_ms: INTERVAL.as_secs() * 1_000 })
         })
+    }
+
+    /// The backlog of each of these queues, or the lag of each of these groups, half a minute ago or as far back as it is known.
+    /// With a `topic`, a lag is the one in that topic. Names that the caller may not describe are left out.
+    ///
+    /// # Errors
+    /// The request is not authenticated, or the topic is unknown or may not be described.
+    pub fn earlier_backlogs<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: Option<&'a str>,
+        names: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<BTreeMap<String, u64>, RequestError>> {
+        Box::pin(async move {
+            let (only, mut earlier) = (self.topic_filter(ctx, topic)?, BTreeMap::new());
+            let visible = names.iter().filter(|name| may_describe(ctx, Resource::Group(name)));
+            let names: Vec<GroupName> = visible.filter_map(|name| GroupName::new(*name).ok()).collect();
+            if names.is_empty() {
+                return Ok(earlier);
+            }
+            let gathered =
+                self.gather(ctx.deadline, Question::RecentBacklogs { names: names.clone() }).await?;
+            let counts =
+                |id: TopicId| only.is_none_or(|only| only == id) && self.visible_topic(ctx, id).is_some();
+            for (index, name) in names.iter().enumerate() {
+                let mut values = Samples::new();
+                for (_, report) in &gathered.reports {
+                    if let Some(series) = report.appended.recent_backlogs.get(index) {
+                        fill_gaps(&mut values, &total(series, &counts));
+                    }
+                }
+                earlier
+                    .extend(values.into_iter().flatten().next_back().map(|value| (name.to_string(), value)));
+            }
+            Ok(earlier)
+        })
+    }
+
+    /// A group's lag by topic and partition up to half a minute ago, in the topics that the caller may describe.
+    ///
+    /// # Errors
+    /// The request is not authorized.
+    pub fn earlier_lags<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+    ) -> BoxFuture<'a, Result<BTreeMap<(String, u32), u64>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(name.as_str()))?;
+            let gathered = self.gather(ctx.deadline, Question::PartitionLags { name: name.clone() }).await?;
+            let mut earlier = BTreeMap::new();
+            for (id, lag) in gathered.reports.iter().flat_map(|(_, report)| &report.appended.partition_lags) {
+                earlier.extend(self.visible_topic(ctx, id.topic).map(|topic| ((topic, id.index), *lag)));
+            }
+            Ok(earlier)
+        })
+    }
+
+    /// The name of a topic that the caller may describe.
+    fn visible_topic(&self, ctx: &RequestContext, id: TopicId) -> Option<String> {
+        self.metadata.topic_name_of(id).filter(|topic| may_describe(ctx, Resource::Topic(topic)))
     }
 
     /// Remembers the figures that the coordinators here have computed for the metrics.

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, VecDeque};
 use tidemill_types::{GroupName, TopicId};
 
 /// Ten minutes of sampling intervals.
-const STEPS: u64 = 120;
+pub(super) const STEPS: u64 = 120;
+/// A trend looks back half a minute, which includes two updates of the lags.
+pub(super) const TREND_STEPS: u64 = 7;
 /// A series is removed after this many steps without a value.
 const MAX_UNKNOWN_STEPS: u64 = 12;
 /// Further queues and groups have no history.
@@ -55,12 +57,14 @@ impl BacklogHistory {
         }
     }
 
-    /// The series of a queue or a group.
-    pub(super) fn of(&self, name: &GroupName) -> Vec<Series> {
+    /// The series of a queue or a group, for the last `steps`.
+    pub(super) fn of(&self, name: &GroupName, steps: u64) -> Vec<Series> {
         let mut all = Vec::new();
-        for ((_, topic), points) in self.series.iter().filter(|((own, _), _)| own == name) {
+        for ((_, topic), points) in
+            self.series.range((name.clone(), None)..).take_while(|((own, _), _)| own == name)
+        {
             let at = |step: u64| points.iter().rfind(|(since, _)| *since <= step).map(|(_, value)| *value);
-            all.push((*topic, (0..STEPS).map_while(|age| at(self.step.checked_sub(age)?)).collect()));
+            all.push((*topic, (0..steps).map_while(|age| at(self.step.checked_sub(age)?)).collect()));
         }
         all
     }
@@ -84,9 +88,10 @@ mod tests {
         for (step, values) in [(1, queues(1, 5)), (3, queues(0, 0)), (4, queues(1, 7)), (5, queues(1, 7))] {
             history.record(step, values);
         }
-        assert_eq!(history.of(&name(0)), [(None, vec![Some(7), Some(7), None, Some(5), Some(5)])]);
+        assert_eq!(history.of(&name(0), STEPS), [(None, vec![Some(7), Some(7), None, Some(5), Some(5)])]);
+        assert_eq!(history.of(&name(0), 2), [(None, vec![Some(7); 2])]);
         history.record(500, queues(1, 7));
-        assert_eq!(history.of(&name(0)), [(None, vec![Some(7); 120])]);
+        assert_eq!(history.of(&name(0), STEPS), [(None, vec![Some(7); 120])]);
         assert_eq!(history.series[&(name(0), None)].len(), 1);
         for step in [501, 501 + MAX_UNKNOWN_STEPS] {
             history.record(step, queues(0, 0));
@@ -102,6 +107,6 @@ mod tests {
         }
         assert_eq!(history.series.len(), MAX_SERIES);
         assert_eq!(history.series.values().map(VecDeque::len).sum::<usize>(), MAX_POINTS);
-        assert_eq!(history.of(&name(0))[0].1[..2], [Some(11), Some(10)]);
+        assert_eq!(history.of(&name(0), STEPS)[0].1[..2], [Some(11), Some(10)]);
     }
 }

@@ -38,7 +38,11 @@ impl Latest {
             Question::Groups => Some(groups),
             Question::Queues => Some(queues),
             Question::Connections => Some(connections),
-            Question::Workers { .. } | Question::Traffic { .. } | Question::Backlog { .. } => None,
+            Question::Workers { .. }
+            | Question::Traffic { .. }
+            | Question::Backlog { .. }
+            | Question::RecentBacklogs { .. }
+            | Question::PartitionLags { .. } => None,
         }
     }
 

@@ -281,8 +281,32 @@ impl Statistics {
         })
     }
 
+    /// The counts of these queues as [`Self::queues`] has them, for those that the caller may describe and that have any.
+    ///
+    /// # Errors
+    /// The deadline has passed.
+    pub fn queue_counts<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        names: &'a [&'a str],
+    ) -> BoxFuture<'a, Result<BTreeMap<String, QueueStats>, RequestError>> {
+        Box::pin(async move {
+            let mut counts = BTreeMap::new();
+            if names.is_empty() {
+                return Ok(counts);
+            }
+            let gathered = self.gather(ctx.deadline, Question::Queues).await?;
+            for (name, stats, _) in gathered.reports.iter().flat_map(|(_, report)| &report.queues) {
+                if names.contains(&name.as_str()) && may_describe(ctx, Resource::Group(name.as_str())) {
+                    counts.insert(name.to_string(), *stats);
+                }
+            }
+            Ok(counts)
+        })
+    }
+
     /// Authorizes a list that may be restricted to the readers of a topic.
-    fn topic_filter(
+    pub(super) fn topic_filter(
         &self,
         ctx: &RequestContext,
         topic: Option<&str>,

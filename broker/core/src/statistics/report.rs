@@ -8,7 +8,11 @@ use serde::{Deserialize, Deserializer, Serialize};
 use tidemill_types::{GroupName, PartitionId, TopicId};
 use tokio::time::Instant;
 
-use super::{Statistics, backlog_history::Series, history::Sample};
+use super::{
+    Statistics,
+    backlog_history::{STEPS, Series, TREND_STEPS},
+    history::Sample,
+};
 use crate::{
     access::{ClientReport, RequestContext, require_broker},
     api::QueueStats,
@@ -30,8 +34,10 @@ pub(super) enum Question {
     Connections,
     Workers { queue: GroupName, queue_id: u64 },
     Traffic { steps: usize, samples_per_step: usize },
-    // A broker of version 0.2 refuses it.
+    // A broker of version 0.2 refuses the rest.
     Backlog { name: GroupName },
+    RecentBacklogs { names: Vec<GroupName> },
+    PartitionLags { name: GroupName },
 }
 
 /// Only the fields that belong to the question are filled.
@@ -61,11 +67,17 @@ pub(super) struct Appended {
     /// The name of each of the report's clients.
     pub(super) client_names: Vec<String>,
     pub(super) backlog: Vec<Series>,
+    /// The series of each name in the question, for the time that a trend covers.
+    pub(super) recent_backlogs: Vec<Vec<Series>>,
+    pub(super) partition_lags: Vec<(PartitionId, u64)>,
 }
 
 impl Appended {
     fn is_empty(&self) -> bool {
-        self.client_names.is_empty() && self.backlog.is_empty()
+        self.client_names.is_empty()
+            && self.backlog.is_empty()
+            && self.recent_backlogs.is_empty()
+            && self.partition_lags.is_empty()
     }
 
     /// The format has no field names, so a missing field shows only as a failure to read it.
@@ -123,7 +135,15 @@ impl Statistics {
                 report.traffic = self.history.lock().steps(*steps, *samples_per_step);
                 report.offload_backlog_bytes = self.node.metrics().tier.backlog_bytes();
             }
-            Question::Backlog { name } => report.appended.backlog = self.backlogs.lock().of(name),
+            Question::Backlog { name } => report.appended.backlog = self.backlogs.lock().of(name, STEPS),
+            Question::RecentBacklogs { names } => {
+                let history = self.backlogs.lock();
+                report.appended.recent_backlogs =
+                    names.iter().map(|name| history.of(name, TREND_STEPS)).collect();
+            }
+            Question::PartitionLags { name } => {
+                report.appended.partition_lags = self.groups.earlier_lags(name)
+            }
         }
         report.appended.client_names =
             report.clients.iter_mut().map(|client| std::mem::take(&mut client.name)).collect();
@@ -173,10 +193,14 @@ mod tests {
 
     #[test]
     fn appended_fields_follow_those_of_version_0_2() {
-        let appended = Appended { client_names: vec!["c".into()], backlog: vec![(None, vec![Some(7)])] };
+        let appended = Appended {
+            client_names: vec!["c".into()],
+            backlog: vec![(None, vec![Some(7)])],
+            ..Appended::default()
+        };
         let bytes = postcard::to_extend(&Report { appended, ..Report::default() }, Vec::new()).unwrap();
         assert_eq!(bytes[..9], [0; 9]);
-        assert_eq!(bytes[9..], [1, 1, b'c', 1, 0, 1, 1, 7]);
+        assert_eq!(bytes[9..], [1, 1, b'c', 1, 0, 1, 1, 7, 0, 0]);
         let decoded = |bytes: &[u8]| postcard::from_bytes::<Report>(bytes).unwrap().appended;
         assert_eq!(decoded(&bytes).client_names, ["c"]);
         assert!(decoded(&bytes[..9]).is_empty());

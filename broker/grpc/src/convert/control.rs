@@ -45,7 +45,13 @@ pub(crate) fn deletion_spec(d: &v1::TopicDeletion) -> Result<DeletionSpec, Reque
         Err(_) => return Err(RequestError::invalid("policy", d.policy, "TOMBSTONE, IF_EMPTY")),
     };
     let claim_uid = optional(d.claim_uid.clone());
-    Ok(DeletionSpec { name: d.name.clone(), claim_uid, purge_after_ms: d.purge_after_ms, only_if_empty })
+    Ok(DeletionSpec {
+        name: d.name.clone(),
+        claim_uid,
+        purge_after_ms: d.purge_after_ms,
+        only_if_empty,
+        protect_queue: d.protect_queue,
+    })
 }
 
 pub(crate) fn topic_state(s: TopicState) -> v1::TopicState {

@@ -1,8 +1,8 @@
 //! Lists with figures, and the history of traffic.
 
 use tidemill_broker_core::api::{
-    ClientConnection, GroupStatistics, ListPage, ListQuery, MissingBroker, QueueStatistics, TopicStatistics,
-    TrafficHistory,
+    ApplicationName, ClientConnection, GroupStatistics, ListPage, ListQuery, MissingBroker, QueueStatistics,
+    TopicStatistics, TrafficHistory,
 };
 use tidemill_proto::v1;
 
@@ -15,6 +15,10 @@ pub(crate) fn query(query: Option<v1::ListQuery>) -> ListQuery {
 
 fn missing(brokers: Vec<MissingBroker>) -> Vec<v1::MissingBroker> {
     brokers.into_iter().map(|b| v1::MissingBroker { name: b.name, reason: b.reason }).collect()
+}
+
+fn declared(declared: ApplicationName) -> v1::DeclaredName {
+    v1::DeclaredName { name: declared.name, virtual_host: declared.virtual_host.unwrap_or_default() }
 }
 
 fn split<T>(page: ListPage<T>) -> (Vec<T>, v1::ListSummary) {
@@ -37,6 +41,7 @@ pub(crate) fn topics(page: ListPage<TopicStatistics>) -> v1::ListTopicStatistics
         records_per_second: t.records_per_second,
         bytes_per_second: t.bytes_per_second,
         largest_lag: t.largest_lag,
+        declared: t.declared.map(declared),
     });
     v1::ListTopicStatisticsResponse { topics: topics.collect(), summary: Some(summary) }
 }
@@ -65,6 +70,8 @@ pub(crate) fn queues(page: ListPage<QueueStatistics>) -> v1::ListQueueStatistics
         written_per_second: q.written_per_second,
         acknowledged_per_second: q.acknowledged_per_second,
         paused: q.info.paused,
+        state: q.info.state(q.stats),
+        declared: q.declared.map(declared),
         name: q.info.name,
     });
     v1::ListQueueStatisticsResponse { queues: queues.collect(), summary: Some(summary) }
@@ -80,6 +87,7 @@ pub(crate) fn connections(page: ListPage<ClientConnection>) -> v1::ListConnectio
         tls: c.tls,
         age_ms: c.age_ms,
         idle_ms: c.idle_ms,
+        name: c.name,
     });
     v1::ListConnectionsResponse { connections: connections.collect(), summary: Some(summary) }
 }

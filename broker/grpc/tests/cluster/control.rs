@@ -46,6 +46,7 @@ async fn delete(b: &Broker, name: &str, uid: u32, policy: DeletePolicy) -> v1::D
         claim_uid: claim(uid).uid,
         purge_after_ms: 3_600_000,
         policy: policy.into(),
+        protect_queue: None,
     };
     let request = v1::DeleteTopicsRequest { topics: vec![deletion], dry_run: false };
     b.control().delete_topics(request).await.unwrap().into_inner().results.remove(0)

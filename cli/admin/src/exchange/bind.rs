@@ -4,7 +4,7 @@ use clap::Args;
 use tidemill_cli_common::{
     connect::failed,
     error::CliError,
-    output, stored_name,
+    output,
     values::{joined_pairs, key_value},
 };
 use tidemill_client::{Exchanges, v1};
@@ -24,8 +24,8 @@ pub struct DestinationArgs {
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
     /// The destination is this exchange. [default: none]
-    #[arg(long, value_name = "NAME", value_parser = stored_name::of_exchange)]
-    exchange: Option<String>,
+    #[arg(long, value_name = "NAME")]
+    pub(super) exchange: Option<String>,
 }
 
 impl DestinationArgs {
@@ -40,8 +40,7 @@ impl DestinationArgs {
 #[derive(Debug, Args)]
 pub struct BindingArgs {
     /// Name of the exchange that the messages come from.
-    #[arg(value_parser = stored_name::of_exchange)]
-    name: String,
+    pub(super) name: String,
     #[command(flatten)]
     pub(super) to: DestinationArgs,
     /// The routing key for a direct exchange, or a pattern such as 'orders.*.eu' for a topic exchange. `*` is one word, `#` any

@@ -9,7 +9,8 @@ use tidemill_cli_common::{
     connect::{self, failed},
     error::CliError,
     global::Global,
-    output, stored_name,
+    output,
+    stored_name::VirtualHost,
     table::Output,
 };
 use tidemill_client::{Client, Exchanges, v1};
@@ -28,7 +29,7 @@ pub enum Request {
         #[arg(long = "type", value_name = "TYPE", default_value = "direct", value_parser = ["direct", "fanout", "topic", "headers"])]
         kind: String,
         /// The exchange that gets the messages which match no binding. [default: none]
-        #[arg(long, value_name = "EXCHANGE", value_parser = stored_name::of_exchange)]
+        #[arg(long, value_name = "EXCHANGE")]
         alternate: Option<String>,
         /// Delay each message by the milliseconds in this header, such as x-delay. [default: none]
         #[arg(long, value_name = "NAME")]
@@ -46,10 +47,9 @@ pub enum Request {
     /// Change an exchange's options.
     Alter {
         /// Exchange name.
-        #[arg(value_parser = stored_name::of_exchange)]
         name: String,
         /// The exchange that gets the messages which match no binding. An empty value removes it. [default: unchanged]
-        #[arg(long, value_name = "EXCHANGE", value_parser = stored_name::of_exchange)]
+        #[arg(long, value_name = "EXCHANGE")]
         alternate: Option<String>,
         /// Delay each message by the milliseconds in this header. An empty value removes it. [default: unchanged]
         #[arg(long, value_name = "NAME")]
@@ -63,6 +63,9 @@ pub enum Request {
     },
     /// List exchanges.
     List {
+        /// Show only the exchanges whose stored or declared name contains this text, in any case. [default: all]
+        #[arg(long, value_name = "TEXT")]
+        search: Option<String>,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
@@ -92,7 +95,6 @@ pub enum Request {
     /// List bindings, optionally those of one exchange or to one destination.
     Bindings {
         /// Exchange name. Without it, the bindings of all exchanges are listed.
-        #[arg(value_parser = stored_name::of_exchange)]
         name: Option<String>,
         /// Where they lead.
         #[command(flatten)]
@@ -106,7 +108,6 @@ pub enum Request {
     /// Delete an exchange and its bindings. On a terminal, this asks for confirmation.
     Delete {
         /// Exchange name.
-        #[arg(value_parser = stored_name::of_exchange)]
         name: String,
         /// Fail if the exchange has bindings.
         #[arg(long)]
@@ -122,6 +123,22 @@ async fn describe(exchanges: &Exchanges, name: &str) -> Result<v1::Exchange, Cli
 }
 
 impl Request {
+    /// The names of the exchanges that it refers to. `describe` tries a declared name itself.
+    fn exchanges(&mut self) -> Vec<&mut String> {
+        let names = match self {
+            Self::List { .. } | Self::Describe { .. } => [None, None],
+            Self::Create { alternate, .. } => [None, alternate.as_mut()],
+            Self::Alter { name, alternate, .. } => [Some(name), alternate.as_mut()],
+            Self::Delete { name, .. } => [Some(name), None],
+            Self::Bind(binding) | Self::Unbind { binding, .. } => {
+                [Some(&mut binding.name), binding.to.exchange.as_mut()]
+            }
+            Self::Bindings { name, to, .. } => [name.as_mut(), to.exchange.as_mut()],
+            Self::Route(args) => [Some(&mut args.name), None],
+        };
+        names.into_iter().flatten().collect()
+    }
+
     /// The queue that it names as a destination.
     fn queue(&mut self) -> Option<&mut String> {
         match self {
@@ -132,13 +149,17 @@ impl Request {
     }
 }
 
-async fn execute(client: Client, mut request: Request) -> Result<(), CliError> {
+async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Result<(), CliError> {
+    for name in request.exchanges() {
+        *name = host.exchange(name);
+    }
     if let Some(name) = request.queue() {
-        *name = stored_name::of_queue(&client, name.as_str()).await;
+        *name = host.queue(&client, name.as_str()).await;
     }
     let exchanges = client.exchanges();
     match request {
         Request::Create { name, kind, alternate, delay_header, internal, auto_delete, output } => {
+            host.refuse("exchange create", "begin the name with")?;
             let (alternate, delay_header) = (alternate.unwrap_or_default(), delay_header.unwrap_or_default());
             let config = v1::ExchangeConfig {
                 kind,
@@ -170,14 +191,20 @@ async fn execute(client: Client, mut request: Request) -> Result<(), CliError> {
             exchanges.apply(request).await.map_err(|e| failed(&e))?;
             show::definition(output, &describe(&exchanges, &name).await?)
         }
-        Request::List { output } => show::list(output, &exchanges.list().await.map_err(|e| failed(&e))?),
+        Request::List { search, output } => {
+            let mut all = exchanges.list().await.map_err(|e| failed(&e))?;
+            all.retain(|exchange| host.contains(&exchange.name));
+            show::list(output, all, search.as_deref())
+        }
         Request::Describe { name, output } => {
-            show::describe(&exchanges, output, &show::find(&exchanges, &name).await?).await
+            show::describe(&exchanges, output, &show::find(&exchanges, &host.scoped(&name)).await?).await
         }
         Request::Bind(binding) => bind::bind(&exchanges, binding).await,
         Request::Unbind { binding, all, confirm } => bind::unbind(&exchanges, binding, all, confirm).await,
         Request::Bindings { name, to, output } => {
-            let found = show::fetch_bindings(&exchanges, name.unwrap_or_default(), to.destination()).await?;
+            let mut found =
+                show::fetch_bindings(&exchanges, name.unwrap_or_default(), to.destination()).await?;
+            found.retain(|listed| host.contains(listed.0.source.as_str()));
             show::bindings(output, &found)
         }
         Request::Route(args) => route::run(&exchanges, args).await,
@@ -196,6 +223,6 @@ async fn execute(client: Client, mut request: Request) -> Result<(), CliError> {
 }
 
 /// Runs a command that manages exchanges.
-pub fn run(global: &Global, request: Request) -> Result<(), CliError> {
-    connect::run(global, |client| Box::pin(execute(client, request)))
+pub fn run(global: &Global, host: &VirtualHost, request: Request) -> Result<(), CliError> {
+    connect::run(global, |client| Box::pin(execute(client, host, request)))
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tidemill_cli_common::{
     connect::failed,
     error::CliError,
-    output, stored_name,
+    output,
     table::{self, Output},
     values::{joined_pairs, key_value},
 };
@@ -18,8 +18,7 @@ use super::show::{binding_json, decoded};
 #[derive(Debug, Args)]
 pub struct RouteArgs {
     /// Exchange name.
-    #[arg(value_parser = stored_name::of_exchange)]
-    name: String,
+    pub(super) name: String,
     /// The message's routing key.
     key: Option<String>,
     /// A header of the message. Repeatable. [default: none]

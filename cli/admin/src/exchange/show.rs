@@ -49,13 +49,18 @@ fn declared(exchange: &v1::Exchange) -> Option<DeclaredName> {
 
 /// The exchange with this stored name, or else with this declared one.
 pub(super) async fn find(exchanges: &Exchanges, name: &str) -> Result<v1::Exchange, CliError> {
-    match exchanges.describe(name).await {
-        Ok(exchange) => Ok(exchange),
-        Err(error) => {
-            let stored = declared_name::alternative(name, &error).ok_or_else(|| failed(&error))?;
-            exchanges.describe(&stored).await.map_err(|_| failed(&error))
-        }
+    let error = match exchanges.describe(name).await {
+        Err(error) if error.code.is_some_and(|code| !code.retryable()) => error,
+        described => return described.map_err(|e| failed(&e)),
+    };
+    if let Some(stored) = declared_name::alternative(name)
+        && let Ok(exchange) = exchanges.describe(&stored).await
+    {
+        return Ok(exchange);
     }
+    // The list only improves the help of an error.
+    let all = exchanges.list().await.unwrap_or_default();
+    Err(declared_name::not_found(name, &error, all.iter().filter_map(declared)))
 }
 
 fn row(exchange: &v1::Exchange) -> Row {
@@ -126,7 +131,19 @@ pub(super) fn definition(form: Output, exchange: &v1::Exchange) -> Result<(), Cl
     table::object(form, &row.name, &table::columns(&HEADS, vec![row.columns]), &row.json)
 }
 
-pub(super) fn list(form: Output, exchanges: &[v1::Exchange]) -> Result<(), CliError> {
+/// A search shows the wide table, which has the declared names.
+pub(super) fn list(
+    mut form: Output,
+    mut exchanges: Vec<v1::Exchange>,
+    search: Option<&str>,
+) -> Result<(), CliError> {
+    if let Some(search) = search.map(str::to_lowercase) {
+        exchanges.retain(|exchange| {
+            exchange.name.to_lowercase().contains(&search)
+                || declared(exchange).is_some_and(|name| name.contains(&search))
+        });
+        form = if form == Output::Table { Output::Wide } else { form };
+    }
     let mut wide_heads = vec!["INTERNAL", "CLAIMED-BY"];
     wide_heads.extend(exchanges.iter().find_map(declared).map(|_| declared_name::HEAD));
     table::print(form, &HEADS, &wide_heads, exchanges.iter().map(row).collect())

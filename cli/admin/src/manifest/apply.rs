@@ -37,9 +37,12 @@ pub(super) async fn apply(
     let plans = topics::plans(manifests, &seen, false);
     warnings::of_patterns(manifests);
     Box::pin(warnings::of_topics(client, &plans, &seen)).await;
+    let mut group_plans = groups::Plans::default();
     if let Some(confirm) = confirm.filter(|confirm| !dry_run && confirm.is_needed()) {
         let mut lines = topics::irreversible(&plans, &seen);
-        lines.extend(Box::pin(groups::irreversible(client, manifests)).await?);
+        let (previewed, losses) = Box::pin(groups::preview(client, manifests)).await?;
+        group_plans = previewed;
+        lines.extend(losses);
         if let Some(last) = lines.pop() {
             output::warn(lines);
             confirm.ask(last).await?;
@@ -48,7 +51,7 @@ pub(super) async fn apply(
     let clusters = manifests.iter().filter(|m| m.kind() == Kind::Cluster).map(|m| (m, Done::Unchanged));
     let mut done: Vec<(&Manifest, Done)> = clusters.collect();
     done.extend(topics::apply(client, plans, dry_run, wait).await?);
-    done.extend(groups::apply(client, manifests, dry_run).await?);
+    done.extend(groups::apply(client, manifests, group_plans, dry_run).await?);
     done.extend(Box::pin(exchanges::apply(client, manifests, dry_run)).await?);
     if !dry_run {
         Box::pin(read_only::wait(client, &done, &seen, wait)).await?;
@@ -140,7 +143,7 @@ pub(super) fn refusals(done: &[(&Manifest, Done)], dry_run: bool) -> Result<(), 
     let Some((first, reason, message)) = refused.first() else { return Ok(()) };
     let kind = first.kind();
     let code = match *reason {
-        "InvalidSpec" | "PartitionsShrink" => ErrorCode::InvalidArgument,
+        "InvalidSpec" | "PartitionsShrink" | "UsedByQueue" => ErrorCode::InvalidArgument,
         "Unsupported" => ErrorCode::Unsupported,
         "Tombstoned" => ErrorCode::TopicTombstoned,
         "Conflict" if kind == Kind::ConsumerGroup => ErrorCode::GroupClaimed,

@@ -106,7 +106,7 @@ pub(super) async fn release(client: &Client, owners: Vec<(Destination, String)>)
 pub(super) async fn export(client: &Client, kind: Kind, rows: &mut [Row]) -> Result<(), CliError> {
     let (destination, name_field) = match kind {
         Kind::Topic => ("topic", "topicName"),
-        Kind::ConsumerGroup | Kind::Queue => ("queue", "groupName"),
+        Kind::ConsumerGroup => ("queue", "groupName"),
         Kind::Exchange => ("exchange", "exchangeName"),
         Kind::Cluster | Kind::Mirror | Kind::User => return Ok(()),
     };

@@ -8,7 +8,7 @@ use tidemill_crd::{
     Outcome, plan,
     wire::{self, topic::Request},
 };
-use tidemill_types::{ErrorCode, units::format_millis};
+use tidemill_types::ErrorCode;
 
 use super::{
     apply, bindings, exchanges, groups,
@@ -19,7 +19,7 @@ use super::{
     topics::{self, Done},
     users,
 };
-use crate::{confirm::Confirm, topic::state};
+use crate::{confirm::Confirm, topic::deletion};
 
 /// Objects listed before the question.
 const LISTED: usize = 20;
@@ -47,11 +47,15 @@ pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) 
     // First, because a mirror would copy a deleted topic again.
     let mut done: Vec<(&Manifest, Done)> = Box::pin(mirrors::delete(client, all, dry_run)).await?;
     let seen = observe::named(client, topics::names(all)).await?;
+    let deleted_groups = groups::names(all);
     let mut deletions = Vec::new();
     let mut releases = Vec::new();
     for (m, plan) in topics::plans(all, &seen, true) {
         match plan.actions.into_iter().next().map(wire::topic::request) {
-            Some(Request::Delete(deletion)) => deletions.push((m, deletion)),
+            Some(Request::Delete(deletion)) => {
+                let protect_queue = Some(!deleted_groups.contains(deletion.name.as_str()));
+                deletions.push((m, v1::TopicDeletion { protect_queue, ..deletion }));
+            }
             Some(Request::Release(release)) => releases.push((m, release)),
             _ if plan.verdict.outcome == Outcome::Done => {
                 output::note(&format!("note: {}: {}", m.full_name(), plan.verdict.message));
@@ -132,22 +136,20 @@ pub(super) async fn named(
             return Err(CliError::new(format!("{}/{name}", kind.full()), why, ErrorCode::TopicClaimed)
                 .help("delete the object that owns it, or give its namespace with -n"));
         }
-        state::check_not_own_topic(client, topic).await?;
-        if !dry_run && confirm.is_needed() {
-            let (after, queues) = (
-                format_millis(purge_after_ms.unsigned_abs()),
-                state::affected_queues(client, &topic.name).await,
-            );
-            confirm
-                .ask(format!("this deletes topic {}, and after {after} all its records{queues}", topic.name))
-                .await?;
-        }
-        deletions.push(v1::TopicDeletion {
+        let deletion = v1::TopicDeletion {
             name: topic.name.clone(),
             claim_uid: claim.uid,
             purge_after_ms,
             policy: v1::DeletePolicy::Tombstone.into(),
-        });
+            protect_queue: Some(true),
+        };
+        // Nothing is deleted if one of the topics is refused.
+        if !dry_run && confirm.is_needed() {
+            deletion::confirm(client, &deletion).await?;
+        } else {
+            deletion::request(client, &deletion, true).await?;
+        }
+        deletions.push(deletion);
     }
     let request = v1::DeleteTopicsRequest { topics: deletions, dry_run };
     let answer = client.control().delete_topics(request).await.map_err(|e| failed(&e))?;

@@ -4,16 +4,21 @@ use tidemill_cli_common::{connect::failed, error::CliError, output, table};
 use tidemill_client::{Client, v1};
 use tidemill_types::text::escape;
 
-use super::{exchanges, get, groups, kind::Kind, mirrors, show};
+use super::{
+    exchanges, get, groups,
+    kind::{Kind, Selector},
+    mirrors, show,
+};
 
 pub(super) async fn describe(
     client: &Client,
-    kind: Kind,
+    selector: Selector,
     names: &[String],
     namespace: &str,
 ) -> Result<(), CliError> {
-    if matches!(kind, Kind::ConsumerGroup | Kind::Queue) {
-        return groups::describe(client, kind, names, namespace).await;
+    let kind = selector.kind;
+    if kind == Kind::ConsumerGroup {
+        return groups::describe(client, selector, names, namespace).await;
     }
     if kind == Kind::Exchange {
         return exchanges::describe(client, names, namespace).await;

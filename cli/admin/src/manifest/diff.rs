@@ -24,7 +24,7 @@ pub(super) async fn diff(client: &Client, manifests: &[Manifest]) -> Result<(), 
     let seen = observe::named(client, topics::names(manifests)).await.map_err(of_diff)?;
     let plans = topics::plans(manifests, &seen, false);
     let mut done = topics::apply(client, plans, true, Duration::ZERO).await.map_err(of_diff)?;
-    done.extend(groups::apply(client, manifests, true).await.map_err(of_diff)?);
+    done.extend(groups::apply(client, manifests, groups::Plans::default(), true).await.map_err(of_diff)?);
     done.extend(Box::pin(exchanges::apply(client, manifests, true)).await.map_err(of_diff)?);
     done.extend(Box::pin(mirrors::apply(client, manifests, true)).await.map_err(of_diff)?);
     done.extend(users::apply(client, manifests, true).await.map_err(of_diff)?);

@@ -1,4 +1,4 @@
-//! Folders of manifests: their subfolders with `-R`, and the ones that are meant for kustomize.
+//! The paths of `-f`: comma-separated lists, subfolders with `-R`, and folders that are meant for kustomize.
 
 use std::{
     fs,
@@ -10,6 +10,14 @@ use tidemill_cli_common::error::{CliError, unreadable};
 const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// Folders of one run.
 const MAX_FOLDERS: usize = 10_000;
+
+/// The paths of a comma-separated list, unless a file has that name.
+pub(super) fn split(file: &Path) -> Vec<PathBuf> {
+    match file.to_str().filter(|_| !file.exists()) {
+        Some(list) => list.split(',').map(PathBuf::from).collect(),
+        None => vec![file.to_owned()],
+    }
+}
 
 /// Refuses a kustomize folder: its files are incomplete until kustomize has built them.
 pub(super) fn refuse_kustomize(folder: &Path) -> Result<(), CliError> {

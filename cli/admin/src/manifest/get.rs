@@ -6,7 +6,11 @@ use tidemill_cli_common::{
 };
 use tidemill_client::{Client, v1};
 
-use super::{bindings, exchanges, groups, kind::Kind, mirrors, observe, show};
+use super::{
+    bindings, exchanges, groups,
+    kind::{Kind, Selector},
+    mirrors, observe, show,
+};
 
 /// The topics that are named, or all.
 pub(super) async fn topics(
@@ -30,19 +34,19 @@ pub(super) async fn topics(
 
 pub(super) async fn listing(
     client: &Client,
-    kind: Kind,
+    selector: Selector,
     names: &[String],
     namespace: &str,
     form: Output,
 ) -> Result<Listing, CliError> {
-    let (heads, wide_heads, mut rows) = match kind {
-        Kind::ConsumerGroup | Kind::Queue => groups::listing(client, kind, names, namespace).await?,
+    let (heads, wide_heads, mut rows) = match selector.kind {
+        Kind::ConsumerGroup => groups::listing(client, selector, names, namespace).await?,
         Kind::Exchange => exchanges::listing(client, names, namespace).await?,
         Kind::Mirror => Box::pin(mirrors::listing(client, names)).await?,
         _ => topic_listing(client, names, namespace).await?,
     };
     if matches!(form, Output::Json | Output::Yaml) {
-        bindings::export(client, kind, &mut rows).await?;
+        bindings::export(client, selector.kind, &mut rows).await?;
     }
     Ok((heads, wide_heads, rows))
 }

@@ -30,7 +30,7 @@ use clap::Args;
 use tidemill_cli_common::{connect, error::CliError, global::Global, output, table::Output};
 
 pub use self::apply::apply_files;
-use self::kind::Kind;
+use self::kind::{Kind, Selector};
 use crate::confirm::Confirm;
 
 /// How long a topic that is deleted by name keeps its records, unless --purge-after is given.
@@ -156,35 +156,34 @@ pub fn diff(global: &Global, args: DiffArgs) -> Result<(), CliError> {
 
 /// `tidemill get`.
 pub fn get(global: &Global, args: GetArgs) -> Result<(), CliError> {
-    let (kind, names) = kind::parse(&args.kind, args.names)?;
+    let (selector, names) = kind::parse(&args.kind, args.names)?;
     connect::run(global, |client| async move {
         if args.watch {
-            return watch::watch(&client, kind, &names, &args.namespace, args.output).await;
+            return watch::watch(&client, selector, &names, &args.namespace, args.output).await;
         }
         let (heads, wide_heads, rows) =
-            get::listing(&client, kind, &names, &args.namespace, args.output).await?;
+            get::listing(&client, selector, &names, &args.namespace, args.output).await?;
         tidemill_cli_common::table::print(args.output, heads, wide_heads, rows)
     })
 }
 
 /// `tidemill describe`.
 pub fn describe(global: &Global, args: DescribeArgs) -> Result<(), CliError> {
-    let (kind, names) = kind::parse(&args.kind, args.names)?;
-    connect::run(
-        global,
-        |client| async move { describe::describe(&client, kind, &names, &args.namespace).await },
-    )
+    let (selector, names) = kind::parse(&args.kind, args.names)?;
+    connect::run(global, |client| async move {
+        describe::describe(&client, selector, &names, &args.namespace).await
+    })
 }
 
 /// `tidemill delete`.
 pub fn delete(global: &Global, args: DeleteArgs) -> Result<(), CliError> {
     if let Some(kind) = &args.kind {
-        let (kind, names) = kind::parse(kind, args.names)?;
+        let (Selector { kind, only_queues }, names) = kind::parse(kind, args.names)?;
         if names.is_empty() {
             return Err(CliError::usage("delete", "a name is required")
                 .help("for example: tidemill delete topic orders"));
         }
-        if kind == Kind::Queue {
+        if only_queues {
             return Err(CliError::usage("delete", "queues have their own command")
                 .help("use `tidemill queue delete NAME`"));
         }

@@ -112,7 +112,7 @@ impl Manifest {
 pub(crate) fn all(files: &[PathBuf], recursive: bool, namespace: &str) -> Result<Vec<Manifest>, CliError> {
     let mut problems = Vec::new();
     let mut out: Vec<Manifest> = Vec::new();
-    let files: Vec<PathBuf> = files.iter().flat_map(|file| split(file)).collect();
+    let files: Vec<PathBuf> = files.iter().flat_map(|file| folders::split(file)).collect();
     let files = if recursive { folders::with_subfolders(&files)? } else { files };
     for path in paths(&files, recursive)? {
         let (name, text) = content(&path)?;
@@ -138,14 +138,6 @@ pub(crate) fn all(files: &[PathBuf], recursive: bool, namespace: &str) -> Result
         return Err(CliError::usage("manifests", "the input contains no objects"));
     }
     Ok(out)
-}
-
-/// The paths of a comma-separated list, unless a file has that name.
-fn split(file: &Path) -> Vec<PathBuf> {
-    match file.to_str().filter(|_| !file.exists()) {
-        Some(list) => list.split(',').map(PathBuf::from).collect(),
-        None => vec![file.to_owned()],
-    }
 }
 
 /// Files as given; those of a folder in order of name, not of its subfolders.
@@ -297,7 +289,7 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
             violations(topic::validate(&topic, None))?;
             Object::Topic(Box::new(topic))
         }
-        Kind::ConsumerGroup | Kind::Queue => {
+        Kind::ConsumerGroup => {
             let group: ConsumerGroup = serde_json::from_value(value).map_err(malformed)?;
             violations(group::validate(&group, None))?;
             Object::Group(Box::new(group))
@@ -330,7 +322,7 @@ fn schema(kind: Kind) -> &'static Result<Value, String> {
     let slot = match kind {
         Kind::Cluster => &SCHEMAS[0],
         Kind::Topic => &SCHEMAS[1],
-        Kind::ConsumerGroup | Kind::Queue => &SCHEMAS[2],
+        Kind::ConsumerGroup => &SCHEMAS[2],
         Kind::User => &SCHEMAS[3],
         Kind::Exchange => &SCHEMAS[4],
         Kind::Mirror => &SCHEMAS[5],

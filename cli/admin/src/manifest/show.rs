@@ -10,7 +10,7 @@ use tidemill_types::{
     units::{format_millis, format_size},
 };
 
-use super::kind::Kind;
+use super::kind::{Kind, Selector};
 
 /// Namespace and name of the object that claims a topic: `Topic NAMESPACE/NAME`; without a claim the topic's own name.
 pub(super) fn object_of(t: &v1::TopicState) -> (Option<String>, String) {
@@ -32,10 +32,11 @@ pub(super) fn is_named(t: &v1::TopicState, namespace: &str, name: &str) -> bool 
     t.name == name || (object == name && of.as_deref().is_none_or(|n| n == namespace))
 }
 
-pub(super) fn not_found(kind: Kind, name: &str) -> CliError {
+pub(super) fn not_found(selector: impl Into<Selector>, name: &str) -> CliError {
+    let Selector { kind, only_queues } = selector.into();
     let (code, help) = match kind {
+        _ if only_queues => (ErrorCode::UnknownQueue, "`tidemill queue list` shows the queues"),
         Kind::ConsumerGroup => (ErrorCode::UnknownGroup, "`tidemill get consumergroups` lists the groups"),
-        Kind::Queue => (ErrorCode::UnknownQueue, "`tidemill queue list` shows the queues"),
         Kind::Exchange => (ErrorCode::UnknownTopic, "`tidemill get exchanges` lists the exchanges"),
         Kind::Mirror => (ErrorCode::UnknownTopic, "`tidemill get mirrors` lists the mirrors"),
         _ => (ErrorCode::UnknownTopic, "`tidemill get topics` lists the topics"),

@@ -77,18 +77,23 @@ pub(super) fn names(manifests: &[Manifest]) -> Vec<String> {
     names
 }
 
+/// The desired state that a plan applies, if it creates or changes its topic.
+pub(super) fn planned_spec(plan: &TopicPlan) -> Option<v1::TopicWish> {
+    match wire::topic::request(plan.actions.first()?.clone()) {
+        Request::Apply(spec) => Some(spec),
+        Request::Delete(_) | Request::Release(_) => None,
+    }
+}
+
 /// What cannot be undone in the plans, one line for each topic.
 pub(super) fn irreversible(plans: &[(&Manifest, TopicPlan)], seen: &Observed) -> Vec<String> {
     let mut lines = Vec::new();
-    for (_, plan) in plans {
-        if let Some(Request::Apply(wish)) = plan.actions.first().cloned().map(wire::topic::request)
-            && let Some(before) = seen.topics.get(&wish.name)
-        {
-            let grows = wish.partitions > before.partitions;
-            // A key that the manifest omits gets its default.
-            let requested: Vec<(String, String)> = seen.defaults().into_iter().chain(wish.config).collect();
-            lines.extend(changes::consequence(&before.name, &before.config, grows, &requested));
-        }
+    for spec in plans.iter().filter_map(|(_, plan)| planned_spec(plan)) {
+        let Some(before) = seen.topics.get(&spec.name) else { continue };
+        let grows = spec.partitions > before.partitions;
+        // A key that the manifest omits gets its default.
+        let requested: Vec<(String, String)> = seen.defaults().into_iter().chain(spec.config).collect();
+        lines.extend(changes::consequence(&before.name, &before.config, grows, &requested));
     }
     lines
 }

@@ -3,14 +3,12 @@
 use std::collections::HashMap;
 
 use tidemill_client::Client;
-use tidemill_crd::{
-    plan::TopicPlan,
-    wire::{self, topic::Request},
-};
+use tidemill_crd::plan::TopicPlan;
 
 use super::{
     observe::Observed,
     read::{Manifest, Object},
+    topics,
 };
 use crate::no_effect::{self, Config};
 
@@ -46,11 +44,11 @@ pub(super) async fn of_topics(client: &Client, plans: &[(&Manifest, TopicPlan)],
     for (m, plan) in plans {
         m.warn(plan.warnings.clone());
         // An export names the retention of every topic, also where it has no effect.
-        if let Some(Request::Apply(wish)) = plan.actions.first().cloned().map(wire::topic::request)
+        if let Some(spec) = topics::planned_spec(plan)
             && !m.unmanaged_export
         {
-            let given = Config::new(&wish.config);
-            m.warn(no_effect::of_topic(&given, &Config::new(defaults.iter().chain(&wish.config))));
+            let given = Config::new(&spec.config);
+            m.warn(no_effect::of_topic(&given, &Config::new(defaults.iter().chain(&spec.config))));
             m.warn(no_effect::without_bucket(client, &given).await);
             m.warn(no_effect::without_members(client, &given).await);
         }

@@ -9,20 +9,20 @@ use tidemill_cli_common::{
 };
 use tidemill_client::Client;
 
-use super::{get, kind::Kind};
+use super::{get, kind::Selector};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn watch(
     client: &Client,
-    kind: Kind,
+    selector: Selector,
     names: &[String],
     namespace: &str,
     form: Output,
 ) -> Result<(), CliError> {
     let mut known = BTreeMap::new();
     for round in 0u64.. {
-        let (heads, wide_heads, mut rows) = get::listing(client, kind, names, namespace, form).await?;
+        let (heads, wide_heads, mut rows) = get::listing(client, selector, names, namespace, form).await?;
         let now: BTreeMap<_, _> =
             rows.iter().map(|row| (row.name.clone(), (row.columns.clone(), row.wide.clone()))).collect();
         for gone in known.keys().filter(|name| !now.contains_key(*name)) {

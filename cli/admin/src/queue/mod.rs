@@ -18,7 +18,8 @@ use tidemill_cli_common::{
     connect::{self, failed},
     error::CliError,
     global::Global,
-    output, stored_name,
+    output,
+    stored_name::VirtualHost,
     table::Output,
 };
 use tidemill_client::{Client, Settlement, v1};
@@ -138,7 +139,7 @@ pub struct Receipts {
     /// Queue name.
     name: String,
     /// Receipts, as `queue receive` prints them.
-    #[arg(required = true, value_name = "RECEIPT")]
+    #[arg(required = true, value_name = "RECEIPT", value_delimiter = ',')]
     receipt: Vec<String>,
 }
 
@@ -171,13 +172,14 @@ impl Request {
     }
 }
 
-async fn execute(client: Client, mut request: Request) -> Result<(), CliError> {
+async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Result<(), CliError> {
     for name in request.names() {
-        *name = stored_name::of_queue(&client, name.as_str()).await;
+        *name = host.queue(&client, name.as_str()).await;
     }
     let queues = client.queues();
     match request {
         Request::Create(args) => {
+            host.refuse("queue create", "begin the name with")?;
             let (form, request) = (args.output, args.request()?);
             let queue = queues.create(request.clone()).await.map_err(|e| failed(&e))?;
             warn_of_unused(&client, &request.settings, &queue).await;
@@ -196,10 +198,13 @@ async fn execute(client: Client, mut request: Request) -> Result<(), CliError> {
             show::definition(output, &queue)
         }
         Request::List(args) => match args.view() {
-            View::Plain(form) => show::list(&queues, form).await,
-            View::Statistics(command) => Box::pin(stats::ask(&client, command)).await,
+            View::Plain(form) => show::list(&queues, host, form).await,
+            View::Statistics(command) => {
+                host.refuse("a list with statistics", "use --search")?;
+                Box::pin(stats::ask(&client, command)).await
+            }
         },
-        Request::Describe { name, output } => show::describe(&queues, &name, output).await,
+        Request::Describe { name, output } => show::describe(&queues, &host.scoped(&name), output).await,
         Request::Peek(args) => peek::run(&queues, args).await,
         Request::Receive(args) => receive::run(&queues, args).await,
         Request::Ack(receipts) => receipts.settle(&client, Settlement::Acknowledge).await,
@@ -292,6 +297,6 @@ impl Confirmed {
 }
 
 /// Runs a command that makes one request.
-pub fn run(global: &Global, request: Request) -> Result<(), CliError> {
-    connect::run(global, |client| Box::pin(execute(client, request)))
+pub fn run(global: &Global, host: &VirtualHost, request: Request) -> Result<(), CliError> {
+    connect::run(global, |client| Box::pin(execute(client, host, request)))
 }

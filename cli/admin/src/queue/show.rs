@@ -8,6 +8,7 @@ use tidemill_cli_common::{
     connect::failed,
     error::CliError,
     from::now_ms,
+    stored_name::VirtualHost,
     table::{self, Output, Row},
 };
 use tidemill_client::{ErrorCode, Queues, v1};
@@ -117,7 +118,7 @@ pub(super) fn definition(form: Output, queue: &v1::Queue) -> Result<(), CliError
     table::object(form, &queue.name, &text, &json_of(queue))
 }
 
-pub(super) async fn list(queues: &Queues, form: Output) -> Result<(), CliError> {
+pub(super) async fn list(queues: &Queues, host: &VirtualHost, form: Output) -> Result<(), CliError> {
     let described = |queue: v1::Queue| async move {
         if form == Output::Name {
             return Ok(Some(queue));
@@ -127,7 +128,8 @@ pub(super) async fn list(queues: &Queues, form: Output) -> Result<(), CliError> 
             other => other.map(Some).map_err(|e| failed(&e)),
         }
     };
-    let all = queues.list().await.map_err(|e| failed(&e))?;
+    let mut all = queues.list().await.map_err(|e| failed(&e))?;
+    all.retain(|queue| host.contains(&queue.name));
     let all: Vec<Option<v1::Queue>> =
         stream::iter(all).map(described).buffered(CONCURRENCY).try_collect().await?;
     let heads = ["NAME", "TYPE", "AVAILABLE", "IN-FLIGHT", "DELAYED", "OLDEST", "STATE"];
@@ -158,14 +160,24 @@ pub(super) async fn list(queues: &Queues, form: Output) -> Result<(), CliError> 
     table::print(form, &heads, &wide_heads, all.iter().flatten().map(row).collect())
 }
 
-pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Result<(), CliError> {
-    let queue = &match queues.describe(name).await {
-        Ok(queue) => queue,
-        Err(error) => {
-            let stored = declared_name::alternative(name, &error).ok_or_else(|| failed(&error))?;
-            queues.describe(&stored).await.map_err(|_| failed(&error))?
-        }
+/// The queue with this stored name, or else with this declared one.
+async fn find(queues: &Queues, name: &str) -> Result<v1::Queue, CliError> {
+    let error = match queues.describe(name).await {
+        Err(error) if error.code.is_some_and(|code| !code.retryable()) => error,
+        described => return described.map_err(|e| failed(&e)),
     };
+    if let Some(stored) = declared_name::alternative(name)
+        && let Ok(queue) = queues.describe(&stored).await
+    {
+        return Ok(queue);
+    }
+    // The list only improves the help of an error.
+    let all = queues.list().await.unwrap_or_default();
+    Err(declared_name::not_found(name, &error, all.iter().filter_map(declared)))
+}
+
+pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Result<(), CliError> {
+    let queue = &find(queues, name).await?;
     let consumers = match queues.count_consumers(&queue.name).await {
         // Such a cluster cannot have any.
         Err(e) if matches!(e.code, Some(ErrorCode::Unsupported | ErrorCode::FeatureLevelTooLow)) => 0,

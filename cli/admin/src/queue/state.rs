@@ -5,8 +5,7 @@ use tidemill_crd::{group::current_queue_state, wire};
 
 /// `empty`, `waiting`, `active` or `paused`; `unknown` without the queue's counts.
 pub(crate) fn of(queue: &v1::Queue) -> String {
-    let unknown = if queue.paused { "paused" } else { "unknown" };
-    wire::group::queue_counts(queue).map_or(unknown, current_queue_state).to_lowercase()
+    current_queue_state(queue.paused, wire::group::queue_counts(queue))
 }
 
 /// All queues that the caller may see, without their counts. A cluster that does not support queues has none.

@@ -16,6 +16,7 @@ use tidemill_cli_common::{
     error::CliError,
     global::Global,
     output,
+    stored_name::VirtualHost,
 };
 use tidemill_client::{ClientError, Queues, Settlement, v1};
 use tidemill_types::{ErrorCode, text::escape, units::parse_duration};
@@ -71,9 +72,9 @@ struct Worker {
 }
 
 /// Runs `tidemill queue work`.
-pub fn run(global: &Global, mut args: WorkArgs) -> Result<(), CliError> {
+pub fn run(global: &Global, host: &VirtualHost, mut args: WorkArgs) -> Result<(), CliError> {
     connect::run_reporting(global, |client, Signals { stop, now }| async move {
-        args.name = tidemill_cli_common::stored_name::of_queue(&client, &args.name).await;
+        args.name = host.queue(&client, &args.name).await;
         let worker = Arc::new(Worker { args, queues: client.queues(), stop, kill: now });
         let mut jobs = JoinSet::new();
         let mut result = worker.dispatch(&mut jobs).await;

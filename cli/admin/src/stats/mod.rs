@@ -10,6 +10,7 @@ use tidemill_cli_common::{
     connect::{self, failed},
     error::CliError,
     global::Global,
+    stored_name::VirtualHost,
     table::Output,
 };
 use tidemill_client::{Client, v1};
@@ -65,7 +66,7 @@ pub enum StatsCommand {
         #[command(flatten)]
         page: PageArgs,
     },
-    /// List the open connections of all brokers with user, protocol and address.
+    /// List the open connections of all brokers with user, protocol, address, and Kafka's client id or AMQP's connection name.
     Connections {
         /// Column that orders the rows.
         #[arg(long, value_name = "COLUMN", default_value = "user", value_parser = CONNECTION_COLUMNS)]
@@ -78,6 +79,9 @@ pub enum StatsCommand {
     Workers {
         /// Queue name.
         queue: String,
+        /// Where the queue was declared.
+        #[command(flatten)]
+        host: VirtualHost,
         /// Column that orders the rows.
         #[arg(long, value_name = "COLUMN", default_value = "user", value_parser = CONNECTION_COLUMNS)]
         sort: String,
@@ -171,7 +175,8 @@ pub(crate) async fn ask(client: &Client, command: StatsCommand) -> Result<(), Cl
             let request = v1::ListConnectionsRequest { query: Some(page.query(sort)) };
             show::connections(&page, &admin.connections(request).await.map_err(|e| failed(&e))?)
         }
-        StatsCommand::Workers { queue, sort, page } => {
+        StatsCommand::Workers { queue, host, sort, page } => {
+            let queue = host.queue(client, &queue).await;
             let request = v1::ListWorkersRequest { query: Some(page.query(sort)), queue };
             show::workers(&page, &admin.workers(request).await.map_err(|e| failed(&e))?)
         }

@@ -10,8 +10,10 @@ use tidemill_cli_common::{
     table::{self, Output, Row},
 };
 use tidemill_client::v1;
+use tidemill_crd::group::current_queue_state;
 
 use super::PageArgs;
+use crate::declared_name::{self, DeclaredName};
 
 const UNKNOWN: &str = "-";
 
@@ -68,6 +70,26 @@ fn print(
     Ok(())
 }
 
+/// Adds a column with the declared names, if any row has one.
+fn with_declared_names<'a, 'b>(
+    heads: &[&'a str],
+    rows: impl Iterator<Item = Row>,
+    names: impl Iterator<Item = Option<&'b v1::DeclaredName>>,
+) -> (Vec<&'a str>, Vec<Row>) {
+    let names: Vec<Option<DeclaredName>> = names.map(|name| name.map(DeclaredName::from)).collect();
+    let (mut heads, mut rows): (_, Vec<Row>) = (heads.to_vec(), rows.collect());
+    if names.iter().any(Option::is_some) {
+        heads.push(declared_name::HEAD);
+        for (row, name) in rows.iter_mut().zip(names) {
+            row.columns.push(name.as_ref().map_or_else(|| UNKNOWN.to_owned(), DeclaredName::text));
+            if let Some(name) = name {
+                name.add_to(&mut row.json);
+            }
+        }
+    }
+    (heads, rows)
+}
+
 /// A size that lacks some partitions is marked as a lower bound.
 fn topic_size(topic: &v1::TopicStatistics, size: u64) -> String {
     match topic.measured_partitions {
@@ -95,12 +117,9 @@ pub(super) fn topics(page: &PageArgs, list: &v1::ListTopicStatisticsResponse) ->
         });
         row(&t.name, columns, value)
     });
-    print(
-        page,
-        &["NAME", "PARTITIONS", "SIZE", "DISK", "RECORDS/S", "BYTES/S", "LAG"],
-        rows.collect(),
-        list.summary.as_ref(),
-    )
+    let heads = ["NAME", "PARTITIONS", "SIZE", "DISK", "RECORDS/S", "BYTES/S", "LAG"];
+    let (heads, rows) = with_declared_names(&heads, rows, list.topics.iter().map(|t| t.declared.as_ref()));
+    print(page, &heads, rows, list.summary.as_ref())
 }
 
 pub(super) fn groups(page: &PageArgs, list: &v1::ListGroupStatisticsResponse) -> Result<(), CliError> {
@@ -118,6 +137,7 @@ pub(super) fn groups(page: &PageArgs, list: &v1::ListGroupStatisticsResponse) ->
 
 pub(super) fn queues(page: &PageArgs, list: &v1::ListQueueStatisticsResponse) -> Result<(), CliError> {
     let rows = list.queues.iter().map(|q| {
+        let state = if q.state.is_empty() { current_queue_state(q.paused, None) } else { q.state.clone() };
         let columns = vec![
             q.name.clone(),
             known(q.available, count),
@@ -129,12 +149,13 @@ pub(super) fn queues(page: &PageArgs, list: &v1::ListQueueStatisticsResponse) ->
             rate(q.written_per_second),
             rate(q.acknowledged_per_second),
             (if q.paused { "yes" } else { "no" }).to_owned(),
+            state.clone(),
         ];
         let value = json!({
             "name": q.name, "available": q.available, "inFlight": q.in_flight, "delayed": q.delayed,
             "oldestMs": q.oldest_ms, "deadLettered": q.dead_lettered, "storedBytes": q.stored_bytes,
             "writtenPerSecond": q.written_per_second, "acknowledgedPerSecond": q.acknowledged_per_second,
-            "paused": q.paused,
+            "paused": q.paused, "state": state,
         });
         row(&q.name, columns, value)
     });
@@ -149,15 +170,10 @@ pub(super) fn queues(page: &PageArgs, list: &v1::ListQueueStatisticsResponse) ->
         "WRITTEN/S",
         "ACKNOWLEDGED/S",
         "PAUSED",
+        "STATE",
     ];
-    print(page, &heads, rows.collect(), list.summary.as_ref())?;
-    let search = page.search.as_deref().unwrap_or_default().to_lowercase();
-    if list.queues.iter().any(|q| !q.name.to_lowercase().contains(&search)) {
-        output::note(
-            "note: the search also matches declared names; `tidemill queue list -o wide` without --search shows them",
-        );
-    }
-    Ok(())
+    let (heads, rows) = with_declared_names(&heads, rows, list.queues.iter().map(|q| q.declared.as_ref()));
+    print(page, &heads, rows, list.summary.as_ref())
 }
 
 fn connection(c: &v1::ClientConnection) -> Row {
@@ -170,20 +186,21 @@ fn connection(c: &v1::ClientConnection) -> Row {
         elapsed(c.age_ms),
     ];
     columns.extend(c.idle_ms.map(elapsed));
+    columns.push(if c.name.is_empty() { UNKNOWN.to_owned() } else { c.name.clone() });
     let value = json!({
         "user": c.user, "protocol": c.protocol, "address": c.address, "tls": c.tls, "broker": c.broker,
-        "ageMs": c.age_ms, "idleMs": c.idle_ms,
+        "ageMs": c.age_ms, "idleMs": c.idle_ms, "name": c.name,
     });
     row(&c.address, columns, value)
 }
 
 pub(super) fn connections(page: &PageArgs, list: &v1::ListConnectionsResponse) -> Result<(), CliError> {
-    let heads = ["USER", "PROTOCOL", "ADDRESS", "TLS", "BROKER", "AGE"];
+    let heads = ["USER", "PROTOCOL", "ADDRESS", "TLS", "BROKER", "AGE", "NAME"];
     print(page, &heads, list.connections.iter().map(connection).collect(), list.summary.as_ref())
 }
 
 pub(super) fn workers(page: &PageArgs, list: &v1::ListConnectionsResponse) -> Result<(), CliError> {
-    let heads = ["USER", "PROTOCOL", "ADDRESS", "TLS", "BROKER", "AGE", "IDLE"];
+    let heads = ["USER", "PROTOCOL", "ADDRESS", "TLS", "BROKER", "AGE", "IDLE", "NAME"];
     print(page, &heads, list.connections.iter().map(connection).collect(), list.summary.as_ref())
 }
 

@@ -4,10 +4,11 @@ pub(crate) mod changes;
 mod compaction;
 mod config;
 mod copies;
+pub(crate) mod deletion;
 mod extent;
 mod ownership;
 mod remove;
-pub(crate) mod state;
+mod state;
 mod tiers;
 
 use std::time::Duration;

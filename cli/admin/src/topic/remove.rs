@@ -13,10 +13,8 @@ use tidemill_cli_common::{
     table::{self, Output, Row},
 };
 use tidemill_client::{At, Client, ErrorCode, Isolation, Start, TopicPartition, v1};
-use tidemill_crd::{plan, wire};
-use tidemill_types::units::format_millis;
 
-use super::state;
+use super::{deletion, state};
 use crate::confirm;
 
 /// A time this far in the future is more likely a typo than a request to delete everything.
@@ -76,31 +74,26 @@ async fn delete_restorably(
     if let Some(claim) = &topic.claim {
         return Err(error(format!("it is claimed by {}", claim.owner), ErrorCode::TopicClaimed));
     }
-    state::check_not_own_topic(client, &topic).await?;
     let purge_after_ms = i64::try_from(purge_after.as_millis()).unwrap_or(i64::MAX);
+    let deletion = v1::TopicDeletion {
+        name: name.to_owned(),
+        claim_uid: String::new(),
+        purge_after_ms,
+        policy: v1::DeletePolicy::Tombstone.into(),
+        protect_queue: Some(true),
+    };
     if !yes && confirm::is_interactive() {
-        let (after, queues) =
-            (format_millis(purge_after_ms.unsigned_abs()), state::affected_queues(client, name).await);
-        confirm::ask_async(format!("this deletes topic {name}, and after {after} all its records{queues}"))
-            .await?;
+        deletion::confirm(client, &deletion).await?;
     }
-    let policy = v1::DeletePolicy::Tombstone.into();
-    let topics =
-        vec![v1::TopicDeletion { name: name.to_owned(), claim_uid: String::new(), purge_after_ms, policy }];
-    let request = v1::DeleteTopicsRequest { topics, dry_run: false };
-    for result in client.control().delete_topics(request).await.map_err(|e| failed(&e))?.results {
-        if let Err(refusal) = wire::topic::deleted(&result) {
-            return Err(error(plan::refused(&refusal).message, ErrorCode::Conflict));
-        }
-        if result.done() == v1::DeletionDone::NotHolder {
-            return Err(error("an object has just claimed it".to_owned(), ErrorCode::TopicClaimed));
-        }
-        if let Some(tombstone) = result.topic.and_then(|topic| topic.tombstone) {
-            output::note(&format!(
-                "note: its records are kept until {}; to restore them, apply the output of `tidemill get topic {name} -o yaml` without its status",
-                time(tombstone.purge_at_ms)
-            ));
-        }
+    let result = deletion::request(client, &deletion, false).await?;
+    if result.done() == v1::DeletionDone::NotHolder {
+        return Err(error("an object has just claimed it".to_owned(), ErrorCode::TopicClaimed));
+    }
+    if let Some(tombstone) = result.topic.and_then(|topic| topic.tombstone) {
+        output::note(&format!(
+            "note: its records are kept until {}; to restore them, apply the output of `tidemill get topic {name} -o yaml` without its status",
+            time(tombstone.purge_at_ms)
+        ));
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidemill_cli_common::{connect::failed, error::CliError, progress::time};
-use tidemill_client::{Client, ClientError, ErrorCode, v1};
+use tidemill_client::{Client, ClientError, v1};
 use tidemill_types::text::escape;
 
 /// A topic must be describable while the metadata quorum or a queue's coordinator is down.
@@ -17,24 +17,10 @@ pub(super) async fn find(client: &Client, name: &str) -> Result<Option<v1::Topic
 }
 
 /// The queues that read a topic.
-pub(crate) async fn readers(client: &Client, topic: &str) -> Result<Vec<v1::Queue>, ClientError> {
+async fn readers(client: &Client, topic: &str) -> Result<Vec<v1::Queue>, ClientError> {
     let mut queues = crate::queue::state::all(client).await?;
     queues.retain(|queue| queue.topics.iter().any(|read| read == topic));
     Ok(queues)
-}
-
-/// Refuses to delete the topic that was created with a queue, by the same rule as the broker's `DeleteTopic`.
-pub(crate) async fn check_not_own_topic(client: &Client, topic: &v1::TopicState) -> Result<(), CliError> {
-    if topic.config.get("delete.on.ack").is_none_or(|value| value != "true") {
-        return Ok(());
-    }
-    let readers = readers(client, &topic.name).await.map_err(|e| failed(&e))?;
-    let Some(queue) = readers.iter().find(|queue| !queue.settings.contains_key("queue.topics")) else {
-        return Ok(());
-    };
-    let why = format!("it holds the messages of queue {}", queue.name);
-    Err(CliError::new(format!("delete topic {}", topic.name), why, ErrorCode::InvalidArgument)
-        .help(format!("`tidemill queue delete {}` deletes both", queue.name)))
 }
 
 /// The end of a question, which names the queues that would lose messages with a topic's records.

@@ -11,8 +11,8 @@ use super::show;
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 pub struct Additions {
     /// Grant PERMISSION:KIND:NAME, such as write:topic:orders or 'read:group:billing-*'. Permissions: describe, read, write,
-    /// manage, all. Kinds: topic, group, queue, exchange, transaction, and cluster without a name. Repeatable.
-    /// [default: none]
+    /// manage, all. Kinds: topic, group, queue, exchange, transaction, and cluster without a name. Repeat the flag for
+    /// each grant: commas separate only permissions, as in read,write:topic:orders. [default: none]
     #[arg(long, value_name = "GRANT", value_parser = grants)]
     allow: Vec<Grants>,
     /// Let a Kubernetes ServiceAccount authenticate as this user. Comma-separated or repeated. [default: none]
@@ -69,16 +69,21 @@ pub(crate) fn plain_grant(text: &str) -> String {
 }
 
 fn grants(text: &str) -> Result<Grants, String> {
-    let grants = Grant::parse(&plain_grant(text)).map_err(|e| format!("expected {}", e.allowed))?;
+    // Commas before the first colon separate permissions.
+    let has_commas = text.split_once(':').map_or(text, |(_, rest)| rest).contains(',');
+    let expected = |allowed: &str| {
+        format!("expected {allowed}{}", if has_commas { "; repeat the flag for each grant" } else { "" })
+    };
+    let grants = Grant::parse(&plain_grant(text)).map_err(|e| expected(&e.allowed))?;
     let is_topic_name = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
     let is_list = |name: &str| name.split(',').skip(1).any(|rest| Grant::parse(&plain_grant(rest)).is_ok());
     for grant in &grants {
         let name = grant.pattern.text();
         if is_list(name) {
-            return Err("expected one grant; repeat the flag for each".to_owned());
+            return Err(expected("one grant"));
         }
         if grant.kind == tidemill_types::user::ResourceKind::Topic && !is_topic_name(name) {
-            return Err("expected a topic name of letters, digits and . _ -, which may end in *".to_owned());
+            return Err(expected("a topic name of letters, digits and . _ -, which may end in *"));
         }
     }
     Ok(Grants(grants))
@@ -110,6 +115,17 @@ fn certificate(text: &str) -> Result<Kind, String> {
     }
 }
 
+/// A warning for an identity that looks like a list. It is not split, because a subject or a common name can contain commas.
+fn joined_identities(identity: &Kind) -> Option<String> {
+    let (flag, text) = match identity {
+        Kind::Oidc(oidc) => ("--oidc", &oidc.subject),
+        Kind::Certificate(name) => ("--certificate", name),
+        Kind::ServiceAccount(_) => return None,
+    };
+    let is_list = text.split(',').skip(1).any(|rest| !rest.starts_with(' '));
+    is_list.then(|| format!("{flag} takes {text:?} as one name; repeat the flag for each identity"))
+}
+
 fn byte_rate(text: &str) -> Result<u64, String> {
     if text.eq_ignore_ascii_case("unlimited") {
         return Ok(0);
@@ -134,6 +150,7 @@ impl Additions {
     /// The broker drops duplicates.
     pub(super) fn add_to(self, user: &mut v1::User) {
         output::warn(self.allow.iter().flat_map(|grants| grant_problems(&grants.0)));
+        output::warn(self.oidc.iter().chain(&self.certificate).filter_map(joined_identities));
         user.grants.extend(self.allow.iter().flat_map(|grants| &grants.0).map(Grant::to_string));
         let identities = [self.service_account, self.oidc, self.certificate].into_iter().flatten();
         user.identities.extend(identities.map(|kind| v1::UserIdentity { kind: Some(kind) }));
@@ -204,6 +221,17 @@ mod tests {
             assert!(grants(text).is_err(), "{text}");
         }
         assert!(grants("read,write:topic:a-*").is_ok() && grants("read:group:a,b").is_ok());
+    }
+
+    #[test]
+    fn a_list_in_one_value_is_told_to_repeat_the_flag() {
+        for text in ["a,b", "read:topic:a,b", "read:topic:a,read:group:b", "describe:cluster,read:topic:a"] {
+            assert!(grants(text).unwrap_err().ends_with("; repeat the flag for each grant"), "{text}");
+        }
+        assert!(!grants("read,eat:topic:a").unwrap_err().contains("repeat"));
+        let warns = |identity: Result<Kind, String>| joined_identities(&identity.unwrap()).is_some();
+        assert!(warns(certificate("a,b")) && warns(oidc("https://i#a,https://i#b")));
+        assert!(!warns(certificate("Acme, Inc.")));
     }
 
     #[test]

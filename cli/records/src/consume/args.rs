@@ -57,7 +57,7 @@ pub struct ConsumeArgs {
     filter_key: Vec<String>,
     /// Print only records with this header value. Repeatable. [default: all records]
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
-    filter_header: Vec<(String, String)>,
+    pub(super) filter_header: Vec<(String, String)>,
     /// Require one of the headers of --filter-header instead of all.
     #[arg(long, requires = "filter_header")]
     filter_any_header: bool,

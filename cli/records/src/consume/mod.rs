@@ -24,6 +24,7 @@ use tidemill_cli_common::{
     output,
     partitions::{offsets, partitions},
     progress::{Progress, count, per_second, span},
+    values::joined_pairs,
 };
 use tidemill_client::{At, Client, ErrorCode, Event, Isolation, RecordFilter, Start, TopicPartition};
 use tokio_util::sync::CancellationToken;
@@ -42,6 +43,7 @@ use crate::{
 /// Runs it.
 pub fn run(global: &Global, args: ConsumeArgs) -> Result<(), CliError> {
     check(&args)?;
+    output::warn(joined_pairs("--filter-header", &args.filter_header));
     connect::run_stoppable(global, |client, stop| consume(global, args, client, stop))
 }
 

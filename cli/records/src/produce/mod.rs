@@ -27,6 +27,7 @@ use tidemill_cli_common::{
     global::Global,
     output,
     progress::{Progress, bytes, count, per_second, span},
+    values::joined_pairs,
 };
 use tidemill_client::{Client, ClientError, HeaderRef, TransactionConfig};
 
@@ -139,6 +140,7 @@ impl ProduceArgs {
 
 /// Runs it.
 pub fn run(global: &Global, mut args: ProduceArgs) -> Result<(), CliError> {
+    output::warn(joined_pairs("--header", &args.headers));
     args.raw |= args.whole_file;
     let input = args.open()?;
     // A carriage return or NUL that separates records is no sign of a wrong encoding.

@@ -1,38 +1,21 @@
 //! The state of a queue in its status. It changes seldom, so that a queue whose load is steady causes no writes.
 
+use tidemill_queue::QueueActivity as QueueState;
+
 use super::{ConsumerGroupStatus, STEADY_MS};
 use crate::plan::QueueSeen;
 
 /// A queue that has run out of messages stays active for this long, in ms, because the next one often follows soon.
 const IDLE_MS: u64 = 600_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum QueueState {
-    /// It has no messages.
-    Empty,
-    /// Workers hold or acknowledge messages.
-    Active,
-    /// It has messages, and no worker takes them.
-    Waiting,
-    /// Its deliveries are paused.
-    Paused,
-}
-
-impl QueueState {
-    fn text(self) -> &'static str {
-        match self {
-            Self::Empty => "Empty",
-            Self::Active => "Active",
-            Self::Waiting => "Waiting",
-            Self::Paused => "Paused",
-        }
-    }
-}
-
-/// The state of a queue from a single observation: `Empty`, `Active`, `Waiting` or `Paused`.
+/// The state of a queue from a single observation, as commands show it: `empty`, `active`, `waiting`, `paused` or `unknown`.
 #[must_use]
-pub fn current_queue_state(counts: QueueSeen) -> &'static str {
-    QueueTracker::default().observe(0, counts).text()
+pub fn current_queue_state(is_paused: bool, counts: Option<QueueSeen>) -> String {
+    QueueState::word(is_paused, counts.map(|counts| (counts.in_flight, not_in_flight(counts))))
+}
+
+fn not_in_flight(counts: QueueSeen) -> u64 {
+    counts.waiting.saturating_add(counts.held_back)
 }
 
 /// Follows the counts of one queue from one reconcile to the next.
@@ -72,20 +55,19 @@ impl QueueTracker {
 
     fn observe(&mut self, now_ms: u64, counts: QueueSeen) -> QueueState {
         let before = self.acknowledged.replace(counts.acknowledged);
-        if counts.is_paused {
-            return QueueState::Paused;
+        let current = QueueState::of(counts.is_paused, counts.in_flight, not_in_flight(counts));
+        if current == QueueState::Paused {
+            return current;
         }
-        if counts.in_flight > 0 || before.is_some_and(|before| counts.acknowledged > before) {
+        if current == QueueState::Active || before.is_some_and(|before| counts.acknowledged > before) {
             self.worked_ms = Some(now_ms);
             return QueueState::Active;
         }
         let idle_ms = now_ms.saturating_sub(*self.worked_ms.get_or_insert(now_ms));
-        if counts.waiting > 0 || counts.held_back > 0 {
-            QueueState::Waiting
-        } else if self.shown == Some(QueueState::Active) && idle_ms < IDLE_MS {
+        if current == QueueState::Empty && self.shown == Some(QueueState::Active) && idle_ms < IDLE_MS {
             QueueState::Active
         } else {
-            QueueState::Empty
+            current
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Topics.
 
 use tidemill_proto::v1::{self, topic_result::Outcome as Answer};
+use tidemill_types::Subcode;
 
 use crate::{
     plan::{Claim, ClusterGate, Refusal, Tombstone, TopicAction, TopicObserved, TopicSeen},
@@ -67,7 +68,13 @@ pub fn request(action: TopicAction) -> Request {
         }),
         TopicAction::Delete { name, uid, purge_after_ms, if_empty } => {
             let policy = if if_empty { v1::DeletePolicy::IfEmpty } else { v1::DeletePolicy::Tombstone };
-            Request::Delete(v1::TopicDeletion { name, claim_uid: uid, purge_after_ms, policy: policy.into() })
+            Request::Delete(v1::TopicDeletion {
+                name,
+                claim_uid: uid,
+                purge_after_ms,
+                policy: policy.into(),
+                protect_queue: Some(true),
+            })
         }
         TopicAction::Release { name, uid } => Request::Release(v1::ClaimRelease { name, claim_uid: uid }),
     }
@@ -114,6 +121,12 @@ pub fn deleted(result: &v1::DeletionResult) -> Result<(), Box<Refusal>> {
     }
 }
 
+/// Whether a deletion was refused because the topic is a queue's own.
+#[must_use]
+pub fn is_kept_for_queue(result: &v1::DeletionResult) -> bool {
+    result.refused.as_ref().is_some_and(|e| e.subcode == Subcode::TOPIC_OF_QUEUE.wire())
+}
+
 #[cfg(test)]
 mod tests {
     use tidemill_types::ErrorCode;
@@ -153,6 +166,22 @@ mod tests {
         for r in [of(Answer::Refused(error(ErrorCode::NotReady))), v1::TopicResult::default()] {
             assert_eq!(refused(&applied(&r).unwrap_err()).outcome, Outcome::Retrying);
         }
+    }
+
+    #[test]
+    fn the_topic_of_a_queue_has_its_own_reason() {
+        let subcode = Subcode::TOPIC_OF_QUEUE.wire().to_owned();
+        let result = v1::DeletionResult {
+            done: v1::DeletionDone::Refused.into(),
+            refused: Some(v1::Error { subcode, ..error(ErrorCode::InvalidArgument) }),
+            ..Default::default()
+        };
+        assert!(is_kept_for_queue(&result));
+        let v = refused(&deleted(&result).unwrap_err());
+        assert_eq!(
+            (v.outcome, v.reason.as_str(), v.message.as_str()),
+            (Outcome::Working, "UsedByQueue", "why")
+        );
     }
 
     #[test]

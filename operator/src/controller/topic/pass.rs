@@ -235,16 +235,25 @@ pub(super) async fn deletion(topic: &Topic, shared: &Shared) -> Result<Verdict, 
     let planned = plan_topic(object, &wire::topic::observed(look.topic.as_ref(), &look.page));
     let done = |why: &str| Verdict::new(Outcome::Done, "Deleted", why);
     match planned.actions.into_iter().next().map(wire::topic::request) {
-        Some(Request::Delete(deletion)) => Ok(match batches.delete(deletion).await {
-            Ok(result) => match wire::topic::deleted(&result) {
-                Ok(()) => done("the topic was released"),
-                Err(refusal) => plan::refused(&refusal),
-            },
-            Err(e) => {
-                let why = format!("retrying the deletion: {e}");
-                Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why)
+        Some(Request::Delete(deletion)) => {
+            let mut response = batches.delete(deletion.clone()).await;
+            if response.as_ref().is_ok_and(wire::topic::is_kept_for_queue)
+                && !finalize::has_queue_object(topic, shared).await?
+            {
+                // A deleted ConsumerGroup leaves its claim behind, which tells its queue from one that was never declared.
+                response = batches.delete(v1::TopicDeletion { protect_queue: None, ..deletion }).await;
             }
-        }),
+            Ok(match response {
+                Ok(result) => match wire::topic::deleted(&result) {
+                    Ok(()) => done("the topic was released"),
+                    Err(refusal) => plan::refused(&refusal),
+                },
+                Err(e) => {
+                    let why = format!("retrying the deletion: {e}");
+                    Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why)
+                }
+            })
+        }
         // Its claim is freed by the sweep (rule 8): nothing waits for that.
         Some(Request::Release(_)) => Ok(done("the topic is kept (deletionPolicy Retain)")),
         Some(Request::Apply(_)) | None => Ok(planned.verdict),

@@ -10,6 +10,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, permits},
     api::{DeletedTopic, DeletionSpec},
     error::RequestError,
+    limits::MAX_CONTROL_ITEMS,
     queues::catalog::definition::Definition,
 };
 
@@ -37,23 +38,42 @@ impl QueueAdmin {
     }
 
     /// Deletes topics, keeping their data until they are purged. Queues count their messages until then. Returns one result
-    /// for each spec.
+    /// for each spec. A queue's own topic is refused as [`DeletionSpec::protect_queue`] says.
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or the quorum is unavailable.
     pub fn delete_topics<'a>(
         &'a self,
         ctx: &'a RequestContext,
-        specs: Vec<DeletionSpec>,
+        mut specs: Vec<DeletionSpec>,
         dry_run: bool,
     ) -> BoxFuture<'a, Result<Vec<Result<DeletedTopic, RequestError>>, RequestError>> {
         Box::pin(async move {
+            self.metadata.refresh_metadata(ctx).await?;
+            for spec in specs.iter_mut().take(MAX_CONTROL_ITEMS).filter(|spec| spec.protect_queue.is_none()) {
+                spec.protect_queue = Some(!self.is_declared_with_queue(ctx, spec).await?);
+            }
             if !dry_run {
                 let names: BTreeSet<&str> = specs.iter().map(|spec| spec.name.as_str()).collect();
                 self.read_before_deletion(ctx, names).await;
             }
             self.control.delete_topics(ctx, specs, dry_run).await
         })
+    }
+
+    /// Whether manifests manage both a topic and the queue that owns it. Deleting both leaves the queue's definition behind by
+    /// default, so the topic must not wait for that to go.
+    async fn is_declared_with_queue(
+        &self,
+        ctx: &RequestContext,
+        spec: &DeletionSpec,
+    ) -> Result<bool, RequestError> {
+        if spec.claim_uid.is_none() || !permits(ctx, Permission::Manage, Resource::Topic(&spec.name)) {
+            return Ok(false);
+        }
+        let Some(queue) = self.admin.queue_owning(&spec.name) else { return Ok(false) };
+        let (is_claimed, _) = self.configs.name_usage(ctx, &queue.name).await?;
+        Ok(is_claimed)
     }
 
     /// Gives the queues of those topics that the caller may delete some time to read them.

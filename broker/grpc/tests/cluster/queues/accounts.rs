@@ -134,6 +134,7 @@ async fn a_queue_counts_what_was_sent_just_before_its_topic_is_deleted() {
         claim_uid: None,
         purge_after_ms: 3_600_000,
         only_if_empty: false,
+        protect_queue: None,
     };
     // The quorum refuses this until it knows the time.
     let deleted = eventually("the deletion", async || {

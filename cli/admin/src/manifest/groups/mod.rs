@@ -2,32 +2,33 @@
 //! as a refusal.
 
 mod dry_run;
+mod list;
 mod queue;
 mod show;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_cli_common::{
     connect::{failed, lookup_failed},
     error::CliError,
-    output, table,
+    output,
 };
 use tidemill_client::{Client, ClientError, ErrorCode, Groups, ResetTo, v1};
 use tidemill_crd::{
     ConsumerGroup, Outcome,
-    group::{GroupMode, current_queue_state},
+    group::GroupMode,
     plan::{self, ClusterGate, GroupAction, GroupObject, GroupObserved, GroupPlan, Refusal, plan_group},
     wire,
 };
 use tidemill_types::{GroupName, StartAt, exchange::Destination};
 
+pub(super) use self::list::{describe, listing};
 use self::show::Shown;
 use super::{
     bindings,
     kind::Kind,
     read::{Manifest, Object},
-    show::not_found,
     topics::Done,
 };
 use crate::{
@@ -64,6 +65,11 @@ fn groups_of(manifests: &[Manifest]) -> Vec<(&Manifest, &ConsumerGroup)> {
     all.filter_map(|m| if let Object::Group(g) = &m.object { Some((m, &**g)) } else { None }).collect()
 }
 
+/// The names of the groups and queues in the manifests.
+pub(super) fn names(manifests: &[Manifest]) -> BTreeSet<&str> {
+    groups_of(manifests).into_iter().map(|(_, group)| group.group_name()).collect()
+}
+
 async fn planned(
     groups: &Groups,
     m: &Manifest,
@@ -78,39 +84,60 @@ async fn planned(
     Ok((plan, declared))
 }
 
-/// What existing queues can lose by their manifests, one line for each.
-pub(super) async fn irreversible(client: &Client, manifests: &[Manifest]) -> Result<Vec<String>, CliError> {
-    let (groups, queues) = (client.groups(), client.queues());
-    let mut lines = Vec::new();
-    for (m, group) in groups_of(manifests) {
+/// Plans by the name of their group, each with whether the group is configured.
+#[derive(Default)]
+pub(super) struct Plans(BTreeMap<String, (GroupPlan, bool)>);
+
+/// Plans all groups in advance, for a confirmation. Also returns what existing queues can lose, one line for each.
+pub(super) async fn preview<'a>(
+    client: &Client,
+    manifests: &'a [Manifest],
+) -> Result<(Plans, Vec<String>), CliError> {
+    let groups = &client.groups();
+    let one = |(m, group): (&'a Manifest, &'a ConsumerGroup)| async move {
         let (plan, declared) =
-            planned(&groups, m, group, false).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
-        for action in plan.actions {
-            let GroupAction::Declare { wish, .. } = action else { continue };
-            if !declared || wish.mode == GroupMode::Stream {
-                continue;
-            }
-            match queues.describe(&wish.name).await {
-                Ok(queue) => lines.extend(losses::of(&queue, &Config::new(&wish.settings))),
-                Err(e) if e.code == Some(ErrorCode::UnknownQueue) => {}
-                Err(e) => return Err(lookup_failed(&e, "manage:queue")),
-            }
+            planned(groups, m, group, false).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
+        let line = irreversible(client, &plan).await?;
+        Ok::<_, CliError>((group.group_name().to_owned(), (plan, declared), line))
+    };
+    let mut all = stream::iter(groups_of(manifests)).map(one).buffered(AT_ONCE);
+    let (mut plans, mut lines) = (Plans::default(), Vec::new());
+    while let Some((name, plan, line)) = all.try_next().await? {
+        // A group that waits for something is planned again, after the topics are applied.
+        if !plan.0.actions.is_empty() || plan.0.verdict.outcome == Outcome::Done {
+            plans.0.insert(name, plan);
         }
+        lines.extend(line);
     }
-    Ok(lines)
+    Ok((plans, lines))
+}
+
+/// What an existing queue can lose by its plan.
+async fn irreversible(client: &Client, plan: &GroupPlan) -> Result<Option<String>, CliError> {
+    let spec = plan.actions.iter().find_map(|action| match action {
+        GroupAction::Declare { wish: spec, .. } if spec.mode != GroupMode::Stream => Some(spec),
+        _ => None,
+    });
+    let Some(spec) = spec else { return Ok(None) };
+    match client.queues().describe(&spec.name).await {
+        Ok(queue) => Ok(losses::of(&queue, &Config::new(&spec.settings))),
+        Err(e) if e.code == Some(ErrorCode::UnknownQueue) => Ok(None),
+        Err(e) => Err(lookup_failed(&e, "manage:queue")),
+    }
 }
 
 /// Makes each group be as its manifest says, or tells what that would change.
 pub(super) async fn apply<'a>(
     client: &Client,
     manifests: &'a [Manifest],
+    mut previewed: Plans,
     dry_run: bool,
 ) -> Result<Vec<(&'a Manifest, Done)>, CliError> {
     let groups = client.groups();
     let compacted = &dry_run::compacted_topics(manifests);
     let one = |(m, group): (&'a Manifest, &'a ConsumerGroup)| {
-        let groups = groups.clone();
-        async move { applied(&groups, m, group, dry_run, compacted).await.map(|done| (m, done)) }
+        let (groups, first_plan) = (groups.clone(), previewed.0.remove(group.group_name()));
+        async move { applied(&groups, m, group, first_plan, dry_run, compacted).await.map(|done| (m, done)) }
     };
     stream::iter(groups_of(manifests)).map(one).buffered(AT_ONCE).try_collect().await
 }
@@ -119,6 +146,7 @@ async fn applied(
     groups: &Groups,
     m: &Manifest,
     group: &ConsumerGroup,
+    mut first_plan: Option<(GroupPlan, bool)>,
     dry_run: bool,
     compacted: &dry_run::Compacted<'_>,
 ) -> Result<Done, CliError> {
@@ -134,8 +162,10 @@ async fn applied(
         && spec.reset.is_none();
     let mut done = Done::Unchanged;
     for round in 0..ROUNDS {
-        let (plan, declared) =
-            planned(groups, m, group, false).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
+        let (plan, declared) = match first_plan.take() {
+            Some(previewed) => previewed,
+            None => planned(groups, m, group, false).await.map_err(|e| lookup_failed(&e, "manage:group"))?,
+        };
         let same = if declared { plan.differences.is_empty() && spec.reset.is_none() } else { bare };
         if m.unmanaged_export && same && done == Done::Unchanged && exists(groups, group).await? {
             return Ok(done);
@@ -153,10 +183,10 @@ async fn applied(
             });
         }
         for action in plan.actions {
-            if let (GroupAction::Declare { wish, .. }, 0) = (&action, round) {
-                let settings = Config::new(&wish.settings);
+            if let (GroupAction::Declare { wish: spec, .. }, 0) = (&action, round) {
+                let settings = Config::new(&spec.settings);
                 m.warn(no_effect::of_queue(&settings, &settings));
-                m.warn(no_effect::of_deduplication(&settings, &settings, wish.mode == GroupMode::FifoQueue));
+                m.warn(no_effect::of_deduplication(&settings, &settings, spec.mode == GroupMode::FifoQueue));
             }
             let result = match action {
                 action if !dry_run => carry_out(groups, action).await,
@@ -219,7 +249,7 @@ pub(super) async fn delete<'a>(
     manifests: &'a [Manifest],
     dry_run: bool,
 ) -> Result<Vec<(&'a Manifest, Done)>, CliError> {
-    let groups = client.groups();
+    let (groups, topics) = (client.groups(), super::topics::names(manifests));
     let mut out = Vec::new();
     for (m, group) in groups_of(manifests) {
         let (plan, _) =
@@ -240,7 +270,14 @@ pub(super) async fn delete<'a>(
             }
             return Err(failed(&e));
         }
-        told(&m.full_name(), group.group_name(), retained, dry_run)?;
+        let name = group.group_name();
+        told(&m.full_name(), name, retained, dry_run)?;
+        let reads_own_name = group.spec.mode != GroupMode::Stream && group.spec.topics.is_empty();
+        if !retained && reads_own_name && !topics.iter().any(|topic| topic == name) {
+            output::note(&format!(
+                "note: a ConsumerGroup deletes no topic, so a new queue {name} would read topic {name} again"
+            ));
+        }
     }
     Ok(out)
 }
@@ -263,7 +300,7 @@ pub(super) async fn let_go(
     namespace: &str,
     dry_run: bool,
 ) -> Result<(), CliError> {
-    let all = listed(client, Kind::ConsumerGroup, names, namespace).await?;
+    let all = list::listed(client, Kind::ConsumerGroup.into(), names, namespace).await?;
     for (name, s) in names.iter().zip(all) {
         let full = format!("{}/{name}", Kind::ConsumerGroup.full());
         let Some(claim) = s.claim else {
@@ -283,94 +320,6 @@ pub(super) async fn let_go(
             bindings::release(client, queue.into_iter().collect()).await?;
         }
         told(&full, &s.name, true, dry_run)?;
-    }
-    Ok(())
-}
-
-/// The groups and queues that are named, or all.
-async fn listed(
-    client: &Client,
-    kind: Kind,
-    names: &[String],
-    namespace: &str,
-) -> Result<Vec<v1::GroupSummary>, CliError> {
-    let mut all = client.groups().list().await.map_err(|e| failed(&e))?;
-    // The coordinators of groups know only the queues that an object declares.
-    let queues = crate::queue::state::all(client).await.map_err(|e| failed(&e))?;
-    if kind == Kind::Queue {
-        let names: BTreeSet<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
-        all.groups.retain(|group| names.contains(group.name.as_str()));
-    }
-    all.groups
-        .extend(queues.into_iter().map(|queue| v1::GroupSummary { name: queue.name, ..Default::default() }));
-    // The sort is stable, so the summary with a claim is the one that stays.
-    all.groups.sort_by(|a, b| a.name.cmp(&b.name));
-    all.groups.dedup_by(|a, b| a.name == b.name);
-    if !all.missing.is_empty() {
-        let n = all.missing.len();
-        output::note(&format!("warning: {n} coordinators did not respond, so their groups are not listed"));
-    }
-    if names.is_empty() {
-        return Ok(all.groups);
-    }
-    let find = |name: &String| {
-        let is = |g: &&v1::GroupSummary| show::is_named(g.claim.as_ref(), &g.name, namespace, name);
-        all.groups.iter().find(is).cloned().ok_or_else(|| not_found(kind, name))
-    };
-    names.iter().map(find).collect()
-}
-
-async fn shown(
-    client: &Client,
-    kind: Kind,
-    names: &[String],
-    namespace: &str,
-) -> Result<Vec<Shown>, CliError> {
-    let groups = client.groups();
-    let one = |s: v1::GroupSummary| {
-        let groups = groups.clone();
-        let queues = client.queues();
-        async move {
-            let mut shown = observe(&groups, &s.name, true).await?;
-            if let Some(queue) = shown.as_mut().map(|shown| &mut shown.seen).filter(|seen| seen.is_queue) {
-                // A queue whose counts are unavailable is still listed, with an unknown state and lag.
-                let counts = queues.describe(&s.name).await.ok().as_ref().and_then(wire::group::queue_counts);
-                queue.set_counts(counts);
-                queue.state = counts.map_or("unknown", current_queue_state).to_lowercase();
-            }
-            Ok::<_, ClientError>(shown)
-        }
-    };
-    let all = listed(client, kind, names, namespace).await?;
-    let found: Vec<Option<Shown>> =
-        stream::iter(all).map(one).buffered(AT_ONCE).try_collect().await.map_err(|e| failed(&e))?;
-    // One that went meanwhile is not there.
-    Ok(found.into_iter().flatten().collect())
-}
-
-pub(super) async fn listing(
-    client: &Client,
-    kind: Kind,
-    names: &[String],
-    namespace: &str,
-) -> Result<table::Listing, CliError> {
-    let rows = shown(client, kind, names, namespace).await?.iter().map(show::row).collect();
-    Ok((
-        &["NAME", "READY", "REASON", "STATE", "MEMBERS", "LAG"],
-        &["GROUP", "CLAIMED-BY", "ASSIGNMENT", "TOPICS"],
-        rows,
-    ))
-}
-
-pub(super) async fn describe(
-    client: &Client,
-    kind: Kind,
-    names: &[String],
-    namespace: &str,
-) -> Result<(), CliError> {
-    for (i, s) in shown(client, kind, names, namespace).await?.iter().enumerate() {
-        let text = show::text(s);
-        output::print(&if i > 0 { format!("\n{text}") } else { text })?;
     }
     Ok(())
 }
