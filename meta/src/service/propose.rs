@@ -9,7 +9,10 @@ use tidemill_types::{
 use tonic::Status;
 
 use super::{MetaService, invalid, refuse, refuse_for_now};
-use crate::node::{PROPOSAL_BYTES, PROPOSALS, Proposed};
+use crate::{
+    check::NotLeading,
+    node::{PROPOSAL_BYTES, PROPOSALS, Proposed},
+};
 
 /// Retry hint when too much is under way, ms.
 const OVERLOADED_MS: u64 = 50;
@@ -25,7 +28,23 @@ pub(super) async fn propose(service: &MetaService, r: ProposeRequest) -> Result<
     let request = decode_request(&r.request).map_err(|e| invalid("request", &e.to_string()))?;
     check_sender(&request.command, request.session)?;
     // Members of an older binary could not read it back from the log.
-    let (needed, level) = (needed_level(&request.command), node.machine.with(State::feature_level));
+    let needed = needed_level(&request.command);
+    if node.machine.with(State::feature_level) < needed {
+        // A follower or a new leader may not have applied the latest level, so only a proven leader rejects the command.
+        match node.check.wait().await {
+            Ok(_) => {}
+            Err(NotLeading::Elsewhere) => {
+                return Ok(ProposeResponse {
+                    outcome: Some(Outcome::Leader(service.elsewhere()?)),
+                    revision: 0,
+                });
+            }
+            Err(NotLeading::Unproven(why)) => {
+                return Err(refuse_for_now(ErrorCode::NotReady, &why, OVERLOADED_MS));
+            }
+        }
+    }
+    let level = node.machine.with(State::feature_level);
     if level < needed {
         let refused = Err(Rejection::FeatureLevel { needed, level });
         let bytes = encode_result(&refused).map_err(|e| refuse(ErrorCode::Internal, &e.to_string()))?;
