@@ -36,6 +36,13 @@ pub fn spec(
         found_loss: report.found_loss() || (rules.limbo_outlives_lost && report.limbo),
     };
     if let Some(m) = known {
+        // A quorum that was restored from a backup has no incarnation to compare with.
+        if m.incarnation == Incarnation::NEVER
+            && m.pending_incarnation.is_none()
+            && m.state != BookieState::Lost
+        {
+            spec.last_incarnation = None;
+        }
         let cut_off = m.state == BookieState::Lost && report.pending.is_some();
         let differs = m.state == BookieState::Limbo || m.lost_something(&spec);
         spec.found_loss |= (rules.cut_off_may_be_loss && cut_off) || (rules.compares_first && differs);

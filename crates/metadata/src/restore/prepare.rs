@@ -7,8 +7,8 @@ use tidemill_types::recovery::{RecoveryPoint, SavedQueueRecord};
 use tidemill_types::restore::{GroupOffsets, RestoreSource, RestoredRecord, SkippedLedgers};
 use tidemill_types::tier::TierSegment;
 use tidemill_types::{
-    Epoch, GroupMode, GroupName, GroupRecord, LedgerId, Offset, PartitionId, PartitionRecord,
-    QUEUE_STATE_TOPIC, SessionId, StartAt, TopicControl, TopicId, TopicName,
+    BookieState, Epoch, GroupMode, GroupName, GroupRecord, Incarnation, LedgerId, Member, MemberRole, Offset,
+    PartitionId, PartitionRecord, QUEUE_STATE_TOPIC, SessionId, StartAt, TopicControl, TopicId, TopicName,
 };
 
 use crate::State;
@@ -17,6 +17,8 @@ use crate::cow::CowMap;
 /// More ownership changes than a partition has between a backup and the loss of the quorum.
 /// A mirror of this cluster recognises a restore by this jump.
 const EPOCH_GAP: u64 = 1 << 16;
+/// Bookies of earlier levels enter limbo if the quorum has no incarnation for them.
+const UNKNOWN_INCARNATION_LEVEL: u32 = 16;
 /// More IDs of one kind than a quorum allocates in a second.
 const IDS_PER_SECOND: u64 = 1 << 20;
 /// More producer IDs than a cluster allocates after its last catalog.
@@ -107,6 +109,7 @@ impl State {
         for session in sessions {
             self.end_session(session, &mut Vec::new());
         }
+        self.forget_incarnations();
         self.restart_queues();
         self.disown_partitions(EPOCH_GAP);
         let floor = u64::try_from(now_ms / 1_000 + 1).unwrap_or(0).saturating_mul(IDS_PER_SECOND);
@@ -131,6 +134,21 @@ impl State {
             Offset(e.base_offset.0.saturating_add_unsigned(records))
         });
         Some(end.unwrap_or(p.log_start))
+    }
+
+    /// A bookie that restarted after the backup has an incarnation that the backup cannot know. If most did, they would all stay
+    /// in limbo, because none could be repaired. Their synced positions are still compared (R16).
+    fn forget_incarnations(&mut self) {
+        if self.counters.feature_level < UNKNOWN_INCARNATION_LEVEL {
+            return;
+        }
+        let is_in_use = |m: &&Member| {
+            m.role == MemberRole::Bookie && !matches!(m.state, BookieState::Lost | BookieState::Retired)
+        };
+        for bookie in self.members().filter(is_in_use).cloned().collect::<Vec<_>>() {
+            let bookie = Member { incarnation: Incarnation::NEVER, pending_incarnation: None, ..bookie };
+            self.put_member(bookie, &mut Vec::new());
+        }
     }
 
     /// Makes every queue deliver what its topics hold. Its state may be ahead of a restored partition, whose offsets are reused, and

@@ -150,3 +150,23 @@ fn after_either_restore_a_queue_delivers_everything_that_its_topic_holds() {
         assert_eq!((start("queue"), start("stream")), (None, Some(StartAt::Latest)));
     }
 }
+
+#[test]
+fn after_a_quorum_restore_only_the_positions_of_a_bookie_are_compared() {
+    use tidemill_types::{
+        Incarnation,
+        meta::{BookieSpec, Reply},
+    };
+
+    let mut c = Cluster::controlled();
+    c.state.prepare_quorum_restore(1_800_000_000_000);
+    assert_eq!(c.member(1).incarnation, Incarnation::NEVER);
+    let spec = |n| BookieSpec { last_incarnation: None, ..boot_spec(n, Some(7), 8) };
+    let (intact, mut other_disk) = (spec(1), spec(2));
+    other_disk.lanes = vec![at(99, 0, 0)];
+    let limbo = [intact, other_disk].map(|spec| match c.lead(Command::BookieBoot(spec)) {
+        Reply::BookieBoot { limbo, .. } => limbo,
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(limbo, [false, true]);
+}
