@@ -4,6 +4,7 @@ use std::{
     io,
     sync::{Arc, Weak},
     thread::JoinHandle,
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -59,14 +60,17 @@ impl Drop for Threads {
     }
 }
 
+/// Other programs can fill a disk, so an idle lane checks the free space too.
+const IDLE_WAKEUP: Duration = Duration::from_secs(2);
+
 fn run(shared: &Shared, lane: usize) {
     let queue = &shared.lanes[lane].queue;
     loop {
         let next = shared.cores[lane].lock().step(shared);
         match next {
             Next::Again => {}
-            Next::At(None) => queue.wait(None),
-            Next::At(Some(at)) => queue.wait(Some(at.saturating_sub(shared.config.clock.boottime()))),
+            Next::At(None) => queue.wait(IDLE_WAKEUP),
+            Next::At(Some(at)) => queue.wait(at.saturating_sub(shared.config.clock.boottime())),
             Next::Stopped => return,
         }
     }

@@ -179,14 +179,11 @@ impl Queue {
     }
 
     /// Waits until there is something to do, or for `timeout`.
-    pub(crate) fn wait(&self, timeout: Option<Duration>) {
+    pub(crate) fn wait(&self, timeout: Duration) {
         let mut q = self.inner.lock();
         if !q.ops.is_empty() || q.stopping {
             return;
         }
-        match timeout {
-            Some(t) => drop(self.wake.wait_for(&mut q, t)),
-            None => self.wake.wait(&mut q),
-        }
+        self.wake.wait_for(&mut q, timeout);
     }
 }
