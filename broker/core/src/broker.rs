@@ -185,6 +185,7 @@ impl Broker {
             transactions.clone(),
             queues.machines().clone(),
             queues.mover().clone(),
+            mirrors.clone(),
             offload.clone(),
         ));
         Self(Opaque::new(Parts {

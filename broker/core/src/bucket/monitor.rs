@@ -1,6 +1,7 @@
 //! Checks the bucket regularly, and writes the catalog when it is this broker's turn.
 
 use std::{
+    convert::Infallible,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -23,6 +24,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Longest time between two checks after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(300);
+/// A check that takes longer may be waiting for a store that hangs.
+const SLOW_CHECK: Duration = Duration::from_secs(5);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// If the catalog is this much overdue, every broker tries to write it, and so learns the store's error.
 const OVERDUE: Duration = Duration::from_secs(60);
 
@@ -44,7 +48,11 @@ pub(crate) async fn run(offload: Arc<Offload>) {
             pending_compaction: deferred_since.is_some_and(|since| since.elapsed() >= MAX_DEFERRAL),
         };
         let checking = check(&offload, bucket, interval, &mut catalog_due, allow);
-        let checked = tokio::time::timeout(CHECK_TIMEOUT, checking).await;
+        let checked = tokio::select! {
+            biased;
+            checked = tokio::time::timeout(CHECK_TIMEOUT, checking) => checked,
+            never = Box::pin(report_silence(&offload, bucket)) => match never {},
+        };
         let failed = !matches!(checked, Ok(Ok(())));
         if let Ok(Err(CatalogError::Deferred(partition))) = &checked {
             deferred_since.get_or_insert_with(|| {
@@ -67,13 +75,25 @@ pub(crate) async fn run(offload: Arc<Offload>) {
                 tracing::info!(%error, "cannot write the catalog yet");
                 None
             }
-            Err(_) => Some(Problem {
-                reason: "Unreachable",
-                message: "the object store does not respond".to_owned(),
-            }),
+            Err(_) => Some(silence()),
         };
         note(&offload, bucket, problem);
         tokio::time::sleep(interval.min(if failed { RETRY_INTERVAL } else { CHECK_INTERVAL })).await;
+    }
+}
+
+fn silence() -> Problem {
+    Problem { reason: "Unreachable", message: "the object store does not respond".to_owned() }
+}
+
+/// A check may take minutes if the catalog is large, so a small request tells a slow check from a store that hangs.
+async fn report_silence(offload: &Offload, bucket: &Bucket) -> Infallible {
+    loop {
+        tokio::time::sleep(SLOW_CHECK).await;
+        // The check itself reports any error that the store returns.
+        if tokio::time::timeout(SILENCE_TIMEOUT, bucket.store.owner()).await.is_err() {
+            note(offload, bucket, Some(silence()));
+        }
     }
 }
 
@@ -152,6 +172,11 @@ impl Offload {
             offsets_moved: bucket.record.offsets_moved,
             recovery: self.recovery_status(bucket),
         }))
+    }
+
+    /// Whether the cluster was restored from a bucket.
+    pub(crate) fn is_restored(&self) -> bool {
+        self.bucket.as_ref().is_some_and(|bucket| !bucket.record.sources.is_empty())
     }
 
     /// A broker without a bucket learns that the cluster has one when it fails to read an offloaded ledger.

@@ -55,7 +55,8 @@ impl Diagnostics {
         let mut findings = Vec::new();
         let reading = ctx.with_deadline(ctx.deadline.at_most(QUORUM_TIMEOUT));
         if let Err(error) = self.read_known_bucket(&reading).await {
-            let text = format!("cannot reach the metadata quorum: {error}");
+            let members = self.node.config().meta.join(", ");
+            let text = format!("cannot reach the metadata quorum at {members}: {error}");
             findings.push(Finding::new("QuorumUnavailable", Subject::ThisBroker, text));
         }
         // All brokers see the same metadata, so only the one that was asked reports what it shows.

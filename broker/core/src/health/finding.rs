@@ -22,6 +22,7 @@ pub(super) enum Subject {
     Partition(PartitionId),
     /// `None` for a queue that the caller may not describe.
     Queue(Option<GroupName>),
+    Mirror(String),
 }
 
 /// A failure, without the names that a caller may not be allowed to see.
@@ -50,6 +51,7 @@ impl Finding {
             Subject::ThisBroker => format!("broker {broker}"),
             Subject::Queue(Some(ref name)) => format!("queue {}", without_secret(name.as_str())),
             Subject::Queue(None) => "a queue".to_owned(),
+            Subject::Mirror(ref name) => format!("mirror {name}"),
             Subject::Topic(id) => {
                 topic_name(id).map_or_else(|| "a topic".to_owned(), |name| format!("topic {name}"))
             }

@@ -5,6 +5,7 @@ mod check;
 mod finding;
 mod known_bucket;
 mod local;
+mod mirrors;
 mod shared;
 mod watch;
 
@@ -20,6 +21,7 @@ use crate::{
     groups::Groups,
     listeners::Directory,
     metadata::Metadata,
+    mirrors::Mirrors,
     node::Node,
     ownership::Ownership,
     queues::{Machines, Mover},
@@ -39,6 +41,7 @@ pub struct Diagnostics {
     transactions: Arc<Transactions>,
     queues: Arc<Machines>,
     mover: Arc<Mover>,
+    mirrors: Arc<Mirrors>,
     offload: Arc<Offload>,
     suspects: Mutex<Suspects>,
     bucket: Mutex<Remembered>,
@@ -57,6 +60,7 @@ impl Diagnostics {
         transactions: Arc<Transactions>,
         queues: Arc<Machines>,
         mover: Arc<Mover>,
+        mirrors: Arc<Mirrors>,
         offload: Arc<Offload>,
     ) -> Self {
         Self {
@@ -72,6 +76,7 @@ impl Diagnostics {
             transactions,
             queues,
             mover,
+            mirrors,
             offload,
         }
     }

@@ -1,7 +1,7 @@
 //! The failures that follow from the metadata, and so are the same on every broker.
 
 use tidemill_meta_client::MetaTable;
-use tidemill_types::{BookieState, MemberRole, TopicId};
+use tidemill_types::{BookieState, MemberRole, Replication, TopicId};
 
 use super::{
     Diagnostics,
@@ -15,7 +15,11 @@ impl Diagnostics {
         let bookies = logs.meta.bookies().borrow().clone();
         let with_headroom = bookies.iter().filter(|b| b.live && logs.ledgers.has_headroom(b)).count();
         let mut findings = unwritable_topics(&self.metadata.mirror().table(), with_headroom);
+        if self.offload.is_restored() {
+            findings.extend(topics_with_too_few_bookies(&self.metadata.mirror().table()));
+        }
         findings.extend(self.lasting(self.shared_suspects()));
+        findings.extend(self.stopped_mirror_topics());
         findings
     }
 
@@ -80,6 +84,22 @@ fn unwritable_topics(table: &MetaTable, with_headroom: usize) -> Vec<Finding> {
         {
             let text = format!("cannot be written: {why} ({writable} writable, {needed} required)");
             findings.push(Finding::new(reason, Subject::Topic(topic.id), text));
+        }
+    }
+    findings
+}
+
+/// The topics that can be written, but not with all their replicas. A restore brings them from a larger cluster.
+fn topics_with_too_few_bookies(table: &MetaTable) -> Vec<Finding> {
+    let is_gone = |state| matches!(state, BookieState::Lost | BookieState::Retired);
+    let bookies = table.members_of(MemberRole::Bookie).filter(|bookie| !is_gone(bookie.state)).count();
+    let mut findings = Vec::new();
+    for topic in table.topics().filter(|topic| is_in_use(table, topic.id)) {
+        let Replication { copies, ack_quorum } = topic.config.replication;
+        if (usize::from(ack_quorum)..usize::from(copies)).contains(&bookies) {
+            let text =
+                format!("has a replication factor of {copies}, but the cluster has only {bookies} bookies");
+            findings.push(Finding::new("NotEnoughBookies", Subject::Topic(topic.id), text));
         }
     }
     findings

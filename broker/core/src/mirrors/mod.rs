@@ -14,6 +14,7 @@
 mod admin;
 mod calls;
 mod ends;
+mod failures;
 mod lead;
 mod owner;
 mod plan;

@@ -1,0 +1,41 @@
+//! Mirrors that do not follow their source.
+
+use super::{
+    Diagnostics,
+    finding::{Finding, Subject},
+};
+
+impl Diagnostics {
+    /// A source that restarts or moves a partition causes these for a moment.
+    pub(super) fn mirror_suspects(&self) -> Vec<Finding> {
+        let mut suspects = Vec::new();
+        for (mirror, why) in self.mirrors.unreachable_sources() {
+            let text = format!("cannot reach its source: {why}");
+            suspects.push(Finding::new("MirrorSourceUnreachable", Subject::Mirror(mirror), text));
+        }
+        for (mirror, reason) in self.mirrors.refused_topics() {
+            let text = format!(
+                "does not copy all its topics: {}; see `tidemill mirror describe {mirror}`",
+                reason.name()
+            );
+            suspects.push(Finding::new("MirrorTopicStopped", Subject::Mirror(mirror), text));
+        }
+        // The error can name a topic that the caller may not describe.
+        for (mirror, partition) in self.mirrors.failing_partitions() {
+            let text = format!(
+                "cannot be copied from its source; `tidemill mirror describe {mirror}` has the error"
+            );
+            suspects.push(Finding::new("MirrorCopyFailing", Subject::Partition(partition), text));
+        }
+        suspects
+    }
+
+    pub(super) fn stopped_mirror_topics(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (mirror, topic, reason) in self.mirrors.stopped_topics() {
+            let text = format!("has stopped following the source of mirror {mirror}: {}", reason.name());
+            findings.push(Finding::new("MirrorTopicStopped", Subject::Topic(topic), text));
+        }
+        findings
+    }
+}
