@@ -7,18 +7,27 @@ import { traffic } from "./traffic.js";
 
 /** The cluster's status costs a scan of all ledgers. */
 const STATUS_MS = 10_000;
+/** Two steps of the quorum's clock, which advances every 10 seconds. */
+const REPAIR_OVERDUE_MS = 15_000;
 const STATES = { rw: "writable", ro: "read-only" };
 /** The meter changes color at 85%, where the alert fires, and at 95%, where a bookie becomes read-only by default. */
 const DISK_LEVELS = { optimum: 0, low: 84.5, high: 94.5 };
 
+/** The ledgers that lack replicas once the oldest repair is overdue, as `tidemill cluster health` counts them. */
+function underReplicated(cluster) {
+  const { repair } = cluster;
+  if (!repair?.ledgers || cluster.quorumTimeMs - repair.oldestMs < REPAIR_OVERDUE_MS) return 0;
+  const has = (state) => cluster.bookies.some((b) => b.state === state);
+  return has("draining") && !has("lost") ? cluster.underReplicated : repair.ledgers;
+}
+
 function health(cluster) {
   const bookies = cluster.bookies.filter((b) => !["lost", "retired"].includes(b.state));
   const problems = [
-    [cluster.withoutOwner, "partition", "without an owner"],
     [cluster.quorum.filter((m) => !m.reachable).length, "quorum member", "unreachable"],
     [bookies.filter((b) => !b.live).length, "bookie", "down"],
     [bookies.filter((b) => b.live && b.state === "ro").length, "bookie", "read-only"],
-    [cluster.underReplicated, "ledger", "under-replicated"],
+    [underReplicated(cluster), "ledger", "under-replicated"],
     [cluster.divergent, "ledger", "with replicas that differ"],
   ].filter(([n]) => n > 0).map(([n, noun, state]) => `${some(n, noun)} ${state}`);
   if (problems.length + cluster.problems.length === 0) {

@@ -1,5 +1,8 @@
 //! `tidemill cluster health`.
 
+use std::{pin::pin, time::Duration};
+
+use futures::future::{Either, select};
 use serde_json::json;
 use tidemill_cli_common::{
     connect::{self, failed},
@@ -8,6 +11,15 @@ use tidemill_cli_common::{
     table::{self, Output},
 };
 use tidemill_client::{Client, ErrorCode, v1};
+use tidemill_types::text::escape;
+
+/// The reason of the problems that make no request fail yet.
+const REDUCED_REDUNDANCY: &str = "ReducedRedundancy";
+/// How long the status may take after a broker has reported that the quorum does not respond. It covers an election.
+const STATUS_GRACE: Duration = Duration::from_secs(3);
+/// Every failover and many closed ledgers need a short repair. The quorum's clock advances in steps of 10 seconds, so this
+/// difference means that at least 10 have passed.
+const REPAIR_OVERDUE_MS: i64 = 15_000;
 
 /// The cluster's status, and what its brokers report as failing.
 pub(super) async fn ask(
@@ -24,45 +36,108 @@ pub(super) async fn ask(
     }
 }
 
-fn problems(status: &v1::ClusterStatusResponse, reported: &[v1::HealthProblem]) -> Vec<String> {
-    let mut problems = Vec::new();
+/// Everything that is wrong. Unlike [`ask`], it succeeds without the quorum.
+async fn check(client: &Client) -> Result<Vec<v1::HealthProblem>, CliError> {
+    let admin = client.admin();
+    let mut status = pin!(futures::future::maybe_done(admin.cluster_status()));
+    let reported = match select(admin.health_problems(), status.as_mut()).await {
+        Either::Left((reported, _)) => reported,
+        Either::Right(((), reported)) => reported.await,
+    };
+    let reported = match reported {
+        Ok(reported) => Some(reported),
+        Err(e) if e.code == Some(ErrorCode::Unsupported) => None,
+        Err(e) => return Err(failed(&e)),
+    };
+    let lacks_quorum = reported.iter().flatten().any(|problem| problem.reason == "QuorumUnavailable");
+    if lacks_quorum {
+        // After a timeout the status has no output.
+        drop(tokio::time::timeout(STATUS_GRACE, status.as_mut()).await);
+    } else {
+        status.as_mut().await;
+    }
+    match status.take_output() {
+        Some(Ok(status)) => Ok(problems(&status, reported)),
+        Some(Err(e)) if !lacks_quorum => Err(failed(&e)),
+        _ => Ok(reported.unwrap_or_default()),
+    }
+}
+
+fn problem(reason: &str, message: String) -> v1::HealthProblem {
+    v1::HealthProblem { reason: reason.to_owned(), message, offload: false }
+}
+
+/// `reported` is `None` if the cluster's version has only a status.
+fn problems(
+    status: &v1::ClusterStatusResponse,
+    reported: Option<Vec<v1::HealthProblem>>,
+) -> Vec<v1::HealthProblem> {
+    let mut problems: Vec<_> =
+        reduced_redundancy(status).into_iter().map(|message| problem(REDUCED_REDUNDANCY, message)).collect();
+    // The status also counts partitions that were just created. Brokers report only those that stay without an owner.
+    if reported.is_none() && status.partitions_without_owner > 0 {
+        problems.push(problem(
+            "NoOwner",
+            format!("{} partitions have no owner", status.partitions_without_owner),
+        ));
+    }
+    let reported = reported.unwrap_or_default();
+    let is_reported = reported.iter().any(|problem| problem.offload);
+    if let Some(offload) = status.offload.as_ref().filter(|offload| !offload.error.is_empty() && !is_reported)
+    {
+        let message = format!("the bucket is failing: {}", offload.error.replace('\n', " "));
+        problems.push(problem(&offload.reason, message));
+    }
+    problems.extend(reported);
+    problems
+}
+
+fn reduced_redundancy(status: &v1::ClusterStatusResponse) -> Vec<String> {
+    let mut messages = Vec::new();
     for voter in status.quorum.iter().filter(|m| m.voter && !m.reachable) {
-        problems.push(format!("quorum member {} is unreachable", voter.address));
+        messages.push(format!("quorum member {} is unreachable", voter.address));
     }
     for bookie in status.members.iter().filter(|m| m.role == "bookie") {
         match (bookie.state.as_str(), bookie.live) {
             // The replicas of a lost bookie show as under-replicated ledgers until they are repaired.
             ("lost" | "retired", _) | ("rw" | "draining", true) => {}
-            (_, false) => problems.push(format!("bookie {} is down", bookie.name)),
-            ("ro", true) => problems.push(format!("bookie {} is read-only", bookie.name)),
-            (state, true) => problems.push(format!("bookie {} is in state {state}", bookie.name)),
+            (_, false) => messages.push(format!("bookie {} is down", bookie.name)),
+            ("ro", true) => messages.push(format!("bookie {} is read-only", bookie.name)),
+            (state, true) => messages.push(format!("bookie {} is in state {state}", bookie.name)),
         }
     }
-    if status.partitions_without_owner > 0 {
-        problems.push(format!("{} partitions have no owner", status.partitions_without_owner));
-    }
-    if status.under_replicated > 0 {
-        problems.push(format!("{} ledgers are under-replicated", status.under_replicated));
+    match under_replicated(status) {
+        0 => {}
+        ledgers => messages.push(format!("{ledgers} ledgers are under-replicated")),
     }
     if let Some(repair) = status.repair.as_ref().filter(|repair| repair.divergent > 0) {
-        problems.push(format!("the replicas of {} ledgers differ", repair.divergent));
+        messages.push(format!("the replicas of {} ledgers differ", repair.divergent));
     }
-    let is_reported = reported.iter().any(|problem| problem.offload);
-    if let Some(offload) = status.offload.as_ref().filter(|offload| !offload.error.is_empty() && !is_reported)
-    {
-        problems.push(format!("the bucket is failing: {}", offload.error.replace('\n', " ")));
-    }
-    problems.extend(reported.iter().map(|problem| problem.message.clone()));
-    problems
+    messages
+}
+
+/// The number of ledgers that lack replicas, once the oldest repair is overdue.
+fn under_replicated(status: &v1::ClusterStatusResponse) -> u64 {
+    let is_overdue = |repair: &&v1::RepairStatus| {
+        repair.ledgers > 0 && status.quorum_time_ms.saturating_sub(repair.oldest_ms) >= REPAIR_OVERDUE_MS
+    };
+    let Some(repair) = status.repair.as_ref().filter(is_overdue) else { return 0 };
+    let has = |state: &str| status.members.iter().any(|m| m.role == "bookie" && m.state == state);
+    // The repairs of a drain move replicas that still exist.
+    if has("draining") && !has("lost") { status.under_replicated } else { repair.ledgers }
 }
 
 pub(super) fn health(global: &Global, form: Output) -> Result<(), CliError> {
     connect::run(global, |client| async move {
-        let (status, reported) = ask(&client).await?;
-        let problems = problems(&status, &reported);
+        let problems = check(&client).await?;
         let verdict = if problems.is_empty() { "healthy" } else { "unhealthy" };
-        let text: String = problems.iter().map(|problem| format!("  {problem}\n")).collect();
-        let value = json!({ "healthy": problems.is_empty(), "problems": problems });
+        let text: String =
+            problems.iter().map(|p| format!("  {}: {}\n", p.reason, escape(&p.message))).collect();
+        let value = json!({
+            "healthy": problems.is_empty(),
+            "problems": problems.iter().map(|p| &p.message).collect::<Vec<_>>(),
+            "details": problems.iter().map(|p| json!({ "reason": p.reason, "message": p.message })).collect::<Vec<_>>(),
+        });
         table::object(form, verdict, &format!("{verdict}\n{text}"), &value)?;
         if problems.is_empty() { Ok(()) } else { Err(CliError::quiet(Exit::Failed)) }
     })
@@ -72,20 +147,48 @@ pub(super) fn health(global: &Global, form: Output) -> Result<(), CliError> {
 mod tests {
     use super::*;
 
+    fn messages(status: &v1::ClusterStatusResponse, reported: Option<Vec<v1::HealthProblem>>) -> Vec<String> {
+        problems(status, reported).into_iter().map(|problem| problem.message).collect()
+    }
+
     #[test]
     fn the_brokers_reports_are_problems_and_a_failing_bucket_is_named_once() {
         let offload = v1::OffloadStatus { error: "denied".into(), ..v1::OffloadStatus::default() };
         let status = v1::ClusterStatusResponse { offload: Some(offload), ..Default::default() };
-        let reported = |message: &str, offload| v1::HealthProblem {
-            message: message.into(),
-            offload,
-            ..Default::default()
+        let reported = |message: &str, offload| {
+            Some(vec![v1::HealthProblem { message: message.into(), offload, ..Default::default() }])
         };
         assert_eq!(
-            problems(&status, &[reported("partition t/0 cannot be read", false)]),
+            messages(&status, reported("partition t/0 cannot be read", false)),
             ["the bucket is failing: denied", "partition t/0 cannot be read"]
         );
         let bucket = "broker b cannot use the bucket: denied";
-        assert_eq!(problems(&status, &[reported(bucket, true)]), [bucket]);
+        assert_eq!(messages(&status, reported(bucket, true)), [bucket]);
+    }
+
+    #[test]
+    fn the_count_of_partitions_without_an_owner_is_used_only_if_brokers_cannot_report() {
+        let status = v1::ClusterStatusResponse { partitions_without_owner: 2, ..Default::default() };
+        assert_eq!(messages(&status, Some(Vec::new())), [""; 0]);
+        assert_eq!(messages(&status, None), ["2 partitions have no owner"]);
+    }
+
+    #[test]
+    fn a_repair_counts_after_two_steps_of_the_quorums_clock_unless_it_belongs_to_a_drain() {
+        let count = |quorum_time_ms, states: &[&str]| {
+            let bookie = |state: &&str| v1::Member {
+                role: "bookie".into(),
+                state: (*state).into(),
+                ..Default::default()
+            };
+            under_replicated(&v1::ClusterStatusResponse {
+                members: states.iter().map(bookie).collect(),
+                repair: Some(v1::RepairStatus { ledgers: 3, oldest_ms: 100_000, ..Default::default() }),
+                quorum_time_ms,
+                ..Default::default()
+            })
+        };
+        assert_eq!([count(110_050, &["lost"]), count(119_950, &["lost"])], [0, 3]);
+        assert_eq!([count(200_000, &["draining"]), count(200_000, &["draining", "lost"])], [0, 3]);
     }
 }

@@ -40,12 +40,13 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
         "partitions": status.partitions,
         "withoutOwner": status.partitions_without_owner,
         "underReplicated": status.under_replicated,
+        "quorumTimeMs": status.quorum_time_ms,
         "divergent": status.repair.map_or(0, |r| r.divergent),
         "problems": problems.iter().map(|p| &p.message).collect::<Vec<_>>(),
         "brokers": members(MemberRole::Broker),
         "bookies": members(MemberRole::Bookie),
         "quorum": status.quorum.iter().map(voter).collect::<Vec<_>>(),
-        "repair": status.repair.map(|r| json!({ "ledgers": r.ledgers, "bytes": r.bytes, "stuck": r.stuck })),
+        "repair": status.repair.map(|r| json!({ "ledgers": r.ledgers, "bytes": r.bytes, "stuck": r.stuck, "oldestMs": r.oldest_ms })),
         "offload": offload.map(|o| json!({ "url": o.url, "healthy": o.healthy, "error": o.error })),
     }))
 }
