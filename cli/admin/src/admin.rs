@@ -28,7 +28,7 @@ pub enum AdminCommand {
     /// Enable the features of a new version, the last step of an upgrade.
     #[command(subcommand)]
     FeatureLevel(FeatureLevelCommand),
-    /// Back up the metadata quorum, or restore it.
+    /// Back up or restore the metadata quorum, or change its members.
     #[command(subcommand)]
     Metadata(crate::metadata::MetadataCommand),
     /// Make the cluster forget a bucket that its brokers no longer use. Fails while records are stored in it.

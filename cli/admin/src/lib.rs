@@ -19,6 +19,7 @@ pub mod mirror;
 mod no_effect;
 pub mod offload;
 pub mod queue;
+mod quorum_members;
 mod setting;
 pub mod stats;
 pub mod tenant;

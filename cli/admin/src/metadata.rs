@@ -1,4 +1,4 @@
-//! `tidemill admin metadata`: backups of the metadata quorum.
+//! `tidemill admin metadata`: backups and members of the metadata quorum.
 
 use std::{
     fs::File,
@@ -20,9 +20,12 @@ use tidemill_meta_client::{MetaClient, MetaClientConfig, MetaError};
 use tidemill_metadata::State;
 use tidemill_offload::Location;
 use tidemill_runtime::{Health, Supervisor};
-use tidemill_types::{ClusterId, ErrorCode, restore::ImportScope};
+use tidemill_types::{ClusterId, ErrorCode, Replication, restore::ImportScope};
 
-use crate::confirm::Sure;
+use crate::{
+    confirm::Sure,
+    quorum_members::{self, MembersCommand},
+};
 
 const RESTORE: &str = "restore the metadata";
 
@@ -52,6 +55,9 @@ pub enum MetadataCommand {
         #[command(flatten)]
         sure: Sure,
     },
+    /// The commands that change the quorum's members.
+    #[command(flatten)]
+    Members(MembersCommand),
 }
 
 /// Runs it.
@@ -89,9 +95,13 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
                 let state = load(&backup, &store).await?;
                 let summary = summary(&state);
                 sure.ask(&format!("this restores {summary}; all bookies and brokers must be stopped"))?;
+                let needed = bookies_needed(&state).copies;
                 restore(&quorum(meta.clone()), &meta, state).await?;
-                format!("restored {summary}; start the bookies, then the brokers\n")
+                format!(
+                    "restored {summary}; start the bookies, then the brokers\nbookies that its topics need: {needed}\n"
+                )
             }
+            MetadataCommand::Members(command) => quorum_members::run(command, &quorum).await?,
         };
         sup.stop().await;
         output::print(&text)
@@ -117,6 +127,26 @@ pub fn summary(state: &State) -> String {
         state.topics().count(),
         state.ledgers().count(),
     )
+}
+
+/// The highest replication factor and the highest ack quorum among the topics.
+pub(crate) fn bookies_needed(state: &State) -> Replication {
+    let highest =
+        |of: fn(&Replication) -> u8| state.topics().map(|t| of(&t.config.replication)).max().unwrap_or(0);
+    Replication { copies: highest(|r| r.copies), ack_quorum: highest(|r| r.ack_quorum) }
+}
+
+/// Warns if the topics of a restore into `tidemill up` need more bookies than it runs.
+pub fn warn_of_too_few_bookies(state: &State, bookies: usize) {
+    let Replication { copies, ack_quorum } = bookies_needed(state);
+    if bookies >= usize::from(copies) {
+        return;
+    }
+    let effect = if bookies < usize::from(ack_quorum) { "cannot be written" } else { "get too few replicas" };
+    output::note(&format!(
+        "warning: the restored topics need {copies} bookies, but this cluster has {bookies}, so some {effect}; start it with \
+         --bookies {copies}, or lower their `copies` and `ackQuorum` with `tidemill topic alter`"
+    ));
 }
 
 /// Reads a backup from a file, or from the newest catalog under a prefix.

@@ -24,6 +24,7 @@ pub(crate) async fn quorum(
     if let Some(backup) = &bucket.restore_metadata {
         let state = metadata::load(backup, &bucket.store).await?;
         let summary = metadata::summary(&state);
+        metadata::warn_of_too_few_bookies(&state, plan.bookies.len());
         let restored = metadata::restore(client, &addresses, state).await;
         let cluster = restored.map_err(|e| {
             e.help(

@@ -32,7 +32,8 @@ pub(super) async fn check(plan: &Plan, is_new: bool) -> Result<(), CliError> {
     let usage = |e: tidemill_broker::ConfigError| CliError::usage("configuration", e.to_string());
     let store_config = config.store_config();
     if let Some(source) = config.restore_location().map_err(usage)?.filter(|_| is_new) {
-        tidemill_cli_admin::offload::check_restore(&store_config, &source, config.restore_accept_gaps)
+        let accept_gaps = config.restore_accept_gaps;
+        tidemill_cli_admin::offload::check_restore(&store_config, &source, accept_gaps, plan.bookies.len())
             .await?;
     }
     if let Some(own) = config.offload_location().map_err(usage)? {

@@ -13,6 +13,8 @@ use tidemill_offload::{Location, StoreConfig};
 use tidemill_partition_log::tier::restore::{MissingRecords, PlanError, RestorePlan};
 use tidemill_types::ErrorCode;
 
+use crate::metadata;
+
 /// `tidemill offload verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
@@ -45,6 +47,7 @@ pub fn check_restore<'a>(
     config: &'a StoreConfig,
     source: &'a Location,
     accept_gaps: bool,
+    bookies: usize,
 ) -> BoxFuture<'a, Result<(), CliError>> {
     Box::pin(async move {
         let what = format!("restore from {source}");
@@ -53,6 +56,7 @@ pub fn check_restore<'a>(
         for line in text(&plan).lines() {
             output::note(line);
         }
+        metadata::warn_of_too_few_bookies(&plan.state, bookies);
         if accept_gaps {
             return Ok(());
         }
@@ -92,6 +96,7 @@ fn text(plan: &RestorePlan) -> String {
             plan.state.user_count(),
         ),
         format!("objects:        {} intact, {}", plan.objects, progress::bytes(plan.bytes)),
+        format!("bookies needed: {}", metadata::bookies_needed(&plan.state).copies),
     ];
     if plan.recovery_point_ms.is_none() {
         lines.push(
@@ -117,6 +122,7 @@ fn to_json(plan: &RestorePlan) -> Value {
         "catalogMs": plan.catalog.created_ms,
         "topics": plan.state.topics().count(),
         "users": plan.state.user_count(),
+        "bookiesNeeded": metadata::bookies_needed(&plan.state).copies,
         "objects": plan.objects,
         "bytes": plan.bytes,
         "leftOut": plan.left_out,
