@@ -11,6 +11,7 @@ mod declared_groups;
 mod exchanges;
 mod faults;
 mod groups;
+mod health;
 mod identity;
 mod input;
 mod mirror_commands;

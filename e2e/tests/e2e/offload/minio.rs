@@ -1,6 +1,7 @@
 //! A real S3-compatible server. These tests need `minio` on the path.
 
 mod disaster;
+mod health;
 
 use std::{
     fs,

@@ -14,6 +14,7 @@ mod level_14;
 mod level_15;
 mod level_9;
 mod record;
+mod unfinished;
 mod unpacked;
 
 use std::{

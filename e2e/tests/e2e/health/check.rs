@@ -1,0 +1,123 @@
+//! Commands against a cluster, and waiting for its health.
+
+use std::{
+    fmt::Debug,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use tidemill_e2e::{Cluster, Finished, security::SecureCluster, tidemill};
+
+/// The documented time within which most problems appear.
+pub(crate) const USUAL: Duration = Duration::from_secs(20);
+/// Added to a documented time, for a debug build on a busy machine.
+const MARGIN: Duration = Duration::from_secs(25);
+/// Anything that takes longer has hung.
+pub(super) const LIMIT: Duration = Duration::from_secs(120);
+const PAUSE: Duration = Duration::from_millis(300);
+
+/// A cluster that the CLI can reach. The arguments in a `line` contain no spaces.
+pub(crate) trait Cli {
+    fn run(&self, args: &[&str], input: &str) -> Result<Finished>;
+
+    fn logs(&self) -> String;
+
+    fn attempt(&self, line: &str, input: &str) -> Result<Finished> {
+        self.run(&line.split(' ').collect::<Vec<_>>(), input)
+    }
+
+    /// The output of a command that must succeed.
+    fn ok(&self, line: &str) -> Result<String> {
+        Ok(self.attempt(line, "")?.ok().with_context(|| line.to_owned())?.stdout)
+    }
+
+    fn json(&self, line: &str) -> Result<Value> {
+        Ok(serde_json::from_str(&self.ok(&format!("{line} -o json"))?)?)
+    }
+
+    fn produce(&self, topic: &str, lines: &str) -> Result<()> {
+        self.attempt(&format!("produce {topic}"), lines)?.ok().map(drop)
+    }
+
+    /// The lines that `cluster health` prints below its verdict.
+    fn problems(&self) -> Result<Vec<String>> {
+        let done = self.attempt("cluster health", "")?;
+        let mut lines = done.stdout.lines().map(str::trim);
+        let verdict = (done.code, lines.next());
+        let problems: Vec<String> = lines.map(str::to_owned).collect();
+        let expected =
+            if problems.is_empty() { (Some(0), Some("healthy")) } else { (Some(1), Some("unhealthy")) };
+        ensure!(verdict == expected, "cluster health has no verdict: {done:?}");
+        Ok(problems)
+    }
+
+    /// Waits until each reason has been reported with a message that contains its text.
+    fn names(&self, documented: Duration, expected: &[(&str, &str)]) -> Result<()> {
+        let (start, mut missing) = (Instant::now(), expected.to_vec());
+        loop {
+            let problems = self.problems()?;
+            let is_named = |(reason, text): &(&str, &str)| {
+                problems.iter().any(|line| line.starts_with(&format!("{reason}: ")) && line.contains(text))
+            };
+            for (reason, _) in missing.extract_if(.., |expected| is_named(expected)) {
+                #[expect(clippy::print_stdout, reason = "shown with --nocapture, and when the test fails")]
+                {
+                    println!("{reason} was named after {:.1?}", start.elapsed());
+                }
+            }
+            if missing.is_empty() {
+                return Ok(());
+            }
+            let in_time = start.elapsed() < documented + MARGIN;
+            ensure!(in_time, "{missing:?} are not among {problems:#?}\n{}", self.logs());
+            std::thread::park_timeout(PAUSE);
+        }
+    }
+
+    fn becomes_healthy(&self) -> Result<()> {
+        self.until("the cluster is healthy", || self.problems(), Vec::is_empty).map(drop)
+    }
+
+    /// Repeats `ask` until it succeeds with a value that `is_done` accepts.
+    fn until<T: Debug>(
+        &self,
+        what: &str,
+        ask: impl Fn() -> Result<T>,
+        is_done: impl Fn(&T) -> bool,
+    ) -> Result<T> {
+        let end = Instant::now() + LIMIT;
+        loop {
+            match ask() {
+                Ok(value) if is_done(&value) => return Ok(value),
+                last => ensure!(Instant::now() < end, "timed out until {what}: {last:#?}\n{}", self.logs()),
+            }
+            std::thread::park_timeout(PAUSE);
+        }
+    }
+
+    /// Repeats a command until it succeeds.
+    fn eventually(&self, line: &str) -> Result<String> {
+        self.until(line, || self.ok(line), |_| true)
+    }
+}
+
+impl Cli for Cluster {
+    fn run(&self, args: &[&str], input: &str) -> Result<Finished> {
+        tidemill(&[&["--server", &self.server()], args].concat(), input.as_bytes(), LIMIT)
+    }
+
+    fn logs(&self) -> String {
+        Self::logs(self)
+    }
+}
+
+impl Cli for SecureCluster {
+    fn run(&self, args: &[&str], input: &str) -> Result<Finished> {
+        self.cli(&self.admin, args, input.as_bytes())
+    }
+
+    fn logs(&self) -> String {
+        self.cluster.logs()
+    }
+}

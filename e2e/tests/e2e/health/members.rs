@@ -1,0 +1,153 @@
+//! A cluster whose members are started one by one, each with its own flags.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    net::SocketAddr,
+    path::PathBuf,
+    process::{Child, Stdio},
+};
+
+use anyhow::{Context, Result};
+use rustix::process::{Pid, Signal, kill_process};
+use tidemill_e2e::{Finished, free, get, program, tidemill};
+
+use super::check::{Cli, LIMIT};
+
+/// Processes with names such as `bookie-0`, which start with their role. They are killed when this is dropped.
+pub(crate) struct Members {
+    dir: tempfile::TempDir,
+    /// The gRPC and the HTTP address of each member. They stay the same when it restarts.
+    addresses: BTreeMap<String, (SocketAddr, SocketAddr)>,
+    running: BTreeMap<String, Child>,
+    /// Variables for the members that are started next.
+    pub(crate) env: Vec<(&'static str, &'static str)>,
+}
+
+impl Members {
+    pub(crate) fn new() -> Result<Self> {
+        Ok(Self {
+            dir: tempfile::tempdir()?,
+            addresses: BTreeMap::new(),
+            running: BTreeMap::new(),
+            env: Vec::new(),
+        })
+    }
+
+    /// Starts and initialises a quorum.
+    pub(crate) fn with_quorum(names: &[&str], flags: &[&str]) -> Result<Self> {
+        let mut members = Self::new()?;
+        members.launch(names, flags)?;
+        members.ok(&format!("cluster init --meta {}", members.quorum()))?;
+        Ok(members)
+    }
+
+    /// A member's data directory, or any other path in the temporary directory.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    pub(crate) fn address(&self, name: &str) -> Result<SocketAddr> {
+        Ok(self.addresses.get(name).with_context(|| format!("{name} was never started"))?.0)
+    }
+
+    /// Gives a stopped member other addresses at its next start.
+    pub(crate) fn forget_address(&mut self, name: &str) {
+        self.addresses.remove(name);
+    }
+
+    /// The value of `--meta`.
+    pub(crate) fn quorum(&self) -> String {
+        let metas = self.addresses.iter().filter(|(name, _)| name.starts_with("meta-"));
+        metas.map(|(_, (grpc, _))| grpc.to_string()).collect::<Vec<_>>().join(",")
+    }
+
+    /// Starts members without waiting for them.
+    pub(crate) fn launch(&mut self, names: &[&str], flags: &[&str]) -> Result<()> {
+        for &name in names {
+            if !self.addresses.contains_key(name) {
+                self.addresses.insert(name.to_owned(), (free()?, free()?));
+            }
+            let ((grpc, http), (role, _)) = (self.addresses[name], name.split_once('-').context("a role")?);
+            let mut command = program()?;
+            command.args([role, "--name", name, &format!("--listen={grpc}"), &format!("--http={http}")]);
+            match role {
+                "meta" => command.arg("--data-dir").arg(self.path(name)),
+                "bookie" => command.args(["--meta", &self.quorum(), "--data-dirs"]).arg(self.path(name)),
+                _ => command.args(["--meta", &self.quorum(), "--internal-partitions=2"]),
+            };
+            let log = File::options().create(true).append(true).open(self.path(&format!("{name}.log")))?;
+            command.args(flags).envs(self.env.iter().copied());
+            let child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?;
+            self.running.insert(name.to_owned(), child);
+        }
+        Ok(())
+    }
+
+    /// Starts members and waits until they are ready.
+    pub(crate) fn start(&mut self, names: &[&str], flags: &[&str]) -> Result<()> {
+        self.launch(names, flags)?;
+        names.iter().try_for_each(|name| self.is_ready(name))
+    }
+
+    fn is_ready(&self, name: &str) -> Result<()> {
+        let ask = || get(self.addresses[name].1, "/readyz");
+        self.until(&format!("{name} is ready"), ask, |(code, _)| *code == 200).map(drop)
+    }
+
+    pub(crate) fn signal(&self, names: &[&str], signal: Signal) -> Result<()> {
+        names.iter().try_for_each(|&name| Ok(kill_process(Pid::from_child(&self.running[name]), signal)?))
+    }
+
+    pub(crate) fn kill(&mut self, names: &[&str]) -> Result<()> {
+        self.end(names, Signal::KILL)
+    }
+
+    pub(crate) fn stop(&mut self, names: &[&str]) -> Result<()> {
+        self.end(names, Signal::TERM)
+    }
+
+    fn end(&mut self, names: &[&str], signal: Signal) -> Result<()> {
+        self.signal(names, signal)?;
+        for &name in names {
+            self.running.remove(name).context("a process")?.wait()?;
+        }
+        Ok(())
+    }
+
+    /// The UUID of a bookie.
+    pub(crate) fn id(&self, name: &str) -> Result<String> {
+        let members = self.json("cluster members")?;
+        let member = members.as_array().into_iter().flatten().find(|member| member["name"] == name);
+        Ok(member.and_then(|member| member["id"].as_str()).with_context(|| format!("no {name}"))?.to_owned())
+    }
+}
+
+impl Cli for Members {
+    fn run(&self, args: &[&str], input: &str) -> Result<Finished> {
+        let brokers = self.running.keys().filter(|name| name.starts_with("broker-"));
+        let servers: Vec<String> = brokers.map(|name| self.addresses[name].0.to_string()).collect();
+        let server = format!("--server={}", servers.join(","));
+        let flag = (!servers.is_empty()).then_some(server.as_str());
+        tidemill(&[flag.as_slice(), args].concat(), input.as_bytes(), LIMIT)
+    }
+
+    fn logs(&self) -> String {
+        let tail = |name: &String| {
+            let log = fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default();
+            let lines: Vec<&str> = log.lines().collect();
+            format!("--- {name}\n{}\n", lines[lines.len().saturating_sub(10)..].join("\n"))
+        };
+        self.addresses.keys().map(tail).collect()
+    }
+}
+
+impl Drop for Members {
+    fn drop(&mut self) {
+        for child in self.running.values_mut() {
+            // It may have exited already.
+            drop(child.kill());
+            drop(child.wait());
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! A cluster whose processes were replaced, but whose feature level was not raised.
+
+use std::os::unix::fs::symlink;
+
+use anyhow::Result;
+use tidemill_e2e::free;
+
+use super::{data::KEEP_OFFSETS, releases_dir, unpacked::Unpacked};
+use crate::health::{Cli, Members, USUAL};
+
+const BOOKIES: [&str; 3] = ["bookie-0", "bookie-1", "bookie-2"];
+
+#[test]
+fn features_that_wait_for_the_level_are_named_until_it_is_raised() -> Result<()> {
+    // This release had neither Kafka listeners nor a bucket.
+    let release = Unpacked::new(&releases_dir().join("185e399"))?;
+    let mut cluster = Members::new()?;
+    for name in BOOKIES.into_iter().chain(["meta-0"]) {
+        symlink(release.path("data").join(name), cluster.path(name))?;
+    }
+    cluster.start(&["meta-0"], &[])?;
+    cluster.ok(&format!("admin metadata readdress --meta {}", cluster.quorum()))?;
+    cluster.start(&BOOKIES, &[])?;
+    let flags = [
+        format!("--kafka-listen={}", free()?),
+        format!("--offload={}", cluster.path("bucket").display()),
+        KEEP_OFFSETS.replace("broker.", "--"),
+    ];
+    cluster.start(&["broker-0"], &flags.each_ref().map(String::as_str))?;
+    cluster.names(
+        USUAL,
+        &[("FeatureLevelTooLow", "broker broker-0"), ("ListenersNotAdvertised", "feature level")],
+    )?;
+
+    cluster.ok("admin feature-level raise --yes")?;
+    cluster.becomes_healthy()
+}
