@@ -142,7 +142,7 @@ impl Statistics {
                     names.iter().map(|name| history.of(name, TREND_STEPS)).collect();
             }
             Question::PartitionLags { name } => {
-                report.appended.partition_lags = self.groups.earlier_lags(name)
+                report.appended.partition_lags = self.groups.earlier_lags(name);
             }
         }
         report.appended.client_names =
