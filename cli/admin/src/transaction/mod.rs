@@ -10,6 +10,7 @@ use tidemill_cli_common::{
     output,
     table::Output,
 };
+use tidemill_client::Client;
 use tidemill_types::text::escape;
 
 use crate::confirm::Confirm;
@@ -52,9 +53,24 @@ pub fn run(global: &Global, command: TransactionCommand) -> Result<(), CliError>
                     .ask(format!("this aborts the open transaction of {id}, and discards its records"))
                     .await?;
                 let aborted = client.transactions().abort(&id).await.map_err(|e| failed(&e))?;
+                if aborted {
+                    output::warn(unfinished(&client, &id).await);
+                }
                 let result = if aborted { "aborted" } else { "has no open transaction" };
                 output::print(&format!("{} {result}\n", escape(&id)))
             }
         }
     })
+}
+
+/// An abort is final once it is stored, but consumers wait until each partition has its marker.
+async fn unfinished(client: &Client, id: &str) -> Option<String> {
+    match client.transactions().describe(id).await {
+        Ok(t) if t.state != "prepare-abort" => None,
+        Ok(_) => Some(
+            "not every partition has stored the abort yet, and their read_committed consumers wait until they have; see `tidemill cluster health`"
+                .to_owned(),
+        ),
+        Err(error) => Some(format!("cannot check whether every partition has stored the abort: {error}")),
+    }
 }
