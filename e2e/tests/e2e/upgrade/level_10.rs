@@ -1,32 +1,21 @@
 //! Data in the formats of feature level 10 opens whole: users in a snapshot and in the Raft log after it.
 
-use std::{
-    collections::BTreeMap,
-    fs::{self, File},
-    path::{Path, PathBuf},
-    process::Command,
-    time::Instant,
-};
+use std::{collections::BTreeMap, fs, time::Instant};
 
 use anyhow::{Result, ensure};
-use flate2::read::GzDecoder;
 use serde::{Deserialize, Serialize};
-use tidemill_e2e::{
-    Options,
-    security::{SecureCluster, with_token},
-};
+use tidemill_e2e::security::{SecureCluster, with_token};
 use tidemill_proto::v1::{self, messages_client::MessagesClient, users_client::UsersClient};
 use tidemill_types::user::Identity;
 use tonic::Code;
 
-use super::{LIMIT, data};
+use super::{
+    LIMIT,
+    fixture::{Fixture, IN_LOG, IN_SNAPSHOT, is_in_a_snapshot, options, options_with},
+};
 use crate::orders;
 
-/// The fixture's part of the data directory. Certificates expire, so they are not in it.
-pub(super) const STORED: [&str; 3] = ["meta-0", "bookie-0", "up.json"];
 const CREDENTIALS: &str = "credentials.json";
-const IN_SNAPSHOT: &str = "in-snapshot";
-const IN_LOG: &str = "in-log";
 
 /// What the recorded cluster generated.
 #[derive(Serialize, Deserialize)]
@@ -36,15 +25,7 @@ struct Credentials {
     revoked: Vec<String>,
 }
 
-fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/level-10.tar.gz")
-}
-
-pub(super) fn options() -> Options {
-    let set =
-        ["broker.internal-partitions=1", "bookie.segment-bytes=32MiB", "bookie.disk-reserve-bytes=1MiB"];
-    Options { bookies: 1, set: set.map(str::to_owned).to_vec(), ..data::options() }
-}
+const FIXTURE: Fixture = Fixture(10);
 
 /// A user with every field.
 fn user(name: &str) -> v1::User {
@@ -69,29 +50,10 @@ fn user(name: &str) -> v1::User {
     }
 }
 
-pub(super) fn is_in_a_snapshot(data: &Path, name: &str) -> Result<bool> {
-    for entry in fs::read_dir(data.join("meta-0/snapshot"))? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "snap")
-            // A running member may just have replaced the file.
-            && let Ok(bytes) = fs::read(path)
-            && bytes.windows(name.len()).any(|part| part == name.as_bytes())
-        {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
 #[tokio::test]
 async fn data_of_feature_level_10_opens_whole() -> Result<()> {
-    let mut secure = SecureCluster::start(options())?;
-    secure.cluster.kill_all()?;
+    let mut secure = FIXTURE.open_secure(options())?;
     let data = secure.cluster.data();
-    for member in ["meta-0", "bookie-0"] {
-        fs::remove_dir_all(data.join(member))?;
-    }
-    tar::Archive::new(GzDecoder::new(File::open(fixture())?)).unpack(&data)?;
     assert!(is_in_a_snapshot(&data, IN_SNAPSHOT)? && !is_in_a_snapshot(&data, IN_LOG)?);
     let credentials: Credentials = serde_json::from_slice(&fs::read(data.join(CREDENTIALS))?)?;
     secure.cluster.up()?;
@@ -122,10 +84,8 @@ async fn data_of_feature_level_10_opens_whole() -> Result<()> {
 #[tokio::test]
 #[ignore = "writes e2e/fixtures/level-10.tar.gz, which must never change"]
 async fn record_feature_level_10() -> Result<()> {
-    ensure!(!fixture().exists(), "the fixture exists");
-    let mut often = options();
-    often.set.push("meta.snapshot-every=10".to_owned());
-    let mut secure = SecureCluster::start(often)?;
+    FIXTURE.check_absent()?;
+    let mut secure = SecureCluster::start(options_with([], true))?;
     let data = secure.cluster.data();
     orders::create(&secure).await?;
 
@@ -156,7 +116,5 @@ async fn record_feature_level_10() -> Result<()> {
     });
     let credentials = Credentials { valid: valid.collect(), revoked: vec![deleted, rotated] };
     fs::write(data.join(CREDENTIALS), serde_json::to_vec_pretty(&credentials)?)?;
-    let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--sort=name", "--owner=0", "--group=0", "-czf"]).arg(fixture());
-    tidemill_e2e::run(tar.arg("-C").arg(&data).args(STORED).arg(CREDENTIALS), b"", LIMIT)?.ok().map(drop)
+    FIXTURE.record(&data, &[CREDENTIALS])
 }

@@ -3,26 +3,20 @@
 //! The fixture has the same queues twice. One set is in the snapshots of the metadata and of the queue state, and the other only in the
 //! logs after them.
 
-use std::{
-    fs::{self, File},
-    path::{Path, PathBuf},
-    process::Command,
-    time::Instant,
-};
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 use tidemill_e2e::security::SecureCluster;
 
 use super::{
-    LIMIT, data,
-    level_10::{STORED, is_in_a_snapshot, options},
+    data,
+    fixture::{
+        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options, options_with,
+    },
     wait_until,
 };
 
-const IN_SNAPSHOT: &str = "in-snapshot";
-const IN_LOG: &str = "in-log";
 const INTERNAL_SETTINGS: [&str; 5] = [
     "internal.id",
     "internal.dedup.salt",
@@ -48,9 +42,7 @@ const COUNTS: [(&str, &str); 10] = [
     ("@dead", "accepted=1 redriven=1"),
 ];
 
-fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/level-11.tar.gz")
-}
+const FIXTURE: Fixture = Fixture(11);
 
 /// Runs commands on one set of queues and topics. In a command, `@` stands for the prefix of their names.
 pub(super) struct Set<'a> {
@@ -131,22 +123,13 @@ impl Set<'_> {
 }
 
 fn check_metadata_snapshot(data: &Path) -> Result<()> {
-    for text in INTERNAL_SETTINGS.into_iter().chain([IN_SNAPSHOT]) {
-        ensure!(is_in_a_snapshot(data, text)?, "{text} is not in the snapshot");
-    }
-    ensure!(!is_in_a_snapshot(data, IN_LOG)?, "{IN_LOG} is in the snapshot");
-    Ok(())
+    check_first_set_is_in_snapshot(data, INTERNAL_SETTINGS.into_iter().chain([IN_SNAPSHOT]))
 }
 
 #[test]
 fn data_of_feature_level_11_opens_whole() -> Result<()> {
-    let mut secure = SecureCluster::start(options())?;
-    secure.cluster.kill_all()?;
+    let mut secure = FIXTURE.open_secure(options())?;
     let data = secure.cluster.data();
-    for member in ["meta-0", "bookie-0"] {
-        fs::remove_dir_all(data.join(member))?;
-    }
-    tar::Archive::new(GzDecoder::new(File::open(fixture())?)).unpack(&data)?;
     check_metadata_snapshot(&data)?;
     secure.cluster.up()?;
 
@@ -291,11 +274,9 @@ pub(super) fn force_state_snapshot(set: &Set<'_>) -> Result<()> {
 #[test]
 #[ignore = "writes e2e/fixtures/level-11.tar.gz, which must never change"]
 fn record_feature_level_11() -> Result<()> {
-    ensure!(!fixture().exists(), "the fixture exists");
+    FIXTURE.check_absent()?;
     let runtime = tokio::runtime::Runtime::new()?;
-    let mut often = options();
-    often.set.push("meta.snapshot-every=10".to_owned());
-    let mut secure = SecureCluster::start(often)?;
+    let mut secure = SecureCluster::start(options_with([], true))?;
     let data = secure.cluster.data();
     let reader = runtime.block_on(secure.user("reader", &["read:topic:*", "manage:group:*"]))?;
 
@@ -303,12 +284,7 @@ fn record_feature_level_11() -> Result<()> {
     record(&set, &reader)?;
     force_state_snapshot(&set)?;
     let log_start = set.state_log_start()?;
-    // Each new credential is a log entry, which brings the next snapshot of the metadata closer.
-    let end = Instant::now() + LIMIT;
-    while !is_in_a_snapshot(&data, "last-change")? {
-        ensure!(Instant::now() < end, "no snapshot was written");
-        runtime.block_on(secure.user("last-change", &[]))?;
-    }
+    force_snapshot(&secure, &runtime, "last-change")?;
 
     secure.cluster.stop()?;
     *secure.cluster.options_mut() = options();
@@ -319,7 +295,5 @@ fn record_feature_level_11() -> Result<()> {
     secure.cluster.kill_all()?;
     check_metadata_snapshot(&data)?;
 
-    let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--sort=name", "--owner=0", "--group=0", "-czf"]).arg(fixture());
-    tidemill_e2e::run(tar.arg("-C").arg(&data).args(STORED), b"", LIMIT)?.ok().map(drop)
+    FIXTURE.record(&data, &[])
 }

@@ -4,18 +4,12 @@
 //! The fixture has the same users, topics and queues twice. One set is in the snapshot of the metadata, and the other only in the
 //! log after it. The golden bytes of the metadata cover the sections that only a restored cluster has.
 
-use std::{
-    collections::BTreeMap,
-    fs::{self, File},
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context, Result, ensure};
-use flate2::read::GzDecoder;
 use serde_json::Value;
 use tidemill_e2e::{
-    Cluster, Options,
+    Cluster,
     security::{SecureCluster, with_token},
 };
 use tidemill_kafka_wire::{
@@ -29,15 +23,13 @@ use tidemill_proto::v1::{self, users_client::UsersClient};
 use tokio::runtime::Runtime;
 
 use super::{
-    LIMIT, data,
+    data,
+    fixture::{Fixture, IN_LOG, IN_SNAPSHOT, force_snapshot, is_in_a_snapshot, options, options_with},
     kafka::Kafka,
-    level_10::{STORED, is_in_a_snapshot, options},
     level_11::Set,
     wait_until,
 };
 
-const IN_SNAPSHOT: &str = "in-snapshot";
-const IN_LOG: &str = "in-log";
 /// The bucket and the users' tokens are kept in the data directory.
 const BUCKET: &str = "bucket";
 const TOKENS: &str = "tokens.json";
@@ -66,9 +58,7 @@ const TOPIC_KEYS: [(&str, &str); 3] = [
 /// The generated tokens, by user.
 type Tokens = BTreeMap<String, String>;
 
-fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/level-12.tar.gz")
-}
+const FIXTURE: Fixture = Fixture(12);
 
 fn name(set: &Set<'_>, suffix: &str) -> String {
     format!("{}-{suffix}", set.prefix)
@@ -76,20 +66,10 @@ fn name(set: &Set<'_>, suffix: &str) -> String {
 
 /// Starts the stopped cluster with its bucket. The site is fixed, so the bucket's `writer` object fits wherever the directory is.
 fn start_with_bucket(secure: &mut SecureCluster, snapshot_often: bool) -> Result<()> {
-    let mut set = options().set;
-    set.push(format!("broker.offload={}", secure.cluster.data().join(BUCKET).display()));
-    set.push("broker.offload-site=fixture".to_owned());
-    set.extend(snapshot_often.then(|| "meta.snapshot-every=10".to_owned()));
-    *secure.cluster.options_mut() = Options { set, ..options() };
+    let offload = format!("broker.offload={}", secure.cluster.data().join(BUCKET).display());
+    *secure.cluster.options_mut() =
+        options_with([offload, "broker.offload-site=fixture".to_owned()], snapshot_often);
     secure.cluster.up()
-}
-
-/// Returns once a snapshot of the metadata has every earlier change. Each new credential is a log entry.
-fn force_snapshot(secure: &SecureCluster, runtime: &Runtime, marker: &str) -> Result<()> {
-    wait_until("a snapshot of the metadata", || {
-        runtime.block_on(secure.user(marker, &[]))?;
-        is_in_a_snapshot(&secure.cluster.data(), marker)
-    })
 }
 
 /// Looks for what no response shows.
@@ -135,13 +115,8 @@ fn log_in(set: &Set<'_>, tokens: &Tokens, user: &str) -> Result<Kafka> {
 #[test]
 fn data_of_feature_level_12_opens_whole() -> Result<()> {
     let runtime = Runtime::new()?;
-    let mut secure = SecureCluster::start(options())?;
-    secure.cluster.kill_all()?;
+    let mut secure = FIXTURE.open_secure(options())?;
     let data = secure.cluster.data();
-    for member in ["meta-0", "bookie-0"] {
-        fs::remove_dir_all(data.join(member))?;
-    }
-    tar::Archive::new(GzDecoder::new(File::open(fixture())?)).unpack(&data)?;
     check_recorded_snapshot(&data)?;
     let tokens: Tokens = serde_json::from_slice(&fs::read(data.join(TOKENS))?)?;
     check_restore(&data.join(BUCKET))?;
@@ -265,7 +240,7 @@ fn record(set: &Set<'_>, runtime: &Runtime, tokens: &mut Tokens) -> Result<()> {
 #[test]
 #[ignore = "writes e2e/fixtures/level-12.tar.gz, which must never change"]
 fn record_feature_level_12() -> Result<()> {
-    ensure!(!fixture().exists(), "the fixture exists");
+    FIXTURE.check_absent()?;
     let (runtime, mut tokens) = (Runtime::new()?, Tokens::new());
     let mut secure = SecureCluster::start(options())?;
     let data = secure.cluster.data();
@@ -284,9 +259,5 @@ fn record_feature_level_12() -> Result<()> {
     check_restore(&data.join(BUCKET))?;
 
     fs::write(data.join(TOKENS), serde_json::to_vec_pretty(&tokens)?)?;
-    let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--sort=name", "--owner=0", "--group=0", "-czf"]).arg(fixture());
-    tidemill_e2e::run(tar.arg("-C").arg(&data).args(STORED).args([BUCKET, TOKENS]), b"", LIMIT)?
-        .ok()
-        .map(drop)
+    FIXTURE.record(&data, &[BUCKET, TOKENS])
 }

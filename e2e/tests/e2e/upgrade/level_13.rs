@@ -3,16 +3,12 @@
 //! The fixture has the same objects twice. One set is in the snapshots of the metadata and of the queue state, and the other only in
 //! the logs after them. The cluster was killed while each set had a consumer with a message, and a temporary queue. The golden bytes of
 //! the metadata cover the header tests that the CLI cannot express.
+//!
+//! The prefix of a set is also a virtual host. So `@-held` is the stored name of the AMQP queue `held`.
 
-use std::{
-    fs::{self, File},
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{net::SocketAddr, path::Path};
 
 use anyhow::{Context, Result, bail, ensure};
-use flate2::read::GzDecoder;
 use serde_json::json;
 use tidemill_amqp_wire::{
     Method, Properties, Table, Value,
@@ -21,24 +17,18 @@ use tidemill_amqp_wire::{
         QueueDeclare, QueueDelete, QueuePurge,
     },
 };
-use tidemill_e2e::{
-    Options,
-    security::{SecureCluster, with_token},
-};
+use tidemill_e2e::security::{SecureCluster, with_token};
 use tidemill_proto::v1::{self, users_client::UsersClient};
 use tokio::runtime::Runtime;
 
 use super::{
-    LIMIT,
     amqp::Amqp,
-    level_10::{STORED, is_in_a_snapshot, options},
+    fixture::{
+        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options_with_amqp,
+    },
     level_11::{Set, force_state_snapshot},
-    wait_until,
 };
 
-/// Each is a prefix of names, and a virtual host. So `@-held` is the stored name of the AMQP queue `held`.
-const IN_SNAPSHOT: &str = "in-snapshot";
-const IN_LOG: &str = "in-log";
 /// An AMQP name that is not valid as a stored one.
 const ORDERS: &str = "Orders:EU";
 
@@ -68,19 +58,10 @@ metadata: {name: @claimed}
 spec: {clusterRef: {name: demo}, type: Direct, bindings: [{exchange: @events, key: claimed}]}
 ";
 
-fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/level-13.tar.gz")
-}
+const FIXTURE: Fixture = Fixture(13);
 
 fn expand(set: &Set<'_>, text: &str) -> String {
     text.replace('@', &format!("{}-", set.prefix))
-}
-
-fn options_with(amqp: SocketAddr, snapshot_often: bool) -> Options {
-    let mut set = options().set;
-    set.push(format!("broker.amqp-listen={amqp}"));
-    set.extend(snapshot_often.then(|| "meta.snapshot-every=10".to_owned()));
-    Options { set, ..options() }
 }
 
 fn orders() -> ExchangeDeclare {
@@ -127,23 +108,14 @@ fn publish_order(amqp: &mut Amqp) -> Result<()> {
 fn check_metadata_snapshot(data: &Path) -> Result<()> {
     let own = ["events", "-temporary"].map(|name| format!("{IN_SNAPSHOT}-{name}"));
     let keys = ["internal.session", "internal.exclusive", "declared.durable", "amqp.name", "amqp.alternate"];
-    for text in own.iter().map(String::as_str).chain(keys) {
-        ensure!(is_in_a_snapshot(data, text)?, "{text} is not in the snapshot");
-    }
-    ensure!(!is_in_a_snapshot(data, IN_LOG)?, "{IN_LOG} is in the snapshot");
-    Ok(())
+    check_first_set_is_in_snapshot(data, own.iter().map(String::as_str).chain(keys))
 }
 
 #[test]
 fn data_of_feature_level_13_opens_whole() -> Result<()> {
     let (runtime, amqp) = (Runtime::new()?, tidemill_e2e::free()?);
-    let mut secure = SecureCluster::start(options_with(amqp, false))?;
-    secure.cluster.kill_all()?;
+    let mut secure = FIXTURE.open_secure(options_with_amqp(amqp, false))?;
     let data = secure.cluster.data();
-    for member in ["meta-0", "bookie-0"] {
-        fs::remove_dir_all(data.join(member))?;
-    }
-    tar::Archive::new(GzDecoder::new(File::open(fixture())?)).unpack(&data)?;
     check_metadata_snapshot(&data)?;
     secure.cluster.up()?;
 
@@ -322,24 +294,20 @@ fn record(set: &Set<'_>, runtime: &Runtime, address: SocketAddr) -> Result<Amqp>
 #[test]
 #[ignore = "writes e2e/fixtures/level-13.tar.gz, which must never change"]
 fn record_feature_level_13() -> Result<()> {
-    ensure!(!fixture().exists(), "the fixture exists");
+    FIXTURE.check_absent()?;
     let (runtime, amqp) = (Runtime::new()?, tidemill_e2e::free()?);
-    let mut secure = SecureCluster::start(options_with(amqp, true))?;
+    let mut secure = SecureCluster::start(options_with_amqp(amqp, true))?;
     let data = secure.cluster.data();
 
     let set = Set { secure: &secure, prefix: IN_SNAPSHOT };
     let connection = record(&set, &runtime, amqp)?;
     force_state_snapshot(&set)?;
     let log_start = set.state_log_start()?;
-    // Each new credential is a log entry, which brings the next snapshot of the metadata closer.
-    wait_until("a snapshot of the metadata", || {
-        runtime.block_on(secure.user("last-change", &[]))?;
-        is_in_a_snapshot(&data, "last-change")
-    })?;
+    force_snapshot(&secure, &runtime, "last-change")?;
     secure.cluster.kill_all()?;
     drop(connection);
 
-    *secure.cluster.options_mut() = options_with(amqp, false);
+    *secure.cluster.options_mut() = options_with_amqp(amqp, false);
     secure.cluster.up()?;
     let set = Set { secure: &secure, prefix: IN_LOG };
     let connection = record(&set, &runtime, amqp)?;
@@ -348,7 +316,5 @@ fn record_feature_level_13() -> Result<()> {
     drop(connection);
     check_metadata_snapshot(&data)?;
 
-    let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--sort=name", "--owner=0", "--group=0", "-czf"]).arg(fixture());
-    tidemill_e2e::run(tar.arg("-C").arg(&data).args(STORED), b"", LIMIT)?.ok().map(drop)
+    FIXTURE.record(&data, &[])
 }

@@ -3,42 +3,26 @@
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
-use std::{
-    fs::{self, File},
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{net::SocketAddr, path::Path};
 
 use anyhow::{Context, Result, ensure};
-use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 use tidemill_amqp_wire::methods::QueueDeclare;
-use tidemill_e2e::{Options, security::SecureCluster};
+use tidemill_e2e::security::SecureCluster;
 use tokio::runtime::Runtime;
 
 use super::{
-    LIMIT,
     amqp::Amqp,
-    level_10::{STORED, is_in_a_snapshot, options},
+    fixture::{
+        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options_with_amqp,
+    },
     level_11::Set,
     wait_until,
 };
 
-const IN_SNAPSHOT: &str = "in-snapshot";
-const IN_LOG: &str = "in-log";
 const PRECONDITION_FAILED: u16 = 406;
 
-fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/level-14.tar.gz")
-}
-
-fn options_with(amqp: SocketAddr, snapshot_often: bool) -> Options {
-    let mut set = options().set;
-    set.push(format!("broker.amqp-listen={amqp}"));
-    set.extend(snapshot_often.then(|| "meta.snapshot-every=10".to_owned()));
-    Options { set, ..options() }
-}
+const FIXTURE: Fixture = Fixture(14);
 
 fn tenant(set: &Set<'_>, name: &str) -> Result<Value> {
     let all = set.json("tenant list")?;
@@ -58,11 +42,10 @@ fn generated() -> QueueDeclare {
 }
 
 fn check_metadata_snapshot(data: &Path) -> Result<()> {
-    for text in [format!("{IN_SNAPSHOT}-shop").as_str(), "retention.overflow", "internal.paused"] {
-        ensure!(is_in_a_snapshot(data, text)?, "{text} is not in the snapshot");
-    }
-    ensure!(!is_in_a_snapshot(data, IN_LOG)?, "{IN_LOG} is in the snapshot");
-    Ok(())
+    check_first_set_is_in_snapshot(
+        data,
+        [format!("{IN_SNAPSHOT}-shop").as_str(), "retention.overflow", "internal.paused"],
+    )
 }
 
 fn check(set: &Set<'_>) -> Result<()> {
@@ -83,13 +66,8 @@ fn check(set: &Set<'_>) -> Result<()> {
 #[test]
 fn data_of_feature_level_14_opens_whole() -> Result<()> {
     let address = tidemill_e2e::free()?;
-    let mut secure = SecureCluster::start(options_with(address, false))?;
-    secure.cluster.kill_all()?;
+    let mut secure = FIXTURE.open_secure(options_with_amqp(address, false))?;
     let data = secure.cluster.data();
-    for member in ["meta-0", "bookie-0"] {
-        fs::remove_dir_all(data.join(member))?;
-    }
-    tar::Archive::new(GzDecoder::new(File::open(fixture())?)).unpack(&data)?;
     check_metadata_snapshot(&data)?;
     secure.cluster.up()?;
     for prefix in [IN_SNAPSHOT, IN_LOG] {
@@ -131,21 +109,17 @@ fn record(set: &Set<'_>, address: SocketAddr) -> Result<Amqp> {
 #[test]
 #[ignore = "writes e2e/fixtures/level-14.tar.gz, which must never change"]
 fn record_feature_level_14() -> Result<()> {
-    ensure!(!fixture().exists(), "the fixture exists");
+    FIXTURE.check_absent()?;
     let (runtime, address) = (Runtime::new()?, tidemill_e2e::free()?);
-    let mut secure = SecureCluster::start(options_with(address, true))?;
+    let mut secure = SecureCluster::start(options_with_amqp(address, true))?;
     let data = secure.cluster.data();
 
     let connection = record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, address)?;
-    // Each new credential is a log entry, which brings the next snapshot of the metadata closer.
-    wait_until("a snapshot of the metadata", || {
-        runtime.block_on(secure.user("last-change", &[]))?;
-        is_in_a_snapshot(&data, "last-change")
-    })?;
+    force_snapshot(&secure, &runtime, "last-change")?;
     secure.cluster.kill_all()?;
     drop(connection);
 
-    *secure.cluster.options_mut() = options_with(address, false);
+    *secure.cluster.options_mut() = options_with_amqp(address, false);
     secure.cluster.up()?;
     let earlier = Set { secure: &secure, prefix: IN_SNAPSHOT };
     wait_until("the end of the old session", || Ok(tenant(&earlier, "shop")?["usage"]["queues"] == 0))?;
@@ -154,7 +128,5 @@ fn record_feature_level_14() -> Result<()> {
     drop(connection);
     check_metadata_snapshot(&data)?;
 
-    let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--sort=name", "--owner=0", "--group=0", "-czf"]).arg(fixture());
-    tidemill_e2e::run(tar.arg("-C").arg(&data).args(STORED), b"", LIMIT)?.ok().map(drop)
+    FIXTURE.record(&data, &[])
 }

@@ -3,33 +3,23 @@
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
-use std::{
-    fs::File,
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    process::Command,
-    time::Duration,
-};
+use std::{net::SocketAddr, path::Path, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 use tidemill_client::{Client, ClientConfig, ResetTo, SendRecord, Settlement, TransactionConfig};
 use tidemill_e2e::{Cluster, Options};
 use tokio::runtime::Runtime;
 
 use super::{
-    LIMIT, data,
-    level_10::{STORED, is_in_a_snapshot, options},
+    data,
+    fixture::{
+        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, is_in_a_snapshot, options, options_with,
+    },
     wait_until,
 };
 
-const IN_SNAPSHOT: &str = "in-snapshot";
-const IN_LOG: &str = "in-log";
-
-fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/level-15.tar.gz")
-}
+const FIXTURE: Fixture = Fixture(15);
 
 /// One set of objects in one cluster. In a name or a command, `@` stands for the prefix of their names.
 struct Set<'a> {
@@ -122,11 +112,10 @@ impl<'a> Set<'a> {
 }
 
 fn check_metadata_snapshot(data: &Path) -> Result<()> {
-    for text in [format!("{IN_SNAPSHOT}-mirror").as_str(), "mirror.promoted.digest", "read.only"] {
-        ensure!(is_in_a_snapshot(data, text)?, "{text} is not in the snapshot");
-    }
-    ensure!(!is_in_a_snapshot(data, IN_LOG)?, "{IN_LOG} is in the snapshot");
-    Ok(())
+    check_first_set_is_in_snapshot(
+        data,
+        [format!("{IN_SNAPSHOT}-mirror").as_str(), "mirror.promoted.digest", "read.only"],
+    )
 }
 
 /// It changes nothing.
@@ -159,7 +148,7 @@ fn check(set: &Set<'_>) -> Result<()> {
 fn data_of_feature_level_15_opens_whole() -> Result<()> {
     // The brokers have no source, so the mirrors connect to nothing.
     let mut cluster = Cluster::with_data(options(), |root| {
-        tar::Archive::new(GzDecoder::new(File::open(fixture())?)).unpack(root.join("data"))?;
+        FIXTURE.unpack(&root.join("data"))?;
         check_metadata_snapshot(&root.join("data"))
     })?;
     for prefix in [IN_SNAPSHOT, IN_LOG] {
@@ -228,19 +217,14 @@ fn record(source: &Cluster, target: &mut Cluster, prefix: &str) -> Result<()> {
 }
 
 fn target_options(source: SocketAddr, snapshot_often: bool) -> Options {
-    let mut set = options().set;
-    set.push(format!(
-        "broker.mirror-sources={}",
-        json!([{"name": "old", "bootstrap-servers": [source.to_string()]}])
-    ));
-    set.extend(snapshot_often.then(|| "meta.snapshot-every=10".to_owned()));
-    Options { set, ..options() }
+    let sources = json!([{"name": "old", "bootstrap-servers": [source.to_string()]}]);
+    options_with([format!("broker.mirror-sources={sources}")], snapshot_often)
 }
 
 #[test]
 #[ignore = "writes e2e/fixtures/level-15.tar.gz, which must never change"]
 fn record_feature_level_15() -> Result<()> {
-    ensure!(!fixture().exists(), "the fixture exists");
+    FIXTURE.check_absent()?;
     let kafka = tidemill_e2e::free()?;
     let source = Cluster::with_args(options(), &[&format!("--kafka={kafka}")], &[])?;
     let mut target = Cluster::start(target_options(kafka, true))?;
@@ -261,7 +245,5 @@ fn record_feature_level_15() -> Result<()> {
     target.kill_all()?;
     check_metadata_snapshot(&data)?;
 
-    let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--sort=name", "--owner=0", "--group=0", "-czf"]).arg(fixture());
-    tidemill_e2e::run(tar.arg("-C").arg(&data).args(STORED), b"", LIMIT)?.ok().map(drop)
+    FIXTURE.record(&data, &[])
 }

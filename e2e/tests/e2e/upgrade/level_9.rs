@@ -1,23 +1,18 @@
 //! Data in the formats of feature level 9 opens whole: settings, offloaded ledgers, transactions and queues.
 
 use std::{
-    fs::File,
-    path::{Path, PathBuf},
-    process::Command,
+    path::Path,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, ensure};
-use flate2::read::GzDecoder;
 use serde_json::Value;
 use tidemill_client::{Client, ClientConfig, SendRecord, TransactionConfig, v1};
 use tidemill_e2e::{Cluster, Options};
 
-use super::{LIMIT, data};
+use super::{LIMIT, data, fixture::Fixture};
 
-fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/level-9.tar.gz")
-}
+const FIXTURE: Fixture = Fixture(9);
 
 /// Starts a cluster whose bucket is a folder in `root`, where the data directory is too.
 fn start(root: &Path) -> Result<Cluster> {
@@ -47,7 +42,7 @@ fn numbers() -> String {
 #[test]
 fn data_of_feature_level_9_opens_whole() -> Result<()> {
     let root = tempfile::tempdir()?;
-    tar::Archive::new(GzDecoder::new(File::open(fixture())?)).unpack(root.path())?;
+    FIXTURE.unpack(root.path())?;
     let mut cluster = start(root.path())?;
     let read = |line: &str| cli(&cluster, line, "");
 
@@ -89,7 +84,7 @@ async fn abort_a_record(server: String) -> Result<()> {
 #[test]
 #[ignore = "writes e2e/fixtures/level-9.tar.gz, which must never change"]
 fn record_feature_level_9() -> Result<()> {
-    ensure!(!fixture().exists(), "the fixture exists");
+    FIXTURE.check_absent()?;
     let root = tempfile::tempdir()?;
     let mut cluster = start(root.path())?;
     let run = |line: &str| cli(&cluster, line, "");
@@ -135,7 +130,5 @@ fn record_feature_level_9() -> Result<()> {
     run("queue receive ordered --ack")?;
 
     cluster.kill_all()?;
-    let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--sort=name", "--owner=0", "--group=0", "-czf"]).arg(fixture());
-    tidemill_e2e::run(tar.arg("-C").arg(root.path()).args(["data", "bucket"]), b"", LIMIT)?.ok().map(drop)
+    FIXTURE.archive(root.path(), &["data", "bucket"])
 }

@@ -5,6 +5,7 @@ mod api;
 mod commands;
 mod data;
 mod features;
+mod fixture;
 mod kafka;
 mod level_10;
 mod level_11;
