@@ -152,6 +152,15 @@ spec:
                   If true, clients cannot publish to the exchange. It gets only dead letters, and
                   messages from other exchanges.
                 type: boolean
+              onRefusal:
+                default: Fail
+                description: |-
+                  What happens when a destination refuses a message, for example because it is full or read-only. With Fail, the publisher
+                  gets an error. With Skip, only that destination misses the message.
+                enum:
+                - Fail
+                - Skip
+                type: string
               paused:
                 description: If true, the operator stops reconciling this Exchange.
                 type: boolean

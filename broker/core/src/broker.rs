@@ -98,7 +98,7 @@ impl Broker {
             router.clone(),
             groups.clone(),
         ));
-        let catalog = Arc::new(Catalog::new(node.clone(), metadata.clone(), router.clone()));
+        let catalog = Arc::new(Catalog::new(node.clone(), metadata.clone(), router.clone(), access.clone()));
         let queue_calls = Arc::new(QueueCalls::new(
             node.clone(),
             metadata.clone(),
@@ -142,8 +142,13 @@ impl Broker {
             catalog.clone(),
             queue_calls.clone(),
         );
-        let exchanges =
-            Arc::new(Exchanges::new(node.clone(), metadata.clone(), queue_calls, queues.sends().clone()));
+        let exchanges = Arc::new(Exchanges::new(
+            node.clone(),
+            metadata.clone(),
+            catalog.clone(),
+            queue_calls,
+            queues.sends().clone(),
+        ));
         let mirrors = Arc::new(Mirrors::new(
             node.clone(),
             metadata.clone(),

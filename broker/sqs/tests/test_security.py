@@ -147,9 +147,20 @@ def test_a_move_task_belongs_to_its_user(secure, root):
         other.cancel_message_move_task(TaskHandle=handle)
     owner.cancel_message_move_task(TaskHandle=handle)
     wait_until("the cancellation", lambda: states(owner) == ["CANCELLED"])
+
+    def latest():
+        return dead.client.list_message_move_tasks(SourceArn=dead.arn)["Results"][0]
+
     start()
+    secure.cli("user", "alter", "owner", "--revoke", "read,write,manage:queue:move-*")
+    wait_until("the task to wait", lambda: "waits until its user has the grant" in latest().get("FailureReason", ""))
+    moved = latest()["ApproximateNumberOfMessagesMoved"]
+    secure.cli("user", "alter", "owner", "--allow", "read,write,manage:queue:move-*")
+    wait_until("the task to continue", lambda: latest()["ApproximateNumberOfMessagesMoved"] > moved)
+    assert (latest()["Status"], latest().get("FailureReason")) == ("RUNNING", None)
     secure.cli("user", "delete", "owner", "--yes")
-    wait_until("the task to stop", lambda: "move task stopped with its user's access" in secure.log.read_text())
+    wait_until("the task to fail", lambda: latest()["Status"] == "FAILED")
+    assert "was deleted" in latest()["FailureReason"]
 
 
 def test_a_user_over_its_quota_gets_the_error_that_sdks_retry(secure, root):

@@ -271,6 +271,30 @@ def test_a_full_queue_misses_a_message_and_the_others_get_it_once(cluster, sqs, 
     assert (drain(full), drain(other)) == (["a"], ["a", "b", "c"])
 
 
+def test_a_read_only_queue_misses_a_message_and_the_others_get_it_once(cluster, client, topic, create):
+    sns, frozen, other = client(attempts=1), create(), create()
+    for queue in [frozen, other]:
+        subscribe(sns, topic, queue, RawMessageDelivery="true")
+    cluster.cli("topic", "alter", frozen.name, "--config=read.only=true")
+    sns.publish(TopicArn=topic, Message="a")
+    entries = [{"Id": body, "Message": body} for body in "bc"]
+    assert sns.publish_batch(TopicArn=topic, PublishBatchRequestEntries=entries)["Failed"] == []
+    assert (drain(frozen), drain(other)) == ([], ["a", "b", "c"])
+    assert json.loads(cluster.cli("queue", "describe", frozen.name, "--output=json"))["dropped"] == 3
+
+
+def test_a_subscription_stops_while_its_user_lacks_a_grant(secure, root):
+    sns, queues = secure.client(root, "query", attempts=10, service="sns"), secure.client(root, attempts=10)
+    queue = Queue(queues, "revoked", queues.create_queue(QueueName="revoked")["QueueUrl"])
+    topic = sns.create_topic(Name="revoked")["TopicArn"]
+    user = secure.user("revoked", "read:exchange:revoked", "write:queue:revoked")
+    subscribe(secure.client(user, "query", service="sns"), topic, queue, RawMessageDelivery="true")
+    for change, body in [("--revoke", "missed"), ("--allow", "delivered")]:
+        secure.cli("user", "alter", "revoked", change, "read:exchange:revoked")
+        sns.publish(TopicArn=topic, Message=body)
+    assert drain(queue) == ["delivered"]
+
+
 def test_signatures_and_grants(secure, root):
     def as_user(name, *grants):
         return secure.client(secure.user(name, *grants), "query", service="sns")

@@ -18,6 +18,7 @@ pub mod metadata;
 pub mod mirror;
 mod no_effect;
 pub mod offload;
+mod owner;
 pub mod queue;
 mod quorum_members;
 mod setting;

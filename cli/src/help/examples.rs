@@ -84,6 +84,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("user rotate", "checkout -o token"),
     ("user list", "-o wide"),
     ("user describe", "checkout"),
+    ("user routes", "--stopped"),
     ("user delete", "checkout --yes"),
     ("tenant set", "shop --names shop-orders --max-partitions 100 --max-stored-bytes 500GiB"),
     ("tenant list", "-o wide"),

@@ -11,7 +11,7 @@ use tidemill_types::{
     exchange::{Binding, BindingRecord, Destination, ExchangeKind, ExchangeRecord},
 };
 
-use crate::{Envelope, headers_index::HeadersIndex, trie::Trie};
+use crate::{Envelope, headers_index::HeadersIndex, owned_forms, trie::Trie};
 
 /// An exchange in a [`RoutingTable`](crate::RoutingTable).
 #[derive(Clone, Debug)]
@@ -71,6 +71,13 @@ impl Exchange {
         };
         let all = self.bindings.range::<Binding, _>((from, Bound::Unbounded)).map(record);
         all.take_while(move |found| destination.is_none_or(|to| found.binding.destination == *to))
+    }
+
+    /// Whether it has this binding, with any owner or without one.
+    #[must_use]
+    pub fn has_binding(&self, binding: &Binding) -> bool {
+        self.bindings.contains_key(binding)
+            || self.bindings.range::<Binding, _>(owned_forms(binding)).next().is_some()
     }
 
     pub(crate) fn bind(&mut self, record: &BindingRecord) {

@@ -10,6 +10,7 @@ mod exchange;
 mod filter;
 mod headers_index;
 mod namespace;
+mod owner;
 mod route;
 mod table;
 mod trie;
@@ -17,7 +18,8 @@ mod trie;
 pub use deaths::{Death, Deaths};
 pub use exchange::Exchange;
 pub use namespace::{is_in_root_namespace, namespace_prefix, scoped_name};
-pub use route::{Envelope, Explanation, Route, Visit};
+pub use owner::{OWNERS_LEVEL, Owner, has_reserved_key, owned_forms, owner_in, set_owner, with_owner};
+pub use route::{Envelope, Explanation, Hop, ON_REFUSAL, Route, Visit, skips_refusals};
 pub use table::RoutingTable;
 
 /// The record header with the exchange that a message was published to. It is empty for the default exchange.

@@ -5,9 +5,28 @@ use std::{
     sync::Arc,
 };
 
-use tidemill_types::exchange::{Binding, Destination, ExchangeName};
+use tidemill_types::exchange::{Binding, Destination, ExchangeConfig, ExchangeName, ExchangeRecord};
 
 use crate::{Exchange, RoutingTable};
+
+/// The setting of an exchange that decides what happens when a destination refuses a message. With `fail`, the default, the
+/// publisher gets an error. With `skip`, only that destination misses the message.
+pub const ON_REFUSAL: &str = "exchange.on.refusal";
+
+/// Whether an exchange has [`ON_REFUSAL`] set to `skip`.
+#[must_use]
+pub fn skips_refusals(config: &ExchangeConfig) -> bool {
+    config.settings.get(ON_REFUSAL) == Some("skip")
+}
+
+/// A way for a message to leave an exchange.
+#[derive(Clone, Copy, Debug)]
+pub enum Hop<'a> {
+    /// A binding.
+    Binding(&'a Binding),
+    /// The alternate of this exchange.
+    Alternate(&'a ExchangeRecord),
+}
 
 /// What exchanges see of a message.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,6 +44,8 @@ pub struct Route {
     pub binding: Arc<Binding>,
     /// The longest delay that the exchanges on the way there have given the message, or 0.
     pub delay_ms: u64,
+    /// Whether the destination may miss the message, because an exchange on the way there [skips refusals](skips_refusals).
+    pub is_optional: bool,
 }
 
 /// How a message is routed.
@@ -60,14 +81,36 @@ impl RoutingTable {
     /// The destinations of a message that enters `exchange`. It visits each exchange once, and returns each destination once.
     #[must_use]
     pub fn route(&self, exchange: &Exchange, envelope: &Envelope<'_>) -> Vec<Route> {
-        self.follow(exchange, envelope, None)
+        self.route_where(exchange, envelope, &mut |_| true)
+    }
+
+    /// [`Self::route`] as if the hops that `is_open` rejects did not exist.
+    #[must_use]
+    pub fn route_where(
+        &self,
+        exchange: &Exchange,
+        envelope: &Envelope<'_>,
+        is_open: &mut dyn FnMut(Hop<'_>) -> bool,
+    ) -> Vec<Route> {
+        self.follow(exchange, envelope, is_open, None)
     }
 
     /// [`Self::route`] with every step.
     #[must_use]
     pub fn explain(&self, exchange: &Exchange, envelope: &Envelope<'_>) -> Explanation {
+        self.explain_where(exchange, envelope, &mut |_| true)
+    }
+
+    /// [`Self::route_where`] with every step.
+    #[must_use]
+    pub fn explain_where(
+        &self,
+        exchange: &Exchange,
+        envelope: &Envelope<'_>,
+        is_open: &mut dyn FnMut(Hop<'_>) -> bool,
+    ) -> Explanation {
         let mut visits = Vec::new();
-        let routes = self.follow(exchange, envelope, Some(&mut visits));
+        let routes = self.follow(exchange, envelope, is_open, Some(&mut visits));
         Explanation { visits, routes }
     }
 
@@ -75,29 +118,34 @@ impl RoutingTable {
         &'a self,
         first: &'a Exchange,
         envelope: &Envelope<'_>,
+        is_open: &mut dyn FnMut(Hop<'_>) -> bool,
         mut visits: Option<&mut Vec<Visit>>,
     ) -> Vec<Route> {
         let (mut routes, mut waiting) = (Vec::new(), VecDeque::new());
         // It stays empty, and allocates nothing, unless the message reaches a second exchange.
         let mut visited: BTreeSet<&ExchangeName> = BTreeSet::new();
-        let mut current = Some((first, 0));
-        while let Some((exchange, earlier_ms)) = current {
+        let mut current = Some((first, 0, false));
+        while let Some((exchange, earlier_ms, was_optional)) = current {
             let delay_ms = delay_ms(exchange, envelope).unwrap_or(0).max(earlier_ms);
-            let matched = exchange.matches(envelope);
+            let is_optional = was_optional || skips_refusals(&exchange.record.config);
+            let mut matched = exchange.matches(envelope);
+            matched.retain(|binding| is_open(Hop::Binding(binding)));
             let alternate = exchange.record.config.alternate.as_ref().filter(|_| matched.is_empty());
-            let alternate = alternate.filter(|name| self.exchange(name.as_str()).is_some());
+            let alternate = alternate.filter(|name| {
+                self.exchange(name.as_str()).is_some() && is_open(Hop::Alternate(&exchange.record))
+            });
             let mut onward: Vec<&ExchangeName> = alternate.into_iter().collect();
             for &binding in &matched {
                 match &binding.destination {
                     Destination::Exchange(name) => onward.push(name),
                     Destination::Queue(_) | Destination::Topic(_) => {
-                        routes.push(Route { binding: binding.clone(), delay_ms });
+                        routes.push(Route { binding: binding.clone(), delay_ms, is_optional });
                     }
                 }
             }
             for name in onward {
                 if *name != first.record.name && visited.insert(name) {
-                    waiting.extend(self.exchange(name.as_str()).map(|next| (next, delay_ms)));
+                    waiting.extend(self.exchange(name.as_str()).map(|next| (next, delay_ms, is_optional)));
                 }
             }
             if let Some(visits) = visits.as_mut() {
@@ -110,7 +158,11 @@ impl RoutingTable {
         if !visited.is_empty() {
             routes.sort_by(|a, b| a.binding.destination.cmp(&b.binding.destination));
         }
-        routes.dedup_by(|later, first| later.binding.destination == first.binding.destination);
+        routes.dedup_by(|later, first| {
+            let is_same = later.binding.destination == first.binding.destination;
+            first.is_optional &= !is_same || later.is_optional;
+            is_same
+        });
         routes
     }
 }

@@ -2,7 +2,7 @@
 
 use tidemill_amqp_wire::{Exception, Table, Value, methods::ExchangeDeclare};
 use tidemill_broker_core::api::{
-    exchanges::{ExchangeConfig, ExchangeKind, ExchangeName, ExchangeRecord},
+    exchanges::{ExchangeConfig, ExchangeKind, ExchangeName, ExchangeRecord, ON_REFUSAL, skips_refusals},
     queue_keys::DECLARED_DURABLE,
 };
 
@@ -18,6 +18,8 @@ const DELAYED: &str = "x-delayed-message";
 /// How such an exchange routes.
 const DELAYED_TYPE: &str = "x-delayed-type";
 const DELAY_HEADER: &str = "x-delay";
+/// With `skip` instead of `fail`, a destination that refuses a message does not cause a nack.
+pub(crate) const ON_REFUSAL_ARGUMENT: &str = "x-on-refusal";
 /// The setting with the client's name of the alternate exchange.
 const ALTERNATE_KEY: &str = "amqp.alternate";
 /// The setting that marks an alternate which an imported policy has set. Declarations do not repeat such an alternate.
@@ -59,6 +61,7 @@ pub fn exchange_config(vhost: &VirtualHost, method: &ExchangeDeclare) -> Result<
     let alternate = arguments.text(ALTERNATE)?.filter(|name| !name.is_empty());
     let mut settings = vhost.settings_for(&method.exchange);
     settings.set(DECLARED_DURABLE, Some(method.durable.to_string()));
+    settings.set(ON_REFUSAL, arguments.one_of(ON_REFUSAL_ARGUMENT, &["fail", "skip"])?.map(str::to_owned));
     settings.set(ALTERNATE_KEY, alternate.map(str::to_owned));
     let alternate = alternate.map(|name| ExchangeName::new(&vhost.exchange(name))).transpose();
     Ok(ExchangeConfig {
@@ -87,6 +90,9 @@ pub fn declared_exchange(exchange: &ExchangeRecord) -> (VirtualHost, ExchangeDec
         let declared = || config.settings.get(ALTERNATE_KEY).map(str::to_owned);
         arguments.insert(ALTERNATE, vhost.client_name_with(alternate.as_str(), &declared).as_str().into());
     }
+    if skips_refusals(config) {
+        arguments.insert(ON_REFUSAL_ARGUMENT, "skip".into());
+    }
     let is_delayed = config.delay_header.is_some();
     if is_delayed {
         arguments.insert(DELAYED_TYPE, config.kind.as_str().into());
@@ -112,6 +118,8 @@ pub fn compare_exchanges(
     received: &ExchangeDeclare,
     current: &ExchangeDeclare,
 ) -> Result<(), Exception> {
+    // A declaration without this argument matches either value.
+    let compares_refusals = received.arguments.get(ON_REFUSAL_ARGUMENT).is_some();
     let fields = |method: &ExchangeDeclare| {
         let argument =
             |name: &str| method.arguments.get(name).and_then(Value::as_str).filter(|text| !text.is_empty());
@@ -122,6 +130,10 @@ pub fn compare_exchanges(
             ("internal", Some(method.internal.to_string())),
             (ALTERNATE, argument(ALTERNATE).map(str::to_owned)),
             (DELAYED_TYPE, argument(DELAYED_TYPE).filter(|_| method.kind == DELAYED).map(str::to_owned)),
+            (
+                ON_REFUSAL_ARGUMENT,
+                compares_refusals.then(|| argument(ON_REFUSAL_ARGUMENT).unwrap_or("fail").to_owned()),
+            ),
         ]
     };
     let mut pairs = fields(received).into_iter().zip(fields(current));
@@ -142,7 +154,10 @@ mod tests {
             exchange: "Orders:Paid".to_owned(),
             kind: DELAYED.to_owned(),
             internal: true,
-            arguments: Table::default().with(ALTERNATE, "Orders:Other").with(DELAYED_TYPE, "topic"),
+            arguments: Table::default()
+                .with(ALTERNATE, "Orders:Other")
+                .with(ON_REFUSAL_ARGUMENT, "skip")
+                .with(DELAYED_TYPE, "topic"),
             ..ExchangeDeclare::default()
         };
         let config = exchange_config(&vhost, &method).unwrap();

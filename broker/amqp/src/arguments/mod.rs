@@ -13,7 +13,7 @@ use tidemill_amqp_wire::{Exception, MAX_SHORT_STRING, Table, Value};
 use tidemill_broker_core::limits::MAX_TIME_TO_LIVE_MS;
 
 pub(crate) use self::consumer::consumer_spec;
-pub(crate) use self::exchange::POLICY_ALTERNATE_KEY;
+pub(crate) use self::exchange::{ON_REFUSAL_ARGUMENT, POLICY_ALTERNATE_KEY};
 pub(crate) use self::queue::lifted_limits;
 pub use self::{
     binding::{binding_arguments, binding_table, header_filter},

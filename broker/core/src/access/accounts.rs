@@ -9,6 +9,7 @@ use std::{
 };
 
 use parking_lot::{Mutex, RwLock};
+use tidemill_auth::credential;
 use tidemill_meta_client::MetaClient;
 use tidemill_types::{
     meta::{ControlAnswer, ControlQuery},
@@ -35,18 +36,31 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// One user on this broker.
 pub(super) struct Account {
     pub(super) name: UserName,
-    record: RwLock<Arc<UserRecord>>,
+    /// The user, and its [`user_id`].
+    record: RwLock<(Arc<UserRecord>, Arc<str>)>,
     /// Shared by all authentications since the user last lost any access.
     revoked: Mutex<CancellationToken>,
     pub(super) usage: Usage,
     pub(super) auditor: Auditor,
 }
 
+/// Distinguishes a user from earlier and later ones with its name. The signing key lasts as long as the user, and the ID does not
+/// reveal it.
+fn user_id(user: &UserRecord) -> String {
+    let [a, b, c, d, e, f, g, h, ..] = credential::mac(&user.signing_key.0, b"user id");
+    format!("{:016x}", u64::from_be_bytes([a, b, c, d, e, f, g, h]))
+}
+
+fn with_id(user: UserRecord) -> (Arc<UserRecord>, Arc<str>) {
+    let id = user_id(&user).into();
+    (Arc::new(user), id)
+}
+
 impl Account {
     fn new(record: UserRecord, metrics: &AccessMetrics) -> Arc<Self> {
         Arc::new(Self {
             name: record.name.clone(),
-            record: RwLock::new(Arc::new(record)),
+            record: RwLock::new(with_id(record)),
             revoked: Mutex::default(),
             usage: Usage::new(metrics),
             auditor: Auditor::new(metrics),
@@ -54,6 +68,10 @@ impl Account {
     }
 
     pub(super) fn record(&self) -> Arc<UserRecord> {
+        self.record.read().0.clone()
+    }
+
+    pub(super) fn record_with_id(&self) -> (Arc<UserRecord>, Arc<str>) {
         self.record.read().clone()
     }
 
@@ -64,7 +82,11 @@ impl Account {
                 && new.credential.includes(&old.credential)
                 && old.identities.iter().all(|identity| new.identities.contains(identity))
                 && old.grants.iter().all(|grant| new.grants.iter().any(|wider| wider.covers(grant))));
-        *self.record.write() = Arc::new(new);
+        if old.signing_key == new.signing_key {
+            self.record.write().0 = Arc::new(new);
+        } else {
+            *self.record.write() = with_id(new);
+        }
         if !keeps_access {
             self.revoke();
         }
@@ -155,6 +177,19 @@ impl Accounts {
         Box::pin(self.refresh()).await.map(|()| self.cached(key))
     }
 
+    /// The version of the copy, or `None` until it has been read.
+    pub(super) fn version(&self) -> Option<u64> {
+        self.table.read().version
+    }
+
+    /// The user with this name and ID.
+    pub(super) fn find_same(&self, name: &str, id: &str) -> Option<Found> {
+        let account = self.table.read().by_name.get(name)?.clone();
+        let revoked = account.revoked.lock().clone();
+        let (record, current) = account.record_with_id();
+        (*current == *id).then_some(Found { record, account, revoked })
+    }
+
     fn cached(&self, key: Key<'_>) -> Option<Found> {
         let table = self.table.read();
         let account = match key {
@@ -211,7 +246,7 @@ impl Accounts {
         }
     }
 
-    fn replace(&self, version: Option<u64>, mut users: Vec<UserRecord>) {
+    pub(super) fn replace(&self, version: Option<u64>, mut users: Vec<UserRecord>) {
         if let Some(built_in) = &self.built_in {
             users.retain(|user| user.name != built_in.name);
             users.push(built_in.clone());

@@ -26,6 +26,9 @@ use crate::{
     error::RequestError,
 };
 
+/// The role of callers that do not authenticate.
+pub(super) const ANONYMOUS: &str = "anonymous";
+
 /// What a client presents besides its certificate.
 #[derive(Clone, Copy)]
 pub enum Credentials<'a> {
@@ -44,7 +47,7 @@ pub enum Credentials<'a> {
 
 /// Authenticates the callers of one broker.
 pub struct Access {
-    mode: AuthMode,
+    pub(super) mode: AuthMode,
     internal_tls: Mode,
     pub(super) accounts: Accounts,
     verifier: Verifier,
@@ -86,7 +89,7 @@ impl Access {
             internal_tls,
             accounts: Accounts::new(config::administrator(config)?, metrics.clone()),
             verifier: config::verifier(config)?,
-            anonymous: trusted("anonymous", Method::None, mode == AuthMode::Off),
+            anonymous: trusted(ANONYMOUS, Method::None, mode == AuthMode::Off),
             broker: trusted(Role::Broker.as_str(), Method::Role, true),
             operator: trusted(Role::Operator.as_str(), Method::Role, true),
             auditor: Auditor::new(metrics),

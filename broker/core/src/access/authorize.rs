@@ -37,7 +37,7 @@ impl<'a> Resource<'a> {
         }
     }
 
-    fn is_granted(self, user: &UserRecord, permission: Permission) -> bool {
+    pub(super) fn is_granted(self, user: &UserRecord, permission: Permission) -> bool {
         let (kind, name) = match self {
             Self::Transaction(id) if id.starts_with(PUBLISH_TRANSACTIONS) => Self::Cluster.in_grants(),
             _ => self.in_grants(),
@@ -46,7 +46,7 @@ impl<'a> Resource<'a> {
     }
 
     /// Whoever knows the random name of such a queue may use it. Lists do not count that as a grant, so they keep it secret.
-    fn is_generated_queue(self) -> bool {
+    pub(super) fn is_generated_queue(self) -> bool {
         matches!(self, Self::Group(name) | Self::Topic(name) if crate::names::is_generated_queue_name(name))
     }
 
@@ -61,7 +61,7 @@ impl<'a> Resource<'a> {
     }
 
     /// As a grant writes it, such as `topic:orders`. A long name is cut and control characters are escaped.
-    fn label(self) -> String {
+    pub(super) fn label(self) -> String {
         let (kind, name) = match (self, self.in_grants()) {
             (Self::Cluster, _) => return "cluster".to_owned(),
             (Self::User(name), _) => ("user", name),

@@ -15,6 +15,7 @@ mod clients;
 mod config;
 mod context;
 pub(crate) mod metrics;
+mod owner;
 mod pacing;
 mod principal;
 mod producers;
@@ -42,6 +43,7 @@ pub use self::{
 pub(crate) use self::{binding::BINDING_BYTES, principal::CLOCK_CHECK, producers::KnownProducers};
 pub(crate) use self::{
     clients::{Client, ClientReport, Receiving},
+    owner::{Need, Stop},
     quota::{ConnectionPermit, Quota},
     read_turn::ReadTurn,
 };

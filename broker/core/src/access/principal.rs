@@ -133,6 +133,11 @@ impl Principal {
         matches!(self.0, Kind::User(_))
     }
 
+    /// Whether its user has lost any access since it authenticated.
+    pub(crate) fn is_revoked(&self) -> bool {
+        matches!(&self.0, Kind::User(caller) if caller.revoked.is_cancelled())
+    }
+
     /// When its client certificate expires, if that is how it authenticated.
     pub(crate) fn certificate_expiry(&self) -> Option<SystemTime> {
         match &self.0 {

@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 pub use tidemill_routing::{
-    CC_HEADER, DEATHS_HEADER, Death, Deaths, EXCHANGE_HEADER, Explanation, Route, Visit, namespace_prefix,
-    scoped_name,
+    CC_HEADER, DEATHS_HEADER, Death, Deaths, EXCHANGE_HEADER, Explanation, ON_REFUSAL, Route, Visit,
+    namespace_prefix, scoped_name, skips_refusals,
 };
 use tidemill_types::{Claim, Settings, Version, meta::Adoption};
 pub use tidemill_types::{
@@ -15,7 +15,10 @@ pub use tidemill_types::{
     meta::RoutingDone,
 };
 
-use super::produce::{Header, Record};
+use super::{
+    OwnerInfo,
+    produce::{Header, Record},
+};
 use crate::error::RequestError;
 
 /// An exchange.
@@ -25,6 +28,19 @@ pub struct ExchangeInfo {
     pub record: Arc<ExchangeRecord>,
     /// The number of its outgoing bindings.
     pub bindings: usize,
+    /// Who set its alternate. `None` if it has none, or authentication is off.
+    pub alternate_owner: Option<OwnerInfo>,
+}
+
+/// A stored binding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BindingInfo {
+    /// The binding.
+    pub binding: Arc<Binding>,
+    /// The resource that manages it.
+    pub claim: Option<Arc<Claim>>,
+    /// Who set it up. `None` if authentication is off.
+    pub owner: Option<OwnerInfo>,
 }
 
 /// The desired state of an exchange.
@@ -70,7 +86,7 @@ pub struct BindingQuery {
 #[derive(Clone, Debug, Default)]
 pub struct BindingPage {
     /// The bindings.
-    pub bindings: Vec<BindingRecord>,
+    pub bindings: Vec<BindingInfo>,
     /// Empty on the last page.
     pub next_page_token: Vec<u8>,
 }
@@ -122,9 +138,9 @@ impl RoutedMessage {
 /// What became of a published message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PublishOutcome {
-    /// Every stored copy is durable, and every temporary one is in memory.
+    /// Every stored copy is durable, and every temporary one is in memory, except those that were skipped.
     Confirmed,
-    /// It reached no queue or topic, and was not stored.
+    /// It reached no queue or topic, or all of them were skipped. It was not stored.
     Unroutable,
     /// At least one copy failed, and the others are kept. The error has the subcode `QUEUE_FULL` only if nothing but the limits
     /// of queues refused the message.

@@ -49,6 +49,8 @@ pub struct QueueInfo {
     pub created_ms: i64,
     /// It accepts messages and delivers none.
     pub paused: bool,
+    /// Who set up its dead-lettering. `None` if it has none, or authentication is off.
+    pub owner: Option<super::OwnerInfo>,
 }
 
 impl QueueInfo {

@@ -69,7 +69,7 @@ pub struct RedriveTask {
     pub moved: u64,
     /// The messages at the start. The task moves no more, so it ends even if they keep coming back.
     pub total: u64,
-    /// Why it failed.
+    /// Why it failed, or which grant a running task waits for.
     pub failure: Option<String>,
     /// When it started, in milliseconds since the Unix epoch.
     pub started_ms: i64,

@@ -95,3 +95,14 @@ impl From<UserRecord> for UserInfo {
         }
     }
 }
+
+/// The user who set up a binding, an alternate or a queue's dead-lettering, as far as the caller may know.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OwnerInfo {
+    /// The user's name. Only that user and those who may describe the cluster get it.
+    pub user: Option<String>,
+    /// Nobody is known to have set it up, so no revocation stops it.
+    pub unowned: bool,
+    /// Why it moves no messages now.
+    pub stopped: Option<String>,
+}

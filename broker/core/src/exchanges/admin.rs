@@ -1,19 +1,25 @@
 //! Declares, applies and deletes exchanges.
 
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
 use tidemill_metadata::limits::MAX_EXCHANGES;
 use tidemill_queue::keys::DECLARED_PREFIX;
+use tidemill_routing::{ON_REFUSAL, OWNERS_LEVEL, skips_refusals};
 use tidemill_types::{
     ErrorCode, Settings, Subcode,
     exchange::{ExchangeConfig, ExchangeKind, ExchangeName, ExchangeRecord},
     meta::{RoutingChange, RoutingDone},
 };
 
-use super::{Exchanges, changes::invalid};
+use super::{
+    Exchanges,
+    changes::{check_unreserved, invalid},
+};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, authorize_or_manage, permits},
     api::exchanges::{ExchangeDeletion, ExchangeInfo, ExchangeSpec},
-    error::RequestError,
+    error::{RequestError, quoted},
 };
 
 /// Attempts to declare an exchange that others delete at the same time.
@@ -37,6 +43,15 @@ fn difference(stored: &ExchangeRecord, declared: &ExchangeConfig) -> Option<(Str
     if let Some(((field, value), _)) = differing {
         return Some((field.to_owned(), value));
     }
+    // Clients that do not know the setting can still declare an exchange whose owner has set it.
+    if declared.settings.get(ON_REFUSAL).is_some()
+        && skips_refusals(declared) != skips_refusals(&stored.config)
+    {
+        return Some((
+            ON_REFUSAL.to_owned(),
+            stored.config.settings.get(ON_REFUSAL).unwrap_or("fail").to_owned(),
+        ));
+    }
     let differs = |(key, value): &(&str, &str)| {
         key.starts_with(DECLARED_PREFIX) && declared.settings.get(key).is_some_and(|new| new != *value)
     };
@@ -51,6 +66,18 @@ fn check_equivalent(stored: &ExchangeRecord, declared: &ExchangeConfig) -> Resul
 }
 
 impl Exchanges {
+    async fn check_config(&self, ctx: &RequestContext, config: &ExchangeConfig) -> Result<(), RequestError> {
+        config.check().map_err(|e| invalid(&e))?;
+        check_unreserved("settings", &config.settings)?;
+        match config.settings.get(ON_REFUSAL) {
+            None | Some("fail") => Ok(()),
+            Some("skip") => {
+                self.metadata.check_level(ctx, "exchanges that skip refusals", OWNERS_LEVEL).await
+            }
+            Some(other) => Err(RequestError::invalid(ON_REFUSAL, quoted(other), "fail or skip")),
+        }
+    }
+
     /// Creates an exchange unless it exists, and returns it with whether it was created. An existing one needs only `describe`,
     /// and usually no request to the quorum.
     ///
@@ -66,25 +93,35 @@ impl Exchanges {
         Box::pin(async move {
             let resource = Resource::Exchange(name.as_str());
             authorize(ctx, Permission::Describe, resource)?;
-            config.check().map_err(|e| invalid(&e))?;
+            self.check_config(ctx, &config).await?;
             // The deletion of a queue, which can take an auto-delete exchange with it, does not wait for all brokers.
             let is_certain =
                 |found: &ExchangeInfo| !found.record.config.auto_delete && self.metadata.may_route();
-            let (mut found, mut is_created) = (self.find_in_mirror(name.as_str()).filter(is_certain), false);
+            let (mut found, mut is_created) =
+                (self.find_in_mirror(ctx, name.as_str()).filter(is_certain), false);
             if found.is_none() {
                 self.metadata.refresh_metadata(ctx).await?;
-                found = self.find_in_mirror(name.as_str());
+                found = self.find_in_mirror(ctx, name.as_str());
             }
             for _ in 0..ATTEMPTS {
                 if let Some(found) = found {
-                    return check_equivalent(&found.record, &config).map(|()| (found, is_created));
+                    check_equivalent(&found.record, &config)?;
+                    let is_repeated = |stored: &Arc<ExchangeRecord>| {
+                        found.alternate_owner.is_some() && stored.config.alternate == config.alternate
+                    };
+                    let stored = self.stored_exchange(name.as_str()).filter(is_repeated);
+                    let Some(stored) = stored.filter(|stored| self.needs_new_owner(stored)) else {
+                        return Ok((found, is_created));
+                    };
+                    Box::pin(self.take_over(ctx, &stored)).await?;
+                    return Ok((self.find_in_mirror(ctx, name.as_str()).unwrap_or(found), is_created));
                 }
                 authorize(ctx, Permission::Manage, resource)?;
-                self.authorize_alternate(ctx, name, &config)?;
+                let config = self.with_alternate_owner(ctx, name, None, &config).await?;
                 self.metadata.check_memory_for("exchanges")?;
-                let change = RoutingChange::DeclareExchange { name: name.clone(), config: config.clone() };
+                let change = RoutingChange::DeclareExchange { name: name.clone(), config };
                 let done = self.change(ctx, &format!("declare exchange {name}"), change, false).await?;
-                (found, is_created) = (self.find_in_mirror(name.as_str()), done == RoutingDone::Created);
+                (found, is_created) = (self.find_in_mirror(ctx, name.as_str()), done == RoutingDone::Created);
             }
             Err(RequestError::new(
                 ErrorCode::Conflict,
@@ -111,7 +148,7 @@ impl Exchanges {
             let needed =
                 if permits(ctx, Permission::Write, resource) { Permission::Write } else { Permission::Read };
             authorize_or_manage(ctx, needed, resource)?;
-            if self.find_in_mirror(name.as_str()).is_some() {
+            if self.stored_exchange(name.as_str()).is_some() {
                 return Ok(());
             }
             // A grant on a prefix covers any number of namespaces, and must not use up the limit of those who manage exchanges.
@@ -126,7 +163,8 @@ impl Exchanges {
         })
     }
 
-    /// Creates or updates an exchange to match its desired state. With `dry_run` it only returns what that would do.
+    /// Creates or updates an exchange to match its desired state. With `dry_run` it only returns what that would do. The caller
+    /// becomes the owner of the alternate if it changes the alternate, adopts the exchange, or changes nothing.
     ///
     /// # Errors
     /// The subcode `EXCHANGE_CLAIMED`, `CONFLICT` for another version, `FEATURE_LEVEL_TOO_LOW`, `STALE_OPERATOR_EPOCH`, an invalid
@@ -140,14 +178,50 @@ impl Exchanges {
         Box::pin(async move {
             let ExchangeSpec { name, config, claim, adoption, version } = spec;
             authorize(ctx, Permission::Manage, Resource::Exchange(name.as_str()))?;
-            config.check().map_err(|e| invalid(&e))?;
-            self.authorize_alternate(ctx, &name, &config)?;
-            if self.find_in_mirror(name.as_str()).is_none() {
+            self.check_config(ctx, &config).await?;
+            if self.stored_exchange(name.as_str()).is_none() {
                 self.metadata.check_memory_for("exchanges")?;
             }
-            let action = format!("apply exchange {name}");
-            let change = RoutingChange::ApplyExchange { name, config, claim, adoption, version };
-            self.change(ctx, &action, change, dry_run).await
+            let (action, mut attempts) = (format!("apply exchange {name}"), 0);
+            loop {
+                attempts += 1;
+                let mut old = None;
+                if config.alternate.is_some() {
+                    self.metadata.refresh_metadata(ctx).await?;
+                    old = self.stored_exchange(name.as_str());
+                }
+                // An alternate that stays is not authorized again, so it must not change in between.
+                let kept = old.as_deref().filter(|old| old.config.alternate == config.alternate);
+                let seen = kept.map(|old| old.version);
+                let change = RoutingChange::ApplyExchange {
+                    name: name.clone(),
+                    config: self
+                        .with_alternate_owner(
+                            ctx,
+                            &name,
+                            kept.filter(|_| version.is_none() || version == seen),
+                            &config,
+                        )
+                        .await?,
+                    claim: claim.clone(),
+                    adoption,
+                    version: version.or(seen),
+                };
+                let is_pinned = version.is_none() && seen.is_some();
+                let done = match self.change(ctx, &action, change, dry_run).await {
+                    Err(e) if e.code() == ErrorCode::Conflict && is_pinned && attempts < ATTEMPTS => continue,
+                    result => result?,
+                };
+                let is_adopted = claim.is_some() && kept.is_some_and(|old| old.claim != claim);
+                if !dry_run
+                    && (done == RoutingDone::Unchanged || is_adopted)
+                    && let Some(stored) = self.stored_exchange(name.as_str())
+                    && stored.config.alternate == config.alternate
+                {
+                    Box::pin(self.take_over(ctx, &stored)).await?;
+                }
+                return Ok(done);
+            }
         })
     }
 
@@ -184,24 +258,6 @@ impl Exchanges {
             let action = format!("release exchange {name}");
             self.change(ctx, &action, RoutingChange::ReleaseExchange { name, uid }, false).await
         })
-    }
-
-    /// A new alternate gets the exchange's messages, so it needs the grants of a binding.
-    fn authorize_alternate(
-        &self,
-        ctx: &RequestContext,
-        name: &ExchangeName,
-        config: &ExchangeConfig,
-    ) -> Result<(), RequestError> {
-        let Some(alternate) = &config.alternate else { return Ok(()) };
-        if self
-            .find_in_mirror(name.as_str())
-            .is_some_and(|old| old.record.config.alternate == config.alternate)
-        {
-            return Ok(());
-        }
-        authorize(ctx, Permission::Read, Resource::Exchange(name.as_str()))?;
-        authorize(ctx, Permission::Write, Resource::Exchange(alternate.as_str()))
     }
 }
 

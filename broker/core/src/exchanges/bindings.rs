@@ -3,13 +3,17 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures::future::BoxFuture;
+use tidemill_routing::with_owner;
 use tidemill_types::{
     Claim, ErrorCode,
     exchange::{Binding, Destination},
     meta::{RoutingChange, RoutingDone},
 };
 
-use super::{Exchanges, changes::invalid};
+use super::{
+    Exchanges,
+    changes::{check_unreserved, invalid},
+};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, authorize_or_manage},
     error::RequestError,
@@ -18,6 +22,7 @@ use crate::{
 
 fn admit_source(ctx: &RequestContext, binding: &Binding) -> Result<(), RequestError> {
     authorize(ctx, Permission::Read, Resource::Exchange(binding.source.as_str()))?;
+    check_unreserved("arguments", &binding.arguments)?;
     binding.check().map_err(|e| invalid(&e))
 }
 
@@ -63,7 +68,7 @@ impl Exchanges {
     }
 
     /// Adds a binding unless it exists, and removes `replaces` in the same step. Every message that is published after the
-    /// call returns, through any broker, is routed with the change.
+    /// call returns, through any broker, is routed with the change. The caller becomes the binding's owner, unless it is claimed.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, the subcodes `UNKNOWN_EXCHANGE`, `QUEUE_LOCKED` and `EXCHANGE_CLAIMED`, an invalid field,
@@ -84,15 +89,15 @@ impl Exchanges {
                 // Applications repeat their bindings whenever they connect.
                 let table = self.metadata.mirror().table();
                 let source = table.routing().exchange(binding.source.as_str());
-                let exists = source.is_some_and(|source| {
-                    source.bindings(Some(&binding.destination), None).any(|old| *old.binding == binding)
-                });
+                let exists = source.is_some_and(|source| source.has_binding(&binding));
                 if replaces.is_none() && !exists {
                     return Err(full);
                 }
             }
             let action = format!("bind {} to exchange {}", binding.destination, binding.source);
-            let (binding, replaces) = (Arc::new(binding), replaces.map(Arc::new));
+            let owner = self.catalog.new_owner(ctx).await?;
+            let (binding, replaces) =
+                (Arc::new(with_owner(&binding, owner.as_deref())), replaces.map(Arc::new));
             let build = |topic: Option<String>| {
                 let (binding, replaces) = (binding.clone(), replaces.clone());
                 match topic {
@@ -122,7 +127,7 @@ impl Exchanges {
     }
 
     /// Makes these the bindings to `destination` that `claim` holds, in one step. It claims those that exist, and removes only
-    /// bindings that it has claimed before. With `dry_run` it only returns what that would do.
+    /// bindings that it has claimed before. The caller becomes their owner. With `dry_run` it only returns what that would do.
     ///
     /// # Errors
     /// As [`Self::bind`], more than 1 000 bindings, or `STALE_OPERATOR_EPOCH`.
@@ -139,7 +144,9 @@ impl Exchanges {
             bindings.iter().try_for_each(|binding| admit_source(ctx, binding))?;
             let adds = !bindings.is_empty() && !dry_run;
             let action = format!("apply the bindings to {destination}");
-            let bindings: Vec<_> = bindings.into_iter().map(Arc::new).collect();
+            let owner = self.catalog.new_owner(ctx).await?;
+            let bindings: Vec<_> =
+                bindings.iter().map(|binding| Arc::new(with_owner(binding, owner.as_deref()))).collect();
             let build = |topic: Option<String>| {
                 let (destination, claim, bindings) = (destination.clone(), claim.clone(), bindings.clone());
                 match topic {

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use tidemill_ledger::MetaError;
 use tidemill_types::{
-    Claim, ErrorCode, Revision, Subcode,
+    Claim, ErrorCode, Revision, Settings, Subcode,
     exchange::{EXCHANGES_LEVEL, InvalidRouting},
     meta::{
         Command, ControlAction, ControlCommand, ControlReply, Rejection, Reply, RoutingChange, RoutingDone,
@@ -74,6 +74,15 @@ fn undecided(action: &str, error: &MetaError) -> RequestError {
 
 pub(super) fn invalid(error: &InvalidRouting) -> RequestError {
     RequestError::new(ErrorCode::InvalidArgument, error.to_string()).with_field(error.field, &error.allowed)
+}
+
+/// Refuses a client's arguments or settings if they have a key that only brokers set.
+pub(super) fn check_unreserved(field: &str, settings: &Settings) -> Result<(), RequestError> {
+    if !tidemill_routing::has_reserved_key(settings) {
+        return Ok(());
+    }
+    let allowed = "keys that do not begin with the character U+10FFFF";
+    Err(RequestError::field(ErrorCode::InvalidArgument, field, "a key is reserved", allowed))
 }
 
 fn rejected(action: &str, rejection: &Rejection) -> RequestError {

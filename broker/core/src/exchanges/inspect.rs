@@ -3,7 +3,8 @@
 use std::{ops::Bound, sync::Arc};
 
 use futures::future::BoxFuture;
-use tidemill_routing::{Envelope, Exchange, Explanation};
+use tidemill_meta_client::MetaTable;
+use tidemill_routing::{Envelope, Exchange, Explanation, Hop, owned_forms, owner_in, set_owner, with_owner};
 use tidemill_types::exchange::{Binding, BindingRecord, Destination, ExchangeName, ExchangeRecord};
 
 use super::{Exchanges, message::check_keys, unknown_exchange};
@@ -11,7 +12,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize, may_describe, require_caller},
     api::{
         Header,
-        exchanges::{BindingPage, BindingQuery, ExchangeInfo},
+        exchanges::{BindingInfo, BindingPage, BindingQuery, ExchangeInfo},
     },
     error::RequestError,
     limits,
@@ -23,10 +24,19 @@ const MAX_PAGE: usize = 10_000;
 /// A page ends with the binding that takes it above this size.
 const PAGE_BYTES: usize = 2 << 20;
 /// Bindings that are read under one lock of the mirror, so that a list does not hold up changes and publishers.
-const CHUNK: usize = 256;
+pub(super) const CHUNK: usize = 256;
 
-fn info(exchange: &Exchange) -> ExchangeInfo {
-    ExchangeInfo { record: exchange.record().clone(), bindings: exchange.binding_count() }
+/// Clients never see an owner among the arguments or settings, so what they read is what they can write back.
+fn without_owner(binding: &Arc<Binding>) -> Arc<Binding> {
+    if owner_in(&binding.arguments).is_some() { Arc::new(with_owner(binding, None)) } else { binding.clone() }
+}
+
+pub(super) fn record_without_owner(record: &Arc<ExchangeRecord>) -> Arc<ExchangeRecord> {
+    let mut record = record.clone();
+    if owner_in(&record.config.settings).is_some() {
+        set_owner(&mut Arc::make_mut(&mut record).config.settings, None);
+    }
+    record
 }
 
 fn sees_exchange(ctx: &RequestContext, name: &ExchangeName) -> bool {
@@ -43,15 +53,42 @@ fn sees_binding(ctx: &RequestContext, binding: &Binding) -> bool {
 }
 
 impl Exchanges {
-    pub(super) fn find_in_mirror(&self, name: &str) -> Option<ExchangeInfo> {
-        self.metadata.mirror().table().routing().exchange(name).map(info)
+    fn info(&self, ctx: &RequestContext, table: &MetaTable, exchange: &Exchange) -> ExchangeInfo {
+        let record = exchange.record();
+        let alternate_owner = record.config.alternate.as_ref().and_then(|_| {
+            let checked = self.sends.check_hop(table, Hop::Alternate(record));
+            self.catalog.describe_owner(ctx, owner_in(&record.config.settings), checked)
+        });
+        ExchangeInfo {
+            record: record_without_owner(record),
+            bindings: exchange.binding_count(),
+            alternate_owner,
+        }
+    }
+
+    fn binding_info(&self, ctx: &RequestContext, record: BindingRecord) -> BindingInfo {
+        let checked = self.sends.check_hop(&self.metadata.mirror().table(), Hop::Binding(&record.binding));
+        let owner = self.catalog.describe_owner(ctx, owner_in(&record.binding.arguments), checked);
+        BindingInfo { binding: without_owner(&record.binding), claim: record.claim, owner }
+    }
+
+    pub(super) fn find_in_mirror(&self, ctx: &RequestContext, name: &str) -> Option<ExchangeInfo> {
+        let table = self.metadata.mirror().table();
+        table.routing().exchange(name).map(|exchange| self.info(ctx, &table, exchange))
+    }
+
+    /// An exchange as it is stored, with the owner of its alternate.
+    pub(super) fn stored_exchange(&self, name: &str) -> Option<Arc<ExchangeRecord>> {
+        self.metadata.mirror().table().routing().exchange(name).map(|exchange| exchange.record().clone())
     }
 
     /// An exchange as this broker's mirror has it, for a front that renders a delivery. No grant is checked, so a front must not
     /// reveal it unchecked.
     #[must_use]
     pub fn find_exchange(&self, ctx: &RequestContext, name: &str) -> Option<Arc<ExchangeRecord>> {
-        self.find_in_mirror(name).filter(|_| ctx.is_authenticated()).map(|found| found.record)
+        self.stored_exchange(name)
+            .filter(|_| ctx.is_authenticated())
+            .map(|record| record_without_owner(&record))
     }
 
     /// An exchange, with every change that was made before the call.
@@ -66,7 +103,7 @@ impl Exchanges {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Exchange(name))?;
             self.metadata.refresh_metadata(ctx).await?;
-            self.find_in_mirror(name).ok_or_else(|| unknown_exchange(name))
+            self.find_in_mirror(ctx, name).ok_or_else(|| unknown_exchange(name))
         })
     }
 
@@ -86,8 +123,10 @@ impl Exchanges {
     }
 
     fn visible_exchanges(&self, ctx: &RequestContext, from: Bound<&str>) -> Vec<ExchangeInfo> {
-        let mut all: Vec<ExchangeInfo> =
-            self.metadata.mirror().table().routing().exchanges(from).map(info).collect();
+        let table = self.metadata.mirror().table();
+        let mut all: Vec<_> =
+            table.routing().exchanges(from).map(|exchange| self.info(ctx, &table, exchange)).collect();
+        drop(table);
         all.retain(|exchange| sees_exchange(ctx, &exchange.record.name));
         all
     }
@@ -122,7 +161,8 @@ impl Exchanges {
             let knows_secret =
                 query.destination.as_ref().is_some_and(|to| is_generated_queue_name(to.name()));
             let is_shown = |record: &BindingRecord| knows_secret || sees_binding(ctx, &record.binding);
-            let (mut bindings, mut bytes): (Vec<BindingRecord>, usize) = (Vec::new(), 0);
+            let (mut bindings, mut bytes): (Vec<BindingInfo>, usize) = (Vec::new(), 0);
+            let mut last: Option<Arc<Binding>> = None;
             for source in sources.iter().filter(|source| source.bindings > 0) {
                 let mut position = after.clone();
                 loop {
@@ -133,13 +173,14 @@ impl Exchanges {
                     position = chunk.last().map(|record| record.binding.clone());
                     for record in chunk.into_iter().filter(is_shown) {
                         if let Some(last) =
-                            bindings.last().filter(|_| bindings.len() >= limit || bytes > PAGE_BYTES)
+                            last.as_ref().filter(|_| bindings.len() >= limit || bytes > PAGE_BYTES)
                         {
-                            let next_page_token = encode_token(&last.binding)?;
+                            let next_page_token = encode_token(last)?;
                             return Ok(BindingPage { bindings, next_page_token });
                         }
                         bytes += record.binding.size();
-                        bindings.push(record);
+                        last = Some(record.binding.clone());
+                        bindings.push(self.binding_info(ctx, record));
                     }
                     if is_last {
                         break;
@@ -151,7 +192,7 @@ impl Exchanges {
         })
     }
 
-    fn chunk(
+    pub(super) fn chunk(
         &self,
         source: &ExchangeName,
         to: Option<&Destination>,
@@ -182,7 +223,11 @@ impl Exchanges {
             explanation.routes.retain(|route| sees_binding(ctx, &route.binding));
             explanation.visits.retain(|visit| sees_exchange(ctx, &visit.exchange));
             for visit in &mut explanation.visits {
-                visit.matched.retain(|binding| sees_binding(ctx, binding));
+                let visible = visit.matched.iter().filter(|binding| sees_binding(ctx, binding));
+                visit.matched = visible.map(without_owner).collect();
+            }
+            for route in &mut explanation.routes {
+                route.binding = without_owner(&route.binding);
             }
             Ok(explanation)
         })
@@ -195,17 +240,21 @@ impl Exchanges {
         }
         let headers: Vec<_> = headers.iter().map(|h| (h.key.as_str(), h.value.as_deref())).collect();
         let table = self.metadata.mirror().table();
+        let (exchange, envelope) =
+            (table.routing().exchange(exchange)?, Envelope { keys: &keys, headers: &headers });
         Some(
             table
                 .routing()
-                .explain(table.routing().exchange(exchange)?, &Envelope { keys: &keys, headers: &headers }),
+                .explain_where(exchange, &envelope, &mut |hop| self.sends.check_hop(&table, hop).is_ok()),
         )
     }
 }
 
-/// A token is the last binding of its page.
+/// A token is the last binding of its page. It does not reveal the binding's owner.
 fn encode_token(last: &Binding) -> Result<Vec<u8>, RequestError> {
-    postcard::to_stdvec(last).map_err(|e| RequestError::internal("encode a page token", &e.to_string()))
+    let end = owner_in(&last.arguments).map(|_| owned_forms(last).end);
+    postcard::to_stdvec(end.as_ref().unwrap_or(last))
+        .map_err(|e| RequestError::internal("encode a page token", &e.to_string()))
 }
 
 fn decode_token(token: &[u8]) -> Result<Option<Arc<Binding>>, RequestError> {

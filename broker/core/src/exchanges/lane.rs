@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     BLOCKED_AFTER, Exchanges,
     progress::{CopyResult, Progress},
-    retry::Sender,
+    retry::{Sender, is_refusal},
 };
 use crate::{
     access::RequestContext,
@@ -54,6 +54,8 @@ pub(super) struct Accepted {
     pub(super) hook: Option<CopyHook>,
     /// Whether the client learns its outcome.
     pub(super) is_told: bool,
+    /// Whether every destination that refuses it is skipped.
+    pub(super) skips_refusals: bool,
     /// Added to each copy that has room for it. It takes no part in routing.
     pub(super) trace: Option<Arc<TraceContext>>,
 }
@@ -62,6 +64,14 @@ pub(super) struct Accepted {
 struct Waiting {
     message: Arc<Accepted>,
     target: Target,
+}
+
+impl Waiting {
+    /// Whether its destination misses it because of `error`, without an error for the publisher.
+    fn is_skipped(&self, error: &RequestError, has_waited: bool) -> bool {
+        self.target.stop().is_some()
+            || ((self.message.skips_refusals || self.target.is_optional()) && is_refusal(error, has_waited))
+    }
 }
 
 /// A publisher that was dropped.
@@ -197,7 +207,7 @@ impl Lanes {
             };
             let (mut finished, mut again, mut is_stale) =
                 (Vec::with_capacity(batch.len()), Vec::new(), false);
-            let mut dropped = None;
+            let (mut dropped, mut has_skipped) = (None, false);
             for (copy, result) in batch.into_iter().zip(results) {
                 let error = match result {
                     Err(error) => error,
@@ -210,8 +220,14 @@ impl Lanes {
                         continue;
                     }
                 };
-                let follows_retry = !again.is_empty() && error.code() == ErrorCode::NotWritten;
-                if follows_retry || self.waits(destination, &copy, &error) {
+                let follows_retry =
+                    (has_skipped || !again.is_empty()) && error.code() == ErrorCode::NotWritten;
+                let is_certain = has_refreshed || !is_missing(&error);
+                if is_certain && copy.is_skipped(&error, start.elapsed() >= BLOCKED_AFTER) {
+                    has_skipped = true;
+                    dropped.get_or_insert_with(|| (0, error)).0 += 1;
+                    finished.push((copy.message.sequence, Ok(false)));
+                } else if follows_retry || self.waits(destination, &copy, &error) {
                     if error.code() == ErrorCode::DiskFull || start.elapsed() >= BLOCKED_AFTER {
                         blocked
                             .get_or_insert_with(|| self.progress.block(&for_publisher(error, &copy.target)));
@@ -292,7 +308,7 @@ impl Lanes {
         let (mut results, mut records) = (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
         for copy in batch {
             if !sink.takes(&copy.target) {
-                results.push(Ok(false));
+                results.push(copy.target.stop().cloned().map_or(Ok(false), Err));
                 continue;
             }
             results.push(self.record(&sink, copy).map(|record| {

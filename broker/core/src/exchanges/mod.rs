@@ -8,6 +8,7 @@
 //! `docs/protocol/exchanges.md` describes the protocol.
 
 mod admin;
+mod alternate;
 mod bindings;
 mod changes;
 mod inspect;
@@ -17,6 +18,7 @@ mod progress;
 mod publisher;
 mod request;
 mod retry;
+mod stopped;
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,7 +33,7 @@ use crate::{
     memory::Pool,
     metadata::Metadata,
     node::Node,
-    queues::{QueueCalls, Sends},
+    queues::{Catalog, QueueCalls, Sends},
     quorum::Batches,
 };
 
@@ -44,6 +46,7 @@ const METRICS_INTERVAL: Duration = Duration::from_secs(2);
 pub struct Exchanges {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
+    catalog: Arc<Catalog>,
     queue_calls: Arc<QueueCalls>,
     sends: Arc<Sends>,
     /// Changes on their way to the quorum, and the task that sends them until it is started.
@@ -58,6 +61,7 @@ impl Exchanges {
     pub(crate) fn new(
         node: Arc<Node>,
         metadata: Arc<Metadata>,
+        catalog: Arc<Catalog>,
         queue_calls: Arc<QueueCalls>,
         sends: Arc<Sends>,
     ) -> Self {
@@ -66,6 +70,7 @@ impl Exchanges {
         Self {
             node,
             metadata,
+            catalog,
             queue_calls,
             sends,
             changes,
@@ -102,5 +107,6 @@ pub(crate) async fn run(exchanges: Arc<Exchanges>) {
         biased;
         () = send_changes => {}
         () = export => {}
+        () = Box::pin(exchanges.report_stopped()) => {}
     }
 }

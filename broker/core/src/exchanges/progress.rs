@@ -13,7 +13,7 @@ use crate::{
     metrics::exchanges::ExchangeMetrics,
 };
 
-/// Whether a copy was stored. It was not if its destination no longer exists.
+/// Whether a copy was stored. It was not if its destination no longer exists or was skipped.
 pub(super) type CopyResult = Result<bool, RequestError>;
 
 pub(super) struct Progress {

@@ -43,6 +43,7 @@ pub struct Publisher {
     /// The number of accepted messages.
     accepted: u64,
     is_told: bool,
+    skips_refusals: bool,
 }
 
 /// What a [`Publisher`] reports. Read or drop it, because events wait here without a limit.
@@ -71,6 +72,7 @@ impl Exchanges {
                 holder: Holder::default(),
                 accepted: 0,
                 is_told: true,
+                skips_refusals: false,
             },
             PublishEvents(events),
         )
@@ -84,7 +86,7 @@ impl Exchanges {
             let why = format!("cannot publish to the internal exchange {}", quoted(name));
             return Err(RequestError::new(ErrorCode::PermissionDenied, why));
         }
-        Ok(Some(message::with_envelope(message, |envelope| Target::routed(&table, name, envelope))))
+        Ok(Some(message::with_envelope(message, |envelope| self.sends.route(&table, name, envelope))))
     }
 }
 
@@ -96,6 +98,11 @@ impl Publisher {
     /// the messages that are unfinished when the publisher is dropped.
     pub fn set_told(&mut self, is_told: bool) {
         self.is_told = is_told;
+    }
+
+    /// Makes every destination that refuses a later message miss it, as if the exchange skipped refusals. That is counted and logged.
+    pub fn skip_refusals(&mut self) {
+        self.skips_refusals = true;
     }
 
     /// Notes that the publisher sends replies. A temporary queue that nobody reads then cannot block it for long.
@@ -136,8 +143,18 @@ impl Publisher {
             let bytes = record.memory() + hidden + traced;
             let memory = self.reserve(ctx, bytes + COPY_BYTES * destinations).await?;
             let sequence = self.lanes.progress.begin(targets.len(), memory);
-            let (is_told, trace) = (self.is_told, ctx.trace.clone());
-            let accepted = Accepted { sequence, record, bytes, hidden_keys, sender, hook, is_told, trace };
+            let (is_told, skips_refusals, trace) = (self.is_told, self.skips_refusals, ctx.trace.clone());
+            let accepted = Accepted {
+                sequence,
+                record,
+                bytes,
+                hidden_keys,
+                sender,
+                hook,
+                is_told,
+                skips_refusals,
+                trace,
+            };
             self.lanes.add(&Arc::new(accepted), targets);
             self.accepted = sequence;
             Ok(sequence)
@@ -196,11 +213,17 @@ impl Publisher {
         if !exchanges.metadata.may_route() {
             Box::pin(self.wait_for_session(ctx)).await?;
         }
-        if let Some(targets) = exchanges.route(name, message)? {
-            return Ok(targets);
+        let mut routed = exchanges.route(name, message)?;
+        if routed.is_none() {
+            Box::pin(exchanges.metadata.refresh_metadata(ctx)).await?;
+            routed = exchanges.route(name, message)?;
         }
-        Box::pin(exchanges.metadata.refresh_metadata(ctx)).await?;
-        exchanges.route(name, message)?.ok_or_else(|| unknown_exchange(name))
+        // A binding can be newer than this broker's copy of its owner's grants.
+        if routed.iter().flatten().filter_map(Target::stop).any(|why| why.code().retryable()) {
+            Box::pin(exchanges.catalog.access().refresh_users()).await?;
+            routed = exchanges.route(name, message)?;
+        }
+        routed.ok_or_else(|| unknown_exchange(name))
     }
 
     /// A bind does not wait for a broker that has lost its session, so this broker may be missing one.

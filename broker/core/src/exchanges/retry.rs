@@ -28,11 +28,54 @@ impl Sender {
     }
 }
 
+/// Whether the error is the destination's own refusal, which an exchange can skip. A failure of the cluster, or one that may have
+/// stored the copy, is not. A destination that is being read first gets a moment to make room, until `has_waited`.
+pub(super) fn is_refusal(error: &RequestError, has_waited: bool) -> bool {
+    use ErrorCode as C;
+    match Full::of(error) {
+        Some(Full::Length | Full::Unread | Full::State) => true,
+        Some(Full::Credit | Full::Memory) => has_waited,
+        None => {
+            error.is_read_only()
+                || error.is_over_limit()
+                || matches!(
+                    error.code(),
+                    C::PermissionDenied
+                        | C::MessageTooLarge
+                        | C::KeyRequired
+                        | C::InvalidArgument
+                        | C::UnknownTopic
+                        | C::TopicTombstoned
+                )
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use tidemill_types::Subcode;
 
     use super::*;
+
+    #[test]
+    fn only_what_a_destination_refuses_can_be_skipped() {
+        let code = |code| RequestError::new(code, "");
+        for (error, at_once_and_later) in [
+            (Full::State.error(String::new()), [true, true]),
+            (Full::Memory.error(String::new()), [false, true]),
+            (RequestError::read_only("write", "it is frozen"), [true, true]),
+            (code(ErrorCode::WrongState).with_subcode(Subcode::TOPIC_FULL), [true, true]),
+            (code(ErrorCode::DiskFull), [false, false]),
+            (code(ErrorCode::NoOwner), [false, false]),
+            (code(ErrorCode::OutcomeUnknown), [false, false]),
+        ] {
+            assert_eq!(
+                [false, true].map(|has_waited| is_refusal(&error, has_waited)),
+                at_once_and_later,
+                "{error:?}"
+            );
+        }
+    }
 
     #[test]
     fn a_client_that_is_not_told_waits_for_everything_that_passes() {

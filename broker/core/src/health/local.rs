@@ -80,7 +80,9 @@ fn of_dead_letters((queue, code): (GroupName, ErrorCode)) -> Finding {
         ErrorCode::UnknownTopic | ErrorCode::TopicTombstoned => "a destination's topic does not exist",
         ErrorCode::MessageTooLarge => "one is too large for its destination",
         ErrorCode::KeyRequired => "one has no key, and its destination is compacted",
-        ErrorCode::PermissionDenied => "they may not be written to a destination's topic",
+        ErrorCode::PermissionDenied => {
+            "an owner lacks a grant (see `tidemill user routes --stopped`), or they may not be written to a destination's topic"
+        }
         _ => "a destination refuses them",
     };
     let text = format!("has dead letters that cannot move: {why} ({code})");

@@ -16,6 +16,7 @@ pub(crate) struct ExchangeMetrics {
     pub(crate) copies: Counter,
     pub(crate) dropped: Counter,
     pub(crate) blocked: Gauge,
+    pub(crate) stopped: Gauge,
     pub(crate) dead_letters_unroutable: Counter,
     pub(crate) dead_letter_cycles: Counter,
 }
@@ -47,6 +48,11 @@ impl ExchangeMetrics {
         ] {
             r.register(name, help, counter.clone());
         }
+        r.register(
+            "routes_stopped",
+            "Bindings, alternates and dead-letter routes whose owner lacks a grant or was deleted",
+            self.stopped.clone(),
+        );
         r.register(
             "publishers_blocked",
             "Publishers that wait for memory, disk space or a session",

@@ -123,6 +123,7 @@ pub(crate) fn exchange(info: &ExchangeInfo) -> v1::Exchange {
         bindings: info.bindings as u64,
         version: record.version.0,
         created_ms: record.created_ms,
+        alternate_owner: info.alternate_owner.clone().map(super::owner),
     }
 }
 
@@ -145,6 +146,7 @@ pub(crate) fn binding_page(page: BindingPage, claimed_only: bool) -> v1::ListBin
     let bindings = selected.map(|record| v1::ListedBinding {
         binding: Some(v1::Binding::from(&*record.binding)),
         claim: record.claim.as_deref().map(v1::RoutingClaim::from),
+        owner: record.owner.clone().map(super::owner),
     });
     v1::ListBindingsResponse { bindings: bindings.collect(), next_page_token: page.next_page_token }
 }

@@ -35,3 +35,8 @@ pub(crate) fn count(n: impl TryInto<u32>) -> u32 {
 pub(crate) fn topic_id(id: u64) -> Option<tidemill_types::TopicId> {
     (id != 0).then_some(tidemill_types::TopicId(id))
 }
+
+fn owner(owner: tidemill_broker_core::api::OwnerInfo) -> tidemill_proto::v1::Owner {
+    let (user, stopped) = (owner.user.unwrap_or_default(), owner.stopped.unwrap_or_default());
+    tidemill_proto::v1::Owner { user, unowned: owner.unowned, stopped }
+}

@@ -103,7 +103,7 @@ pub(super) async fn unbind(
     let wanted = args.binding()?;
     let destination = Some(v1::Destination::from(&wanted.destination));
     let mut found = show::fetch_bindings(exchanges, wanted.source.to_string(), destination).await?;
-    found.retain(|(stored, _)| {
+    found.retain(|(stored, ..)| {
         all || stored.key == wanted.key && in_order(stored.filter.clone()) == wanted.filter
     });
     if found.is_empty() {
@@ -111,7 +111,7 @@ pub(super) async fn unbind(
     } else if all {
         confirm.ask(format!("this removes {} bindings of exchange {}", found.len(), wanted.source)).await?;
     }
-    for (binding, _) in &found {
+    for (binding, ..) in &found {
         exchanges.unbind(v1::Binding::from(binding)).await.map_err(|e| failed(&e))?;
         output::print(&format!("unbound: {binding}\n"))?;
     }

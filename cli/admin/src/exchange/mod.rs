@@ -14,6 +14,8 @@ use tidemill_cli_common::{
     table::Output,
 };
 use tidemill_client::{Client, Exchanges, v1};
+use tidemill_crd::exchange::OnRefusal;
+use tidemill_routing::ON_REFUSAL;
 
 use self::bind::{BindingArgs, DestinationArgs};
 use crate::confirm::{self, Confirm};
@@ -40,6 +42,9 @@ pub enum Request {
         /// Delete the exchange when its last binding is removed.
         #[arg(long)]
         auto_delete: bool,
+        /// When a destination refuses a message, for example because it is full: fail the publish, or skip that destination. [default: fail]
+        #[arg(long, value_name = "ACTION", value_parser = ["fail", "skip"])]
+        on_refusal: Option<String>,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
@@ -57,6 +62,9 @@ pub enum Request {
         /// Whether to accept only dead letters, and messages from other exchanges. [default: unchanged]
         #[arg(long, value_name = "BOOL")]
         internal: Option<bool>,
+        /// When a destination refuses a message, for example because it is full: fail the publish, or skip that destination. [default: unchanged]
+        #[arg(long, value_name = "ACTION", value_parser = ["fail", "skip"])]
+        on_refusal: Option<String>,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
@@ -158,7 +166,16 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
     }
     let exchanges = client.exchanges();
     match request {
-        Request::Create { name, kind, alternate, delay_header, internal, auto_delete, output } => {
+        Request::Create {
+            name,
+            kind,
+            alternate,
+            delay_header,
+            internal,
+            auto_delete,
+            on_refusal,
+            output,
+        } => {
             host.refuse("exchange create", "begin the name with")?;
             let (alternate, delay_header) = (alternate.unwrap_or_default(), delay_header.unwrap_or_default());
             let config = v1::ExchangeConfig {
@@ -167,7 +184,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
                 delay_header,
                 internal,
                 auto_delete,
-                ..Default::default()
+                settings: on_refusal.map(|action| (ON_REFUSAL.to_owned(), action)).into_iter().collect(),
             };
             let created = exchanges.create(&name, config).await.map_err(|e| failed(&e))?;
             if !created.created {
@@ -175,8 +192,8 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             }
             show::definition(output, &created.exchange.unwrap_or_default())
         }
-        Request::Alter { name, alternate, delay_header, internal, output } => {
-            if alternate.is_none() && delay_header.is_none() && internal.is_none() {
+        Request::Alter { name, alternate, delay_header, internal, on_refusal, output } => {
+            if alternate.is_none() && delay_header.is_none() && internal.is_none() && on_refusal.is_none() {
                 return Err(CliError::usage("exchange alter", "no change was given")
                     .help("`tidemill exchange alter --help` lists the options"));
             }
@@ -185,6 +202,9 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             config.alternate = alternate.unwrap_or(config.alternate);
             config.delay_header = delay_header.unwrap_or(config.delay_header);
             config.internal = internal.unwrap_or(config.internal);
+            if let Some(action) = on_refusal {
+                if action == "skip" { OnRefusal::Skip } else { OnRefusal::Fail }.store(&mut config);
+            }
             let (config, version) = (Some(config), Some(stored.version));
             let request =
                 v1::ApplyExchangeRequest { name: name.clone(), config, version, ..Default::default() };

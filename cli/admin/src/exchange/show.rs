@@ -6,18 +6,23 @@ use serde_json::{Value, json};
 use tidemill_cli_common::{
     connect::failed,
     error::CliError,
+    output,
     table::{self, Output, Row},
 };
 use tidemill_client::{ErrorCode, Exchanges, v1};
+use tidemill_crd::exchange::OnRefusal;
 use tidemill_types::{exchange::Binding, text::escape};
 
-use crate::declared_name::{self, DeclaredName};
+use crate::{
+    declared_name::{self, DeclaredName},
+    owner,
+};
 
 const HEADS: [&str; 4] = ["NAME", "TYPE", "BINDINGS", "ALTERNATE"];
 const BINDING_HEADS: [&str; 4] = ["EXCHANGE", "DESTINATION", "KEY", "HEADERS"];
 
-/// A binding, and the owner of its claim.
-pub(super) type Listed = (Binding, Option<String>);
+/// A binding, the object that claims it, and the user who set it up.
+pub(crate) type Listed = (Binding, Option<String>, Option<v1::Owner>);
 
 pub(super) fn decoded(message: v1::Binding) -> Result<Binding, CliError> {
     Binding::try_from(message).map_err(|e| {
@@ -26,7 +31,7 @@ pub(super) fn decoded(message: v1::Binding) -> Result<Binding, CliError> {
 }
 
 /// The bindings of `source`, or of all exchanges if it is empty.
-pub(super) async fn fetch_bindings(
+pub(crate) async fn fetch_bindings(
     exchanges: &Exchanges,
     source: String,
     destination: Option<v1::Destination>,
@@ -34,7 +39,11 @@ pub(super) async fn fetch_bindings(
     let request = v1::ListBindingsRequest { source, destination, ..Default::default() };
     let mut all = Vec::new();
     for listed in exchanges.bindings(request).await.map_err(|e| failed(&e))? {
-        all.push((decoded(listed.binding.unwrap_or_default())?, listed.claim.map(|claim| claim.owner)));
+        all.push((
+            decoded(listed.binding.unwrap_or_default())?,
+            listed.claim.map(|claim| claim.owner),
+            listed.owner,
+        ));
     }
     Ok(all)
 }
@@ -87,11 +96,13 @@ fn row(exchange: &v1::Exchange) -> Row {
             "delayHeader": (!config.delay_header.is_empty()).then_some(&config.delay_header),
             "internal": config.internal,
             "autoDelete": config.auto_delete,
+            "onRefusal": OnRefusal::of(&config).as_str(),
             "settings": config.settings.iter().collect::<BTreeMap<_, _>>(),
             "bindingCount": exchange.bindings,
             "claimedBy": owner,
         }),
     };
+    owner::add_to(&mut row.json, exchange.alternate_owner.as_ref());
     if let Some(declared) = declared {
         declared.add_to(&mut row.json);
     }
@@ -109,9 +120,18 @@ pub(super) fn binding_json(binding: &Binding) -> Value {
     })
 }
 
-fn binding_row((binding, owner): &Listed) -> Row {
+/// One line for each binding that is stopped.
+fn stopped(bindings: &[Listed]) -> impl Iterator<Item = String> {
+    let line = |(binding, _, owner): &Listed| {
+        Some(format!("binding {binding} is stopped: {}", owner::stopped(owner.as_ref())?))
+    };
+    bindings.iter().filter_map(line)
+}
+
+fn binding_row((binding, claim, owner): &Listed) -> Row {
     let mut json = binding_json(binding);
-    json["claimedBy"] = json!(owner);
+    json["claimedBy"] = json!(claim);
+    owner::add_to(&mut json, owner.as_ref());
     Row {
         name: binding.to_string(),
         columns: vec![
@@ -120,7 +140,7 @@ fn binding_row((binding, owner): &Listed) -> Row {
             or_dash(&binding.key),
             or_dash(&binding.filter.to_string()),
         ],
-        wide: vec![or_dash(owner.as_deref().unwrap_or_default())],
+        wide: vec![or_dash(claim.as_deref().unwrap_or_default())],
         json,
     }
 }
@@ -150,6 +170,7 @@ pub(super) fn list(
 }
 
 pub(super) fn bindings(form: Output, bindings: &[Listed]) -> Result<(), CliError> {
+    output::warn(stopped(bindings));
     table::print(form, &BINDING_HEADS, &["CLAIMED-BY"], bindings.iter().map(binding_row).collect())
 }
 
@@ -162,11 +183,12 @@ pub(crate) async fn describe(
     let config = exchange.config.clone().unwrap_or_default();
     let lines = [
         ("name", exchange.name.clone()),
-        ("type", config.kind),
+        ("type", config.kind.clone()),
         ("alternate", or_dash(&config.alternate)),
         ("delay header", or_dash(&config.delay_header)),
         ("internal", config.internal.to_string()),
         ("auto-delete", config.auto_delete.to_string()),
+        ("on refusal", OnRefusal::of(&config).as_str().to_owned()),
         ("claimed by", or_dash(exchange.claim.as_ref().map_or("", |claim| claim.owner.as_str()))),
         ("bindings", exchange.bindings.to_string()),
     ];
@@ -175,12 +197,14 @@ pub(crate) async fn describe(
     if let Some(declared) = declared(exchange) {
         text.push_str(&format!("declared as: {}\n", escape(&declared.text())));
     }
+    text.push_str(&owner::lines("alternate", exchange.alternate_owner.as_ref()));
     let bindings = fetch_bindings(exchanges, exchange.name.clone(), None).await?;
     let (columns, values): (Vec<_>, Vec<_>) =
         bindings.iter().map(binding_row).map(|row| (row.columns, row.json)).unzip();
     if !columns.is_empty() {
         text.push_str(&format!("\n{}", table::columns(&BINDING_HEADS, columns)));
     }
+    text.extend(stopped(&bindings).map(|line| format!("{}\n", escape(&line))));
     let mut value = row(exchange).json;
     value["bindings"] = Value::Array(values);
     table::object(form, &exchange.name, &text, &value)

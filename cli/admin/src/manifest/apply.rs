@@ -17,7 +17,7 @@ use super::{
     kind::Kind,
     mirrors, observe,
     read::{self, Manifest},
-    read_only,
+    read_only, take_over,
     topics::{self, Done},
     users, warnings,
 };
@@ -60,6 +60,9 @@ pub(super) async fn apply(
     done.extend(Box::pin(mirrors::apply(client, manifests, dry_run)).await?);
     done.extend(users::apply(client, manifests, dry_run).await?);
     Box::pin(bindings::apply(client, &mut done, dry_run)).await?;
+    if !dry_run {
+        Box::pin(take_over::apply(client, &done)).await?;
+    }
     print(&done, dry_run, form)?;
     note_paused(&done);
     refusals(&done, dry_run)

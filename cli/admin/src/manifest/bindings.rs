@@ -12,8 +12,10 @@ use super::{
     exchanges::refusal,
     kind::Kind,
     read::{Manifest, Object},
+    take_over,
     topics::Done,
 };
+use crate::owner;
 
 /// Bindings that a broker examines for one response.
 const PAGE: u32 = 10_000;
@@ -66,7 +68,21 @@ pub(super) async fn apply(
     for (index, desired) in owners {
         let (m, result) = &mut done[index];
         let stored = claimed.leading_to(desired.destination.kind(), desired.destination.name());
-        let Some(plan) = plan_bindings(&desired, &m.claim(), stored) else { continue };
+        let Some(plan) = plan_bindings(&desired, &m.claim(), stored) else {
+            let is_own =
+                |listed: &&v1::ListedBinding| listed.claim.as_ref().is_some_and(|claim| claim.uid == m.uid());
+            if !dry_run && stored.iter().filter(is_own).any(|listed| owner::is_vacant(listed.owner.as_ref()))
+            {
+                let request = v1::ApplyBindingsRequest {
+                    destination: Some((&desired.destination).into()),
+                    claim: Some((&m.claim()).into()),
+                    bindings: desired.bindings.iter().map(v1::Binding::from).collect(),
+                    dry_run,
+                };
+                take_over::unless_denied(client.exchanges().apply_bindings(request).await)?;
+            }
+            continue;
+        };
         // The cluster cannot try a binding while one of its ends is only planned.
         let is_planned = matches!(result, Done::Created | Done::Undeleted)
             || desired.bindings.iter().any(|binding| created.contains(binding.source.as_str()));

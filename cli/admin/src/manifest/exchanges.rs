@@ -11,7 +11,7 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, ClientError, ErrorCode, Exchanges, Subcode, v1};
 use tidemill_crd::{
     Exchange, Outcome,
-    exchange::{ExchangeDeletionPolicy, ExchangeType},
+    exchange::{ExchangeDeletionPolicy, ExchangeType, OnRefusal},
     plan::{self, Refusal, plan_exchange},
 };
 
@@ -210,6 +210,7 @@ fn manifest(exchange: &v1::Exchange) -> Value {
         ("alternate", !config.alternate.is_empty(), json!(config.alternate)),
         ("delayHeader", !config.delay_header.is_empty(), json!(config.delay_header)),
         ("internal", config.internal, json!(true)),
+        ("onRefusal", OnRefusal::of(&config) == OnRefusal::Skip, json!(OnRefusal::Skip)),
         ("adoption", exchange.claim.is_none(), json!("IfMatches")),
     ] {
         if is_set {

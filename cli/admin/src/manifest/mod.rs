@@ -19,6 +19,7 @@ mod observe;
 mod read;
 mod read_only;
 mod show;
+mod take_over;
 mod topics;
 mod users;
 mod warnings;

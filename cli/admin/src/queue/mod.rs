@@ -7,7 +7,7 @@ mod peek;
 mod receive;
 mod redrive;
 mod settings;
-mod show;
+pub(crate) mod show;
 pub(crate) mod state;
 mod work;
 

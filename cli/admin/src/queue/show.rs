@@ -33,7 +33,7 @@ fn or_none(text: &str) -> String {
 }
 
 /// Where its dead letters go.
-fn dead_letters(queue: &v1::Queue) -> String {
+pub(crate) fn dead_letters(queue: &v1::Queue) -> String {
     match queue.settings.get(DEAD_LETTER_EXCHANGE).map(String::as_str) {
         Some("") => "the default exchange".to_owned(),
         Some(exchange) => format!("exchange {exchange}"),
@@ -62,7 +62,7 @@ fn reasons(counts: &v1::QueueCounts) -> [(&'static str, &'static str, u64); 7] {
         ("expired", "expired", counts.dropped_expired),
         ("deliveryLimit", "at the delivery limit", counts.dropped_delivery_limit),
         ("rejected", "rejected", counts.dropped_rejected),
-        ("overflow", "over the length limit", counts.dropped_overflow),
+        ("overflow", "over the length limit, or missed from an exchange", counts.dropped_overflow),
         ("deleted", "deleted from the topic", counts.dropped_deleted),
         ("unreadable", "unreadable", counts.dropped_unreadable),
         ("unknown", "for an unknown reason", counts.dropped_unknown),
@@ -85,6 +85,7 @@ fn json_of(queue: &v1::Queue) -> Value {
     if let Some(declared) = declared(queue) {
         declared.add_to(&mut value);
     }
+    crate::owner::add_to(&mut value, queue.owner.as_ref());
     if let Some(counts) = &queue.counts {
         value["state"] = json!(super::state::of(queue));
         value["available"] = json!(counts.available + counts.unread);
@@ -214,6 +215,7 @@ pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Resul
     if let Some(declared) = declared(queue) {
         text.push_str(&format!("declared as: {}\n", escape(&declared.text())));
     }
+    text.push_str(&crate::owner::lines("dead-lettering", queue.owner.as_ref()));
     if queue.paused {
         text.push_str("paused: yes, it delivers nothing until `tidemill queue resume`\n");
     }

@@ -1,5 +1,6 @@
 //! `tidemill user` and `tidemill auth`.
 
+mod routes;
 mod settings;
 pub(crate) mod show;
 
@@ -73,6 +74,20 @@ pub enum UserCommand {
     Describe {
         /// User name.
         name: String,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// List bindings, alternates and dead-letter routes with their owners. A route is stopped while its owner lacks the grants to set it up.
+    Routes {
+        /// User name. Without it, the routes of all users are listed.
+        name: Option<String>,
+        /// List only the routes that are stopped.
+        #[arg(long)]
+        stopped: bool,
+        /// List only the routes without an owner, which no revocation stops.
+        #[arg(long, conflicts_with_all = ["name", "stopped"])]
+        unowned: bool,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
@@ -156,7 +171,11 @@ async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<()
             if removals.credential() == v1::CredentialAction::Remove {
                 confirm.ask(format!("this revokes the token and SQS secret key of user {name}")).await?;
             }
+            let loses_grant = before.grants.iter().any(|grant| !user.grants.contains(grant));
             let user = apply(user, removals.credential(), Some(before)).await?.user.unwrap_or_default();
+            if loses_grant {
+                Box::pin(routes::warn_of_stopped(&client, &name)).await;
+            }
             removals.still_allowed(&user).iter().for_each(|warning| output::note(warning));
             show::one(&user, output)
         }
@@ -174,6 +193,9 @@ async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<()
         UserCommand::Describe { name, output } => {
             show::one(&users.describe(&name).await.map_err(|e| failed(&e))?, output)
         }
+        UserCommand::Routes { name, stopped, unowned, output } => {
+            Box::pin(routes::list(&client, name.as_deref(), (stopped, unowned), output)).await
+        }
         UserCommand::Delete { name, yes } => {
             if !yes && confirm::is_interactive() {
                 describe(&name).await?;
@@ -186,6 +208,7 @@ async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<()
                 deleted = users.delete(&name, Some(claim.owner.as_str())).await;
             }
             deleted.map_err(|e| failed(&e))?;
+            Box::pin(routes::warn_of_stopped(&client, &name)).await;
             output::print(&format!("user {name} deleted\n"))
         }
     }

@@ -6,6 +6,6 @@ mod spec;
 mod status;
 mod validate;
 
-pub use spec::{Exchange, ExchangeDeletionPolicy, ExchangeSpec, ExchangeType};
+pub use spec::{Exchange, ExchangeDeletionPolicy, ExchangeSpec, ExchangeType, OnRefusal};
 pub use status::ExchangeStatus;
 pub use validate::validate;

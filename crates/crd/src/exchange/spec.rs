@@ -1,6 +1,7 @@
 //! The desired state of an Exchange.
 
 use serde::{Deserialize, Serialize};
+use tidemill_proto::v1;
 use tidemill_types::exchange::ExchangeKind;
 
 use super::ExchangeStatus;
@@ -69,6 +70,10 @@ pub struct ExchangeSpec {
     /// If true, clients cannot publish to the exchange. It gets only dead letters, and messages from other exchanges.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub internal: bool,
+    /// What happens when a destination refuses a message, for example because it is full or read-only. With Fail, the publisher
+    /// gets an error. With Skip, only that destination misses the message.
+    #[serde(default)]
+    pub on_refusal: OnRefusal,
     /// Messages that this exchange gets from other exchanges. Queues and topics list their own bindings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 1000)))]
@@ -112,6 +117,47 @@ impl ExchangeType {
             Self::Fanout => ExchangeKind::Fanout,
             Self::Topic => ExchangeKind::Topic,
             Self::Headers => ExchangeKind::Headers,
+        }
+    }
+}
+
+/// What happens when a destination refuses a message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
+pub enum OnRefusal {
+    /// The publisher gets an error.
+    #[default]
+    Fail,
+    /// Only that destination misses the message.
+    Skip,
+}
+
+impl OnRefusal {
+    const KEY: &str = "exchange.on.refusal";
+
+    /// The choice in an exchange's configuration.
+    #[must_use]
+    pub fn of(config: &v1::ExchangeConfig) -> Self {
+        if config.settings.get(Self::KEY).is_some_and(|value| value == "skip") {
+            Self::Skip
+        } else {
+            Self::Fail
+        }
+    }
+
+    /// Stores the choice, unless the configuration has it.
+    pub fn store(self, config: &mut v1::ExchangeConfig) {
+        if Self::of(config) != self {
+            config.settings.insert(Self::KEY.to_owned(), self.as_str().to_owned());
+        }
+    }
+
+    /// `fail` or `skip`.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Fail => "fail",
+            Self::Skip => "skip",
         }
     }
 }

@@ -3,7 +3,11 @@
 use tidemill_proto::v1;
 
 use super::{Claim, ClusterGate, is_former};
-use crate::{Exchange, Outcome, Verdict, exchange::validate, topic::Adoption};
+use crate::{
+    Exchange, Outcome, Verdict,
+    exchange::{OnRefusal, validate},
+    topic::Adoption,
+};
 
 /// The requests to send, in the order of the fields, and the verdict until they have succeeded.
 #[derive(Clone, Debug, PartialEq)]
@@ -53,13 +57,15 @@ pub fn exchange_ready(exchange: &Exchange) -> Verdict {
 /// What a spec has no field for keeps its stored value, so that clients can repeat the declaration that created the exchange.
 fn config(exchange: &Exchange, stored: v1::ExchangeConfig) -> v1::ExchangeConfig {
     let spec = &exchange.spec;
-    v1::ExchangeConfig {
+    let mut config = v1::ExchangeConfig {
         kind: spec.type_.kind().as_str().to_owned(),
         alternate: spec.alternate.clone().unwrap_or_default(),
         delay_header: spec.delay_header.clone().unwrap_or_default(),
         internal: spec.internal,
         ..stored
-    }
+    };
+    spec.on_refusal.store(&mut config);
+    config
 }
 
 fn differences(old: &v1::ExchangeConfig, new: &v1::ExchangeConfig) -> Vec<String> {
@@ -69,6 +75,7 @@ fn differences(old: &v1::ExchangeConfig, new: &v1::ExchangeConfig) -> Vec<String
             ("alternate", text(&config.alternate)),
             ("delayHeader", text(&config.delay_header)),
             ("internal", config.internal.to_string()),
+            ("onRefusal", format!("{:?}", OnRefusal::of(config))),
         ]
     };
     let changed = fields(old).into_iter().zip(fields(new)).filter(|(old, new)| old != new);

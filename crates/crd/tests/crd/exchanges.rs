@@ -43,6 +43,8 @@ fn rule_8_one_object_manages_an_exchange() {
     for (spec, holder, reason) in [
         (json!({}), Some(&own), "Ready"),
         (json!({"internal": true}), Some(&own), "Changing"),
+        (json!({"onRefusal": "Skip"}), Some(&own), "Changing"),
+        (json!({"onRefusal": "Fail"}), Some(&own), "Ready"),
         (json!({"type": "Topic"}), Some(&own), "InvalidSpec"),
         (json!({}), Some(&earlier), "Adopting"),
         (json!({"adoption": "Take"}), Some(&other), "Conflict"),
@@ -76,6 +78,7 @@ fn an_object_removes_only_the_bindings_that_it_has_claimed() {
     let listed = |key: &str, holder: &Claim| v1::ListedBinding {
         binding: desired(&[key]).bindings.first().map(v1::Binding::from),
         claim: Some(holder.into()),
+        owner: None,
     };
     let own = claim("1", "jobs");
     let stored = [listed("a", &own), listed("b", &claim("2", "other"))];

@@ -164,6 +164,10 @@ impl State {
     /// The new cluster's own users keep their names and identities. Claims stay: they name their owner, and
     /// the operator cannot adopt a user that has none.
     fn import_users(&mut self, from: &Users) {
+        // Owners refer to versions of the old table, and brokers wait until they have seen those.
+        if self.counters.feature_level >= tidemill_routing::OWNERS_LEVEL {
+            self.users.version = self.users.version.max(from.version);
+        }
         let taken: Vec<_> = self.users.records.iter().flat_map(|(_, user)| user.identities.clone()).collect();
         for (name, user) in from.records.iter() {
             if self.users.records.contains(name) || self.users.records.len() >= MAX_USERS {

@@ -1,6 +1,6 @@
 //! Adds, claims and removes bindings.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tidemill_types::exchange::{Binding, Destination};
@@ -52,9 +52,10 @@ impl State {
         out: &mut Vec<Change>,
     ) -> Result<RoutingDone, Rejection> {
         self.check_binding(binding)?;
+        let (stored, replaces) = (self.stored_form(binding), replaces.map(|old| self.stored_form(old)));
         let routing = &mut self.routing;
-        let is_new = !routing.bindings.contains(binding);
-        let replaced = replaces.filter(|old| *old != binding && routing.bindings.contains(*old));
+        let is_new = !routing.bindings.contains(&stored);
+        let replaced = replaces.as_ref().filter(|old| **old != stored && routing.bindings.contains(*old));
         if is_new && replaces.is_some() && replaced.is_none() {
             return Err(conflict("the binding to replace no longer exists"));
         }
@@ -63,8 +64,15 @@ impl State {
             routing.check_room(0, usize::from(replaced.is_none()), binding.size())?;
             routing.put_binding(binding, None, out);
         }
+        // Clients repeat the bindings that a manifest declares, and those must not come to depend on their grants.
+        let is_taken_over =
+            !is_new && routing.claim_of(&stored).is_none() && routing.take_over(&stored, binding, out);
         let Some(old) = replaced else {
-            return Ok(if is_new { RoutingDone::Created } else { RoutingDone::Unchanged });
+            return Ok(match (is_new, is_taken_over) {
+                (true, _) => RoutingDone::Created,
+                (false, true) => RoutingDone::Changed,
+                (false, false) => RoutingDone::Unchanged,
+            });
         };
         routing.remove_bindings(vec![old.clone()], out);
         Ok(RoutingDone::Changed)
@@ -84,9 +92,11 @@ impl State {
                 format_args!("at most {MAX_BATCH}, which all lead to {destination}"),
             ));
         }
-        let desired: BTreeSet<&Arc<Binding>> = bindings.iter().collect();
+        // The stored form of each binding, and the requested one.
+        let desired: BTreeMap<Arc<Binding>, &Arc<Binding>> =
+            bindings.iter().map(|binding| (self.stored_form(binding), binding)).collect();
         let (mut added, mut bytes) = (0, 0);
-        for &binding in &desired {
+        for binding in desired.keys() {
             self.check_binding(binding)?;
             match self.routing.bindings.get(binding) {
                 Some(Some(holder)) if !is_same_holder(holder, claim) => return Err(claimed(binding, holder)),
@@ -97,18 +107,25 @@ impl State {
         let routing = &mut self.routing;
         routing.check_room(0, added, bytes)?;
         let (events_before, shared) = (out.len(), Arc::new(claim.clone()));
-        for &binding in &desired {
+        for binding in desired.keys() {
             if routing.claim_of(binding) != Some(&shared) {
                 routing.put_binding(binding, Some(shared.clone()), out);
             }
         }
         let mut surplus = routing.incoming(destination);
         surplus.retain(|binding| {
-            !desired.contains(binding)
+            !desired.contains_key(binding)
                 && routing.claim_of(binding).is_some_and(|holder| is_same_holder(holder, claim))
         });
         routing.remove_bindings(surplus, out);
-        Ok(if out.len() > events_before { RoutingDone::Changed } else { RoutingDone::Unchanged })
+        // A manifest does not name an owner, so a new one is no difference from it.
+        let done = if out.len() > events_before { RoutingDone::Changed } else { RoutingDone::Unchanged };
+        for (stored, requested) in &desired {
+            if routing.bindings.contains(stored) {
+                routing.take_over(stored, requested, out);
+            }
+        }
+        Ok(done)
     }
 }
 

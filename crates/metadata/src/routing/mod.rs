@@ -2,6 +2,7 @@
 
 mod bindings;
 mod exchanges;
+mod owners;
 mod removal;
 
 use std::sync::Arc;
@@ -171,7 +172,7 @@ impl State {
             }
             RoutingChange::ReleaseExchange { name, uid } => Ok(self.routing.release_exchange(name, uid, out)),
             RoutingChange::Bind { binding, replaces } => self.bind(binding, replaces.as_ref(), out),
-            RoutingChange::Unbind(binding) => self.routing.unbind(binding, out),
+            RoutingChange::Unbind(binding) => self.routing.unbind(&self.stored_form(binding), out),
             RoutingChange::ApplyBindings { destination, claim, bindings } => {
                 self.apply_bindings(destination, claim, bindings, out)
             }

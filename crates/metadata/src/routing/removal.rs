@@ -48,7 +48,7 @@ impl Routing {
     }
 
     /// Returns whether the binding existed.
-    fn forget(&mut self, binding: &Arc<Binding>) -> bool {
+    pub(super) fn forget(&mut self, binding: &Arc<Binding>) -> bool {
         let existed = self.bindings.remove(binding).is_some();
         if existed {
             self.by_destination.remove(&(binding.destination.clone(), binding.clone()));

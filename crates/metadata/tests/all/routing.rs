@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tidemill_metadata::State;
+use tidemill_routing::{owner_in, with_owner};
 use tidemill_types::exchange::*;
 use tidemill_types::meta::RoutingDone::{Changed, Created, Deleted, Unchanged};
 use tidemill_types::meta::{
@@ -350,4 +351,57 @@ fn of_a_bind_and_a_change_of_the_first_topic_the_later_one_fails() {
     assert_eq!(done(&mut c, vec![bind_queue("q", "t"), apply_to_queue("q", "t")]), [Created, Changed]);
     assert_invalid(&c.no(session, configure("q,t")), "queue.topics");
     c.ok(session, configure("t"));
+}
+
+#[test]
+fn a_binding_exists_once_whoever_owns_it() {
+    let mut c = Cluster::controlled();
+    let owned = |key: &str, owner: &str| Arc::new(with_owner(&binding("x", topic(), key), Some(owner)));
+    let bind_as = |owner: &str| RoutingChange::Bind { binding: owned("k", owner), replaces: None };
+    let owners = |c: &Cluster| -> Vec<String> {
+        let owner = |event| match event {
+            RoutingEvent::Binding(record) => {
+                Some(owner_in(&record.binding.arguments).unwrap_or("none").to_owned())
+            }
+            _ => None,
+        };
+        c.state.routing_events().filter_map(owner).collect()
+    };
+    let changes = vec![
+        declare("x", true),
+        bind("x", topic(), "k"),
+        bind_as("a/1/1"),
+        bind_as("a/1/2"),
+        bind("x", topic(), "k"),
+    ];
+    assert_eq!(done(&mut c, changes), [Created, Created, Changed, Unchanged, Unchanged]);
+    assert_eq!(owners(&c), ["a/1/1"]);
+
+    // A binding with a further argument is another one.
+    let arguments = [("z", "")].into_iter().collect();
+    let other = Arc::new(Binding { arguments, ..Binding::clone(&binding("x", topic(), "k")) });
+    let changes = vec![RoutingChange::Bind { binding: other.clone(), replaces: None }, bind_as("a/2/3")];
+    assert_eq!(done(&mut c, changes), [Created, Changed]);
+    assert_eq!(owners(&c), ["none", "a/2/3"]);
+
+    // Only its claim takes a claimed binding over, and that is no change.
+    let apply_as = |owner: &str| RoutingChange::ApplyBindings {
+        destination: topic(),
+        claim: claim(1),
+        bindings: vec![owned("k", owner)],
+    };
+    let changes = vec![RoutingChange::Unbind(other), apply_as("b"), apply_as("c"), bind_as("d")];
+    assert_eq!(done(&mut c, changes), [Deleted, Changed, Unchanged, Unchanged]);
+    assert_eq!(
+        (records(&c.state), owners(&c)),
+        (vec!["x".to_owned(), "x>t:k*".to_owned()], vec!["c".to_owned()])
+    );
+
+    let changes = vec![
+        RoutingChange::ReleaseBindings { destination: topic(), uid: claim(1).uid },
+        RoutingChange::Bind { binding: owned("new", "e"), replaces: Some(binding("x", topic(), "k")) },
+        RoutingChange::Unbind(binding("x", topic(), "new")),
+    ];
+    assert_eq!(done(&mut c, changes), [Changed, Changed, Deleted]);
+    assert_eq!(records(&c.state), Vec::<String>::new());
 }

@@ -93,6 +93,8 @@ pub const CLOSING_IF_EMPTY: &str = "internal.closing.if.empty";
 pub const PAUSED: &str = "internal.paused";
 /// A topic, or a prefix followed by `*`, that dead letters for the default exchange may reach under another queue's name.
 pub const DEAD_LETTER_REACH: &str = "internal.dead.letter.reach";
+/// The user who set up where the queue's dead letters come from and go to. Needs feature level 16.
+pub const OWNER: &str = "internal.owner";
 /// `true` if a member's subscription created the queue. Its readers may then add topics.
 pub const SUBSCRIBED: &str = "internal.subscribed";
 /// `true` if a topic had already lost its first records when the queue got it.

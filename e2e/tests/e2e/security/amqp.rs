@@ -204,3 +204,41 @@ async fn a_publisher_over_its_quota_is_blocked_until_it_is_within_it() -> Result
     assert_eq!(responses, ["connection.blocked", "basic.ack", "connection.unblocked"]);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_shared_exchange_skips_a_full_queue_and_declarations_take_stopped_routes_over() -> Result<()> {
+    let (secure, address) = start(Vec::new())?;
+    let declare = |token: &str| -> Result<()> {
+        let mut client = Client::new(tls_stream(address, &secure.ca_file())?);
+        assert_eq!(client.log_in("app", Some(token), "/")?, OPEN);
+        let arguments = Table::default().with("x-on-refusal", "skip").with("alternate-exchange", "rest");
+        let exchange = ExchangeDeclare {
+            exchange: "shared".into(),
+            kind: "fanout".into(),
+            arguments,
+            ..Default::default()
+        };
+        assert_eq!(client.call(1, exchange)?, "exchange.declare-ok");
+        let full = Table::default().with("x-max-length", 0_i32).with("x-overflow", "reject-publish");
+        for (name, arguments) in
+            [("full", full), ("jobs", Table::default().with("x-dead-letter-exchange", "rest"))]
+        {
+            let queue = QueueDeclare { queue: name.into(), durable: true, arguments, ..Default::default() };
+            assert_eq!(client.call(1, queue)?, "queue.declare-ok");
+            let binding = QueueBind { queue: name.into(), exchange: "shared".into(), ..Default::default() };
+            assert_eq!(client.call(1, binding)?, "queue.bind-ok");
+        }
+        assert_eq!(client.call(1, ConfirmSelect::default())?, "confirm.select-ok");
+        assert_eq!(client.publish("shared", 1)?, "basic.ack");
+        Ok(())
+    };
+    let cli = |args: &[&str]| anyhow::Ok(secure.cli(&secure.admin, args, b"")?.ok()?.stdout);
+    let stopped = || anyhow::Ok(cli(&["user", "routes", "--stopped", "-o", "name"])?.lines().count());
+    for _ in 0..2 {
+        declare(&secure.user("app", &["all:queue:*", "all:exchange:*"]).await?)?;
+        assert_eq!(stopped()?, 0);
+        cli(&["user", "delete", "app", "--yes"])?;
+        assert_eq!(stopped()?, 4);
+    }
+    Ok(())
+}

@@ -6,6 +6,7 @@ mod client;
 mod grants;
 mod management;
 mod quotas;
+mod revocation;
 mod rules;
 mod tokens;
 mod transport;

@@ -201,7 +201,11 @@ fn exchange<'a>(
         let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
         let topology = Topology { broker: call.broker, vhost, ctx: &ctx };
         let is_created = topology.declare_exchange(method).await?;
-        let mut imported = Imported::new(is_created, &method.arguments, &[&[ALTERNATE, "x-delayed-type"]]);
+        let mut imported = Imported::new(
+            is_created,
+            &method.arguments,
+            &[&[ALTERNATE, "x-delayed-type", crate::arguments::ON_REFUSAL_ARGUMENT]],
+        );
         imported.changed = differences::common(vhost, &method.exchange, method.durable);
         // A declaration needs only the type of an exchange that a resource manages.
         if let Some(current) = call.broker.exchanges().find_exchange(&ctx, &vhost.exchange(&method.exchange))

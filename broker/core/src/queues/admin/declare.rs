@@ -1,10 +1,10 @@
-//! Declares a queue of either kind. Repeating a declaration asks the queue's coordinator, and never the quorum.
+//! Declares a queue of either kind. Repeating a declaration asks the queue's coordinator, and the quorum only to take the queue over.
 
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
 use tidemill_auth::credential;
-use tidemill_queue::{Filter, Sharing, keys};
+use tidemill_queue::{Filter, Options, Sharing, keys};
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Settings};
 
 use super::{QueueAdmin, stored::exists};
@@ -197,6 +197,10 @@ impl QueueAdmin {
                 return Err(locked(queue.name(), &format!("{what}, unlike this declaration")));
             }
             compare(queue.name(), current, &declared.settings)?;
+            let options = Options::stored(&declared.settings);
+            if options.has_dead_letters() && self.catalog.needs_new_owner(&queue) {
+                self.configs.take_over(ctx, queue.name()).await?;
+            }
         }
         Ok(queue.state(ctx, &self.catalog, &inspected, false))
     }
@@ -222,6 +226,7 @@ impl QueueAdmin {
         let mut config = GroupConfig { mode: GroupMode::Queue, settings, ..GroupConfig::default() };
         authorize_config(ctx, name, None, &config)?;
         self.catalog.mark_reach(ctx, None, &mut config);
+        self.catalog.mark_owner(ctx, name, None, &mut config).await?;
         self.configs.check_dead_letter_compaction(None, &config)?;
         if let Some(dead) = config.settings.get(keys::DEAD_LETTER_TOPIC) {
             self.metadata.existing_topic(ctx, keys::DEAD_LETTER_TOPIC, dead).await?;

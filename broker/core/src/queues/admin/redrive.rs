@@ -1,7 +1,7 @@
 //! Starts, runs, lists and cancels redrive tasks.
 //!
-//! A task runs on the broker that started it. It acts as the user that started it, and stops when that user's credentials
-//! expire or it loses any access.
+//! A task runs on the broker that started it. It acts as the user that started it: it waits while that user lacks a grant
+//! that it has lost, and fails when the user is deleted.
 
 use std::{sync::Arc, time::Duration};
 
@@ -32,6 +32,10 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(28);
 const BROKER_STOPPED: &str =
     "The broker that ran the task stopped. Start another task to move the remaining messages.";
+const USER_DELETED: &str =
+    "The user that started the task was deleted. Start another task to move the remaining messages.";
+/// How often a task that waits for a grant tries again.
+const GRANT_INTERVAL: Duration = Duration::from_secs(5);
 const NO_QUEUE: &str = "The specified queue does not exist.";
 
 impl QueueAdmin {
@@ -107,7 +111,8 @@ impl QueueAdmin {
             // The task outlives the request's connection.
             let mut ctx = ctx.clone();
             ctx.holder = None;
-            let job = Job { admin: self.clone(), ctx, source, destination, tokens };
+            let owner = self.catalog.access().owner_for(&ctx);
+            let job = Job { admin: self.clone(), ctx, owner, source, destination, tokens };
             tokio::spawn(job.run(task.clone()));
             Ok(task)
         })
@@ -162,6 +167,7 @@ fn check_destination(
 struct Job {
     admin: Arc<QueueAdmin>,
     ctx: RequestContext,
+    owner: Option<String>,
     source: QueueInfo,
     destination: Option<String>,
     tokens: StopTokens,
@@ -208,22 +214,48 @@ impl Job {
             }
             self.report(&mut task).await
         };
-        tokio::select! {
-            biased;
-            reason = self.ctx.principal.ended() => {
-                tracing::info!(%reason, queue = self.source.name, "a move task stopped with its user's access");
-            }
-            ended = self.tokens.stopped.run_until_cancelled(work) => {
-                if let Some(Err(Failure(error))) = ended {
-                    tracing::warn!(%error, queue = self.source.name, "cannot record the end of a redrive task");
-                }
-            }
+        if let Some(Err(Failure(error))) = self.tokens.stopped.run_until_cancelled(work).await {
+            tracing::warn!(%error, queue = self.source.name, "cannot record the end of a redrive task");
         }
+    }
+
+    /// Moves up to `max` messages as the task's user. Returns `None` after a denial, once it is worth trying again.
+    async fn step(&self, task: &mut RedriveTask, max: u64) -> Result<Option<u64>, Failure> {
+        let (access, name) = (self.admin.catalog.access(), &self.source.name);
+        let Some(principal) = access.renew(&self.ctx, self.owner.as_deref()) else {
+            tracing::info!(queue = name, "a move task stopped with its user's access");
+            return Err(Failure(USER_DELETED.to_owned()));
+        };
+        let ctx = RequestContext { principal, ..self.fresh() };
+        let denial = match self.admin.redrive_queue(&ctx, name, self.destination.as_deref(), Some(max)).await
+        {
+            Ok(moved) => {
+                task.failure = None;
+                return Ok(Some(moved));
+            }
+            Err(e) if matches!(e.code(), ErrorCode::PermissionDenied | ErrorCode::AuthenticationExpired) => e,
+            Err(e) => return Err(e.into()),
+        };
+        // The queue's coordinator may have seen a revocation first.
+        access.refresh_users().await?;
+        // A user that has lost no access since the start never had the grant.
+        if !self.ctx.principal.is_revoked() {
+            return Err(denial.into());
+        }
+        if denial.code() == ErrorCode::PermissionDenied {
+            if task.failure.is_none() {
+                tracing::warn!(error = %denial, queue = name, "a move task waits for a grant that its user has lost");
+            }
+            task.failure = Some(format!("The task waits until its user has the grant again: {denial}"));
+            self.report(task).await?;
+            self.tokens.drain.run_until_cancelled(tokio::time::sleep(GRANT_INTERVAL)).await;
+        }
+        Ok(None)
     }
 
     /// Returns the final status, or `None` if the queue was deleted.
     async fn work(&self, task: &mut RedriveTask) -> Result<Option<RedriveStatus>, Failure> {
-        let (name, destination) = (&self.source.name, self.destination.as_deref());
+        let name = &self.source.name;
         let (mut reported, mut stalled) = (Instant::now(), false);
         loop {
             let began = Instant::now();
@@ -236,7 +268,10 @@ impl Job {
             }
             let moved = match task.total.saturating_sub(task.moved).min(task.rate.unwrap_or(STEP).into()) {
                 0 => 0,
-                step => self.admin.redrive_queue(&self.fresh(), name, destination, Some(step)).await?,
+                max => match Box::pin(self.step(task, max)).await? {
+                    Some(moved) => moved,
+                    None => continue,
+                },
             };
             task.moved += moved;
             if task.moved >= task.total {
@@ -283,8 +318,8 @@ impl Job {
         Ok(())
     }
 
-    /// The context of the request that started the task, with a new deadline.
+    /// A context for the task's own bookkeeping, which continues whatever happens to its user.
     fn fresh(&self) -> RequestContext {
-        self.ctx.with_deadline(Deadline::within(REQUEST_TIMEOUT))
+        self.ctx.elevated().with_deadline(Deadline::within(REQUEST_TIMEOUT))
     }
 }

@@ -197,6 +197,9 @@ impl QueueAdmin {
                 }
             }
             self.metadata.refresh_metadata(ctx).await?;
+            if old.is_some() {
+                self.configs.take_over(ctx, &name).await?;
+            }
             Ok((self.catalog.stored_definition(&name)?, false))
         })
     }
@@ -257,6 +260,10 @@ impl QueueAdmin {
                 }
             }
             self.metadata.refresh_metadata(ctx).await?;
+            let destinations = [keys::DEAD_LETTER_TOPIC, keys::DEAD_LETTER_EXCHANGE, keys::DEAD_LETTER_KEY];
+            if changes.iter().any(|(key, value)| value.is_some() && destinations.contains(&key.as_str())) {
+                self.configs.take_over(ctx, &name).await?;
+            }
             let queue = self.catalog.definition(&name)?;
             self.sends.fix_start(ctx, &queue).await?;
             Ok(queue.info_for(ctx, &self.catalog))

@@ -140,6 +140,7 @@ impl Definition {
             version: self.record.version,
             created_ms: created_ms.unwrap_or(0),
             paused: is_paused(&self.record),
+            owner: None,
         }
     }
 }

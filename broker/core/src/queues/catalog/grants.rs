@@ -141,13 +141,17 @@ fn authorize_dead_letter_exchange(ctx: &RequestContext, options: &Options) -> Re
     if !exchange.is_empty() {
         return authorize(ctx, Permission::Write, Resource::Exchange(exchange));
     }
+    authorize_or_manage(ctx, Permission::Write, Resource::Topic(&default_exchange_queues(options)))
+}
+
+/// The name that a grant must match for the dead letters to use the default exchange.
+pub(super) fn default_exchange_queues(options: &Options) -> String {
     let namespace = options.dead_letter_namespace.as_deref().unwrap_or_default();
-    let queues = match &options.dead_letter_key {
+    match &options.dead_letter_key {
         Some(key) => dead_letter_queue(options, key),
         // No exact grant has an asterisk, so only a grant on the whole prefix matches this.
         None => format!("{}*", tidemill_routing::namespace_prefix(namespace)),
-    };
-    authorize_or_manage(ctx, Permission::Write, Resource::Topic(&queues))
+    }
 }
 
 /// [`authorize_sources`], `describe` on the topics that the change removes, and `write` or `manage` on the dead-letter topic if

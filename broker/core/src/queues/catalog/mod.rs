@@ -6,6 +6,7 @@ pub(super) mod grants;
 mod levels;
 mod lookup;
 mod mirrored;
+mod owner;
 mod reach;
 mod read_only;
 pub(super) mod redact;
@@ -28,11 +29,12 @@ use tidemill_runtime::Opaque;
 
 use self::command::QueueChanges;
 use super::hosted::{messages::TemporaryPools, table::HostedQueues};
-use crate::{metadata::Metadata, node::Node, quorum::Batches, routing::Router};
+use crate::{access::Access, metadata::Metadata, node::Node, quorum::Batches, routing::Router};
 
 /// The definitions of stored and temporary queues, and the commands that change them in the metadata.
 pub struct Catalog {
     node: Arc<Node>,
+    access: Arc<Access>,
     metadata: Arc<Metadata>,
     router: Arc<Router>,
     hosted: Opaque<HostedQueues>,
@@ -46,7 +48,12 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, router: Arc<Router>) -> Self {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        router: Arc<Router>,
+        access: Arc<Access>,
+    ) -> Self {
         let (changes, changes_task) = Batches::new(metadata.client().clone());
         Self {
             hosted: Opaque::new(HostedQueues::new(TemporaryPools::of(node.pools()))),
@@ -55,9 +62,15 @@ impl Catalog {
             tally_level: AtomicBool::new(false),
             requests: AtomicU64::new(0),
             node,
+            access,
             metadata,
             router,
         }
+    }
+
+    /// The users, whose grants the owners of queues and bindings depend on.
+    pub(crate) fn access(&self) -> &Access {
+        &self.access
     }
 
     /// The temporary queues on this broker.

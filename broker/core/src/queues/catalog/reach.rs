@@ -29,30 +29,36 @@ fn covers(reach: &str, topic: &str) -> bool {
     reach.strip_suffix('*').map_or(reach == topic, |prefix| topic.starts_with(prefix))
 }
 
-fn is_same_route(old: &Options, new: &Options) -> bool {
+pub(super) fn is_same_route(old: &Options, new: &Options) -> bool {
     old.dead_letter_exchange == new.dead_letter_exchange
         && old.dead_letter_key == new.dead_letter_key
         && old.dead_letter_namespace == new.dead_letter_namespace
         && old.topics == new.topics
 }
 
-impl Definition {
-    /// Checks that the default exchange may write this queue's dead letters for the queue `target` to `topic`.
-    pub(in crate::queues) fn check_reach(&self, target: &str, topic: &str) -> Result<(), RequestError> {
-        let reach = self.record.config.settings.get(keys::DEAD_LETTER_REACH);
-        if topic == target || reach.is_some_and(|reach| covers(reach, topic)) {
+impl Catalog {
+    /// Checks that the default exchange may write the dead letters of `queue` for the queue `target` to `topic`.
+    pub(in crate::queues) fn check_reach(
+        &self,
+        queue: &Definition,
+        target: &str,
+        topic: &str,
+    ) -> Result<(), RequestError> {
+        let reach = queue.record.config.settings.get(keys::DEAD_LETTER_REACH);
+        if topic == target {
             return Ok(());
+        }
+        if reach.is_some_and(|reach| covers(reach, topic)) {
+            return self.check_dead_letter_topic_owner(queue, topic);
         }
         let why = format!(
             "queue {target} stores its messages in topic {topic}, which the dead letters of queue {} are not authorized for. \
              Set a dead-letter exchange that is bound to that queue",
-            self.name()
+            queue.name()
         );
         Err(RequestError::new(ErrorCode::PermissionDenied, why))
     }
-}
 
-impl Catalog {
     /// Stores the reach in `config`, unless the route is that of `old`.
     pub(in crate::queues) fn mark_reach(
         &self,

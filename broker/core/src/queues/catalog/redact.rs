@@ -50,7 +50,7 @@ pub(in crate::queues) fn redact(ctx: &RequestContext, group: &GroupName, setting
 impl Definition {
     /// As [`Self::info`], with only what the caller may see.
     pub(in crate::queues) fn info_for(&self, ctx: &RequestContext, catalog: &Catalog) -> QueueInfo {
-        let mut info = self.info(catalog);
+        let mut info = QueueInfo { owner: catalog.describe_queue_owner(ctx, self), ..self.info(catalog) };
         if !ctx.principal.is_user() {
             return info;
         }

@@ -18,10 +18,9 @@ use crate::{
 const PREFIX: &str = "sqs.move.task.";
 /// The id of the task that was cancelled last.
 pub(in crate::queues) const CANCEL: &str = "sqs.move.cancel";
-/// A task that has not reported for this long has lost its broker or its rights. One step takes at most three request timeouts.
+/// A task that has not reported for this long has lost its broker. One step takes at most three request timeouts.
 const LOST_AFTER_MS: i64 = 120_000;
-const LOST: &str = "The broker that ran the task stopped, or the access of the user that started it changed or expired. \
-                    Start another task to move the remaining messages.";
+const LOST: &str = "The broker that ran the task stopped. Start another task to move the remaining messages.";
 
 impl RedriveStatus {
     pub(in crate::queues) fn is_active(self) -> bool {

@@ -78,6 +78,7 @@ impl GroupConfigs {
             self.catalog.mark_trimmed(name, old_options, config);
             self.catalog.mark_newest(name, old_options, config);
             self.catalog.mark_reach(ctx, old_options, config);
+            self.catalog.mark_owner(ctx, name, old_options, config).await?;
             self.catalog.mark_read_only(ctx, name, old.map(|old| &*old.record), config).await?;
             Ok(affects_messages)
         })

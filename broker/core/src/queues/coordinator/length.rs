@@ -60,9 +60,9 @@ impl Coordinator {
         measured.await
     }
 
-    /// Counts messages as dropped that a queue, which this broker coordinates, had no room for.
+    /// Counts messages as dropped that a queue, which this broker coordinates, has refused or missed.
     pub(in crate::queues) async fn count_refused(
-        &self,
+        self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
         messages: u64,
@@ -71,9 +71,18 @@ impl Coordinator {
         if activity.handle.disks_are_full() {
             return Err(disk_full(name));
         }
-        let counted = activity.apply(ctx.deadline, move |machine, name, _| {
-            (Changes { records: machine.store.count_refused(&name, messages), ..Changes::default() }, ())
-        });
-        counted.await
+        let count = || {
+            activity.apply(ctx.deadline, move |machine, name, _| {
+                let records = machine.store.count_refused(&name, messages);
+                let is_counted = !records.is_empty();
+                (Changes { records, ..Changes::default() }, is_counted)
+            })
+        };
+        if !count().await? {
+            // A queue has no counts until it has opened a partition.
+            Box::pin(self.caught_up(ctx, &activity, FAR_BEHIND)).await?;
+            count().await?;
+        }
+        Ok(())
     }
 }

@@ -12,6 +12,7 @@ use tidemill_types::{SessionId, Settings};
 
 use super::Coordinator;
 use crate::{
+    access::Access,
     admin::Admin,
     api::Record,
     coordinator::{
@@ -103,7 +104,8 @@ fn coordinator(temporary: Handle<QueueMachine>) -> Coordinator {
         router.clone(),
         groups.clone(),
     ));
-    let catalog = Arc::new(Catalog::new(node.clone(), metadata.clone(), router.clone()));
+    let access = Arc::new(Access::new(node.config(), &node.metrics().access).unwrap());
+    let catalog = Arc::new(Catalog::new(node.clone(), metadata.clone(), router.clone(), access));
     let calls = Arc::new(QueueCalls::new(
         node.clone(),
         metadata.clone(),

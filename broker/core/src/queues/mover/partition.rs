@@ -178,7 +178,10 @@ impl PartitionMover<'_> {
                 self.mover.metadata.live_topic_name(topic).ok_or_else(deleted)?
             }
             _ => match &self.queue.options.dead_letter_topic {
-                Some(name) => name.to_string(),
+                Some(name) => {
+                    self.mover.catalog.check_dead_letter_owner(self.queue)?;
+                    name.to_string()
+                }
                 None => return Ok(None),
             },
         };

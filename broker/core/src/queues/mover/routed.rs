@@ -26,7 +26,10 @@ use crate::{
     queues::{
         catalog::definition::dead_letter_queue,
         records::encoded_size,
-        sends::copies::{Sink, Target, Writer},
+        sends::{
+            copies::{Sink, Target, Writer},
+            routes::Missed,
+        },
         step::step_context,
     },
 };
@@ -57,6 +60,7 @@ struct Round {
     /// The messages that have no stored destination.
     without_move: Vec<u64>,
     cycles: u64,
+    missed: Missed,
 }
 
 impl PartitionMover<'_> {
@@ -77,7 +81,8 @@ impl PartitionMover<'_> {
         pending: &'b [Pending],
     ) -> BoxFuture<'b, Result<Option<(u64, RequestError)>, RequestError>> {
         Box::pin(async move {
-            let Round { mut plan, others, without_move, cycles } = self.plan_round(ctx, pending).await?;
+            let Round { mut plan, others, without_move, cycles, missed } =
+                self.plan_round(ctx, pending).await?;
             // Two temporary queues that send each other their dead letters would wait for each other.
             let holds_up_others = others.len() > 1 || plan.target.is_some() || self.queue.is_temporary();
             let (mut waiting, mut stored) = (others.into_values(), BTreeSet::new());
@@ -104,6 +109,7 @@ impl PartitionMover<'_> {
             }
             metrics.dead_letters_unroutable.inc_by(unroutable);
             metrics.dead_letter_cycles.inc_by(cycles);
+            self.mover.sends.report_missed(missed).await;
             let blocked = plan.blocked.take();
             self.execute(ctx, plan).await?;
             Ok(blocked)
@@ -124,16 +130,17 @@ impl PartitionMover<'_> {
                 round.plan.discard.push(message.offset);
                 continue;
             };
-            let (mut copies, cycles) = match self.copies(ctx, self.letter(&stored, message), &mut sinks).await
-            {
-                Ok(found) => found,
-                Err(error) if read_bytes == 0 && !error.code().retryable() => {
-                    round.plan.blocked = Some((message.offset, error));
-                    continue;
-                }
-                Err(error) if read_bytes == 0 => return Err(error),
-                Err(_) => break,
-            };
+            let mut stopped = Vec::new();
+            let (mut copies, cycles) =
+                match self.copies(ctx, self.letter(&stored, message), &mut sinks, &mut stopped).await {
+                    Ok(found) => found,
+                    Err(error) if read_bytes == 0 && !error.code().retryable() => {
+                        round.plan.blocked = Some((message.offset, error));
+                        continue;
+                    }
+                    Err(error) if read_bytes == 0 => return Err(error),
+                    Err(_) => break,
+                };
             // The offset and time within the batch take up to 16 more bytes.
             let size = copies.first().map_or(0, |copy| encoded_size(&copy.record)) + 16;
             if read_bytes > 0 && read_bytes + size * copies.len() > MAX_READ_BYTES {
@@ -159,6 +166,7 @@ impl PartitionMover<'_> {
                 None => round.without_move.push(message.offset),
             }
             round.cycles += cycles;
+            round.missed.add(&stopped);
             for Addressed { sink, partition, record } in copies {
                 round
                     .others
@@ -172,16 +180,29 @@ impl PartitionMover<'_> {
     }
 
     /// The copies of a letter, and how many were left out to end a cycle. It fails if one of them cannot be stored, so that the
-    /// others are not written again and again.
+    /// others are not written again and again. The targets that stopped bindings lead to are added to `stopped`.
     async fn copies(
         &self,
         ctx: &RequestContext,
         letter: Letter,
         sinks: &mut Sinks,
+        stopped: &mut Vec<Target>,
     ) -> Result<(Vec<Addressed>, u64), RequestError> {
         let (mut copies, mut cycles) = (Vec::new(), 0);
+        self.mover.catalog.check_dead_letter_owner(self.queue)?;
         let mut targets = VecDeque::from(self.targets(&letter));
+        // A letter that only stopped bindings lead to waits for them, instead of being dropped.
+        let has_open = targets.iter().any(|target| target.stop().is_none());
+        if let Some(why) =
+            targets.iter().filter_map(Target::stop).find(|why| !has_open || why.code().retryable())
+        {
+            return Err(why.clone());
+        }
         while let Some(target) = targets.pop_front() {
+            if target.stop().is_some() {
+                stopped.push(target);
+                continue;
+            }
             let destination = target.destination();
             if !sinks.contains_key(destination) {
                 sinks.insert(
@@ -199,7 +220,7 @@ impl PartitionMover<'_> {
                 continue;
             }
             if target.route().is_none() {
-                self.queue.check_reach(destination.name(), &sink.topic.name)?;
+                self.mover.catalog.check_reach(self.queue, destination.name(), &sink.topic.name)?;
             }
             let (record, hidden_keys) = (letter.record.clone(), letter.hidden_keys.as_ref());
             let record =
@@ -220,7 +241,7 @@ impl PartitionMover<'_> {
         let keys: Vec<&[u8]> = letter.keys.iter().map(|key| &key[..]).collect();
         let headers: Vec<_> =
             letter.record.headers.iter().map(|h| (h.key.as_str(), h.value.as_deref())).collect();
-        Target::routed(
+        self.mover.sends.route(
             &self.mover.metadata.mirror().table(),
             exchange,
             &Envelope { keys: &keys, headers: &headers },
@@ -288,7 +309,7 @@ impl PartitionMover<'_> {
     ) -> Result<Record, RequestError> {
         let letter = self.letter(stored, message);
         let plain = letter.record.clone();
-        match self.copies(ctx, letter, &mut Sinks::new()).await {
+        match self.copies(ctx, letter, &mut Sinks::new(), &mut Vec::new()).await {
             Ok((copies, _)) => {
                 let same = copies.into_iter().find(|copy| copy.partition.topic == target.topic);
                 Ok(same.map_or(plain, |copy| copy.record))

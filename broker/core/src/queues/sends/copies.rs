@@ -1,16 +1,12 @@
 //! Finds the queues and topics that a routed message reaches, and stores its copies there. Publishers and dead letters share it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use tidemill_meta_client::MetaTable;
 use tidemill_queue::{MAX_DELAY_MS, keys};
 use tidemill_record::HEADER_BYTES;
-use tidemill_routing::{Envelope, Route};
+use tidemill_routing::Route;
 use tidemill_types::{ErrorCode, GroupName, exchange::Destination};
 
 use super::{Sends, checks::marks_messages, send::max_message_bytes};
@@ -39,28 +35,41 @@ pub(crate) enum Target {
     Bound(Route, u64, Vec<(Route, u64)>),
     /// The default exchange leads to whichever queue has the name.
     Named(Destination),
+    /// It misses the message, because a binding or an alternate on the way there is stopped. The error says why.
+    Stopped(Destination, RequestError),
 }
 
 impl Target {
     pub(crate) fn destination(&self) -> &Destination {
         match self {
             Self::Bound(route, ..) => &route.binding.destination,
-            Self::Named(destination) => destination,
+            Self::Named(destination) | Self::Stopped(destination, _) => destination,
         }
     }
 
     pub(crate) fn route(&self) -> Option<&Route> {
         match self {
             Self::Bound(route, ..) => Some(route),
-            Self::Named(_) => None,
+            Self::Named(_) | Self::Stopped(..) => None,
         }
+    }
+
+    /// Why it is stopped, if it is. After a retryable error, the users must be read again to be sure.
+    pub(crate) fn stop(&self) -> Option<&RequestError> {
+        if let Self::Stopped(_, why) = self { Some(why) } else { None }
+    }
+
+    /// Whether all destinations that share this copy may miss it if they refuse it.
+    pub(crate) fn is_optional(&self) -> bool {
+        let Self::Bound(route, _, others) = self else { return false };
+        route.is_optional && others.iter().all(|(other, _)| other.is_optional)
     }
 
     /// The number of destinations that get this copy.
     pub(crate) fn destinations(&self) -> usize {
         match self {
             Self::Bound(_, _, others) => 1 + others.len(),
-            Self::Named(_) => 1,
+            Self::Named(_) | Self::Stopped(..) => 1,
         }
     }
 
@@ -76,44 +85,6 @@ impl Target {
         let names: BTreeSet<GroupName> = names.filter_map(|name| GroupName::new(name).ok()).collect();
         names.into_iter().map(|name| Self::Named(Destination::Queue(name))).collect()
     }
-
-    /// The targets of a message that enters `exchange`. Destinations that share a topic share one copy.
-    pub(crate) fn routed(table: &MetaTable, exchange: &str, envelope: &Envelope<'_>) -> Vec<Self> {
-        let Some(exchange) = table.routing().exchange(exchange) else { return Vec::new() };
-        let routes = table.routing().route(exchange, envelope);
-        let mut targets: Vec<Self> = Vec::with_capacity(routes.len());
-        let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
-        let is_only = routes.len() == 1;
-        for route in routes {
-            let Some((id, topic)) = identify(table, &route.binding.destination) else { continue };
-            let end = targets.len();
-            let position =
-                topic.filter(|_| !is_only).map_or(end, |topic| *positions.entry(topic).or_insert(end));
-            if let Some(Self::Bound(_, _, others)) = targets.get_mut(position) {
-                others.push((route, id));
-            } else {
-                targets.push(Self::Bound(route, id, Vec::new()));
-            }
-        }
-        targets
-    }
-}
-
-/// The ID of a destination, and the topic that its copies are written to.
-fn identify<'a>(table: &'a MetaTable, destination: &Destination) -> Option<(u64, Option<&'a str>)> {
-    match destination {
-        Destination::Queue(name) => match table.group(name) {
-            Some(queue) => {
-                let topics = queue.config.settings.get(keys::TOPICS).unwrap_or(queue.name.as_str());
-                Some((queue.queue_id(), topics.split(',').next()))
-            }
-            None => Some((table.temporary_queue(name)?.queue_id(), None)),
-        },
-        Destination::Topic(name) => {
-            table.topic_by_name(name).map(|topic| (topic.id.0, Some(topic.name.as_str())))
-        }
-        Destination::Exchange(_) => None,
-    }
 }
 
 /// Who has a copy stored.
@@ -121,7 +92,7 @@ fn identify<'a>(table: &'a MetaTable, destination: &Destination) -> Option<(u64,
 pub(crate) enum Writer<'a> {
     /// A client that names the queue, and needs the grants of a send.
     Sender(&'a RequestContext),
-    /// A binding, which was authorized when it was created.
+    /// A binding, whose owner has the grants.
     Binding,
     /// A queue that has given the message up.
     DeadLetter,
@@ -142,6 +113,7 @@ impl Sink {
                 *id == self.queue.as_ref().map_or(self.topic.id.0, |queue| queue.options.id)
             }
             Target::Named(_) => true,
+            Target::Stopped(..) => false,
         }
     }
 
@@ -381,7 +353,11 @@ mod tests {
     fn a_shared_copy_passes_to_each_destination_in_turn() {
         let route = |name: &str| {
             let queue = Destination::Queue(GroupName::new(name).unwrap());
-            Route { binding: Arc::new(Binding::new(ExchangeName::new("x").unwrap(), queue)), delay_ms: 0 }
+            Route {
+                binding: Arc::new(Binding::new(ExchangeName::new("x").unwrap(), queue)),
+                delay_ms: 0,
+                is_optional: false,
+            }
         };
         let mut next = Some(Target::Bound(route("a"), 1, vec![(route("b"), 2), (route("c"), 3)]));
         let mut seen = Vec::new();

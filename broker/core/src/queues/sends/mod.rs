@@ -7,6 +7,7 @@ mod dedup;
 mod dropped;
 mod length;
 mod put;
+pub(super) mod routes;
 mod send;
 mod start;
 mod storage;

@@ -8,10 +8,7 @@ use tidemill_broker_core::{
     api::exchanges::{ExchangeName, ExchangeRecord, PublishEvent, PublishOutcome},
     quoted,
 };
-use tidemill_types::{
-    Subcode,
-    user::{Permission, ResourceKind},
-};
+use tidemill_types::user::{Permission, ResourceKind};
 
 use super::{arn, attributes::max_message_bytes, message::Message, topics};
 use crate::{
@@ -66,6 +63,8 @@ async fn find(call: &Call, name: &ExchangeName) -> Result<Arc<ExchangeRecord>> {
 async fn publish(call: &Call, topic: &ExchangeName, messages: Vec<Result<Message>>) -> Vec<Result<Value>> {
     let (mut publisher, mut events) = call.broker.exchanges().publisher();
     publisher.set_told(false);
+    // As in SNS, one subscriber does not fail the request. The SDK would retry, and duplicate the other copies.
+    publisher.skip_refusals();
     let mut accepted = Vec::new();
     for message in messages {
         accepted.push(match message.map(|message| message.encode(call, topic)) {
@@ -100,8 +99,6 @@ async fn stored(call: &Call, events: &mut PublishEvents, number: u64) -> Result<
         {
             return match outcome {
                 PublishOutcome::Confirmed | PublishOutcome::Unroutable => Ok(()),
-                // As in SNS, a full subscriber does not fail the request. The SDK would retry, and duplicate the other copies.
-                PublishOutcome::Refused(error) if error.has_subcode(Subcode::QUEUE_FULL) => Ok(()),
                 PublishOutcome::Refused(error) => Err(error.into()),
             };
         }

@@ -125,7 +125,7 @@ pub(super) async fn list(call: &Call, params: &mut Params) -> Result<Value> {
 }
 
 pub(super) async fn get_attributes(call: &Call, params: &mut Params) -> Result<Value> {
-    let ExchangeInfo { record, bindings } = find(call, &arn::topic(params, "TopicArn")?).await?;
+    let ExchangeInfo { record, bindings, .. } = find(call, &arn::topic(params, "TopicArn")?).await?;
     let mut all = Value::Object(attributes::of_topic(&record.config.settings));
     all["TopicArn"] = call.endpoint.topic_arn(record.name.as_str()).into();
     all["Owner"] = ACCOUNT.into();

@@ -1,0 +1,70 @@
+//! Authorizes the alternate of an exchange, and records its owner. An alternate gets the exchange's messages, so it needs the grants
+//! of a binding.
+
+use tidemill_routing::{Hop, Owner, owner_in, set_owner};
+use tidemill_types::{
+    ErrorCode,
+    exchange::{ExchangeConfig, ExchangeName, ExchangeRecord},
+    meta::{Adoption, RoutingChange},
+};
+
+use super::Exchanges;
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize},
+    error::RequestError,
+    queues::Sends,
+};
+
+impl Exchanges {
+    /// Authorizes `config`, which replaces `old`, and adds the owner of its alternate. An alternate that stays keeps its owner.
+    pub(super) async fn with_alternate_owner(
+        &self,
+        ctx: &RequestContext,
+        name: &ExchangeName,
+        old: Option<&ExchangeRecord>,
+        config: &ExchangeConfig,
+    ) -> Result<ExchangeConfig, RequestError> {
+        let mut config = config.clone();
+        let Some(alternate) = &config.alternate else { return Ok(config) };
+        if let Some(old) = old.filter(|old| old.config.alternate == config.alternate) {
+            set_owner(&mut config.settings, owner_in(&old.config.settings));
+            return Ok(config);
+        }
+        authorize(ctx, Permission::Read, Resource::Exchange(name.as_str()))?;
+        authorize(ctx, Permission::Write, Resource::Exchange(alternate.as_str()))?;
+        set_owner(&mut config.settings, self.catalog.new_owner(ctx).await?.as_deref());
+        Ok(config)
+    }
+
+    /// Whether a repeated declaration takes the alternate over. Clients declare often, so they do not take it from each other, or
+    /// from a manifest that works.
+    pub(super) fn needs_new_owner(&self, stored: &ExchangeRecord) -> bool {
+        let checked = self.sends.check_hop(&self.metadata.mirror().table(), Hop::Alternate(stored));
+        (stored.claim.is_none() || checked.is_err())
+            && self.catalog.is_vacant(owner_in(&stored.config.settings), &checked)
+    }
+
+    /// Makes the caller the owner of the alternate, if it has the grants to set it. Call it for a request that repeats that.
+    pub(super) async fn take_over(
+        &self,
+        ctx: &RequestContext,
+        stored: &ExchangeRecord,
+    ) -> Result<(), RequestError> {
+        let name = &stored.name;
+        if !stored.config.alternate.as_ref().is_some_and(|to| ctx.meets(&Sends::alternate_needs(name, to))) {
+            return Ok(());
+        }
+        let old = owner_in(&stored.config.settings).map(Owner::parse);
+        let is_other = |new: &String| old.is_none_or(|old| !old.is_same_user(Owner::parse(new)));
+        let Some(owner) = self.catalog.new_owner(ctx).await?.filter(is_other) else { return Ok(()) };
+        let mut config = stored.config.clone();
+        set_owner(&mut config.settings, Some(&owner));
+        let (claim, adoption, version) = (stored.claim.clone(), Adoption::Fail, Some(stored.version));
+        let change = RoutingChange::ApplyExchange { name: name.clone(), config, claim, adoption, version };
+        match self.change(ctx, &format!("take over the alternate of exchange {name}"), change, false).await {
+            // Another request has changed the exchange since, and counts as the later one.
+            Err(error) if error.code() == ErrorCode::Conflict => Ok(()),
+            result => result.map(drop),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Routes a message through the bindings and alternates whose owners still have the grants to set them up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidemill_meta_client::MetaTable;
+use tidemill_queue::keys;
+use tidemill_routing::{Envelope, Hop, Route, owner_in};
+use tidemill_types::exchange::{Destination, ExchangeName};
+
+use super::{Sends, copies::Target};
+use crate::{
+    access::{Need, Permission, Resource, Stop},
+    error::RequestError,
+    names::without_secret,
+};
+
+/// The ID of a destination, and the topic that its copies are written to.
+fn identify<'a>(table: &'a MetaTable, destination: &Destination) -> Option<(u64, Option<&'a str>)> {
+    match destination {
+        Destination::Queue(name) => match table.group(name) {
+            Some(queue) => {
+                let topics = queue.config.settings.get(keys::TOPICS).unwrap_or(queue.name.as_str());
+                Some((queue.queue_id(), topics.split(',').next()))
+            }
+            None => Some((table.temporary_queue(name)?.queue_id(), None)),
+        },
+        Destination::Topic(name) => {
+            table.topic_by_name(name).map(|topic| (topic.id.0, Some(topic.name.as_str())))
+        }
+        Destination::Exchange(_) => None,
+    }
+}
+
+fn topic_of<'a>(table: &'a MetaTable, destination: &Destination) -> Option<&'a str> {
+    identify(table, destination)?.1
+}
+
+/// Destinations that share a topic share one copy.
+fn targets(table: &MetaTable, routes: Vec<Route>) -> Vec<Target> {
+    let mut targets: Vec<Target> = Vec::with_capacity(routes.len());
+    let mut positions: BTreeMap<&str, usize> = BTreeMap::new();
+    let is_only = routes.len() == 1;
+    for route in routes {
+        let Some((id, topic)) = identify(table, &route.binding.destination) else { continue };
+        let end = targets.len();
+        let position = topic.filter(|_| !is_only).map_or(end, |topic| *positions.entry(topic).or_insert(end));
+        if let Some(Target::Bound(_, _, others)) = targets.get_mut(position) {
+            others.push((route, id));
+        } else {
+            targets.push(Target::Bound(route, id, Vec::new()));
+        }
+    }
+    targets
+}
+
+/// How many messages each destination has missed because of a stopped binding or alternate, and why.
+#[derive(Default)]
+pub(in crate::queues) struct Missed(BTreeMap<Destination, (u64, RequestError)>);
+
+impl Missed {
+    /// Counts one message for each of these targets that is stopped.
+    pub(in crate::queues) fn add(&mut self, targets: &[Target]) {
+        for target in targets {
+            if let Some(why) = target.stop() {
+                self.0.entry(target.destination().clone()).or_insert_with(|| (0, why.clone())).0 += 1;
+            }
+        }
+    }
+}
+
+impl Sends {
+    /// Counts and logs what each destination has missed.
+    pub(in crate::queues) async fn report_missed(&self, missed: Missed) {
+        for (destination, (messages, why)) in missed.0 {
+            let queue = if let Destination::Queue(name) = &destination { Some(name) } else { None };
+            self.report_dropped(queue, messages, &why).await;
+        }
+    }
+
+    /// Checks that the owner of a binding or an alternate could still set it up. The grants mirror those of the requests.
+    pub(crate) fn check_hop(&self, table: &MetaTable, hop: Hop<'_>) -> Result<(), Stop> {
+        let access = self.catalog.access();
+        match hop {
+            Hop::Binding(binding) => {
+                let owner @ Some(_) = owner_in(&binding.arguments) else { return Ok(()) };
+                let source = Need::read(Resource::Exchange(binding.source.as_str()));
+                let name = binding.destination.name();
+                match &binding.destination {
+                    Destination::Queue(_) => {
+                        let topic = Resource::Topic(topic_of(table, &binding.destination).unwrap_or(name));
+                        let group = Need(&[Permission::Describe], Resource::Group(name));
+                        access.check_owner(owner, &[source, Need::write_or_manage(topic), group])
+                    }
+                    Destination::Topic(_) => {
+                        access.check_owner(owner, &[source, Need::write_or_manage(Resource::Topic(name))])
+                    }
+                    Destination::Exchange(_) => {
+                        access.check_owner(owner, &[source, Need::write_or_manage(Resource::Exchange(name))])
+                    }
+                }
+            }
+            Hop::Alternate(exchange) => {
+                let Some(alternate) = &exchange.config.alternate else { return Ok(()) };
+                let needs = Self::alternate_needs(&exchange.name, alternate);
+                access.check_owner(owner_in(&exchange.config.settings), &needs)
+            }
+        }
+    }
+
+    /// The grants that it takes to give an exchange an alternate.
+    pub(crate) fn alternate_needs<'a>(
+        exchange: &'a ExchangeName,
+        alternate: &'a ExchangeName,
+    ) -> [Need<'a>; 3] {
+        let own = Resource::Exchange(exchange.as_str());
+        [
+            Need::read(own),
+            Need::write(Resource::Exchange(alternate.as_str())),
+            Need(&[Permission::Manage], own),
+        ]
+    }
+
+    /// As [`Self::check_hop`], with an error that names the hop.
+    pub(crate) fn require_hop(&self, table: &MetaTable, hop: Hop<'_>) -> Result<(), RequestError> {
+        self.check_hop(table, hop).map_err(|stop| match hop {
+            Hop::Binding(binding) => {
+                let (kind, name) = (binding.destination.kind(), without_secret(binding.destination.name()));
+                stop.error(format_args!("the binding from exchange {} to {kind} {name}", binding.source))
+            }
+            Hop::Alternate(exchange) => {
+                stop.error(format_args!("the alternate of exchange {}", exchange.name))
+            }
+        })
+    }
+
+    /// The targets of a message that enters `exchange`. It is routed as if the stopped bindings and alternates did not exist.
+    /// Each destination that misses it for that reason follows as a [`Target::Stopped`].
+    pub(crate) fn route(&self, table: &MetaTable, exchange: &str, envelope: &Envelope<'_>) -> Vec<Target> {
+        let Some(exchange) = table.routing().exchange(exchange) else { return Vec::new() };
+        // By the destination of the binding. `None` stands for the hops to other exchanges.
+        let mut stops: BTreeMap<Option<Destination>, RequestError> = BTreeMap::new();
+        let open = table.routing().route_where(exchange, envelope, &mut |hop| {
+            let Err(why) = self.require_hop(table, hop) else { return true };
+            let destination = match hop {
+                Hop::Binding(binding) => Some(&binding.destination),
+                Hop::Alternate(_) => None,
+            };
+            let key = destination.filter(|to| !matches!(to, Destination::Exchange(_))).cloned();
+            if why.code().retryable() || !stops.contains_key(&key) {
+                stops.insert(key, why);
+            }
+            false
+        });
+        if stops.is_empty() {
+            return targets(table, open);
+        }
+        let reached: BTreeSet<&Destination> = open.iter().map(|route| &route.binding.destination).collect();
+        let written: BTreeSet<&str> = reached.iter().filter_map(|to| topic_of(table, to)).collect();
+        let mut missed = Vec::new();
+        for route in table.routing().route(exchange, envelope) {
+            let to = &route.binding.destination;
+            if !reached.contains(to) && topic_of(table, to).is_none_or(|topic| !written.contains(topic)) {
+                let why = stops.get(&Some(to.clone())).or_else(|| stops.get(&None));
+                missed.extend(why.map(|why| Target::Stopped(to.clone(), why.clone())));
+            }
+        }
+        let mut all = targets(table, open);
+        all.extend(missed);
+        all
+    }
+}

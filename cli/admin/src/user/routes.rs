@@ -1,0 +1,105 @@
+//! `tidemill user routes`: everything that moves messages on a user's behalf.
+
+use serde_json::{Value, json};
+use tidemill_cli_common::{
+    connect::failed,
+    error::CliError,
+    output,
+    table::{self, Output, Row},
+};
+use tidemill_client::{Client, ErrorCode, v1};
+
+use crate::{exchange::show as exchanges, owner, queue};
+
+/// A binding, an alternate or a queue's dead-lettering.
+struct Route {
+    kind: &'static str,
+    from: String,
+    to: String,
+    /// For a binding, its key and its conditions on headers.
+    matching: String,
+    owner: v1::Owner,
+}
+
+impl Route {
+    fn row(&self) -> Row {
+        let Self { kind, from, to, matching, owner } = self;
+        let (user, stopped) = (owner::user(Some(owner)), owner::stopped(Some(owner)));
+        let shown = if owner.unowned { "none" } else { user.unwrap_or("another user") };
+        let state = stopped.map_or_else(|| "working".to_owned(), |why| format!("stopped: {why}"));
+        let mut json: Value = json!({"kind": kind, "from": from, "to": to, "unowned": owner.unowned});
+        json["matching"] = json!(Some(matching).filter(|text| !text.is_empty()));
+        owner::add_to(&mut json, Some(owner));
+        Row {
+            name: format!("{from} -> {to}"),
+            columns: vec![(*kind).to_owned(), from.clone(), to.clone(), shown.to_owned(), state],
+            wide: vec![if matching.is_empty() { "-".to_owned() } else { matching.clone() }],
+            json,
+        }
+    }
+}
+
+/// All that the caller may describe. There are none while authentication is off.
+async fn fetch(client: &Client) -> Result<Vec<Route>, CliError> {
+    let mut routes = Vec::new();
+    let mut add = |kind, from, to, matching, owner: Option<v1::Owner>| {
+        routes.extend(owner.map(|owner| Route { kind, from, to, matching, owner }));
+    };
+    for queue in queue::state::all(client).await.map_err(|e| failed(&e))? {
+        let to = match queue.dead_letter_topic.as_str() {
+            "" => queue::show::dead_letters(&queue),
+            topic => format!("topic {topic}"),
+        };
+        add("dead-letter", format!("queue {}", queue.name), to, String::new(), queue.owner);
+    }
+    let listed = match client.exchanges().list().await {
+        // Brokers without the service have no exchanges.
+        Err(e) if e.code == Some(ErrorCode::Unsupported) => return Ok(routes),
+        listed => listed.map_err(|e| failed(&e))?,
+    };
+    for exchange in listed {
+        let to = format!("exchange {}", exchange.config.unwrap_or_default().alternate);
+        add("alternate", format!("exchange {}", exchange.name), to, String::new(), exchange.alternate_owner);
+    }
+    for (binding, _, owner) in exchanges::fetch_bindings(&client.exchanges(), String::new(), None).await? {
+        let matching = format!("{} {}", binding.key, binding.filter).trim().to_owned();
+        add(
+            "binding",
+            format!("exchange {}", binding.source),
+            binding.destination.to_string(),
+            matching,
+            owner,
+        );
+    }
+    Ok(routes)
+}
+
+/// Prints the routes that pass all the given filters.
+pub(super) async fn list(
+    client: &Client,
+    user: Option<&str>,
+    (stopped, unowned): (bool, bool),
+    form: Output,
+) -> Result<(), CliError> {
+    let is_listed = |Route { owner, .. }: &&Route| {
+        user.is_none_or(|user| owner.user == user)
+            && (!stopped || !owner.stopped.is_empty())
+            && (!unowned || owner.unowned)
+    };
+    let rows = fetch(client).await?.iter().filter(is_listed).map(Route::row).collect();
+    table::print(form, &["KIND", "FROM", "TO", "OWNER", "STATE"], &["MATCHING"], rows)
+}
+
+/// Warns if a change of the user has left some of its routes stopped.
+pub(super) async fn warn_of_stopped(client: &Client, user: &str) {
+    let is_stopped = |route: &&Route| route.owner.user == user && !route.owner.stopped.is_empty();
+    output::warn(match fetch(client).await.map(|routes| routes.iter().filter(is_stopped).count()) {
+        Ok(0) => None,
+        Ok(count) => Some(format!(
+            "{count} of the routes that user {user} has set up are stopped; `tidemill user routes {user} --stopped` lists them"
+        )),
+        Err(_) => {
+            Some(format!("cannot check for stopped routes; run `tidemill user routes {user} --stopped`"))
+        }
+    });
+}
