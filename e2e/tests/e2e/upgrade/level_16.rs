@@ -1,0 +1,162 @@
+//! Data in the formats of feature level 16 opens whole: the owners of bindings, alternates and dead-letter routes, exchanges that
+//! skip refusals, the attribute bits of records, and the first keys of dead letters.
+//! Routes from earlier levels have no owner, and keep working.
+//!
+//! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use serde_json::json;
+use tidemill_e2e::security::SecureCluster;
+use tokio::runtime::Runtime;
+
+use super::{
+    fixture::{
+        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options, options_with,
+    },
+    level_11::Set,
+};
+
+const FIXTURE: Fixture = Fixture(16);
+const GRANTS: &str = "--allow all:queue:@* --allow all:exchange:@*";
+
+/// It is too long for the history of a dead letter, so it gets a header of its own.
+fn long_key() -> String {
+    "k".repeat(300)
+}
+
+fn check_metadata_snapshot(data: &Path) -> Result<()> {
+    let owner = format!("{IN_SNAPSHOT}-team/");
+    check_first_set_is_in_snapshot(data, [&owner, "internal.owner", "\u{10FFFF}owner", "exchange.on.refusal"])
+}
+
+/// The routes that pass these filters and start in the set, with `@` for its prefix.
+fn routes(set: &Set<'_>, filters: &str) -> Result<Vec<String>> {
+    let all = set.run(&format!("user routes {filters} -o name"))?.replace(&format!("{}-", set.prefix), "@");
+    Ok(all.lines().filter(|route| route.contains(" @")).map(str::to_owned).collect())
+}
+
+/// It changes nothing.
+fn check_owners(set: &Set<'_>) -> Result<()> {
+    let of_team = [
+        "queue @jobs -> topic @dead",
+        "exchange @events -> exchange @rest",
+        "exchange @events -> queue @jobs",
+    ];
+    assert_eq!(routes(set, "@team")?, of_team);
+    assert!(routes(set, "admin")?.contains(&"exchange @events -> queue @full".to_owned()));
+    assert_eq!(routes(set, "--stopped")?, ["exchange @events -> queue @orphan"]);
+    assert_eq!(set.json("exchange describe @events")?["bindingCount"], 3);
+    Ok(())
+}
+
+/// A client's copy of a broker's header hides nothing, and a dead letter knows the key that it was sent with.
+fn check_headers(set: &Set<'_>) -> Result<()> {
+    assert_eq!(set.run("consume @forwarded --until-end")?, "message\n");
+    set.run("queue redrive @rejected")?;
+    assert_eq!(set.json("queue receive @keyed --wait 30s")?["key"], long_key());
+    Ok(())
+}
+
+#[test]
+fn data_of_feature_level_16_opens_whole() -> Result<()> {
+    let mut secure = FIXTURE.open_secure(options())?;
+    check_metadata_snapshot(&secure.cluster.data())?;
+    secure.cluster.up()?;
+    for prefix in [IN_SNAPSHOT, IN_LOG] {
+        let set = Set { secure: &secure, prefix };
+        check_owners(&set)?;
+        set.run("exchange publish @events message")?;
+        assert_eq!(set.counts("@jobs")?, "accepted=1 available=1");
+        for missed in ["@full", "@orphan"] {
+            assert_eq!(set.counts(missed)?, "accepted=1 dropped=1 overflow=1", "{missed}");
+        }
+        set.run("user delete @team --yes")?;
+        assert_eq!(routes(&set, "--stopped")?.len(), 4);
+    }
+    for prefix in [IN_SNAPSHOT, IN_LOG] {
+        check_headers(&Set { secure: &secure, prefix })?;
+    }
+    secure.cluster.kill_all()
+}
+
+#[test]
+fn routes_of_an_earlier_level_are_listed_and_work_without_an_owner() -> Result<()> {
+    let mut secure = Fixture(13).open_secure(options())?;
+    secure.cluster.up()?;
+    let set = Set { secure: &secure, prefix: IN_LOG };
+    let before = routes(&set, "--unowned")?;
+    let binding = "exchange @unrouted -> queue @other".to_owned();
+    for route in ["queue @short -> exchange @unrouted", "exchange @events -> exchange @unrouted", &binding] {
+        assert!(before.iter().any(|listed| listed == route), "{route} is not in {before:?}");
+    }
+    set.run("exchange publish @events message")?;
+    assert_eq!(set.counts("@other")?, "accepted=2 available=2");
+
+    set.run("exchange bind @unrouted --queue @other")?;
+    let described = set.json("exchange describe @unrouted")?;
+    let bindings = described["bindings"].as_array().context("no bindings")?;
+    assert_eq!(bindings.iter().map(|binding| &binding["owner"]).collect::<Vec<_>>(), [&json!("admin")]);
+    assert!(!routes(&set, "--unowned")?.contains(&binding));
+    secure.cluster.kill_all()
+}
+
+fn record_owners(set: &Set<'_>) -> Result<()> {
+    let create = |user: &str| set.run(&format!("user create {user} {GRANTS} -o token"));
+    let (team, gone) = (create("@team")?, create("@gone")?);
+    for line in [
+        "exchange create @events --type fanout --alternate @rest --on-refusal skip",
+        "queue create @jobs --dead-letter @dead",
+        "queue create @full --max-length 0 --set queue.overflow=reject-publish",
+        "queue create @orphan",
+        "exchange bind @events --queue @jobs",
+        "exchange bind @events --queue @full",
+        "exchange bind @events --queue @dead",
+    ] {
+        set.run_as(team.trim(), line, "")?;
+    }
+    // Both commands find a binding that has another owner.
+    set.run("exchange bind @events --queue @full")?;
+    set.run("exchange unbind @events --queue @dead")?;
+    set.run_as(gone.trim(), "exchange bind @events --queue @orphan", "")?;
+    set.run("user delete @gone --yes")?;
+    create("@gone")?;
+    check_owners(set)
+}
+
+fn record_headers(set: &Set<'_>) -> Result<()> {
+    set.create_topic("@forwarded")?;
+    set.write("produce @forwarded --header tidemill-redrive-to=1", 1)?;
+    set.run("queue create @rejected")?;
+    set.run("exchange create @rejected")?;
+    set.run("exchange bind @rejected --queue @rejected --key dead")?;
+    set.create("@keyed", " --dead-letter-exchange @rejected --dead-letter-routing-key dead")?;
+    set.write(&format!("queue send @keyed --key {}", long_key()), 1)?;
+    set.settle("reject", "@keyed")?;
+    set.wait_for_count("@rejected", "available=1")
+}
+
+fn record(set: &Set<'_>) -> Result<()> {
+    record_owners(set)?;
+    record_headers(set)
+}
+
+#[test]
+#[ignore = "writes e2e/fixtures/level-16.tar.gz, which must not change once the level is released"]
+fn record_feature_level_16() -> Result<()> {
+    FIXTURE.check_absent()?;
+    let mut secure = SecureCluster::start(options_with([], true))?;
+    let data = secure.cluster.data();
+
+    record(&Set { secure: &secure, prefix: IN_SNAPSHOT })?;
+    force_snapshot(&secure, &Runtime::new()?, "last-change")?;
+    secure.cluster.stop()?;
+
+    *secure.cluster.options_mut() = options();
+    secure.cluster.up()?;
+    record(&Set { secure: &secure, prefix: IN_LOG })?;
+    secure.cluster.kill_all()?;
+    check_metadata_snapshot(&data)?;
+    FIXTURE.record(&data, &[])
+}
