@@ -96,6 +96,7 @@ impl OpenError {
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
+            Self::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull => ErrorCode::DiskFull,
             Self::Io { .. } => ErrorCode::BadDirectory,
             Self::Locked { .. }
             | Self::NoCookie { .. }

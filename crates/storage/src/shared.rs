@@ -18,6 +18,7 @@ use crate::{
     counters::Counters,
     error::Poison,
     format::cookie::{self, Cookie},
+    lane::spare_blocks::with_spare_blocks,
     lane::{
         Core, Lane,
         queue::{Op, Refused},
@@ -139,7 +140,11 @@ impl Shared {
         for (i, (lane, mut new)) in self.lanes.iter().zip(cookies).enumerate() {
             change(&mut new);
             let path = lane.dir.join(cookie::NAME);
-            match replace_durably(&*self.disk, &path, &new.encode()) {
+            let (disk, control) = (&*self.disk, lane.control.lock());
+            let written =
+                with_spare_blocks(disk, &lane.dir, None, || replace_durably(disk, &path, &new.encode()));
+            drop(control);
+            match written {
                 Ok(()) => self.cookies.lock()[i] = new,
                 Err(DurableError::Untouched(e)) => {
                     return Err(Poison { what: "writing the cookie", path, why: e.to_string() });

@@ -6,7 +6,7 @@ use std::sync::{
 };
 
 use parking_lot::{Mutex, RwLock};
-use tidemill_runtime::io::File;
+use tidemill_runtime::io::{DurableError, File};
 use tidemill_types::LanePosition;
 
 use super::{Boot, ScannedLane, Unsealed};
@@ -16,7 +16,10 @@ use crate::{
         control::{Control, Listed},
         header::SegmentHeader,
     },
-    lane::{Core, Lane, control::ControlFile, queue::Queue, reserve::Need, roll::RollError, seal},
+    lane::{
+        Core, Lane, control::ControlFile, queue::Queue, reserve::Need, roll::RollError, seal,
+        spare_blocks::with_spare_blocks,
+    },
     ledgers::Ledgers,
     report::FinishBoot,
     segment::Segment,
@@ -161,7 +164,9 @@ fn seal_scanned(shared: &Shared, lane: &Lane, u: &Unsealed) -> Result<(), OpenEr
     let tail = seal::tail(&u.segment, u.end.last_group, u.end.data_end, &u.built, states);
     let len = tail.footer.file_len();
     let io = |e| OpenError::io("sealing", &u.segment.path, e);
-    u.segment.file.write_blocks_at(&[&tail.bytes], u.end.data_end).map_err(io)?;
+    let write =
+        || u.segment.file.write_blocks_at(&[&tail.bytes], u.end.data_end).map_err(DurableError::Untouched);
+    with_spare_blocks(&*shared.disk, &lane.dir, None, write).map_err(|e| io(e.into()))?;
     u.segment.file.set_len(len).map_err(io)?;
     u.segment.file.sync_data().map_err(io)?;
     u.segment.len.store(len, Ordering::Relaxed);

@@ -8,7 +8,7 @@ mod replay;
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
-use tidemill_runtime::io::{Disk, Lock};
+use tidemill_runtime::io::{Disk, Lock, replace_durably};
 use tidemill_types::{ClusterId, Incarnation, LanePosition, LedgerId};
 
 pub(crate) use self::{
@@ -27,6 +27,7 @@ use crate::{
         control,
         cookie::{self, Cookie},
     },
+    lane::spare_blocks::{Donor, with_spare_blocks},
     ledger::Ledger,
     open_files::OpenFiles,
     report::{BootReport, Loss},
@@ -166,8 +167,12 @@ impl Boot {
         order.sort_by_key(|&i| !self.lanes[i].new);
         for i in order {
             let path = self.config.lanes[i].join(cookie::NAME);
-            tidemill_runtime::io::write_durably(&*self.disk, &path, &self.cookies[i].encode())
-                .map_err(|e| OpenError::io("writing", &path, e))?;
+            // Sealing frees the end of a segment anyway. In a damaged one it may be evidence, which the cookie must record first.
+            let unsealed = self.lanes[i].unsealed.last().filter(|u| u.end.damaged.is_none());
+            let donor = unsealed.map(|u| Donor { path: u.segment.path.clone(), used: u.end.data_end });
+            let write = || replace_durably(&*self.disk, &path, &self.cookies[i].encode());
+            with_spare_blocks(&*self.disk, &self.config.lanes[i], donor.as_ref(), write)
+                .map_err(|e| OpenError::io("writing", &path, e.into()))?;
         }
         Ok(())
     }

@@ -4,10 +4,12 @@ use std::path::PathBuf;
 
 use tidemill_runtime::io::{Disk, DurableError, replace_durably};
 
+use super::spare_blocks::with_spare_blocks;
 use crate::format::control::{Control, NAME};
 
 #[derive(Debug)]
 pub(crate) struct ControlFile {
+    dir: PathBuf,
     path: PathBuf,
     /// As it is on disk, but for `next_number`, which may be ahead.
     pub(crate) now: Control,
@@ -15,7 +17,7 @@ pub(crate) struct ControlFile {
 
 impl ControlFile {
     pub(crate) fn new(dir: &std::path::Path, now: Control) -> Self {
-        Self { path: dir.join(NAME), now }
+        Self { dir: dir.to_path_buf(), path: dir.join(NAME), now }
     }
 
     pub(crate) fn path(&self) -> &std::path::Path {
@@ -40,7 +42,8 @@ impl ControlFile {
     ) -> Result<(), DurableError> {
         let mut new = self.now.clone();
         change(&mut new);
-        replace_durably(disk, &self.path, &new.encode())?;
+        let bytes = new.encode();
+        with_spare_blocks(disk, &self.dir, None, || replace_durably(disk, &self.path, &bytes))?;
         self.now = new;
         Ok(())
     }

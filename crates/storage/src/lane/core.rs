@@ -119,8 +119,13 @@ impl Core {
     fn end(&mut self, shared: &Shared) -> Result<(), Poison> {
         if self.active.as_ref().is_some_and(|a| a.data_end > BLOCK) {
             return match self.seal(shared) {
+                Ok(()) => {
+                    // Another program could take the space that sealing has freed, and the next start needs some.
+                    self.keep_reserve(shared);
+                    Ok(())
+                }
                 // Not sealed: it will be scanned, as after a crash.
-                Ok(()) | Err(RollError::Stalled) => Ok(()),
+                Err(RollError::Stalled) => Ok(()),
                 Err(RollError::Fatal(p)) => Err(p),
             };
         }

@@ -6,7 +6,7 @@ mod apply;
 pub(crate) mod control;
 mod core;
 mod group;
-mod headroom;
+pub(crate) mod headroom;
 pub(crate) mod queue;
 mod recent;
 pub(crate) mod reserve;
@@ -14,6 +14,7 @@ pub(crate) mod roll;
 mod runway;
 pub(crate) mod seal;
 mod space;
+pub(crate) mod spare_blocks;
 
 use std::{
     collections::BTreeMap,

@@ -16,9 +16,12 @@ use super::core::Core;
 use crate::{format::BLOCK, shared::Shared};
 
 /// Name of the file in a lane folder.
-const NAME: &str = "reserve";
+pub(super) const NAME: &str = "reserve";
 /// A smaller one is not worth a file, bytes: header, some groups, index and footer.
 pub(crate) const LEAST: u64 = 64 << 10;
+
+/// A reserve of at most this many bytes only gives blocks to control files, and never becomes a segment.
+const STUB: u64 = LEAST / 2;
 
 /// Whom a new segment is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +62,12 @@ impl Core {
 
     /// Makes the reserve as large as it shall be, or as there is room for.
     pub(super) fn keep_reserve(&mut self, shared: &Shared) {
+        if self.reserve > 0 && self.is_short_of_space() {
+            // It may have given up blocks for a control file.
+            if let Ok(len) = shared.disk.open(&self.reserve_path(), OpenMode::Read).and_then(|f| f.len()) {
+                self.set_reserve(len);
+            }
+        }
         let want = shared.config.reserve_bytes.min(shared.config.segment_bytes);
         if self.reserve >= want {
             return;
@@ -100,17 +109,31 @@ impl Core {
         };
         match made {
             Ok(made) => Ok(made),
-            Err(_) if need == Need::Urgent && self.reserve > 0 => self.take_reserve(shared, path),
+            Err(_) if need == Need::Urgent && self.reserve > STUB => self.take_reserve(shared, path),
             Err(e) => Err(e),
         }
     }
 
     fn take_reserve(&mut self, shared: &Shared, path: &Path) -> io::Result<(Arc<dyn File>, u64, Need)> {
         let from = self.reserve_path();
-        let size = self.reserve;
         self.set_reserve(0);
         shared.disk.rename(&from, path)?;
         let file = shared.disk.open(path, OpenMode::ReadWrite)?;
+        let mut size = file.len()?;
+        let has_no_successor = |space: Space| space.free < margin(shared) + LEAST;
+        if size >= LEAST && shared.disk.space(&self.lane.dir).is_ok_and(has_no_successor) {
+            // A small part stays a reserve, so that the control file can list this segment and later unlist dead ones.
+            let kept = (size / 32 / BLOCK * BLOCK).max(STUB);
+            size -= kept;
+            file.set_len(size)?;
+            file.sync_data()?;
+            match shared.disk.create(&from, kept) {
+                Ok(_) => self.set_reserve(kept),
+                Err(error) => {
+                    tracing::warn!(%error, path = %from.display(), "cannot create the reserve file")
+                }
+            }
+        }
         tracing::warn!(size, path = %path.display(), "the disk is full; using the reserved space for a new segment");
         Ok((file, size, Need::Urgent))
     }

@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use crate::common::*;
-use tidemill_runtime::io::CrashPlan;
+use tidemill_runtime::io::{CrashPlan, Disk};
 use tidemill_storage::*;
 use tidemill_types::LedgerId;
 
@@ -98,6 +98,48 @@ fn fences_collections_and_known_entries_get_through_over_restarts() {
     }
     assert_eq!(read(&engine, 1, 0), ReadOutcome::NoSuchLedger);
     assert_eq!(read(&engine, 3000, 399), ReadOutcome::Entry(entry(3000, 399)));
+}
+
+/// Another program takes every free byte.
+fn take_all_space(bench: &Bench) {
+    let space = bench.disk.space(&bench.config.lanes[0]).unwrap();
+    bench.disk.set_total(space.total - space.free);
+}
+
+#[test]
+fn a_disk_without_a_free_block_is_restarted_fenced_and_freed() {
+    // A machine that is switched off, a process that is killed, and an orderly end.
+    for first in 0..3 {
+        let mut bench = bench(40 + first);
+        (bench.config.segment_bytes, bench.config.reserve_bytes) = (4 * SEGMENT, 4 * SEGMENT);
+        bench.disk.set_total(8 << 20);
+        let (mut engine, _) = bench.boot();
+        let stored = fill(&bench, &engine);
+        for round in first..first + 4 {
+            match round % 3 {
+                0 => bench.disk.crash(CrashPlan::LoseAll),
+                1 => bench.disk.crash(CrashPlan::KeepAll),
+                _ => engine.shutdown(),
+            }
+            drop(engine);
+            take_all_space(&bench);
+            let report;
+            (engine, report) = bench.boot();
+            assert!(!report.found_loss(), "{round}: {:?}", report.losses);
+            assert_eq!(read(&engine, 2, stored - 1), ReadOutcome::Entry(entry(2, stored - 1)), "{round}");
+            take_all_space(&bench);
+            let fenced = fence(&engine, 100 + round);
+            assert!(matches!(fenced, Some(FenceOutcome::Fenced { .. })), "{first}, {round}: {fenced:?}");
+        }
+        assert_eq!(
+            [collect(&engine, 1), collect(&engine, 2)],
+            [Some(WriteOutcome::Ok), Some(WriteOutcome::Ok)]
+        );
+        take_all_space(&bench);
+        while engine.maintain(&|_| {}).unwrap() {}
+        let free = bench.disk.space(&bench.config.lanes[0]).unwrap().free;
+        assert!(free > 4 * SEGMENT, "{first}: {free}");
+    }
 }
 
 fn fill_one(engine: &Engine, ledger: u64, entries: i64) -> bool {
