@@ -191,6 +191,9 @@ pub(crate) fn ended(sup: &Supervisor) -> Result<(), CliError> {
                 ErrorCode::WrongCluster => {
                     "mount this cluster's disks, or set --meta to the quorum that these disks belong to; the disks were not modified"
                 }
+                ErrorCode::DiskFull => {
+                    "enlarge that volume or delete other files on it, then restart; do not delete files in the data directory"
+                }
                 _ => "see the log above for the first error; the data on disk is recovered at the next start",
             };
             Err(CliError::new("the process cannot continue", why, code).help(help))

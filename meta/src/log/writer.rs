@@ -89,7 +89,13 @@ impl Writer {
         if let Some(why) = self.shared.poison() {
             return Err(io::Error::other(why));
         }
-        what(self).inspect_err(|e| self.shared.set_poison(&format!("cannot write the Raft log: {e}")))
+        what(self).inspect_err(|e| {
+            let why = format!("cannot write the Raft log in {}: {e}", self.dir.display());
+            self.shared.set_poison(&match e.kind() {
+                io::ErrorKind::StorageFull => format!("{why} ({})", tidemill_types::ErrorCode::DiskFull),
+                _ => why,
+            });
+        })
     }
 
     /// Writes this job and the appends that wait behind it with one sync; returns the first job of another kind.
