@@ -13,6 +13,11 @@ pub(crate) fn has_headroom(info: &EngineInfo) -> bool {
     !info.read_only && info.lanes.iter().all(|l| l.has_headroom)
 }
 
+/// The spare headroom of the fullest lane, because one ledger may use all of it.
+pub(crate) fn spare_headroom_bytes(info: &EngineInfo) -> u64 {
+    info.lanes.iter().map(|l| l.spare_headroom_bytes).min().unwrap_or(0)
+}
+
 /// Bytes that plain adds can still write, if they spread evenly over the lanes.
 pub(crate) fn writable_bytes(info: &EngineInfo) -> u64 {
     let least = info.lanes.iter().map(|l| l.writable_bytes).min().unwrap_or(0);

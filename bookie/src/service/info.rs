@@ -20,6 +20,7 @@ pub(super) fn get(core: &Core) -> GetInfoResponse {
     info.total_bytes = space::total_bytes(&engine);
     info.free_bytes = space::free_bytes(&engine);
     info.has_headroom = space::has_headroom(&engine);
+    info.spare_headroom_bytes = space::spare_headroom_bytes(&engine);
     info.ledgers = engine.ledgers as u64;
     info.segments = engine.lanes.iter().map(|l| l.segments as u64).sum();
     info.payload_bytes = stats.payload_bytes;

@@ -135,6 +135,8 @@ pub struct LaneInfo {
     pub essential_bytes: u64,
     /// Whether brokers should begin essential writes. It is false shortly before they are refused, so that those in flight still fit.
     pub has_headroom: bool,
+    /// The part of `essential_bytes` that is not kept for commits and acknowledgements.
+    pub spare_headroom_bytes: u64,
 }
 
 /// The engine as a whole.

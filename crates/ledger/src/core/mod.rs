@@ -13,6 +13,7 @@ pub mod read;
 pub mod recovery;
 pub mod repair;
 pub mod rules;
+pub mod spare;
 pub mod writer;
 
 pub use answer::{AddAnswer, FenceAnswer, MetaOutcome, Negative, ReadAnswer, Unknown};

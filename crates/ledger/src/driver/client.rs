@@ -196,6 +196,12 @@ impl LedgerClient {
         self.shared.links().iter().map(|link| link.unacked.load(Ordering::Relaxed)).max().unwrap_or(0)
     }
 
+    /// Asks to write `bytes` of records into the headroom of full disks. An urgent write may use more of it.
+    #[must_use]
+    pub fn take_spare_headroom(&self, bytes: u64, is_urgent: bool) -> crate::core::spare::Spare {
+        self.shared.headroom.take_spare(bytes, is_urgent)
+    }
+
     /// A reader of a CLOSED ledger (up to its last entry); of another one it reads nothing.
     #[must_use]
     pub fn reader(&self, record: LedgerRecord) -> LedgerReader {

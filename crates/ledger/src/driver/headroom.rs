@@ -13,7 +13,10 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::shared::Shared;
-use crate::{BookieInfo, BookieTable};
+use crate::{
+    BookieInfo, BookieTable,
+    core::spare::{Allowance, Spare},
+};
 
 /// How often each read-only bookie is asked.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -21,11 +24,18 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// The bookie processes that have headroom. A writable one counts, so that nothing fails at the moment that its disks fill up. A
 /// read-only one then reports it, unless its headroom is used up, an administrator made it read-only, or its version is too old.
 #[derive(Default)]
-pub(crate) struct Headroom(Mutex<BTreeMap<BookieId, Incarnation>>);
+pub(crate) struct Headroom {
+    known: Mutex<BTreeMap<BookieId, Incarnation>>,
+    allowance: Mutex<Allowance>,
+}
 
 impl Headroom {
+    pub(crate) fn take_spare(&self, bytes: u64, is_urgent: bool) -> Spare {
+        self.allowance.lock().take(bytes, is_urgent)
+    }
+
     fn follow(&self, table: &BookieTable) {
-        let mut known = self.0.lock();
+        let mut known = self.known.lock();
         known.retain(|bookie, _| table.get(*bookie).is_some());
         known.extend(table.iter().filter(|b| b.state == BookieState::Rw).map(|b| (b.id, b.incarnation)));
     }
@@ -35,7 +45,7 @@ impl Shared {
     pub(crate) fn has_headroom(&self, bookie: &BookieInfo) -> bool {
         bookie.state == BookieState::Ro
             && self.meta.allows_read_only_bookies()
-            && self.headroom.0.lock().get(&bookie.id) == Some(&bookie.incarnation)
+            && self.headroom.known.lock().get(&bookie.id) == Some(&bookie.incarnation)
     }
 }
 
@@ -48,9 +58,14 @@ pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
             table.iter().filter(|b| b.state == BookieState::Ro).map(|b| b.id).collect();
         let Some(s) = shared.upgrade() else { return };
         s.headroom.follow(&table);
-        if s.meta.allows_read_only_bookies() {
+        if read_only.is_empty() {
+            *s.headroom.allowance.lock() = Allowance::default();
+        } else if s.meta.allows_read_only_bookies() {
             let requests: Vec<_> = read_only.iter().map(|bookie| ask(&s, *bookie)).collect();
-            join_all(requests).await;
+            // A write may go to any of them.
+            if let Some(least) = join_all(requests).await.into_iter().flatten().min() {
+                s.headroom.allowance.lock().report(least);
+            }
         }
         drop(s);
         tokio::select! {
@@ -66,18 +81,17 @@ pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
     }
 }
 
-async fn ask(shared: &Arc<Shared>, bookie: BookieId) {
-    let Some(target) = shared.target(bookie) else { return };
+/// Returns the bookie's spare bytes if it has headroom.
+async fn ask(shared: &Arc<Shared>, bookie: BookieId) -> Option<u64> {
+    let target = shared.target(bookie)?;
     let incarnation = target.incarnation;
     // Without a response, the last one still counts.
-    let Ok(Some(space)) = timeout(shared.config.add_timeout, shared.transport.disk_space(target)).await
-    else {
-        return;
-    };
-    let mut known = shared.headroom.0.lock();
+    let space = timeout(shared.config.add_timeout, shared.transport.disk_space(target)).await.ok()??;
+    let mut known = shared.headroom.known.lock();
     if space.has_headroom {
         known.insert(bookie, incarnation);
     } else if known.remove(&bookie).is_some() {
         tracing::warn!(%bookie, "a read-only bookie has no room for commits and acknowledgements");
     }
+    space.has_headroom.then_some(space.spare_headroom_bytes)
 }

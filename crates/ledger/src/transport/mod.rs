@@ -84,6 +84,8 @@ pub struct DiskSpace {
     pub free_bytes: u64,
     /// Whether it accepts essential adds, even if it is read-only.
     pub has_headroom: bool,
+    /// The part of its headroom that is not kept for commits and acknowledgements. An older bookie reports 0.
+    pub spare_headroom_bytes: u64,
 }
 
 /// Why there is no stream. Always an unknown.

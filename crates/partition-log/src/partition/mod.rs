@@ -229,7 +229,28 @@ impl PartitionLog {
         batch: Sequenced,
         close: bool,
     ) -> BoxFuture<'_, Result<BatchOutcome, FetchError>> {
-        Box::pin(async move { self.appender.batch_outcome(batch, close).await })
+        Box::pin(async move { self.appender.batch_outcome(batch, close, false).await })
+    }
+
+    /// [`Self::batch_outcome`] with `close`, for messages that leave a queue. It does not wait for full disks to be freed.
+    ///
+    /// # Errors
+    /// As [`Self::batch_outcome`].
+    pub fn close_move(self: &Arc<Self>, batch: Sequenced) -> BoxFuture<'_, Result<BatchOutcome, FetchError>> {
+        Box::pin(async move { self.appender.batch_outcome(batch, true, self.disks_are_full()).await })
+    }
+
+    /// [`Self::reserve`] for messages that leave a queue. On full disks they use the spare headroom, and urgent ones may use more
+    /// of it.
+    ///
+    /// # Errors
+    /// As [`Self::reserve`], and [`ProduceError::DiskFull`] at once if no headroom is spare.
+    pub fn reserve_for_move(
+        &self,
+        bytes: usize,
+        is_urgent: bool,
+    ) -> BoxFuture<'_, Result<Reservation, ProduceError>> {
+        Box::pin(self.appender.reserve_for_move(bytes, is_urgent))
     }
 
     /// Reads about `max_bytes` of committed batches from `offset` on, and at least one entry. Markers and aborted batches are

@@ -8,7 +8,6 @@ use std::{
 
 use bytes::Bytes;
 use tidemill_memory::Charge;
-use tidemill_record::BatchHeader;
 use tidemill_types::{EntryId, Offset};
 use tokio::sync::oneshot;
 
@@ -24,6 +23,8 @@ pub struct Reservation {
     pub(super) _memory: Charge,
     pub(super) _timer: Option<WriteTimer>,
     pub(super) allows_new: bool,
+    /// The write may use the headroom of full disks.
+    pub(super) is_essential: bool,
 }
 
 impl Reservation {
@@ -102,11 +103,6 @@ pub(super) struct PendingEntry {
 }
 
 impl PendingEntry {
-    /// Whether it contains a transaction marker.
-    pub(super) fn has_marker(&self) -> bool {
-        self.batches.iter().any(|(_, b)| BatchHeader::parse(b).is_ok_and(|h| h.attributes.is_control()))
-    }
-
     /// Points the batches at the encoded entry. This frees the request buffers, which are up to twice as large and
     /// would otherwise stay in the tail cache.
     pub(super) fn share_body(&mut self, body: &Bytes) {

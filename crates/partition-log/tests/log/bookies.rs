@@ -45,6 +45,7 @@ pub(crate) struct Bookie {
     /// It refuses plain adds, and essential ones too unless it has headroom.
     pub(crate) is_full: AtomicBool,
     pub(crate) has_headroom: AtomicBool,
+    pub(crate) spare_headroom_bytes: std::sync::atomic::AtomicU64,
     /// Bytes of entries that readers were sent.
     sent: AtomicUsize,
     /// Calls of readers.
@@ -60,6 +61,7 @@ impl Bookie {
             gone: AtomicBool::new(false),
             is_full: AtomicBool::new(false),
             has_headroom: AtomicBool::new(true),
+            spare_headroom_bytes: 0.into(),
             sent: AtomicUsize::new(0),
             reads: AtomicUsize::new(0),
         })
@@ -255,7 +257,8 @@ impl Transport for Network {
 
     fn disk_space(&self, target: Target) -> BoxFuture<'static, Option<DiskSpace>> {
         let has_headroom = self.bookie(&target).has_headroom.load(Ordering::SeqCst);
-        async move { Some(DiskSpace { total_bytes: 1 << 30, free_bytes: 0, has_headroom }) }.boxed()
+        let spare_headroom_bytes = self.bookie(&target).spare_headroom_bytes.load(Ordering::SeqCst);
+        async move { Some(DiskSpace { total_bytes: 1 << 30, free_bytes: 0, has_headroom, spare_headroom_bytes }) }.boxed()
     }
 
     fn ranges(

@@ -5,16 +5,18 @@ use std::{
     time::Duration,
 };
 
-use tidemill_partition_log::{INTERNAL_SETTING, PartitionLog, ProduceError};
+use tidemill_partition_log::{
+    BatchOutcome, INTERNAL_SETTING, PartitionLog, ProduceError, producers::Sequenced,
+};
 use tidemill_transaction::Isolation::ReadCommitted;
 use tidemill_types::{
-    BookieState, HEADROOM_LEVEL, LedgerId, Offset, Replication, TopicConfig,
+    BookieState, CleanupPolicy, HEADROOM_LEVEL, LedgerId, Offset, Replication, TopicConfig,
     meta::{Command, ControlAction, ControlCommand},
 };
 
 use crate::{
     cluster::{Cluster, batch, produce, settle, submit, tick_until, until},
-    compaction::chain,
+    compaction::{self, chain},
     transactions::{Transaction, values},
 };
 
@@ -151,4 +153,55 @@ async fn a_consumed_ledger_is_freed_while_records_wait_for_space() {
         bookie.is_full.store(false, Ordering::SeqCst);
     }
     assert_eq!(waiting.await.unwrap().base_offset, Offset(1));
+}
+
+fn set_spare(c: &Cluster, bytes: u64) {
+    c.network.bookies.iter().for_each(|b| b.spare_headroom_bytes.store(bytes, Ordering::SeqCst));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_move_uses_only_the_spare_headroom() {
+    let c = cluster(HEADROOM_LEVEL);
+    set_spare(&c, 1_000);
+    report_full_disks(&c);
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    let room = log.reserve_for_move(100, false).await.unwrap();
+    assert_eq!(log.submit(vec![batch(&["moved"], None)], room).await.unwrap().base_offset, Offset(0));
+    assert!(matches!(log.reserve_for_move(1_001, true).await, Err(ProduceError::DiskFull { .. })));
+    assert!(is_refused(&log).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_move_that_waits_for_space_has_an_outcome_when_it_is_closed() {
+    let c = cluster(HEADROOM_LEVEL);
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    produce(&log, "first").await;
+    fill_disks(&c);
+    let _waiting = submit(&log, batch(&["moved"], Some((7, 0, 0)))).await;
+    report_full_disks(&c);
+    until(&log, "the broker to notice", || log.disks_are_full()).await;
+    let outcome = log.close_move(Sequenced { id: 7, epoch: 0, first: 0, last: 0 }).await;
+    assert!(matches!(outcome, Ok(BatchOutcome::Written { .. })), "{outcome:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn compaction_continues_once_the_spare_headroom_has_room_for_its_output() {
+    let c = cluster(HEADROOM_LEVEL);
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    log.set_config(Arc::new(compaction::config(CleanupPolicy::Delete)));
+    let mut map = compaction::Map::new();
+    compaction::fill(&b, &log, 3, 4, &mut map).await;
+    let first = chain(&c)[0];
+    report_full_disks(&c);
+    until(&log, "the broker to notice", || log.disks_are_full()).await;
+    log.set_config(Arc::new(compaction::config(CleanupPolicy::Compact)));
+    tick_until(&b, &log, "a failed pass", || log.describe().compaction.is_some_and(|c| c.failed > 0)).await;
+
+    set_spare(&c, 1 << 20);
+    compaction::passes(&b, &log, 1).await;
+    assert!(!exists(&c, first));
+    assert_eq!(compaction::map_of(&compaction::read_all(&log, Offset(0), 1 << 20).await.0), map);
 }

@@ -6,6 +6,7 @@ use tidemill_types::{ClusterId, EntryId, Incarnation, MemberId};
 use uuid::Uuid;
 
 use crate::{
+    lane::headroom::kept_for_commits,
     ledger::Ledger,
     report::{EngineInfo, LaneInfo, LedgerSummary},
     shared::Shared,
@@ -31,6 +32,7 @@ pub(super) fn info(shared: &Shared) -> EngineInfo {
         .map(|lane| {
             let segments = lane.segments.read();
             let essential_bytes = lane.essential_bytes.load(Ordering::Relaxed);
+            let total_bytes = lane.total_bytes.load(Ordering::Relaxed);
             LaneInfo {
                 path: lane.dir.clone(),
                 position: *lane.position.lock(),
@@ -39,11 +41,12 @@ pub(super) fn info(shared: &Shared) -> EngineInfo {
                 live_bytes: segments.values().map(|s| s.live()).sum(),
                 space: lane.space_state(),
                 free_bytes: lane.free_bytes.load(Ordering::Relaxed),
-                total_bytes: lane.total_bytes.load(Ordering::Relaxed),
+                total_bytes,
                 reserve_bytes: lane.reserve_bytes.load(Ordering::Relaxed),
                 writable_bytes: lane.writable_bytes.load(Ordering::Relaxed),
                 essential_bytes,
                 has_headroom: essential_bytes >= shared.config.small_segment_bytes() / 2,
+                spare_headroom_bytes: essential_bytes.saturating_sub(kept_for_commits(shared, total_bytes)),
             }
         })
         .collect();

@@ -37,6 +37,12 @@ pub(super) fn kept_free(shared: &Shared, space: Space) -> u64 {
     floor(shared, space) + shared.config.headroom_bytes.min(space.total / MAX_SHARE)
 }
 
+/// The last bytes of the headroom on a file system of `total` bytes, which only commits and acknowledgements should use. It is
+/// more than the half of a small segment at which a lane reports that it has no headroom.
+pub(crate) fn kept_for_commits(shared: &Shared, total: u64) -> u64 {
+    (shared.config.headroom_bytes.min(total / MAX_SHARE) / 4).max(shared.config.small_segment_bytes() / 8 * 5)
+}
+
 /// Whether a segment in the headroom can be created.
 fn fits_small_segment(shared: &Shared, space: Space) -> bool {
     space.used_ratio() < shared.config.space.recovery_until

@@ -151,6 +151,7 @@ fn reported_space(info: &GetInfoResponse, expected: &Identity) -> Option<DiskSpa
         total_bytes: info.total_bytes,
         free_bytes: info.free_bytes.min(info.total_bytes),
         has_headroom: info.has_headroom,
+        spare_headroom_bytes: info.spare_headroom_bytes,
     })
 }
 

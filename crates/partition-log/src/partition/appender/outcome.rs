@@ -12,10 +12,12 @@ use crate::{
 };
 
 impl Appender {
+    /// With `uses_headroom`, a batch that waits for disk space is written, so that it has an outcome.
     pub(in crate::partition) async fn batch_outcome(
         self: &Arc<Self>,
         batch: Sequenced,
         close: bool,
+        uses_headroom: bool,
     ) -> Result<BatchOutcome, FetchError> {
         // Wait until the producer state is rebuilt.
         self.wait_for_phase(|s| s != LogState::Recovering).await;
@@ -43,6 +45,9 @@ impl Appender {
                     return Ok(BatchOutcome::NotWritten);
                 }
                 Verdict::WaitFor { pushed, offset, append_time_ms } => {
+                    if uses_headroom {
+                        state.make_sequenced_essential();
+                    }
                     let (tx, rx) = oneshot::channel();
                     let outcome = ProduceOutcome { base_offset: offset, append_time_ms, duplicate: true };
                     state.wait_for(&self.tail, pushed, Waiter { tx, outcome, reservation: None });

@@ -1,16 +1,16 @@
 //! What a partition may write while the bookies' disks are full.
 //!
 //! New records are refused first. Essential writes go on in the bookies' headroom: everything in an internal topic, transaction
-//! markers, and the entries without records that a roll needs.
+//! markers, and the entries without records that a roll needs. Messages that leave a queue, and key compaction, may use the spare part of it.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
-use tidemill_ledger::BookieTable;
+use tidemill_ledger::{BookieTable, core::spare::Spare};
 use tidemill_types::{BookieState, TopicConfig};
 use tokio::time::{Instant, sleep_until};
 
 use super::Appender;
-use crate::ProduceError;
+use crate::{ProduceError, partition::pending::Reservation};
 
 /// How often a write that waits for space checks again.
 const RECHECK: Duration = Duration::from_millis(50);
@@ -57,6 +57,44 @@ impl Appender {
             Room::Free => false,
             Room::Headroom => !self.is_internal(),
             Room::Full => true,
+        }
+    }
+
+    /// A reservation for messages that leave a queue. It does not wait for full disks to be freed, because that may depend on it.
+    pub(in crate::partition) async fn reserve_for_move(
+        &self,
+        bytes: usize,
+        is_urgent: bool,
+    ) -> Result<Reservation, ProduceError> {
+        let is_essential = self.claim_spare_headroom(bytes as u64, is_urgent).await?;
+        Ok(Reservation { is_essential, ..self.reserve(bytes, is_essential).await? })
+    }
+
+    /// Returns true if the disks are full and `bytes` may use their spare headroom, and false if they are not full.
+    pub(in crate::partition) async fn claim_spare_headroom(
+        &self,
+        bytes: u64,
+        is_urgent: bool,
+    ) -> Result<bool, ProduceError> {
+        let retry_after = self.owner.ctx.config.produce_wait;
+        let until = Instant::now() + retry_after;
+        loop {
+            let spare = match self.room() {
+                Room::Free => return Ok(false),
+                Room::Headroom => self.owner.ctx.ledgers.take_spare_headroom(bytes, is_urgent),
+                Room::Full => Spare::UsedUp,
+            };
+            match spare {
+                Spare::Granted => return Ok(true),
+                Spare::UsedUp => {
+                    let ack_quorum = self.config().replication.ack_quorum;
+                    return Err(ProduceError::DiskFull { ack_quorum, retry_after });
+                }
+                Spare::Later if Instant::now() >= until => {
+                    return Err(ProduceError::Overloaded { retry_after });
+                }
+                Spare::Later => sleep_until(Instant::now() + RECHECK).await,
+            }
         }
     }
 

@@ -49,8 +49,6 @@ pub(super) struct OpenLedger {
     pub(super) data_entries: u64,
     /// The last of them.
     last_data: EntryId,
-    /// Data entries before this offset are essential, because a transaction marker is among them.
-    essential_end: Offset,
     pub(super) index: IndexBuilder,
     /// Monotonic time of the opening and of the last append.
     pub(super) opened: Duration,
@@ -100,6 +98,8 @@ pub(super) struct State {
     /// Bytes of the closed ledgers that have records at or after the log start, and whether that may be too high.
     pub(super) closed_bytes: u64,
     pub(super) is_size_stale: bool,
+    /// Data entries before this offset are essential in whichever ledger stores them.
+    essential_end: Offset,
 }
 
 /// The limits that apply when entries are submitted.
@@ -136,6 +136,7 @@ impl State {
             barrier_running: false,
             closed_bytes: 0,
             is_size_stale: false,
+            essential_end: Offset(0),
             counters: LogCounters::default(),
             expired_at: 0,
         }
@@ -204,7 +205,7 @@ impl State {
                 open.since_state += bytes;
                 open.data_entries += 1;
                 open.last_data = id;
-                if entry.base < open.essential_end {
+                if entry.base < self.essential_end {
                     open.writer.make_essential(id);
                 }
                 open.bytes += bytes;
@@ -287,20 +288,17 @@ impl State {
         }
     }
 
-    /// Tells the open ledger what it must write even on full disks: all of an internal topic, or the markers that are queued.
+    /// Tells the open ledger of an internal topic that it must write everything even on full disks.
     pub(super) fn mark_essential_entries(&mut self) {
-        let Some(open) = &mut self.open else { return };
-        if is_internal(&self.config) {
+        if let Some(open) = self.open.as_ref().filter(|_| is_internal(&self.config)) {
             open.writer.make_essential(EntryId(i64::MAX));
-        } else if let Some(marker) = self.queued.iter().rfind(|entry| entry.has_marker()) {
-            open.essential_end = open.essential_end.max(marker.end());
         }
     }
 
-    /// Makes everything that has offsets essential. A marker is acknowledged only after the records before it.
+    /// Makes everything that has offsets essential. An entry is acknowledged only after the records before it.
     pub(super) fn make_sequenced_essential(&mut self) {
-        if let Some(open) = &mut self.open {
-            open.essential_end = self.sequenced.next_offset;
+        self.essential_end = self.sequenced.next_offset;
+        if let Some(open) = &self.open {
             open.writer.make_essential(open.last_data);
         }
     }
@@ -338,7 +336,6 @@ impl OpenLedger {
             since_state: 0,
             data_entries: 0,
             last_data: EntryId::NONE,
-            essential_end: Offset(0),
             index: IndexBuilder::default(),
             opened: now,
             last_append: now,

@@ -58,7 +58,7 @@ impl Appender {
             return Err(ProduceError::Overloaded { retry_after: wait });
         }
         let timer = (!self.is_internal()).then(|| self.owner.ctx.write_priority.time_write(permits));
-        Ok(Reservation { _memory: memory, _timer: timer, allows_new: true })
+        Ok(Reservation { _memory: memory, _timer: timer, allows_new: true, is_essential: false })
     }
 
     pub(in crate::partition) fn submit(
@@ -116,6 +116,7 @@ impl Appender {
             _ => now,
         };
         let (base, admission) = (state.sequenced.next_offset, self.admit(state, &request, append_time_ms));
+        let is_essential = admission.is_ok() && request.reservation.as_ref().is_some_and(|r| r.is_essential);
         match admission {
             Err(e @ ProduceError::DuplicateSequence) => {
                 let _ = request.tx.send(Err(e));
@@ -161,6 +162,9 @@ impl Appender {
                 state.sequenced = entry.end_position();
                 state.enqueue(&self.tail, self.limits(), entry);
             }
+        }
+        if is_essential {
+            state.make_sequenced_essential();
         }
     }
 

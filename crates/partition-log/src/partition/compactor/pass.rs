@@ -66,7 +66,7 @@ impl Compactor<'_> {
             job.input.truncate(n);
         }
         let (ledgers, bytes) = (job.input.len(), job.bytes());
-        let mut output = Output::new(self.owner, self.appender);
+        let mut output = self.output_for(&job, &index).await?;
         let upto = index.upto;
         let swapped = async {
             let horizon_ms = self.rewrite(&job, index, &mut output).await?;
@@ -92,6 +92,25 @@ impl Compactor<'_> {
         let (pool, wanted) = (&self.owner.ctx.compaction_keys, self.owner.ctx.config.compaction_keys_bytes);
         let room = if wanted > COMPACTION_KEYS_BYTES { wanted } else { pool.room().max(MIN_KEY_BYTES) };
         pool.count(None, usize::try_from(wanted.min(room)).unwrap_or(usize::MAX))
+    }
+
+    /// On full disks, a pass may use their spare headroom if that has room for twice its expected output.
+    async fn output_for(&self, job: &Job, index: &KeyIndex) -> Result<Output<'_>, RewriteError> {
+        let output = Output::new(self.owner, self.appender);
+        if self.appender.is_internal() {
+            return Ok(output);
+        }
+        let (clean, dirty) = job.input.split_at(job.clean.min(job.input.len()));
+        let bytes =
+            |ledgers: &[(LedgerRecord, Offset)]| ledgers.iter().filter_map(|(l, _)| l.length).sum::<u64>();
+        let records: u64 = dirty.iter().filter_map(|(l, _)| l.records).sum();
+        let kept = bytes(dirty).div_ceil(records.max(1)).saturating_mul(index.keys.len() as u64);
+        let limit = bytes(clean) + kept.saturating_mul(2).min(bytes(dirty)) + ENTRY_BYTES as u64;
+        match self.appender.claim_spare_headroom(limit, false).await {
+            Ok(true) => Ok(output.in_headroom(limit)),
+            Ok(false) => Ok(output),
+            Err(error) => Err(RewriteError::cannot("write a new ledger", error)),
+        }
     }
 
     /// Indexes as many whole dirty ledgers as fit, or a part of the first one.

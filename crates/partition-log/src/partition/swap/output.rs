@@ -26,6 +26,8 @@ pub(in crate::partition) struct Output<'a> {
     waiting: VecDeque<(AppendHandle, usize)>,
     in_flight: usize,
     essential: bool,
+    /// The bytes of entry bodies that it may still write.
+    allowed: u64,
 }
 
 impl<'a> Output<'a> {
@@ -38,12 +40,19 @@ impl<'a> Output<'a> {
             waiting: VecDeque::new(),
             in_flight: 0,
             essential: appender.is_internal(),
+            allowed: u64::MAX,
         }
     }
 
     /// Sets whether the output may use the headroom of full disks. By default only that of an internal topic may.
     pub(in crate::partition) fn essential(mut self, essential: bool) -> Self {
         self.essential = essential;
+        self
+    }
+
+    /// Lets the output use the headroom of full disks, and fail beyond `bytes`.
+    pub(in crate::partition) fn in_headroom(mut self, bytes: u64) -> Self {
+        (self.essential, self.allowed) = (true, bytes);
         self
     }
 
@@ -57,6 +66,12 @@ impl<'a> Output<'a> {
             match p {
                 Packed::Entry { envelope, body } => {
                     let bytes = body.iter().map(bytes::Bytes::len).sum::<usize>();
+                    self.allowed = self.allowed.checked_sub(bytes as u64).ok_or_else(|| {
+                        RewriteError::cannot(
+                            "write a new ledger",
+                            "the disks are full, and it is larger than expected",
+                        )
+                    })?;
                     self.owner.ctx.compaction_pace.wait(bytes).await;
                     let writer = self.writer().await?;
                     let handle = writer
