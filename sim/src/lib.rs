@@ -16,5 +16,6 @@ pub mod partition;
 pub mod queue;
 pub mod queue_changes;
 pub mod queue_consumers;
+pub mod queue_moves;
 pub mod repair;
 pub mod transaction;

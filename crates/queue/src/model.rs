@@ -26,6 +26,10 @@ tidemill_types::safety_rules! {
         pub lock_groups: bool = true,
         /// A move that has begun is finished with the same producer and sequence number.
         pub resume_moves: bool = true,
+        /// A refusal does not end a move whose batch another attempt may have sent.
+        pub close_resumed_moves: bool = true,
+        /// A message that cannot move is skipped, so that later ones can.
+        pub set_refused_aside: bool = true,
         /// A message that has failed is alone in its last delivery.
         pub isolate_retries: bool = true,
         /// Records that are removed before the queue has read them are counted.

@@ -6,6 +6,7 @@ use tidemill_sim::{
     queue::QueueModel,
     queue_changes::ChangesModel,
     queue_consumers::ConsumersModel,
+    queue_moves::MovesModel,
 };
 
 const LIMIT: usize = 2_000_000;
@@ -67,6 +68,14 @@ fn pauses_and_deletions_keep_the_invariants() {
 fn changes_and_removals_keep_every_message_accounted_for() {
     holds(&ChangesModel::default());
     holds(&removals());
+}
+
+#[test]
+fn a_refused_dead_letter_can_be_redirected_or_removed_and_arrives_at_most_once() {
+    holds(&MovesModel::default());
+    breaks(MovesModel::default(), |m| m.rules.close_resumed_moves = false, &["Q6"]);
+    breaks(MovesModel::default(), |m| m.check_epochs = false, &["Q6"]);
+    breaks(MovesModel::default(), |m| m.rules.set_refused_aside = false, &["Q15"]);
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! The failures that only this broker knows about.
 
 use tidemill_partition_log::{Activity, Failure};
-use tidemill_types::{ErrorCode, GroupName};
+use tidemill_types::{ErrorCode, GroupName, Subcode};
 
 use super::{
     Diagnostics,
     finding::{Finding, LASTING, Subject},
     shared::is_in_use,
 };
+use crate::error::RequestError;
 
 impl Diagnostics {
     /// Causes come before their effects.
@@ -75,7 +76,8 @@ fn of_log(failure: &Failure) -> Finding {
 }
 
 /// The error's own text can name topics and queues that the caller may not describe, so only the log has it.
-fn of_dead_letters((queue, code): (GroupName, ErrorCode)) -> Finding {
+fn of_dead_letters((queue, error): (GroupName, RequestError)) -> Finding {
+    let code = error.code();
     let why = match code {
         ErrorCode::UnknownTopic | ErrorCode::TopicTombstoned => "a destination's topic does not exist",
         ErrorCode::MessageTooLarge => "one is too large for its destination",
@@ -83,6 +85,11 @@ fn of_dead_letters((queue, code): (GroupName, ErrorCode)) -> Finding {
         ErrorCode::PermissionDenied => {
             "an owner lacks a grant (see `tidemill user routes --stopped`), or they may not be written to a destination's topic"
         }
+        ErrorCode::DiskFull => "the bookies' disks are full",
+        ErrorCode::Overloaded => "a destination is a full temporary queue that nobody reads",
+        _ if error.is_read_only() => "a destination's topic is read-only or a mirror",
+        _ if error.has_subcode(Subcode::TOPIC_FULL) => "a destination's topic is at its size limit",
+        _ if error.has_subcode(Subcode::TENANT_LIMIT) => "a destination's tenant is at its storage limit",
         _ => "a destination refuses them",
     };
     let text = format!("has dead letters that cannot move: {why} ({code})");

@@ -8,6 +8,7 @@ mod enrolling;
 mod full;
 mod idempotence;
 mod lane;
+mod moves;
 mod pause;
 mod read_ahead;
 mod room;
@@ -27,6 +28,7 @@ use crate::{
 
 pub(crate) use demand::LengthCheck;
 pub(crate) use full::{Full, queue_full, refusing_queue, temporary_full};
+pub(crate) use moves::MoveTerms;
 pub(crate) use room::{Demand, Measured, QueueCoordinators, RoomPermit};
 pub use unary::PendingWrite;
 

@@ -13,6 +13,7 @@ use tidemill_types::{Epoch, PartitionId};
 use super::{
     LengthCheck, RoomPermit, Writes,
     append::{Append, InFlight, Usage},
+    moves::MoveTerms,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
@@ -84,7 +85,7 @@ impl Writes {
         check: LengthCheck,
     ) -> BoxFuture<'a, Result<PendingWrite, RequestError>> {
         Box::pin(async move {
-            self.write(ctx, request, flow, check).await.inspect_err(|_| self.count_append(None))
+            self.write(ctx, request, flow, check, None).await.inspect_err(|_| self.count_append(None))
         })
     }
 
@@ -114,12 +115,13 @@ impl Writes {
         })
     }
 
-    async fn write(
+    pub(super) async fn write(
         &self,
         ctx: &RequestContext,
         request: ProduceRequest,
         flow: Flow,
         check: LengthCheck,
+        moved: Option<MoveTerms>,
     ) -> Result<PendingWrite, RequestError> {
         let (arrived, deadline) = (Instant::now(), ctx.deadline);
         authorize(ctx, Permission::Write, Resource::Topic(&request.topic))?;
@@ -147,8 +149,11 @@ impl Writes {
         {
             Box::pin(self.transactions.enrol_partition(ctx, &log, producer, flow)).await?;
         }
-        let room =
-            deadline.bound(append.reserve(&log)).await.map_err(|_| RequestError::deadline_not_written())?;
+        let room = match moved {
+            Some(terms) => deadline.bound(terms.reserve(&log, usage.bytes)?).await,
+            None => deadline.bound(append.reserve(&log)).await,
+        };
+        let room = room.map_err(|_| RequestError::deadline_not_written())?;
         let room = room.map_err(|e| self.append_error(&topic, id, &e))?;
         if deadline.passed() {
             return Err(RequestError::deadline_not_written());

@@ -5,10 +5,11 @@ use tidemill_queue::PartitionQueue;
 use super::{
     abandoned::discard_if_abandoned,
     calls::requests::{
-        Account, AcquireShare, Admit, Append, Browse, CatchUp, CopyStarts, CountRefused, DeleteChosen,
-        DeleteTemporary, Describe, Forget, GroupUsage, Inspect, LocalHandler, Measure, Needed, OpenShare,
-        OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put, QueueHandlers, ReadShare, Receive, Redrive,
-        RedriveChosen, ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord, UpdateLink,
+        Account, AcquireShare, Admit, Append, Browse, CatchUp, CloseMove, CopyStarts, CountRefused,
+        DeleteChosen, DeleteTemporary, Describe, Forget, GroupUsage, Inspect, LocalHandler, Measure, Needed,
+        OpenShare, OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put, QueueHandlers, ReadShare,
+        Receive, Redrive, RedriveChosen, ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord,
+        UpdateLink, WriteMove,
     },
     parts::Queues,
 };
@@ -161,4 +162,8 @@ handle_requests! {
     GroupUsage => |GroupUsage(group)| { queues.configs().group_usage(ctx, &group).await }
 
     CatchUp => |CatchUp(session)| { queues.calls().check_session(session) }
+
+    WriteMove => |request| { queues.sends().write_move_here(ctx, request).await }
+
+    CloseMove => |request| { queues.sends().close_move_here(ctx, request).await }
 }

@@ -155,6 +155,7 @@ impl PartitionQueue {
 
     fn unmark(&mut self, offset: u64) {
         self.marked.retain(|_, set| !(set.remove(offset) && set.is_empty()));
+        self.move_attempts.forget(offset);
     }
 
     fn forget_delivery(&mut self, offset: u64) {
@@ -200,6 +201,7 @@ impl PartitionQueue {
             *set -= &gone;
             !set.is_empty()
         });
+        self.move_attempts.forget_all(&gone);
         self.backlog.remove_all(&gone, before);
         self.header.cursor = self.header.cursor.max(before);
         self.count(if purged { Cause::Purged } else { Cause::Deleted }, gone.len());

@@ -138,7 +138,7 @@ impl PartitionQueue {
         }
     }
 
-    /// Removes a message that waits, and counts it as purged. That includes a dead letter whose move has not begun, because
+    /// Removes a message that waits, and counts it as purged. That includes a dead letter that is in no current move, because
     /// its target may never take it.
     ///
     /// # Errors

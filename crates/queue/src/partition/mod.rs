@@ -11,6 +11,7 @@ mod inspect;
 mod length;
 mod memory;
 mod moves;
+mod refusals;
 mod settle;
 mod snapshot;
 mod untimed;
@@ -22,10 +23,12 @@ use std::{
 
 use roaring::RoaringTreemap;
 
+use self::refusals::MoveAttempts;
 pub use self::{
     inspect::{INSPECTION_LEVEL, Listed, MessageState, SkipReason},
     length::{Length, Overflow},
     memory::{Admission, Footprint, Unread},
+    refusals::{Copied, CopyTarget},
 };
 use crate::{
     Counts, Now, Reason, Rules, Runs, Tally,
@@ -59,6 +62,7 @@ pub struct PartitionQueue {
     pub(crate) paused: bool,
     /// The messages that wait to be moved.
     marked: BTreeMap<Reason, RoaringTreemap>,
+    move_attempts: MoveAttempts,
     /// The running leases by offset, by deadline, and by the request that got them.
     leases: BTreeMap<u64, Running>,
     deadlines: BTreeSet<(Duration, u64)>,
@@ -91,6 +95,7 @@ impl PartitionQueue {
             expiry_is_behind: false,
             paused: false,
             marked: BTreeMap::new(),
+            move_attempts: MoveAttempts::default(),
             leases: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             attempts: BTreeSet::new(),
@@ -233,5 +238,6 @@ impl std::hash::Hash for PartitionQueue {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         (self.snapshot(), &self.leases, &self.journal, self.backlog.withheld_before, self.paused).hash(state);
         self.backlog.retries.hash(state);
+        self.move_attempts.hash(state);
     }
 }

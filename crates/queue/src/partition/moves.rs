@@ -29,14 +29,16 @@ impl PartitionQueue {
         self.header.current_move.as_ref()
     }
 
-    /// The messages of the current move. Without one, the first `max` from offset `from` on that wait for one.
+    /// The messages of the current move. Without one, the first `max` from offset `from` on that wait for one and are not
+    /// [set aside](Self::set_aside).
     #[must_use]
     pub fn pending(&self, from: u64, max: usize) -> Vec<Pending> {
         let offsets = self.current_move().map(|m| m.offsets.clone()).unwrap_or_else(|| {
             let first = self.marked.values().flat_map(|set| {
-                let mut offsets = set.iter();
+                let movable = set - &self.move_attempts.set_aside;
+                let mut offsets = movable.iter();
                 offsets.advance_to(from);
-                offsets.take(max)
+                offsets.take(max).collect::<Vec<_>>()
             });
             let mut offsets: Vec<u64> = first.collect();
             offsets.sort_unstable();
@@ -57,6 +59,7 @@ impl PartitionQueue {
             self.current_move().is_none() && next.offsets.iter().all(|o| self.reason(*o).is_some());
         if possible {
             self.record(Change::MoveBegun(next), now);
+            self.move_attempts.is_first = true;
         }
         possible
     }
@@ -65,6 +68,7 @@ impl PartitionQueue {
     pub fn end_move(&mut self, ended: &Move, written: bool, now: Now) {
         if self.current_move() == Some(ended) {
             self.record(Change::MoveEnded { written }, now);
+            self.move_attempts.is_first = false;
         }
     }
 

@@ -260,3 +260,31 @@ fn workers_drain_full_disks_and_producers_resume() -> Result<()> {
 fn a_stuck_message_does_not_keep_the_disks_full() -> Result<()> {
     drain_full_disks(1)
 }
+
+#[test]
+fn dead_letters_do_not_stop_a_fifo_queue_on_full_disks() -> Result<()> {
+    let options = Options { set: SET.map(str::to_owned).into(), ..Options::default() };
+    let mut cluster = Cluster::with_disks(options, &BOOKIES.map(|bookie| (bookie, 64)))?;
+    for line in [
+        "queue create jobs",
+        "queue create direct --fifo --dead-letter first",
+        "queue create second",
+        "exchange create dead --type fanout",
+        "exchange bind dead --queue first",
+        "exchange bind dead --queue second",
+        "queue create routed --fifo --dead-letter-exchange dead",
+        "queue send direct --key k bad next",
+        "queue send routed --key k bad next",
+    ] {
+        cli(&cluster, line, b"")?;
+    }
+    fill_disks(&cluster)?;
+    for name in ["direct", "routed"] {
+        let receipt = stdout(&cluster, &format!("receive {name} --wait 60s -o receipt"))?;
+        stdout(&cluster, &format!("reject {name} {}", receipt.trim()))?;
+        assert_eq!(stdout(&cluster, &format!("receive {name} --wait 60s --ack -o value"))?, "next\n");
+    }
+    assert_eq!([depth(&cluster, "first")?, depth(&cluster, "second")?], [2, 1]);
+    ensure!(total(&cluster, "read_only")? >= 2.0, "the disks are no longer full");
+    cluster.stop()
+}

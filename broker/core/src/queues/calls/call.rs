@@ -19,8 +19,8 @@ use crate::{
     peers::{Forwarded, Service},
     queues::{catalog::definition::unknown_queue, state_topic},
     routing::{
-        Doubt, FullDisks, LastPause, QueueHeader, Request, RetryPolicy, Scoped, Serve, Target, leaves_doubt,
-        with_retry_deadline,
+        Doubt, FullDisks, LastPause, Owner, QueueHeader, Request, RetryPolicy, Scoped, Serve, Target,
+        leaves_doubt, with_retry_deadline,
     },
 };
 
@@ -80,6 +80,17 @@ impl QueueCalls {
     ) -> Forwarded<'a, R::Response> {
         let next = Box::new(move || -> Box<dyn Pending<R::Response>> { Box::new(request()) });
         self.retry(ctx, retries_until, waits_until, R::DECLARATION.repeatable, next)
+    }
+
+    /// Sends a request to the owner of a partition once, so that an error describes that attempt.
+    pub(in crate::queues) fn call_owner_once<'a, R: Request<Part = Local, Scope = (), Target = Owner>>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: R,
+    ) -> Forwarded<'a, R::Response> {
+        let request: Box<dyn Pending<R::Response>> = Box::new(Scoped((), request));
+        let responsible = request.responsible();
+        Box::pin(self.attempt(ctx, None, request, responsible, Ok(None)))
     }
 
     /// [`Self::call_responsible`] for a request to the coordinator of a queue.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tidemill_queue::{
     Action, Admission, DELIVERY_LEVEL, INSPECTION_LEVEL, Poll, Runs, SettleError, Update, Updated,
 };
@@ -20,13 +21,16 @@ use crate::{
         Record, ShareHolder, ShareOffset, ShareSettlements,
     },
     peers::Service,
-    produce::Measured,
+    produce::{Measured, MoveTerms},
     queues::{position::Position, receipt::Receipt},
     routing::{GroupCoordinator, Owner, declare_requests},
 };
 
 /// The first byte of a request to the coordinator of a queue.
 pub(super) const TO_QUEUE: u8 = 0;
+
+/// The feature level of [`WriteMove`] and [`CloseMove`].
+pub(in crate::queues) const MOVES_LEVEL: u32 = 16;
 
 /// Runs every request on this broker.
 pub(in crate::queues) trait LocalHandler: QueueHandlers + OtherHandlers {}
@@ -183,4 +187,12 @@ declare_requests! {
     /// Returns once the target has the metadata that the sender has.
     CatchUp(session: SessionId) -> ()
     where tag = [3], response_tag = [0], target = Session(session), level = QUEUE_CHANGES_LEVEL, repeatable = true
+
+    /// Appends a batch of messages that leave a queue.
+    WriteMove { partition: PartitionId, terms: MoveTerms, batch: Bytes } -> ()
+    where tag = [4], response_tag = [0], target = Owner(partition), level = MOVES_LEVEL, repeatable = false
+
+    /// Refuses further batches of a move's producer, and returns whether the one with these sequence numbers was written.
+    CloseMove { partition: PartitionId, producer: i64, first: i32, last: i32 } -> bool
+    where tag = [5], response_tag = [18], target = Owner(partition), level = MOVES_LEVEL, repeatable = true
 }

@@ -150,6 +150,11 @@ fn requests_to_other_targets_keep_their_bytes() {
     assert_eq!(response::<GroupUsage>(&[1, 7, 1, 0]), (true, false));
     assert_eq!(bytes(CatchUp(SessionId(3))), [3, 3]);
     response::<CatchUp>(&[1, 0]);
+    let terms = crate::produce::MoveTerms { epoch: tidemill_types::Epoch(3), is_urgent: true };
+    assert_eq!(bytes(WriteMove { partition: PARTITION, terms, batch: "b".into() }), [4, 8, 5, 3, 1, 1, b'b']);
+    response::<WriteMove>(&[1, 0]);
+    assert_eq!(bytes(CloseMove { partition: PARTITION, producer: 1, first: 2, last: 3 }), [5, 8, 5, 2, 4, 6]);
+    assert!(response::<CloseMove>(&[1, 18, 1]));
 }
 
 #[test]

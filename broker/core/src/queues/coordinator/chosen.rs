@@ -71,8 +71,20 @@ impl Coordinator {
         positions: Vec<Position>,
     ) -> Result<Outcomes, RequestError> {
         let (activity, queue) = self.open_for_chosen(ctx, name).await?;
-        let delete: Step = Box::new(|partition, _, offset, now| partition.delete(offset, now));
-        apply_to_each(ctx, (&*activity, &queue), positions, delete).await
+        let options = queue.options.clone();
+        let deleted = self.mover.update_between_moves(ctx, &activity, move |store, name, now| {
+            if let Some(state) = store.queue_mut(name) {
+                state.advance(&options, now);
+            }
+            let delete = |position: Position| {
+                store
+                    .partition_mut(name, position.partition)
+                    .ok_or(SkipReason::Gone)?
+                    .delete(position.offset, now)
+            };
+            positions.into_iter().map(delete).collect::<Outcomes>()
+        });
+        deleted.await
     }
 
     /// Runs a [`RedriveChosen`] at the coordinator. It marks no message before all destinations are authorized.

@@ -75,7 +75,7 @@ impl Coordinator {
         remove: fn(&mut PartitionQueue, u64, Now) -> u64,
     ) -> Result<u64, RequestError> {
         let (_, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
-        let purged = activity.update(ctx.deadline, move |store, name, now| {
+        let purged = self.mover.update_between_moves(ctx, activity, move |store, name, now| {
             let all_open = ends.iter().all(|(id, _)| store.partition(name, *id).is_some());
             let purge = |(id, end)| Some(remove(store.partition_mut(name, id)?, end, now));
             all_open.then(|| ends.into_iter().filter_map(purge).sum())

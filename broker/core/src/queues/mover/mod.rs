@@ -1,11 +1,15 @@
 //! Moves messages out of a queue at its coordinator.
 
 pub(super) mod due;
+mod failures;
 mod letter;
+mod others;
 mod partition;
 mod producers;
 mod routed;
 mod stuck;
+mod task;
+mod transfer;
 pub(super) mod wait;
 
 use std::sync::Arc;

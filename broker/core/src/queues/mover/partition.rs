@@ -1,28 +1,31 @@
-//! Moves marked messages to the dead-letter topic, or back from it, exactly once.
+//! Chooses which marked messages of a partition move next, and where to.
 //!
-//! A move is one batch of an idempotent producer. Its identity is stored before it is sent, so whoever coordinates the queue
-//! sends the same batch until the target has it, and only then removes the messages. `routed.rs` finds the targets of a queue
-//! with a dead-letter exchange.
+//! `transfer.rs` writes them, and `routed.rs` finds the targets of a queue with a dead-letter exchange. A message that cannot move
+//! is set aside, so that it holds up no other.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
 
-use bytes::Bytes;
-use tidemill_queue::{Move, Pending, Reason};
-use tidemill_record::{BatchBuilder, Compression, HEADER_BYTES, Limits, ProducerFields, partition_for_key};
+use tidemill_queue::{Pending, Reason};
+use tidemill_record::{HEADER_BYTES, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
 
-use super::{Mover, producers::Producer};
+use super::{
+    Mover,
+    failures::{Failures, is_about_a_message, is_refusal},
+};
 use crate::{
     access::RequestContext,
     api::Record,
     error::RequestError,
-    limits,
     metadata::Topic,
     queues::{
         catalog::definition::Definition,
         headers::{self, Origin},
         machines::activity::Activity,
-        records::{append, encoded_size},
+        records::{encoded_size, size},
         step::step_context,
     },
 };
@@ -31,46 +34,6 @@ use crate::{
 const MAX_MESSAGES: usize = 500;
 /// No further record is read for a move after this many bytes.
 pub(super) const MAX_READ_BYTES: usize = 4 << 20;
-/// The pause after an error that a retry can cure.
-pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// The pause when messages cannot move until somebody changes the configuration.
-const BLOCKED_DELAY: Duration = Duration::from_secs(10);
-
-impl Mover {
-    /// Moves the marked messages of a queue, unless a task is doing that already.
-    pub(in crate::queues) fn start_mover(self: &Arc<Self>, activity: &Arc<Activity>) {
-        let Ok(turn) = activity.mover.clone().try_lock_owned() else { return };
-        activity.moves_blocked.send_replace(false);
-        let (mover, running) = (self.clone(), activity.clone());
-        self.machines.spawn_for(activity, async move {
-            let _turn = turn;
-            let Ok(queue) = mover.catalog.definition(&running.name) else { return };
-            let mut pause = Duration::ZERO;
-            for topic in &queue.topics {
-                for id in topic.partitions() {
-                    let moves = PartitionMover { mover: &mover, activity: &running, queue: &queue, topic, id };
-                    let Err(error) = Box::pin(moves.run()).await else { continue };
-                    if error.code().retryable() {
-                        tracing::debug!(queue = %running.name, %error, "cannot move messages; retrying");
-                        pause = pause.max(RETRY_DELAY);
-                    } else {
-                        tracing::warn!(queue = %running.name, %error, "cannot move messages; they stay in the queue");
-                        mover.stuck_moves.note(&running.name, running.queue_id, error.code());
-                        pause = BLOCKED_DELAY;
-                    }
-                }
-            }
-            if pause.is_zero() {
-                mover.stuck_moves.clear(&running.name);
-            }
-            running.moves_blocked.send_replace(pause == BLOCKED_DELAY);
-            // A change of the metadata, such as a new dead-letter topic, may help.
-            tokio::time::sleep(pause.min(RETRY_DELAY)).await;
-            let changed = || mover.metadata.mirror().table().revision().0 > queue.revision;
-            mover.metadata.wait_until(crate::deadline::Deadline::within(pause.saturating_sub(RETRY_DELAY)), changed).await;
-        });
-    }
-}
 
 /// The moves of one partition.
 pub(super) struct PartitionMover<'a> {
@@ -79,6 +42,9 @@ pub(super) struct PartitionMover<'a> {
     pub(super) queue: &'a Definition,
     pub(super) topic: &'a Topic,
     pub(super) id: PartitionId,
+    pub(super) failures: &'a Failures,
+    /// The messages before this offset move one at a time, to find the one that has failed a batch.
+    pub(super) singly_before: AtomicU64,
 }
 
 /// What to do with the first marked messages.
@@ -90,40 +56,104 @@ pub(super) struct Plan {
     pub(super) discard: Vec<u64>,
     /// They have nowhere to go, and return to the queue.
     cancel: Vec<u64>,
-    /// The last message before all others that cannot move now, and why.
-    pub(super) blocked: Option<(u64, RequestError)>,
+    /// They cannot move now, each with the reason.
+    pub(super) blocked: Vec<(u64, RequestError)>,
 }
 
 impl PartitionMover<'_> {
-    async fn run(&self) -> Result<(), RequestError> {
-        let (mut from, mut blocked) = (0, None);
+    /// Moves or sets aside the marked messages. With `is_retry`, that includes those that were set aside before. It stops at
+    /// messages that the queue has read since it began, so that other partitions get their turn, and then returns true.
+    pub(super) async fn run(&self, mut is_retry: bool) -> Result<bool, RequestError> {
+        let mut end = None;
         loop {
-            let ctx = &step_context();
+            let (ctx, retries) = (&step_context(), std::mem::take(&mut is_retry));
             let found = self.activity.update_partition(ctx.deadline, self.id, move |partition, _| {
-                (partition.current_move().cloned(), partition.pending(from, MAX_MESSAGES))
+                if retries {
+                    partition.retry_moves();
+                }
+                let unfinished = partition.current_move().map(|begun| begun.target);
+                (
+                    unfinished,
+                    partition.pending(0, MAX_MESSAGES),
+                    partition.copied().clone(),
+                    partition.cursor(),
+                )
             });
-            let (begun, pending) = found.await?.unwrap_or_default();
-            if let Some(begun) = begun {
-                let batch = encode(&begun, self.reread(ctx, &pending, begun.target).await?.iter())?;
-                self.finish(ctx, begun, batch).await?;
+            let (unfinished, mut pending, copied, cursor) = found.await?.unwrap_or_default();
+            if let Some(target) = unfinished {
+                Box::pin(self.resume(ctx, target)).await?;
                 continue;
             }
-            let Some(is_routed) = pending.first().map(|first| self.uses_exchange(first)) else {
-                return blocked.map_or(Ok(()), Err);
+            let Some(first) = pending.first() else { return Ok(false) };
+            if first.offset >= *end.get_or_insert(cursor) {
+                return Ok(true);
+            }
+            let is_routed = self.uses_exchange(first);
+            let count = match first.offset < self.singly_before.load(Ordering::Relaxed) {
+                true => 1,
+                false => pending.iter().take_while(|m| self.uses_exchange(m) == is_routed).count(),
             };
-            let alike = &pending[..pending.iter().take_while(|m| self.uses_exchange(m) == is_routed).count()];
-            let stuck = if is_routed {
-                self.move_routed(ctx, alike).await?
+            pending.truncate(count);
+            if is_routed {
+                self.move_routed(ctx, &pending, &copied).await?;
             } else {
-                let mut plan = self.plan(ctx, alike).await?;
-                let stuck = plan.blocked.take();
-                self.execute(ctx, plan).await?;
-                stuck
-            };
-            if let Some((offset, error)) = stuck {
-                (from, blocked) = (offset + 1, Some(error));
+                self.execute(ctx, self.plan(ctx, &pending).await?).await?;
             }
         }
+    }
+
+    /// Notes an error for the next retry, and for the health check if it lasts.
+    pub(super) fn report(&self, error: &RequestError) {
+        self.failures.note(error);
+        if is_refusal(error) {
+            self.mover.stuck_moves.note(&self.activity.name, self.activity.queue_id, error);
+        } else {
+            tracing::debug!(queue = %self.activity.name, %error, "cannot move messages; retrying");
+        }
+    }
+
+    /// Handles messages, in ascending order, that `target` has failed to store together.
+    pub(super) async fn batch_failed(
+        &self,
+        target: PartitionId,
+        offsets: &[u64],
+        error: RequestError,
+    ) -> Result<(), RequestError> {
+        // Full disks may have room for a smaller batch.
+        if let [first, .., last] = offsets
+            && first != last
+            && (is_about_a_message(&error) || error.code() == ErrorCode::DiskFull)
+        {
+            self.singly_before.fetch_max(last + 1, Ordering::Relaxed);
+            return Ok(());
+        }
+        if !is_about_a_message(&error) {
+            self.failures.note_target(target, &error);
+        }
+        self.set_aside(offsets.iter().map(|offset| (*offset, error.clone())).collect()).await
+    }
+
+    /// Skips messages until the next retry. A redrive that is refused is cancelled instead, which returns them to the queue.
+    async fn set_aside(&self, blocked: Vec<(u64, RequestError)>) -> Result<(), RequestError> {
+        if blocked.is_empty() {
+            return Ok(());
+        }
+        let kept = self.activity.update_partition(step_context().deadline, self.id, move |partition, now| {
+            let mut errors: Vec<RequestError> = Vec::new();
+            for (offset, error) in blocked {
+                if is_refusal(&error) && matches!(partition.reason(offset), Some(Reason::Redrive { .. })) {
+                    partition.cancel_move(offset, now);
+                    continue;
+                }
+                partition.set_aside(&[offset]);
+                if errors.iter().all(|known| known.code() != error.code()) {
+                    errors.push(error);
+                }
+            }
+            errors
+        });
+        kept.await?.iter().flatten().for_each(|error| self.report(error));
+        Ok(())
     }
 
     /// It does not wait long for the bucket, because the moves of other partitions come after these.
@@ -142,33 +172,6 @@ impl PartitionMover<'_> {
             pending,
             &Origin { cluster, queue, topic: &self.topic.name, partition: self.id },
         )
-    }
-
-    /// The records of a move that has begun. One that retention has deleted since keeps its place, without a body.
-    async fn reread(
-        &self,
-        ctx: &RequestContext,
-        pending: &[Pending],
-        target: PartitionId,
-    ) -> Result<Vec<Record>, RequestError> {
-        let mut records = Vec::new();
-        for message in pending {
-            let record = self.body(ctx, message).await?;
-            let timestamp = self.mover.node.clock().realtime_ms();
-            let empty = tidemill_record::Record {
-                offset_delta: 0,
-                timestamp,
-                key: None,
-                value: None,
-                headers: vec![],
-            };
-            let record = record.unwrap_or(empty);
-            records.push(match self.uses_exchange(message) {
-                true => self.reroute(ctx, (&record, message), target).await?,
-                false => self.moved(&record, message),
-            });
-        }
-        Ok(records)
     }
 
     /// The topic that a message goes to, or `None` if the queue no longer has a dead-letter topic.
@@ -193,10 +196,20 @@ impl PartitionMover<'_> {
         let (mut plan, mut batch_bytes, mut read_bytes) = (Plan::default(), HEADER_BYTES, 0);
         let mut is_redrive = None;
         for message in pending {
-            let routed = match self.target_topic(message.reason) {
+            if read_bytes > MAX_READ_BYTES {
+                break;
+            }
+            let topic = self.target_topic(message.reason).and_then(|topic| {
+                topic.as_ref().map_or(Ok(()), |topic| self.failures.check_topic(topic)).map(|()| topic)
+            });
+            let routed = match topic {
                 Ok(Some(topic)) => {
                     let record = self.body(ctx, message).await?;
-                    record.map(|record| self.route(topic, self.moved(&record, message))).transpose()
+                    read_bytes += record.as_ref().map_or(0, size);
+                    let routed = record.map(|record| self.route(topic, self.moved(&record, message)));
+                    routed
+                        .map(|routed| routed.and_then(|to| self.failures.check_target(to.1).map(|()| to)))
+                        .transpose()
                 }
                 Ok(None) => {
                     plan.cancel.push(message.offset);
@@ -206,18 +219,11 @@ impl PartitionMover<'_> {
             };
             match routed {
                 Ok(None) => plan.discard.push(message.offset),
-                Err(_) if matches!(message.reason, Reason::Redrive { .. }) => {
-                    plan.cancel.push(message.offset);
-                }
-                Err(error) if plan.messages.is_empty() => plan.blocked = Some((message.offset, error)),
-                Err(_) => break,
+                Err(error) => plan.blocked.push((message.offset, error)),
                 Ok(Some((topic, target, record))) => {
                     // The offset and time within the batch take up to 16 more bytes.
                     let size = encoded_size(&record) + 16;
-                    read_bytes += size;
-                    if !plan.messages.is_empty()
-                        && (batch_bytes + size > topic.max_batch || read_bytes > MAX_READ_BYTES)
-                    {
+                    if !plan.messages.is_empty() && batch_bytes + size > topic.max_batch.min(MAX_READ_BYTES) {
                         break;
                     }
                     // Consumers skip a batch of redriven messages, so it must hold no dead letter.
@@ -257,7 +263,8 @@ impl PartitionMover<'_> {
     }
 
     pub(super) async fn execute(&self, ctx: &RequestContext, plan: Plan) -> Result<(), RequestError> {
-        let Plan { target, messages, discard, cancel, .. } = plan;
+        let Plan { target, messages, discard, cancel, blocked } = plan;
+        self.set_aside(blocked).await?;
         if !discard.is_empty() || !cancel.is_empty() {
             let given_up = self.activity.update_partition(ctx.deadline, self.id, move |partition, now| {
                 partition.discard(&discard, now);
@@ -266,74 +273,10 @@ impl PartitionMover<'_> {
             given_up.await?;
         }
         let Some(target) = target else { return Ok(()) };
-        // After any failure the sequence is in doubt, so the producer is kept only after a success.
-        let Producer { id, next_sequence: sequence } = match self.mover.producers.take(target) {
-            Some(producer) => producer,
-            None => Producer { id: self.mover.writes.init_producer(ctx, None).await?.id, next_sequence: 0 },
-        };
-        let offsets = messages.iter().map(|(offset, _)| *offset).collect();
-        let next = Move { target, producer: id, sequence, offsets };
-        let (batch, stored) = (encode(&next, messages.iter().map(|(_, record)| record))?, next.clone());
-        let begun =
-            self.activity.update_partition(ctx.deadline, self.id, move |p, now| p.begin_move(stored, now));
-        if begun.await? != Some(true) {
-            return Ok(());
-        }
-        self.finish(ctx, next, batch).await?;
-        if let Some(after) = i32::try_from(messages.len()).ok().and_then(|count| sequence.checked_add(count))
-        {
-            self.mover.producers.put(target, Producer { id, next_sequence: after });
-        }
-        Ok(())
+        Box::pin(self.transfer(ctx, target, &messages)).await
     }
-
-    /// Sends the batch of a move that has begun, and ends the move.
-    async fn finish(&self, ctx: &RequestContext, begun: Move, batch: Bytes) -> Result<(), RequestError> {
-        let sent = match self.mover.metadata.live_topic_name(begun.target.topic) {
-            Some(topic) => {
-                self.mover.writes.produce_at_owner(ctx, &topic, begun.target, batch).await.map(drop)
-            }
-            None => Err(deleted()),
-        };
-        let refusal = match sent {
-            Ok(()) => None,
-            Err(e) if e.code() == ErrorCode::DuplicateSequence => None,
-            // A broker that is behind may not know the topic yet.
-            Err(e) if e.code() == ErrorCode::UnknownTopic => {
-                self.mover.metadata.refresh_metadata(ctx).await?;
-                if self.mover.metadata.live_topic_name(begun.target.topic).is_some() {
-                    return Err(RequestError::not_ready(&e.to_string()));
-                }
-                Some(e)
-            }
-            // The target has forgotten the producer, or no longer accepts this batch.
-            Err(e) if is_refusal(e.code()) => Some(e),
-            Err(e) => return Err(e),
-        };
-        let written = refusal.is_none();
-        self.activity
-            .update_partition(ctx.deadline, self.id, move |p, now| p.end_move(&begun, written, now))
-            .await?;
-        refusal.map_or(Ok(()), |e| Err(RequestError::not_ready(&format!("a move was refused: {e}"))))
-    }
-}
-
-fn is_refusal(code: ErrorCode) -> bool {
-    use ErrorCode as C;
-    matches!(
-        code,
-        C::UnknownProducer | C::OutOfOrderSequence | C::ProducerFenced | C::MessageTooLarge | C::KeyRequired
-    )
 }
 
 fn deleted() -> RequestError {
     RequestError::new(ErrorCode::UnknownTopic, "the target topic was deleted")
-}
-
-fn encode<'a>(begun: &Move, records: impl Iterator<Item = &'a Record>) -> Result<Bytes, RequestError> {
-    let mut builder = BatchBuilder::new(Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT });
-    let producer = ProducerFields { id: begun.producer, epoch: 0, base_sequence: begun.sequence };
-    let appended = records.into_iter().try_for_each(|record| append(&mut builder, record));
-    let encoded = appended.and_then(|()| builder.finish(Compression::None, Some(producer)));
-    encoded.map_err(|e| RequestError::internal("encode moved messages", &e.to_string()))
 }

@@ -1,31 +1,32 @@
 //! Moves dead letters through a queue's dead-letter exchange.
 //!
 //! A letter's first stored destination gets it exactly once, by a move. All others are written before that, at least once. A
-//! letter that reaches nothing is dropped, and counted under the reason for which the queue gave it up.
+//! letter that reaches nothing is dropped, and counted under the reason for which the queue gave it up. One that a destination
+//! refuses is set aside, and its retries leave out the destinations that have it.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 
-use futures::future::{BoxFuture, join_all};
-use tidemill_queue::{Pending, Reason};
+use futures::future::BoxFuture;
+use tidemill_queue::{Copied, Pending, Reason};
 use tidemill_record::{HEADER_BYTES, Record as Stored};
 use tidemill_routing::{Deaths, Envelope};
-use tidemill_types::{ErrorCode, PartitionId, exchange::Destination};
+use tidemill_types::{PartitionId, exchange::Destination};
 
 use super::{
     letter::Letter,
-    partition::{MAX_READ_BYTES, PartitionMover, Plan, RETRY_DELAY},
+    others::{OtherCopy, Others, copy_target},
+    partition::{MAX_READ_BYTES, PartitionMover, Plan},
 };
 use crate::{
     access::RequestContext,
     api::Record,
     error::RequestError,
-    produce::Full,
     queues::{
         catalog::definition::dead_letter_queue,
-        records::encoded_size,
+        records::{encoded_size, size},
         sends::{
             copies::{Sink, Target, Writer},
             routes::Missed,
@@ -34,14 +35,8 @@ use crate::{
     },
 };
 
-/// Destinations that are written to at once.
-const CONCURRENCY: usize = 16;
-
 /// The destinations that one round has looked up. `None` is one that does not exist.
 type Sinks = BTreeMap<Destination, Option<Arc<Sink>>>;
-
-/// Records, each with the offset of its message.
-type Copies = Vec<(u64, Record)>;
 
 /// A letter as one destination gets it.
 struct Addressed {
@@ -55,12 +50,13 @@ struct Addressed {
 struct Round {
     /// The move.
     plan: Plan,
-    /// The other copies by partition.
-    others: BTreeMap<PartitionId, (Arc<Sink>, Copies)>,
+    others: Others,
     /// The messages that have no stored destination.
     without_move: Vec<u64>,
-    cycles: u64,
-    missed: Missed,
+    /// The messages with copies that were left out to end a cycle, and their number.
+    cycles: Vec<(u64, u64)>,
+    /// The messages that a stopped binding keeps from some destinations, with those targets.
+    stopped: Vec<(u64, Vec<Target>)>,
 }
 
 impl PartitionMover<'_> {
@@ -74,55 +70,68 @@ impl PartitionMover<'_> {
         Letter::new(stored, self.moved(stored, message), queue, now_ms)
     }
 
-    /// Moves some of these messages, which all use the exchange. Returns the last one before them that cannot move now, and why.
+    /// Moves or sets aside some of these messages, which all use the exchange.
     pub(super) fn move_routed<'b>(
         &'b self,
         ctx: &'b RequestContext,
         pending: &'b [Pending],
-    ) -> BoxFuture<'b, Result<Option<(u64, RequestError)>, RequestError>> {
+        copied: &'b Copied,
+    ) -> BoxFuture<'b, Result<(), RequestError>> {
         Box::pin(async move {
-            let Round { mut plan, others, without_move, cycles, missed } =
-                self.plan_round(ctx, pending).await?;
+            let Round { mut plan, others, mut without_move, cycles, stopped } =
+                self.plan_round(ctx, pending, copied).await?;
             // Two temporary queues that send each other their dead letters would wait for each other.
             let holds_up_others = others.len() > 1 || plan.target.is_some() || self.queue.is_temporary();
-            let (mut waiting, mut stored) = (others.into_values(), BTreeSet::new());
-            while waiting.len() > 0 {
-                let mut writes = Vec::new();
-                for (sink, copies) in waiting.by_ref().take(CONCURRENCY) {
-                    writes.push(self.write_others(sink, copies, holds_up_others));
-                }
-                for offsets in join_all(writes).await {
-                    stored.extend(offsets?);
-                }
-            }
+            let failed = self.write_others(others, holds_up_others).await?;
+            without_move.retain(|offset| !failed.contains(offset));
+            plan.messages.retain(|(offset, _)| !failed.contains(offset));
+            plan.target = plan.target.filter(|_| !plan.messages.is_empty());
             // The other copies may have taken longer than a step.
-            let ctx = &step_context();
-            let (delivered, dropped): (Vec<u64>, Vec<u64>) =
-                without_move.into_iter().partition(|offset| stored.contains(offset));
-            let (metrics, unroutable) = (&self.mover.node.metrics().exchanges, dropped.len() as u64);
-            if !delivered.is_empty() || !dropped.is_empty() {
+            let (ctx, metrics) = (&step_context(), &self.mover.node.metrics().exchanges);
+            if !without_move.is_empty() {
                 let ended = self.activity.update_partition(ctx.deadline, self.id, move |partition, now| {
+                    let (delivered, dropped): (Vec<u64>, Vec<u64>) =
+                        without_move.into_iter().partition(|offset| partition.copied().any(*offset));
                     partition.end_without_move(delivered, now);
                     partition.drop_pending(&dropped, now);
+                    dropped.len() as u64
                 });
-                ended.await?;
+                metrics.dead_letters_unroutable.inc_by(ended.await?.unwrap_or(0));
             }
-            metrics.dead_letters_unroutable.inc_by(unroutable);
-            metrics.dead_letter_cycles.inc_by(cycles);
-            self.mover.sends.report_missed(missed).await;
-            let blocked = plan.blocked.take();
+            let ended_cycles = cycles.iter().filter(|(offset, _)| !failed.contains(offset));
+            metrics.dead_letter_cycles.inc_by(ended_cycles.map(|(_, count)| count).sum());
             self.execute(ctx, plan).await?;
-            Ok(blocked)
+            self.count_missed(stopped).await
         })
     }
 
+    /// Counts what stopped bindings have kept from their destinations. A message that is still in the queue is routed again.
+    async fn count_missed(&self, mut stopped: Vec<(u64, Vec<Target>)>) -> Result<(), RequestError> {
+        if stopped.is_empty() {
+            return Ok(());
+        }
+        let gone = self.activity.update_partition(step_context().deadline, self.id, move |partition, _| {
+            stopped.retain(|(offset, _)| !partition.contains(*offset));
+            stopped
+        });
+        let mut missed = Missed::default();
+        gone.await?.unwrap_or_default().iter().for_each(|(_, targets)| missed.add(targets));
+        self.mover.sends.report_missed(missed).await;
+        Ok(())
+    }
+
     /// Takes the messages whose move goes to the same partition as the first, as many as fit one batch.
-    async fn plan_round(&self, ctx: &RequestContext, pending: &[Pending]) -> Result<Round, RequestError> {
+    async fn plan_round(
+        &self,
+        ctx: &RequestContext,
+        pending: &[Pending],
+        copied: &Copied,
+    ) -> Result<Round, RequestError> {
         if !self.mover.metadata.may_route() {
             return Err(RequestError::not_ready("its session with the metadata quorum is not valid"));
         }
         let (mut round, mut sinks) = (Round::default(), Sinks::new());
-        let (mut batch_bytes, mut read_bytes) = (HEADER_BYTES, 0);
+        let (mut batch_bytes, mut read_bytes, mut blocked_bytes) = (HEADER_BYTES, 0, 0);
         // The partitions that a message for a later round goes to. No message may overtake it there.
         let mut postponed = BTreeSet::new();
         for message in pending {
@@ -131,16 +140,23 @@ impl PartitionMover<'_> {
                 continue;
             };
             let mut stopped = Vec::new();
-            let (mut copies, cycles) =
-                match self.copies(ctx, self.letter(&stored, message), &mut sinks, &mut stopped).await {
-                    Ok(found) => found,
-                    Err(error) if read_bytes == 0 && !error.code().retryable() => {
-                        round.plan.blocked = Some((message.offset, error));
-                        continue;
+            let found = self.copies(ctx, self.letter(&stored, message), &mut sinks, &mut stopped).await;
+            let found = found.and_then(|(mut copies, cycles)| {
+                copies.retain(|copy| !copied.contains(message.offset, copy_target(&copy.sink)));
+                copies.iter().try_for_each(|copy| self.failures.check_target(copy.partition))?;
+                Ok((copies, cycles))
+            });
+            let (mut copies, cycles) = match found {
+                Ok(found) => found,
+                Err(error) => {
+                    round.plan.blocked.push((message.offset, error));
+                    blocked_bytes += size(&stored);
+                    if blocked_bytes > MAX_READ_BYTES || ctx.deadline.passed() {
+                        break;
                     }
-                    Err(error) if read_bytes == 0 => return Err(error),
-                    Err(_) => break,
-                };
+                    continue;
+                }
+            };
             // The offset and time within the batch take up to 16 more bytes.
             let size = copies.first().map_or(0, |copy| encoded_size(&copy.record)) + 16;
             if read_bytes > 0 && read_bytes + size * copies.len() > MAX_READ_BYTES {
@@ -165,15 +181,11 @@ impl PartitionMover<'_> {
                 }
                 None => round.without_move.push(message.offset),
             }
-            round.cycles += cycles;
-            round.missed.add(&stopped);
+            round.cycles.extend((cycles > 0).then_some((message.offset, cycles)));
+            round.stopped.extend((!stopped.is_empty()).then_some((message.offset, stopped)));
             for Addressed { sink, partition, record } in copies {
-                round
-                    .others
-                    .entry(partition)
-                    .or_insert_with(|| (sink, Vec::new()))
-                    .1
-                    .push((message.offset, record));
+                let copy = OtherCopy { offset: message.offset, target: copy_target(&sink), record };
+                round.others.entry(partition).or_insert_with(|| (sink, Vec::new())).1.push(copy);
             }
         }
         Ok(round)
@@ -255,49 +267,6 @@ impl PartitionMover<'_> {
             .recipients(sink.queue.as_ref(), &sink.topic)
             .iter()
             .any(|queue| deaths.is_cycle(queue.as_str()))
-    }
-
-    /// Writes copies until each is stored, or its destination is gone or at its length limit. With `holds_up_others`, it also
-    /// gives up a temporary queue that nobody reads. Returns the offsets of the messages whose copy was stored. It retries here,
-    /// because a new round would write to all other destinations again.
-    fn write_others(
-        &self,
-        sink: Arc<Sink>,
-        mut copies: Copies,
-        holds_up_others: bool,
-    ) -> BoxFuture<'_, Result<Vec<u64>, RequestError>> {
-        Box::pin(async move {
-            let mut stored = Vec::new();
-            loop {
-                let records = copies.iter().map(|(_, record)| record.clone()).collect();
-                let results = self.mover.sends.store_copies(&step_context(), &sink, records, false).await;
-                let (mut failed, mut dropped) = (Vec::new(), Vec::new());
-                for (copy, result) in copies.into_iter().zip(results) {
-                    match result {
-                        Ok(()) => stored.push(copy.0),
-                        Err(e) if e.code() == ErrorCode::UnknownQueue => {}
-                        Err(e)
-                            if e.is_length_limit()
-                                || (holds_up_others && Full::of(&e) == Some(Full::Unread)) =>
-                        {
-                            dropped.push(e);
-                        }
-                        Err(e) if e.code().retryable() || e.is_over_limit() || e.is_read_only() => {
-                            failed.push(copy);
-                        }
-                        Err(e) => return Err(e),
-                    }
-                }
-                if let Some((error, queue)) = dropped.first().zip(sink.queue.as_ref()) {
-                    self.mover.sends.report_dropped(Some(queue.name()), dropped.len() as u64, error).await;
-                }
-                if failed.is_empty() {
-                    return Ok(stored);
-                }
-                copies = failed;
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
-        })
     }
 
     /// A record of a move to `target` that has begun. The move must end even if the exchange no longer leads there.

@@ -1,23 +1,24 @@
-//! Remembers the queues whose dead letters cannot move until somebody changes the configuration.
+//! Remembers the queues whose dead letters cannot move until somebody frees space or changes the configuration.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
-use tidemill_types::{ErrorCode, GroupName};
+use tidemill_types::GroupName;
 use tokio::time::Instant;
 
 use super::Mover;
+use crate::error::RequestError;
 
 /// A blocked mover tries again within 10 seconds. Without an attempt, the messages are gone or the coordinator has moved.
 const VALIDITY: Duration = Duration::from_secs(25);
 
 /// For each queue its ID, the last error and when that was seen.
 #[derive(Default)]
-pub(super) struct StuckMoves(Mutex<BTreeMap<GroupName, (u64, ErrorCode, Instant)>>);
+pub(super) struct StuckMoves(Mutex<BTreeMap<GroupName, (u64, RequestError, Instant)>>);
 
 impl StuckMoves {
-    pub(super) fn note(&self, name: &GroupName, queue_id: u64, code: ErrorCode) {
-        self.0.lock().insert(name.clone(), (queue_id, code, Instant::now()));
+    pub(super) fn note(&self, name: &GroupName, queue_id: u64, error: &RequestError) {
+        self.0.lock().insert(name.clone(), (queue_id, error.clone(), Instant::now()));
     }
 
     pub(super) fn clear(&self, name: &GroupName) {
@@ -25,18 +26,18 @@ impl StuckMoves {
     }
 
     /// Also forgets those that are no longer valid.
-    fn current(&self) -> Vec<(GroupName, u64, ErrorCode)> {
+    fn current(&self) -> Vec<(GroupName, u64, RequestError)> {
         let mut all = self.0.lock();
         all.retain(|_, (_, _, seen)| seen.elapsed() < VALIDITY);
-        all.iter().map(|(name, (id, code, _))| (name.clone(), *id, *code)).collect()
+        all.iter().map(|(name, (id, error, _))| (name.clone(), *id, error.clone())).collect()
     }
 }
 
 impl Mover {
     /// The queues on this broker that have dead letters which cannot move, each with the error.
-    pub(crate) fn stuck_dead_letters(&self) -> Vec<(GroupName, ErrorCode)> {
+    pub(crate) fn stuck_dead_letters(&self) -> Vec<(GroupName, RequestError)> {
         let mut all = self.stuck_moves.current();
         all.retain(|(name, id, _)| self.catalog.definition(name).is_ok_and(|queue| queue.options.id == *id));
-        all.into_iter().map(|(name, _, code)| (name, code)).collect()
+        all.into_iter().map(|(name, _, error)| (name, error)).collect()
     }
 }

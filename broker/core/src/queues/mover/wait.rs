@@ -1,19 +1,27 @@
 //! Lets a request wait for the dead letters that it causes, so that the next receive from their queue finds them. A deletion waits
-//! for them too, because they are still in the queue that it deletes.
+//! for them too, because they are still in the queue that it deletes. A request that removes messages waits for the current move.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use tidemill_queue::Store;
+use tidemill_queue::{Now, Store};
 use tidemill_types::GroupName;
 
 use super::Mover;
 use crate::{
     access::RequestContext,
+    error::RequestError,
     queues::{calls::dead_letters::TIMEOUT, machines::activity::Activity},
 };
 
 /// No request waits behind more messages than this, as after a mass expiry.
 const MAX_WAITING: u64 = 1_000;
+
+/// A move takes longer than this only if its target does not respond.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+fn has_current_move(store: &Store, name: &GroupName) -> bool {
+    store.queue(name).is_some_and(|queue| queue.partitions.values().any(|p| p.current_move().is_some()))
+}
 
 /// The moves of a queue at one moment.
 #[derive(Clone, Copy, Default)]
@@ -37,6 +45,36 @@ impl Moves {
 }
 
 impl Mover {
+    /// [`Activity::update`] for an operation that removes messages. It cannot remove those of a current move, so it runs between
+    /// two moves, unless one does not end in time.
+    pub(in crate::queues) async fn update_between_moves<T: Send + 'static>(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        operation: impl FnOnce(&mut Store, &GroupName, Now) -> T + Clone + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let until = ctx
+            .deadline
+            .at_most(ctx.deadline.remaining().map_or(MOVE_TIMEOUT, |left| MOVE_TIMEOUT.min(left / 2)));
+        loop {
+            let (is_last, attempt) = (until.passed(), operation.clone());
+            let done = activity.update(ctx.deadline, move |store, name, now| {
+                (is_last || !has_current_move(store, name)).then(|| attempt(store, name, now))
+            });
+            if let Some(value) = done.await? {
+                return Ok(value);
+            }
+            self.start_mover(activity);
+            let name = activity.name.clone();
+            let ended = activity
+                .handle
+                .park(name.clone(), move |machine| (!has_current_move(&machine.store, &name)).then_some(()));
+            if let Ok(ended) = until.bound(Box::pin(ended)).await {
+                ended?;
+            }
+        }
+    }
+
     /// Waits briefly until `moves` are done, unless their target is missing or refuses them.
     pub(in crate::queues) async fn finish_moves(
         self: &Arc<Self>,

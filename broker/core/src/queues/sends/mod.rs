@@ -6,6 +6,7 @@ pub(crate) mod copies;
 mod dedup;
 mod dropped;
 mod length;
+mod moves;
 mod put;
 pub(super) mod routes;
 mod send;

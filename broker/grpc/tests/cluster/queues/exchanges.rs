@@ -23,15 +23,15 @@ fn x(name: &str) -> ExchangeName {
     ExchangeName::new(name).unwrap()
 }
 
-fn queue(name: &str) -> Destination {
+pub(super) fn queue(name: &str) -> Destination {
     Destination::Queue(GroupName::new(name).unwrap())
 }
 
-fn topic(name: &str) -> Destination {
+pub(super) fn topic(name: &str) -> Destination {
     Destination::Topic(TopicName::new(name).unwrap())
 }
 
-fn binding(source: &str, destination: Destination, key: &str) -> Binding {
+pub(super) fn binding(source: &str, destination: Destination, key: &str) -> Binding {
     Binding { key: key.to_owned(), ..Binding::new(x(source), destination) }
 }
 
@@ -78,12 +78,12 @@ impl Node {
         Channel(publisher, events)
     }
 
-    async fn create_exchange(&self, name: &str, kind: ExchangeKind) {
+    pub(super) async fn create_exchange(&self, name: &str, kind: ExchangeKind) {
         let config = ExchangeConfig { kind, ..ExchangeConfig::default() };
         assert!(self.core.exchanges().declare_exchange(&ctx(), &x(name), config).await.unwrap().1);
     }
 
-    async fn add_binding(&self, binding: Binding) {
+    pub(super) async fn add_binding(&self, binding: Binding) {
         assert_eq!(self.core.exchanges().bind(&ctx(), binding, None).await, Ok(RoutingDone::Created));
     }
 
@@ -105,7 +105,7 @@ impl Node {
     }
 
     /// The records of a topic, once it has this many.
-    async fn records_of(&self, topic: &str, count: usize) -> Vec<Record> {
+    pub(super) async fn records_of(&self, topic: &str, count: usize) -> Vec<Record> {
         let read = async || {
             let found = self.core.reads().browse_records(&ctx(), topic, 0, Offset(0), 1 << 20).await.ok()?;
             let records: Vec<Record> = found.records.into_iter().map(|(_, record)| record).collect();

@@ -18,6 +18,7 @@ mod limits;
 mod memory;
 mod mirrors;
 mod redrive;
+mod refusals;
 mod space;
 mod temporary;
 

@@ -1,0 +1,79 @@
+//! Sends the batch of a move to the owner of its target, and asks that owner for the outcome.
+
+use bytes::Bytes;
+use tidemill_partition_log::producers::Sequenced;
+use tidemill_queue::Move;
+use tidemill_record::ProducerFields;
+use tidemill_types::{Epoch, ErrorCode, PartitionId};
+
+use super::Sends;
+use crate::{
+    access::RequestContext,
+    error::RequestError,
+    produce::MoveTerms,
+    queues::calls::requests::{CloseMove, MOVES_LEVEL, WriteMove},
+};
+
+impl Sends {
+    /// Whether every broker knows the requests for moves. An older one can neither use the headroom nor close a move.
+    pub(in crate::queues) async fn can_close_moves(
+        &self,
+        ctx: &RequestContext,
+    ) -> Result<bool, RequestError> {
+        Ok(Box::pin(self.metadata.feature_level(ctx)).await? >= MOVES_LEVEL)
+    }
+
+    /// The terms for a batch to `target`. Get them before the coordinator confirms the move, so that they are out of date if a
+    /// later coordinator has closed it at an owner that is gone.
+    pub(in crate::queues) fn move_terms(&self, target: PartitionId, is_urgent: bool) -> MoveTerms {
+        let epoch = self.metadata.mirror().table().partition(target).map_or(Epoch(0), |p| p.epoch);
+        MoveTerms { epoch, is_urgent }
+    }
+
+    /// Makes one attempt to write a batch.
+    pub(in crate::queues) async fn write_move(
+        &self,
+        ctx: &RequestContext,
+        partition: PartitionId,
+        terms: MoveTerms,
+        batch: Bytes,
+    ) -> Result<(), RequestError> {
+        let unsent =
+            |error: RequestError| RequestError::not_ready(&format!("cannot read the feature level: {error}"));
+        if self.can_close_moves(ctx).await.map_err(unsent)? {
+            return self.calls.call_owner_once(ctx, WriteMove { partition, terms, batch }).await;
+        }
+        let deleted = || RequestError::new(ErrorCode::UnknownTopic, "the target topic was deleted");
+        let topic = self.metadata.live_topic_name(partition.topic).ok_or_else(deleted)?;
+        Box::pin(self.writes.produce_at_owner(ctx, &topic, partition, batch)).await.map(drop)
+    }
+
+    /// Returns whether the batch of a move was written. If not, it never will be.
+    pub(in crate::queues) async fn close_move(
+        &self,
+        ctx: &RequestContext,
+        begun: &Move,
+    ) -> Result<bool, RequestError> {
+        let fields = ProducerFields { id: begun.producer, epoch: 0, base_sequence: begun.sequence };
+        let last = fields.last_sequence(i32::try_from(begun.offsets.len()).unwrap_or(i32::MAX) - 1);
+        let request =
+            CloseMove { partition: begun.target, producer: begun.producer, first: begun.sequence, last };
+        self.calls.call_owner_once(ctx, request).await
+    }
+
+    pub(in crate::queues) async fn write_move_here(
+        &self,
+        ctx: &RequestContext,
+        WriteMove { partition, terms, batch }: WriteMove,
+    ) -> Result<(), RequestError> {
+        self.writes.write_move(ctx, partition, terms, batch).await
+    }
+
+    pub(in crate::queues) async fn close_move_here(
+        &self,
+        ctx: &RequestContext,
+        CloseMove { partition, producer, first, last }: CloseMove,
+    ) -> Result<bool, RequestError> {
+        self.writes.close_move(ctx, partition, Sequenced { id: producer, epoch: 0, first, last }).await
+    }
+}
