@@ -151,7 +151,7 @@ impl Core {
 
     /// Bytes that fences, collections and recovery adds can still get.
     pub(super) fn urgent_room(&self) -> u64 {
-        self.open_bytes() + self.reserve
+        self.open_bytes() + if self.reserve > STUB { self.reserve } else { 0 }
     }
 
     /// Bytes that are left in the active segment.
