@@ -1,7 +1,7 @@
 //! `cargo xtask sim`: simulated clusters, one process per seed.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fmt, fs,
     path::{Path, PathBuf},
     process::{Command, Stdio},
@@ -27,6 +27,11 @@ const SCENARIOS: [(&str, &str); 2] =
 const SOMETIMES: &str = "sometimes: ";
 /// A run of so many seeds has to reach every rare situation.
 const LONG: usize = 300;
+/// Begins the names of the situations that every run with the fixed mixed seeds has to reach.
+const PROGRESS: &str = "mixed: progress: ";
+
+/// For each rare situation, how often it occurred and in how many seeds.
+type Seen = BTreeMap<String, (u64, u64)>;
 
 /// Flags of `cargo xtask sim`.
 #[derive(clap::Args)]
@@ -109,10 +114,19 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         seeds.len(),
         begin.elapsed().as_secs()
     );
-    let rare = all_rare(workspace)?.into_iter().filter(|name| scenario_of(name) == scenario);
-    let (came, never): (Vec<String>, Vec<String>) = rare.partition(|name| seen.contains(name));
+    let all = all_rare(workspace)?;
+    let progress = all.iter().filter(|name| name.starts_with(PROGRESS) && !args.mirror);
+    let mut missed = Vec::new();
+    for name in progress {
+        let (times, in_seeds) = seen.get(name).copied().unwrap_or_default();
+        println!("{times:>5} times in {in_seeds:>4} seeds: {name}");
+        missed.extend((times == 0).then_some(name.as_str()));
+    }
+    let rare = all.iter().map(String::as_str).filter(|name| scenario_of(name) == scenario);
+    let (came, never): (Vec<&str>, Vec<&str>) = rare.partition(|name| seen.contains_key(*name));
     println!("rare situations: {} came, {} did not: {}", came.len(), never.len(), never.join(", "));
     ensure!(failed.is_empty(), "these seeds failed or did not run: {}", failed.join(", "));
+    ensure!(missed.is_empty(), "no seed reached these situations: {}", missed.join(", "));
     Ok(never.is_empty() || seeds.len() < LONG)
 }
 
@@ -137,9 +151,9 @@ fn fixed(workspace: &Workspace, only: Option<&str>) -> anyhow::Result<Vec<Seed>>
 }
 
 /// Runs `seeds` in `jobs` processes at a time. Returns the seeds that passed and the rare situations that occurred.
-fn run_all(program: &Path, seeds: &[Seed], jobs: usize) -> (BTreeSet<Seed>, BTreeSet<String>) {
+fn run_all(program: &Path, seeds: &[Seed], jobs: usize) -> (BTreeSet<Seed>, Seen) {
     let next = AtomicUsize::new(0);
-    let results = Mutex::new((BTreeSet::new(), BTreeSet::new()));
+    let results = Mutex::new((BTreeSet::new(), Seen::new()));
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
@@ -152,14 +166,25 @@ fn run_all(program: &Path, seeds: &[Seed], jobs: usize) -> (BTreeSet<Seed>, BTre
                     if exited_ok && verdict.starts_with(&format!("{seed}: ok,")) {
                         passed.insert(seed);
                     }
-                    seen.extend(
-                        lines.iter().filter_map(|line| line.strip_prefix(SOMETIMES)).map(str::to_owned),
-                    );
+                    add_situations(seen, &lines);
                 }
             });
         }
     });
     results.into_inner().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Adds the rare situations from the output of one seed.
+fn add_situations(seen: &mut Seen, lines: &[String]) {
+    let situations = lines.iter().filter_map(|line| {
+        let (count, name) = line.strip_prefix(SOMETIMES)?.split_once(' ')?;
+        Some((name, count.parse::<u64>().ok()?))
+    });
+    for (name, count) in situations {
+        let (times, seeds) = seen.entry(name.to_owned()).or_default();
+        *times += count;
+        *seeds += 1;
+    }
 }
 
 /// Builds the simulation and gives it a name of its own: a build meanwhile does not change what a long run runs.
@@ -243,6 +268,14 @@ mod tests {
     }
 
     #[test]
+    fn situations_are_counted_by_occurrence_and_by_seed() {
+        let mut seen = Seen::new();
+        add_situations(&mut seen, &["sometimes: 2 mixed: a b".into(), "mixed seed 1: ok, 3 s".into()]);
+        add_situations(&mut seen, &["sometimes: 3 mixed: a b".into()]);
+        assert_eq!(seen, [("mixed: a b".to_owned(), (5, 2))].into());
+    }
+
+    #[test]
     fn the_regression_seeds_are_read() {
         let seeds = kept(&Workspace::find().unwrap().root().join(KEPT)).unwrap();
         assert!(seeds.contains(&5) && seeds.contains(&849), "{seeds:?}");
@@ -254,7 +287,7 @@ mod tests {
         let [all, mixed, mirror] =
             [None, Some("mixed"), Some("mirror")].map(|only| fixed(&workspace, only).unwrap());
         assert!(all[0].scenario.is_none() && all.ends_with(&[&mixed[..], &mirror[..]].concat()), "{all:?}");
-        assert_eq!(mixed[0].to_string(), "mixed seed 1");
+        assert_eq!(mixed[0].to_string(), "mixed seed 43");
         assert_eq!(mirror[0].flags(), ["--mirror", "--seed", "1"]);
         assert_eq!(["mirror: a", "fault: b"].map(scenario_of), [Some("mirror"), None]);
     }

@@ -46,7 +46,7 @@ pub(crate) struct Args {
     /// The trace on the standard error as well
     #[arg(long)]
     pub(crate) loud: bool,
-    /// Says which rare situations came
+    /// Print how often each rare situation occurred
     #[arg(long)]
     pub(crate) sometimes: bool,
     /// All bookies lose their disks: the run has to fail

@@ -15,7 +15,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    hosts::PORT,
+    hosts::{Host, PORT},
     load::{
         self, Pace, Topic, Views, Written,
         group::{self, Steps},
@@ -44,6 +44,7 @@ pub(crate) struct Clients {
     pub(crate) stage: watch::Sender<Stage>,
     pub(crate) seen: watch::Receiver<Stage>,
     pub(crate) trace: Trace,
+    pub(crate) bookies: Vec<Host>,
     /// Set if the plan has a restore.
     pub(crate) disaster: Option<load::restore::Disaster>,
 }
@@ -143,8 +144,15 @@ impl Clients {
             others.spawn(transactions::run(load::client(&brokers).await?, seed, stop.clone(), trace.clone()));
         }
         if self.plan.mixed {
-            let own = load::client(&brokers).await?;
-            others.spawn(load::mixed::run(own, self.plan.clone(), loaded, stop.clone(), trace.clone()));
+            let (own, bookies) = (load::client(&brokers).await?, self.bookies.clone());
+            others.spawn(load::mixed::run(
+                own,
+                self.plan.clone(),
+                loaded,
+                bookies,
+                stop.clone(),
+                trace.clone(),
+            ));
         }
         if let Some(disaster) = self.disaster.take() {
             let own = load::client(&brokers).await?;

@@ -41,6 +41,8 @@ pub enum Fault {
     Slow(String, Duration),
     /// The disk is full but for so many bytes.
     Full(String, u64),
+    /// Like [`Self::Full`], but neither [`Self::Room`] nor the end of the faults undoes it.
+    Shrink(String, u64),
     /// There is room again.
     Room(String),
     /// A bit of a segment flips, at rest: chosen by the number.

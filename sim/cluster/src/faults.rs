@@ -223,6 +223,7 @@ impl<'a> Faults<'a> {
             }),
             Fault::Slow(name, extra) => self.with(name, |h| h.delay.slow(*extra)),
             Fault::Full(name, left) => self.with(name, |h| h.fill(*left)),
+            Fault::Shrink(name, left) => self.with(name, |h| h.shrink(*left)),
             Fault::Room(name) => self.with(name, Host::make_room),
             Fault::Flip(name, number) => self.with(name, |h| h.flip(*number)),
             Fault::Jump(name, ms) => self.with(name, |h| h.clock.jump(*ms)),

@@ -30,6 +30,8 @@ pub const CLIENT: &str = "client";
 pub(crate) const SOURCE: &str = "peer";
 /// Bytes of a simulated disk.
 const DISK_BYTES: u64 = 256 << 20;
+/// Bytes of a bookie's segment.
+const SEGMENT_BYTES: u64 = 2 << 20;
 
 /// What a host runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +58,8 @@ pub struct Host {
     /// The connections that it makes.
     pub lines: Lines,
     disk: Arc<Mutex<SimDisk>>,
+    /// The usual size of the disk, in bytes.
+    disk_bytes: Arc<Mutex<u64>>,
     /// Of the process that runs now: told to stop in order.
     stop: Arc<Mutex<CancellationToken>>,
     /// Of the process that runs now.
@@ -108,6 +112,7 @@ impl Host {
             delay: Delay::new(seed, Duration::from_millis(2)),
             lines: Lines::new(settings.late),
             disk: Arc::new(Mutex::new(SimDisk::new(seed, DISK_BYTES))),
+            disk_bytes: Arc::new(Mutex::new(DISK_BYTES)),
             stop: Arc::default(),
             metrics: Arc::default(),
             settings: settings.clone(),
@@ -132,11 +137,28 @@ impl Host {
         let mut disk = self.disk.lock();
         disk.crash(CrashPlan::LoseAll);
         *disk = SimDisk::new(seed, DISK_BYTES);
+        *self.disk_bytes.lock() = DISK_BYTES;
     }
 
     /// The disk has its usual size again.
     pub fn make_room(&self) {
-        self.disk.lock().set_total(DISK_BYTES);
+        self.disk.lock().set_total(*self.disk_bytes.lock());
+    }
+
+    /// Leaves at most `left` bytes free until [`Self::enlarge`]. A disk that has just been replaced keeps its size, because it holds nothing
+    /// that could be freed.
+    pub fn shrink(&self, left: u64) {
+        let used = self.disk().space(std::path::Path::new("/")).map_or(0, |space| space.total - space.free);
+        if used >= SEGMENT_BYTES && used + left < *self.disk_bytes.lock() {
+            *self.disk_bytes.lock() = used + left;
+            self.make_room();
+        }
+    }
+
+    /// Gives the disk its original size.
+    pub fn enlarge(&self) {
+        *self.disk_bytes.lock() = DISK_BYTES;
+        self.make_room();
     }
 
     /// The disk has only so many bytes left.
@@ -242,7 +264,7 @@ impl Host {
                     advertise,
                     name,
                     meta,
-                    segment_bytes: 2 << 20,
+                    segment_bytes: SEGMENT_BYTES,
                     group_bytes: 256 << 10,
                     max_entry_bytes: 512 << 10,
                     add_queue_bytes: 8 << 20,

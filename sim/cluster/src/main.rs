@@ -29,7 +29,7 @@ fn main() -> ExitCode {
     args.rules().install();
     let outcome = args.run(&trace);
     if args.sometimes {
-        trace.seen().iter().for_each(|s| println!("sometimes: {s}"));
+        trace.seen().iter().for_each(|(name, count)| println!("sometimes: {count} {name}"));
     }
     let (lines, digest) = trace.digest();
     if let Err(e) = trace.finish() {

@@ -12,8 +12,8 @@ use crate::{
 
 /// How long faults occur in the mixed scenario, whose many partitions cost more CPU time per second.
 const MIXED_FAULTS_FOR: Duration = Duration::from_secs(15);
-/// Regression seeds that were chosen for the mixed scenario without exchanges and AMQP clients. More load would change their runs.
-const MIXED_WITHOUT_ROUTING: [u64; 5] = [1, 43, 395, 1_154, 1_297];
+/// Regression seeds that were chosen for the mixed scenario without routing and the progress check. More load would change their runs.
+const MIXED_BASIC: [u64; 4] = [43, 395, 1_154, 1_297];
 
 /// A run.
 #[derive(Clone, Debug)]
@@ -56,6 +56,8 @@ pub struct Plan {
     pub mixed: bool,
     /// The mixed scenario includes exchanges and AMQP clients.
     pub routing: bool,
+    /// The mixed scenario includes lasting obstacles and their remedies.
+    pub progress: bool,
     /// Connections can be late.
     pub late: bool,
     /// Ledgers are rolled after this time.
@@ -98,6 +100,7 @@ impl Plan {
             transactions: faults && seed % 5 == 1,
             mixed: false,
             routing: false,
+            progress: false,
             late: rng.random_bool(0.4),
             patience: Duration::from_millis(if rng.random_bool(0.3) {
                 rng.random_range(1_500..=10_000)
@@ -139,7 +142,8 @@ impl Plan {
             operators: false,
             offload: true,
             mixed: true,
-            routing: !MIXED_WITHOUT_ROUTING.contains(&seed),
+            routing: !MIXED_BASIC.contains(&seed),
+            progress: !MIXED_BASIC.contains(&seed),
             roll: Duration::from_millis(rng.random_range(2_000..=8_000)),
             heal_at: MIXED_FAULTS_FOR,
             ..Self::new(seed, false)
@@ -147,6 +151,9 @@ impl Plan {
         if faults {
             plan.faults = schedule::faults(&plan, rng);
             plan.faults.extend(crate::bucket::faults(seed));
+            if plan.progress {
+                plan.faults.extend(crate::load::mixed::disk_faults(&plan));
+            }
             plan.faults.sort_by_key(|(at, _)| *at);
         }
         plan

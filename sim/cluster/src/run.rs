@@ -84,7 +84,9 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
     }
     let (stage, seen) = watch::channel(Stage::Boot);
     let done = Arc::new(Mutex::new(None));
-    let clients = Clients { plan: plan.clone(), stage: stage.clone(), seen, trace: trace.clone(), disaster };
+    let bookies = hosts.values().filter(|host| host.role == Role::Bookie).cloned().collect();
+    let clients =
+        Clients { plan: plan.clone(), stage: stage.clone(), seen, trace: trace.clone(), bookies, disaster };
     let (result, lines) = (done.clone(), Lines::new(plan.late));
     let own = lines.clone();
     sim.client(CLIENT, async move {

@@ -1,7 +1,7 @@
 //! What happened, in order: one line each, and a digest over all of it. Two runs of a seed give the same bytes.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fmt::Write as _,
     fs::File,
     io::{self, BufWriter, Write},
@@ -24,8 +24,8 @@ struct Inner {
     digest: u64,
     lines: u64,
     stderr: bool,
-    /// Which of [`SOMETIMES`] were seen.
-    seen: BTreeSet<&'static str>,
+    /// How often each of [`SOMETIMES`] was seen.
+    seen: BTreeMap<&'static str, u64>,
     /// Words that somebody waits for, and whether a line had them since.
     awaited: BTreeMap<&'static str, bool>,
 }
@@ -49,8 +49,8 @@ impl Trace {
         t.lines += 1;
         let text = String::from_utf8_lossy(bytes);
         for (name, mark) in SOMETIMES {
-            if !t.seen.contains(name) && text.contains(mark) {
-                t.seen.insert(name);
+            if text.contains(mark) {
+                *t.seen.entry(name).or_default() += 1;
             }
         }
         for (mark, came) in &mut t.awaited {
@@ -79,10 +79,10 @@ impl Trace {
         self.0.lock().awaited.get(mark).copied().unwrap_or(false)
     }
 
-    /// Rare situations that were seen so far.
+    /// Rare situations that were seen so far, each with its count.
     #[must_use]
-    pub fn seen(&self) -> Vec<&'static str> {
-        self.0.lock().seen.iter().copied().collect()
+    pub fn seen(&self) -> BTreeMap<&'static str, u64> {
+        self.0.lock().seen.clone()
     }
 
     /// Lines so far and the digest over them.

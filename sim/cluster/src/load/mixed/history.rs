@@ -20,6 +20,8 @@ pub(super) enum Violation {
     Lost,
     /// A queue or the group did not reach its end.
     Stranded,
+    /// Messages or writes did not continue after a documented remedy.
+    Stuck,
     /// A record was read that nobody sent, or whose transaction was aborted.
     Phantom,
     /// A message was delivered after its acknowledgement.
@@ -32,7 +34,7 @@ pub(super) enum Violation {
     Undeliverable,
     /// A FIFO queue delivered a message while an earlier one with its key was not settled.
     Overtook,
-    /// A message was stored twice despite its deduplication ID.
+    /// A message was stored twice despite its deduplication ID, or as a dead letter.
     Duplicated,
     /// A reader got a message that was redriven to another queue.
     SawRedrive,

@@ -1,6 +1,7 @@
 //! The mixed scenario: queues, a consumer group, transactions, compaction and retention on shared topics, whose settings change and
 //! whose names are deleted and re-created while faults occur. It checks the accounting rule of `docs/safety.md`.
-//! Beside them, `routing` runs exchanges and AMQP clients if the plan includes them.
+//! Beside them, `routing` runs exchanges and AMQP clients, and `progress` checks the remedies for stuck messages, if the plan
+//! includes them.
 //!
 //! The clients accept every error. They only record what they did, and the checks decide what that proves.
 
@@ -9,6 +10,7 @@ mod check;
 mod counts;
 mod group;
 mod history;
+mod progress;
 mod queue;
 mod routing;
 mod scratch;
@@ -26,13 +28,13 @@ use tidemill_client::{Client, ClientError, Queues};
 use tokio::{task::JoinSet, time::sleep};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::queue::create;
 use self::{
     history::{History, Outcome, Violation},
     queue::Queue,
     timing::{Disturbances, Span},
 };
-use crate::{plan::Plan, trace::Trace};
+pub(crate) use self::{progress::disk_faults, queue::create};
+use crate::{hosts::Host, plan::Plan, trace::Trace};
 
 /// How long the group, and then the queues, get to catch up in a healed cluster. A request that a fault has stalled can take a minute.
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -90,6 +92,7 @@ pub(crate) async fn run(
     client: Client,
     plan: Plan,
     loaded: Duration,
+    bookies: Vec<Host>,
     stop: CancellationToken,
     trace: Trace,
 ) -> Result<()> {
@@ -115,7 +118,10 @@ pub(crate) async fn run(
     writers.spawn(scratch::recreate(run.clone(), rng()));
     readers.spawn(group::consume(run.clone(), rng()));
     let transaction_rng = rng();
-    let routed = plan.routing.then(|| tokio::spawn(routing::run(run.clone(), plan, rng())));
+    let routed = plan.routing.then(|| tokio::spawn(routing::run(run.clone(), plan.clone(), rng())));
+    let healed_at = loaded + plan.heal_at;
+    let progressing =
+        plan.progress.then(|| tokio::spawn(progress::run(run.clone(), plan, healed_at, bookies, rng())));
 
     Box::pin(senders::transact(&run, transaction_rng)).await?;
     while let Some(ended) = writers.join_next().await {
@@ -128,8 +134,8 @@ pub(crate) async fn run(
     while let Some(ended) = readers.join_next().await {
         ended?;
     }
-    if let Some(routed) = routed {
-        routed.await??;
+    for part in [routed, progressing].into_iter().flatten() {
+        part.await??;
     }
 
     let mut history = run.history.lock();

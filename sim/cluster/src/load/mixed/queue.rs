@@ -123,5 +123,8 @@ pub(crate) async fn create(client: &Client, plan: &Plan) -> Result<()> {
     if plan.routing {
         Box::pin(super::routing::create(client, plan.seed)).await?;
     }
+    if plan.progress {
+        Box::pin(super::progress::create(client, plan)).await?;
+    }
     Ok(())
 }
