@@ -135,8 +135,8 @@ fn replace(input: &Input<'_>, claim: &ClaimView, draft: &mut Draft) -> String {
                     uuid,
                 });
             }
-            // A claim stays as long as a pod on a node names it.
-            if let Some(pod) = input.observed.pods.get(pod).filter(|p| !p.deleting && p.scheduled) {
+            // A claim stays as long as a pod on a node names it, and the StatefulSet creates the new one with a new pod.
+            if let Some(pod) = input.observed.pods.get(pod).filter(|p| !p.deleting) {
                 draft.actions.push(Action::DeletePod {
                     name: pod.name.clone(),
                     uid: pod.uid.clone(),
@@ -150,7 +150,7 @@ fn replace(input: &Input<'_>, claim: &ClaimView, draft: &mut Draft) -> String {
         Some("lost") => {
             draft.actions.push(Action::Retire { uuid: uuid.clone(), pod: pod.to_owned() });
             format!(
-                "the data of {uuid} is being replicated to other bookies; the claim will then be recreated"
+                "the data of {uuid} is being replicated to other bookies, so add one if the pool has no spare; the claim will then be recreated"
             )
         }
         _ => format!("{uuid} is declared lost after an hour, or immediately by `tidemill admin bookie lost`"),

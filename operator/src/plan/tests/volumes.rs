@@ -150,6 +150,8 @@ fn rule_10_a_claim_without_its_volume_is_made_anew_when_its_uuid_is_retired() {
     assert!(matches!(&w.deeds()[..], [claim, pod] if is_claim(claim) && is_pod(pod)), "{:?}", w.deeds());
     w.observed.claims.get_mut("data-c-bookie-hot-1").unwrap().deleting = true;
     assert!(matches!(&w.deeds()[..], [pod] if is_pod(pod)), "{:?}", w.deeds());
+    w.observed.pods.get_mut("c-bookie-hot-1").unwrap().scheduled = false;
+    assert!(w.deeds().iter().any(is_pod), "{:?}", w.deeds());
 }
 
 #[test]
