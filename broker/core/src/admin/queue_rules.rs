@@ -143,7 +143,7 @@ impl Admin {
         let Some(queue) = self.queue_owning(name) else { return Ok(()) };
         let why = format!("topic {name} holds the messages of {}", label(ctx, &queue));
         let remedy = if is_claimed {
-            "delete the queue first, or keep the topic with deletionPolicy: Retain"
+            "delete the queue first (its ConsumerGroup, with deletionPolicy: Delete), or keep the topic with deletionPolicy: Retain"
         } else {
             "`tidemill queue delete` deletes both"
         };
