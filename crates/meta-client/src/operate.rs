@@ -161,15 +161,22 @@ impl MetaClient {
         })
     }
 
-    /// The status of every member whose address is known.
+    /// The status of every member whose address is configured or known, and of the other voters that respond.
     pub fn status_of_all(&self) -> BoxFuture<'_, Vec<(String, Result<MetaStatus, MetaError>)>> {
         Box::pin(async move {
-            let addresses = self.inner.quorum.addresses();
-            let asked = addresses.into_iter().map(|a| async move {
-                let status = self.status_of(&a).await;
-                (a, status)
-            });
-            futures::future::join_all(asked).await
+            let ask = |address: String| async move {
+                let status = self.status_of(&address).await;
+                (address, status)
+            };
+            let mut all = futures::future::join_all(self.inner.quorum.addresses().into_iter().map(ask)).await;
+            let newest = all.iter().filter_map(|(_, s)| s.as_ref().ok()).max_by_key(|s| (s.term, s.applied));
+            let was_asked = |voter: &&VoterInfo| {
+                all.iter().any(|(a, s)| *a == voter.address || s.as_ref().is_ok_and(|s| s.node == voter.node))
+            };
+            let added = newest.into_iter().flat_map(|s| &s.voters).filter(|voter| !was_asked(voter));
+            let added: Vec<_> = added.map(|voter| ask(voter.address.clone())).collect();
+            all.extend(futures::future::join_all(added).await.into_iter().filter(|(_, s)| s.is_ok()));
+            all
         })
     }
 
