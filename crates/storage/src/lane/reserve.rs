@@ -120,8 +120,9 @@ impl Core {
         shared.disk.rename(&from, path)?;
         let file = shared.disk.open(path, OpenMode::ReadWrite)?;
         let mut size = file.len()?;
-        let has_no_successor = |space: Space| space.free < margin(shared) + LEAST;
-        if size >= LEAST && shared.disk.space(&self.lane.dir).is_ok_and(has_no_successor) {
+        // A small reserve is needed whole for fences, unless it cannot even be listed.
+        let enough = if size >= 4 * LEAST { margin(shared) + LEAST } else { 2 * BLOCK };
+        if size >= LEAST && shared.disk.space(&self.lane.dir).is_ok_and(|space| space.free < enough) {
             // A small part stays a reserve, so that the control file can list this segment and later unlist dead ones.
             let kept = (size / 32 / BLOCK * BLOCK).max(STUB);
             size -= kept;
