@@ -158,7 +158,7 @@ mod tests {
     use crate::{
         access::{Method, accounts::Key, metrics::AccessMetrics},
         config::BrokerConfig,
-        node::test_support::system,
+        deadline::Deadline,
     };
 
     fn user(version: u64, key: u8, grant: &str) -> Vec<UserRecord> {
@@ -180,8 +180,10 @@ mod tests {
         access.mode = AuthMode::Required;
         access.accounts.replace(Some(5), user(5, 1, "read:topic:a"));
         let found = access.accounts.find(Key::Name("app")).await.unwrap().unwrap();
-        let owner =
-            access.owner_for(&RequestContext { principal: found.principal(Method::Token, None), ..system() });
+        let owner = access.owner_for(&RequestContext {
+            principal: found.principal(Method::Token, None),
+            ..RequestContext::system(Deadline::NONE)
+        });
         let check = |version, users| {
             access.accounts.replace(Some(version), users);
             access
