@@ -131,7 +131,7 @@ impl Core {
             match shared.disk.create(&from, kept) {
                 Ok(_) => self.set_reserve(kept),
                 Err(error) => {
-                    tracing::warn!(%error, path = %from.display(), "cannot create the reserve file")
+                    tracing::warn!(%error, path = %from.display(), "cannot create the reserve file");
                 }
             }
         }
