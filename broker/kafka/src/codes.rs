@@ -95,6 +95,7 @@ pub(crate) fn admin(e: &RequestError) -> Code {
     match e.code() {
         ErrorCode::TopicExists | ErrorCode::TopicTombstoned => Code::TOPIC_ALREADY_EXISTS,
         ErrorCode::TopicClaimed => Code::POLICY_VIOLATION,
+        ErrorCode::WrongState if field == "memory-bytes" => Code::POLICY_VIOLATION,
         ErrorCode::UnknownConfigKey | ErrorCode::FeatureLevelTooLow => Code::INVALID_CONFIG,
         ErrorCode::InvalidArgument if field == "partitions" => Code::INVALID_PARTITIONS,
         ErrorCode::InvalidArgument => Code::INVALID_CONFIG,

@@ -44,7 +44,7 @@ impl Admin {
             self.check_config_level(ctx, config).await?;
             let (name, config) = self.validate_topic(name, partitions, config)?;
             if self.metadata.topic_id_of(name.as_str()).is_none() {
-                self.metadata.check_memory_for_partitions(partitions.into())?;
+                self.metadata.check_memory_for_partitions("topics and partitions", partitions.into())?;
                 self.check_queues(ctx, &name, None, (partitions, &config)).await?;
             }
             if ctx.deadline.passed() {
@@ -109,7 +109,8 @@ impl Admin {
                 let config = topic_config::apply(old.config.clone(), changes, self.node.config())?;
                 let count = partitions.unwrap_or(old.partitions);
                 if count > old.partitions {
-                    self.metadata.check_memory_for_partitions((count - old.partitions).into())?;
+                    self.metadata
+                        .check_memory_for_partitions("partitions", (count - old.partitions).into())?;
                 }
                 self.check_queues(ctx, &old.name, Some(&old), (count, &config)).await?;
                 // The version guards the keys that the request does not name.

@@ -101,7 +101,7 @@ impl Control {
         let old = self.metadata.mirror().table().topic_by_name(&spec.name).map_or(0, |old| old.partitions);
         if spec.partitions > old {
             let sum = *added + u64::from(spec.partitions - old);
-            self.metadata.check_memory_for_partitions(sum)?;
+            self.metadata.check_memory_for_partitions("topics and partitions", sum)?;
             *added = sum;
         }
         Ok(())

@@ -32,9 +32,9 @@ impl Metadata {
     }
 
     /// Refuses `more` partitions unless each broker has memory for its part of them.
-    pub(crate) fn check_memory_for_partitions(&self, more: u64) -> Result<(), RequestError> {
+    pub(crate) fn check_memory_for_partitions(&self, what: &str, more: u64) -> Result<(), RequestError> {
         let brokers = self.mirror.table().members_of(MemberRole::Broker).count().max(1);
-        self.check_memory("topics and partitions", more * (PARTITION_BYTES + LOG_BYTES / brokers) as u64)
+        self.check_memory(what, more * (PARTITION_BYTES + LOG_BYTES / brokers) as u64)
     }
 
     fn check_memory(&self, what: &str, bytes: u64) -> Result<(), RequestError> {
@@ -46,6 +46,7 @@ impl Metadata {
         let why = format!(
             "the broker has no memory for more {what}: delete unused topics, queues and exchanges, or raise memory-bytes"
         );
-        Err(RequestError::new(ErrorCode::WrongState, why))
+        Err(RequestError::new(ErrorCode::WrongState, why)
+            .with_field("memory-bytes", "enough for all objects"))
     }
 }

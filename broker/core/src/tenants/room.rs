@@ -49,6 +49,7 @@ impl Tenants {
             if !permits(ctx, Permission::Create, Resource::Topic(topic)) {
                 authorize(ctx, Permission::Alter, Resource::Topic(topic))?;
             }
+            self.metadata.check_memory_for_partitions("partitions", more.into())?;
             let addition = Addition { name: topic, partitions: more, is_queue: false };
             self.check_room(ctx, &format!("add partitions to topic {topic}"), &[addition]).await
         })

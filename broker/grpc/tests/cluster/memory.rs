@@ -148,3 +148,24 @@ async fn a_client_that_stalls_in_its_requests_is_disconnected_and_others_are_ser
     b.stop().await;
     c.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn partitions_that_do_not_fit_the_memory_are_refused_for_topics_and_queues() {
+    let c = Cluster::start(3).await;
+    let b = small_broker(&c).await;
+    b.create("t", 1, &[]).await;
+    let (name, partitions) = ("big".to_owned(), 90_000);
+    let topic = v1::CreateTopicRequest { name: name.clone(), partitions, ..Default::default() };
+    let more = v1::AlterTopicRequest { name: "t".into(), partitions, ..Default::default() };
+    let queue = v1::CreateQueueRequest { name, partitions, ..Default::default() };
+    let channel = Endpoint::from_shared(format!("http://{}", b.address)).unwrap().connect().await.unwrap();
+    let errors = [
+        b.admin().create_topic(topic).await.unwrap_err(),
+        b.admin().alter_topic(more).await.unwrap_err(),
+        v1::queues_client::QueuesClient::new(channel).create_queue(queue).await.unwrap_err(),
+    ];
+    for error in errors {
+        assert!(error.message().contains("raise memory-bytes"), "{error}");
+    }
+    b.create("small", 3, &[]).await;
+}
