@@ -76,7 +76,7 @@ export function queue(name) {
       ["Oldest", age(q.oldestMs)],
       ["Acknowledged", count(q.acknowledged)],
       ["Dead-lettered", [count(q.deadLettered), deadLetterTarget(q)]],
-      ["Dropped", [count(q.dropped), q.overflowed > 0 && ` (${count(q.overflowed)} over the length limit)`]],
+      ["Dropped", [count(q.dropped), q.overflowed > 0 && ` (${count(q.overflowed)} over the length limit, or missed from an exchange)`]],
       ["Length limit", lengthLimit(q)],
       ["AMQP consumers", count(q.consumers)],
       ["Lease", duration(q.leaseMs)],

@@ -1,12 +1,11 @@
 //! The names that AMQP applications have declared for queues and exchanges that are stored under other names.
 
 use serde_json::{Value, json};
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::{connect::failed, error::CliError, table::Row};
 use tidemill_client::{ClientError, v1};
 use tidemill_routing::{namespace_prefix, scoped_name};
 
-/// The head of the column that `-o wide` has if any row has a declared name.
-pub(crate) const HEAD: &str = "DECLARED-AS";
+const HEAD: &str = "DECLARED-AS";
 
 pub(crate) struct DeclaredName {
     name: String,
@@ -49,6 +48,26 @@ impl DeclaredName {
         object["declaredName"] = json!(self.name);
         object["virtualHost"] = json!(self.virtual_host.as_deref().unwrap_or("/"));
     }
+}
+
+/// Adds a column with the declared names, if any row has one.
+pub(crate) fn with_column<'a>(
+    heads: &[&'a str],
+    rows: impl Iterator<Item = Row>,
+    names: impl Iterator<Item = Option<DeclaredName>>,
+) -> (Vec<&'a str>, Vec<Row>) {
+    let names: Vec<Option<DeclaredName>> = names.collect();
+    let (mut heads, mut rows): (_, Vec<Row>) = (heads.to_vec(), rows.collect());
+    if names.iter().any(Option::is_some) {
+        heads.push(HEAD);
+        for (row, name) in rows.iter_mut().zip(names) {
+            row.columns.push(name.as_ref().map_or_else(|| "-".to_owned(), DeclaredName::text));
+            if let Some(name) = name {
+                name.add_to(&mut row.json);
+            }
+        }
+    }
+    (heads, rows)
 }
 
 /// The stored name to try after a lookup of `name` has failed, in case an application declared it in the default virtual host.

@@ -20,6 +20,8 @@ use tidemill_cli_common::{
 use tidemill_client::{At, Client, ClientError, OffsetQuery};
 use tidemill_types::units::parse_duration;
 
+use crate::declared_name::DeclaredName;
+
 /// Groups and queues that are described at once.
 const CONCURRENCY: usize = 16;
 /// Partitions in one offset lookup.
@@ -104,8 +106,9 @@ async fn sample(client: &Client) -> Result<Sample, ClientError> {
         });
         (name, figures.unwrap_or_default())
     };
-    let names = client.queues().list().await?.into_iter().map(|queue| queue.name);
-    let queues: BTreeMap<_, _> = stream::iter(names).map(queue).buffered(CONCURRENCY).collect().await;
+    let listed = client.queues().list().await?;
+    let names: Vec<String> = listed.iter().map(|queue| queue.name.clone()).collect();
+    let mut queues: BTreeMap<_, _> = stream::iter(names).map(queue).buffered(CONCURRENCY).collect().await;
     let names = client
         .groups()
         .list()
@@ -115,6 +118,13 @@ async fn sample(client: &Client) -> Result<Sample, ClientError> {
         .map(|g| g.name)
         .filter(|name| !queues.contains_key(name));
     let groups = stream::iter(names).map(group).buffered(CONCURRENCY).collect().await;
+    for queue in listed {
+        if let Some(declared) = DeclaredName::of(&queue.name, |key| queue.settings.get(key))
+            && let Some(figures) = queues.remove(&queue.name)
+        {
+            queues.insert(format!("{}, declared as {}", queue.name, declared.text()), figures);
+        }
+    }
     Ok(Sample { at, topics, groups, queues })
 }
 

@@ -26,7 +26,7 @@ impl VirtualHost {
         self.namespace().map_or_else(|| name.to_owned(), |namespace| scoped_name(namespace, name))
     }
 
-    /// The stored name of an existing exchange. An empty name stands for none.
+    /// The stored name of an existing exchange or topic. An empty name stands for none.
     #[must_use]
     pub fn exchange(&self, name: &str) -> String {
         match self.namespace() {

@@ -84,11 +84,7 @@ fn row(exchange: &v1::Exchange) -> Row {
             exchange.bindings.to_string(),
             or_dash(&config.alternate),
         ],
-        wide: vec![
-            config.internal.to_string(),
-            or_dash(owner.unwrap_or_default()),
-            or_dash(&declared.as_ref().map(DeclaredName::text).unwrap_or_default()),
-        ],
+        wide: vec![config.internal.to_string(), or_dash(owner.unwrap_or_default())],
         json: json!({
             "name": exchange.name,
             "type": config.kind,
@@ -151,9 +147,8 @@ pub(super) fn definition(form: Output, exchange: &v1::Exchange) -> Result<(), Cl
     table::object(form, &row.name, &table::columns(&HEADS, vec![row.columns]), &row.json)
 }
 
-/// A search shows the wide table, which has the declared names.
 pub(super) fn list(
-    mut form: Output,
+    form: Output,
     mut exchanges: Vec<v1::Exchange>,
     search: Option<&str>,
 ) -> Result<(), CliError> {
@@ -162,11 +157,10 @@ pub(super) fn list(
             exchange.name.to_lowercase().contains(&search)
                 || declared(exchange).is_some_and(|name| name.contains(&search))
         });
-        form = if form == Output::Table { Output::Wide } else { form };
     }
-    let mut wide_heads = vec!["INTERNAL", "CLAIMED-BY"];
-    wide_heads.extend(exchanges.iter().find_map(declared).map(|_| declared_name::HEAD));
-    table::print(form, &HEADS, &wide_heads, exchanges.iter().map(row).collect())
+    let (heads, rows) =
+        declared_name::with_column(&HEADS, exchanges.iter().map(row), exchanges.iter().map(declared));
+    table::print(form, &heads, &["INTERNAL", "CLAIMED-BY"], rows)
 }
 
 pub(super) fn bindings(form: Output, bindings: &[Listed]) -> Result<(), CliError> {

@@ -157,7 +157,13 @@ async fn listed(client: &Client, names: &[String], namespace: &str) -> Result<Ve
     let find = |name: &String| {
         let is_named =
             |x: &&v1::Exchange| x.name == *name || object_of(x) == (Some(namespace), name.as_str());
-        all.iter().find(is_named).cloned().ok_or_else(|| not_found(Kind::Exchange, name))
+        let stored = crate::declared_name::alternative(name);
+        let is_declared = |x: &&v1::Exchange| stored.as_ref() == Some(&x.name);
+        all.iter()
+            .find(is_named)
+            .or_else(|| all.iter().find(is_declared))
+            .cloned()
+            .ok_or_else(|| not_found(Kind::Exchange, name))
     };
     names.iter().map(find).collect()
 }

@@ -187,7 +187,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             show::definition(form, &queue)
         }
         Request::Alter { name, settings, confirm, output } => {
-            let changes = settings.pairs();
+            let changes = settings.within(host).pairs();
             if changes.is_empty() {
                 return Err(CliError::usage("queue alter", "no change was given")
                     .help("`tidemill queue alter --help` lists the settings"));

@@ -6,6 +6,7 @@ use clap::{Args, builder::PossibleValue};
 use tidemill_cli_common::{
     error::CliError,
     from, output,
+    stored_name::VirtualHost,
     table::Output,
     values::{joined_pairs, key_value},
 };
@@ -133,6 +134,14 @@ fn overflow_policies() -> [PossibleValue; 3] {
 }
 
 impl SettingsArgs {
+    /// Replaces the declared names of the dead-letter targets with the stored ones.
+    pub(super) fn within(mut self, host: &VirtualHost) -> Self {
+        for name in self.dead_letter.iter_mut().chain(&mut self.delivery.dead_letter_exchange) {
+            *name = host.exchange(name);
+        }
+        self
+    }
+
     pub(super) fn pairs(self) -> HashMap<String, String> {
         output::warn(joined_pairs("--filter-header", &self.filter_header));
         let number = |value: Option<u64>| value.map(|n| n.to_string());

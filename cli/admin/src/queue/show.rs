@@ -134,8 +134,6 @@ pub(super) async fn list(queues: &Queues, host: &VirtualHost, form: Output) -> R
     let all: Vec<Option<v1::Queue>> =
         stream::iter(all).map(described).buffered(CONCURRENCY).try_collect().await?;
     let heads = ["NAME", "TYPE", "AVAILABLE", "IN-FLIGHT", "DELAYED", "OLDEST", "STATE"];
-    let mut wide_heads = vec!["TOPICS", "DEAD-LETTER"];
-    wide_heads.extend(all.iter().flatten().find_map(declared).map(|_| declared_name::HEAD));
     let row = |queue: &v1::Queue| {
         let counts = queue.counts.unwrap_or_default();
         let columns = vec![
@@ -150,15 +148,13 @@ pub(super) async fn list(queues: &Queues, host: &VirtualHost, form: Output) -> R
         Row {
             name: queue.name.clone(),
             columns,
-            wide: vec![
-                queue.topics.join(","),
-                dead_letters(queue),
-                declared(queue).map_or_else(|| "-".to_owned(), |declared| declared.text()),
-            ],
+            wide: vec![queue.topics.join(","), dead_letters(queue)],
             json: json_of(queue),
         }
     };
-    table::print(form, &heads, &wide_heads, all.iter().flatten().map(row).collect())
+    let (rows, names) = (all.iter().flatten().map(row), all.iter().flatten().map(declared));
+    let (heads, rows) = declared_name::with_column(&heads, rows, names);
+    table::print(form, &heads, &["TOPICS", "DEAD-LETTER"], rows)
 }
 
 /// The queue with this stored name, or else with this declared one.

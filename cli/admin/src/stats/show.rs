@@ -70,26 +70,6 @@ fn print(
     Ok(())
 }
 
-/// Adds a column with the declared names, if any row has one.
-fn with_declared_names<'a, 'b>(
-    heads: &[&'a str],
-    rows: impl Iterator<Item = Row>,
-    names: impl Iterator<Item = Option<&'b v1::DeclaredName>>,
-) -> (Vec<&'a str>, Vec<Row>) {
-    let names: Vec<Option<DeclaredName>> = names.map(|name| name.map(DeclaredName::from)).collect();
-    let (mut heads, mut rows): (_, Vec<Row>) = (heads.to_vec(), rows.collect());
-    if names.iter().any(Option::is_some) {
-        heads.push(declared_name::HEAD);
-        for (row, name) in rows.iter_mut().zip(names) {
-            row.columns.push(name.as_ref().map_or_else(|| UNKNOWN.to_owned(), DeclaredName::text));
-            if let Some(name) = name {
-                name.add_to(&mut row.json);
-            }
-        }
-    }
-    (heads, rows)
-}
-
 /// A size that lacks some partitions is marked as a lower bound.
 fn topic_size(topic: &v1::TopicStatistics, size: u64) -> String {
     match topic.measured_partitions {
@@ -118,7 +98,8 @@ pub(super) fn topics(page: &PageArgs, list: &v1::ListTopicStatisticsResponse) ->
         row(&t.name, columns, value)
     });
     let heads = ["NAME", "PARTITIONS", "SIZE", "DISK", "RECORDS/S", "BYTES/S", "LAG"];
-    let (heads, rows) = with_declared_names(&heads, rows, list.topics.iter().map(|t| t.declared.as_ref()));
+    let names = list.topics.iter().map(|t| t.declared.as_ref().map(DeclaredName::from));
+    let (heads, rows) = declared_name::with_column(&heads, rows, names);
     print(page, &heads, rows, list.summary.as_ref())
 }
 
@@ -172,7 +153,8 @@ pub(super) fn queues(page: &PageArgs, list: &v1::ListQueueStatisticsResponse) ->
         "PAUSED",
         "STATE",
     ];
-    let (heads, rows) = with_declared_names(&heads, rows, list.queues.iter().map(|q| q.declared.as_ref()));
+    let names = list.queues.iter().map(|q| q.declared.as_ref().map(DeclaredName::from));
+    let (heads, rows) = declared_name::with_column(&heads, rows, names);
     print(page, &heads, rows, list.summary.as_ref())
 }
 

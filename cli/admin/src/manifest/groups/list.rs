@@ -41,7 +41,14 @@ pub(super) async fn listed(
     }
     let find = |name: &String| {
         let is = |g: &&v1::GroupSummary| show::is_named(g.claim.as_ref(), &g.name, namespace, name);
-        all.groups.iter().find(is).cloned().ok_or_else(|| not_found(selector, name))
+        let stored = crate::declared_name::alternative(name);
+        let is_declared = |g: &&v1::GroupSummary| stored.as_ref() == Some(&g.name);
+        all.groups
+            .iter()
+            .find(is)
+            .or_else(|| all.groups.iter().find(is_declared))
+            .cloned()
+            .ok_or_else(|| not_found(selector, name))
     };
     names.iter().map(find).collect()
 }
