@@ -225,7 +225,7 @@ impl Lanes {
                 let is_certain = has_refreshed || !is_missing(&error);
                 if is_certain && copy.is_skipped(&error, start.elapsed() >= BLOCKED_AFTER) {
                     has_skipped = true;
-                    dropped.get_or_insert_with(|| (0, error)).0 += 1;
+                    dropped.get_or_insert((0, error)).0 += 1;
                     finished.push((copy.message.sequence, Ok(false)));
                 } else if follows_retry || self.waits(destination, &copy, &error) {
                     if error.code() == ErrorCode::DiskFull || start.elapsed() >= BLOCKED_AFTER {

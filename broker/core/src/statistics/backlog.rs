@@ -17,6 +17,9 @@ use crate::{
     error::RequestError,
 };
 
+/// By topic name and partition index.
+type LagsByPartition = BTreeMap<(String, u32), u64>;
+
 impl Statistics {
     /// The available messages of a queue, or a group's lag in the topics that the caller may describe, during the last 10
     /// minutes. Only the coordinator remembers them, so there are none if it does not respond or has an older version.
@@ -55,7 +58,7 @@ impl Statistics {
         Box::pin(async move {
             let (only, mut earlier) = (self.topic_filter(ctx, topic)?, BTreeMap::new());
             let visible = names.iter().filter(|name| may_describe(ctx, Resource::Group(name)));
-            let names: Vec<GroupName> = visible.filter_map(|name| GroupName::new(*name).ok()).collect();
+            let names: Vec<GroupName> = visible.filter_map(|name| GroupName::new(name).ok()).collect();
             if names.is_empty() {
                 return Ok(earlier);
             }
@@ -85,7 +88,7 @@ impl Statistics {
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,
-    ) -> BoxFuture<'a, Result<BTreeMap<(String, u32), u64>, RequestError>> {
+    ) -> BoxFuture<'a, Result<LagsByPartition, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(name.as_str()))?;
             let gathered = self.gather(ctx.deadline, Question::PartitionLags { name: name.clone() }).await?;

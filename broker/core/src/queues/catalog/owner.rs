@@ -35,7 +35,8 @@ fn with_needs<T>(
     };
     let queues =
         (options.dead_letter_exchange.as_deref() == Some("")).then(|| default_exchange_queues(options));
-    let topic = queues.as_deref().or(options.dead_letter_topic.as_ref().map(|topic| topic.as_str()));
+    let topic =
+        queues.as_deref().or(options.dead_letter_topic.as_ref().map(tidemill_types::TopicName::as_str));
     let exchange = options.dead_letter_exchange.as_deref().filter(|name| !name.is_empty());
     let mut needs: Vec<_> =
         topic_names(name, options).map(|topic| Need(on_topics, Resource::Topic(topic))).collect();
