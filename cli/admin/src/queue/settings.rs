@@ -204,3 +204,26 @@ impl CreateArgs {
         })
     }
 }
+
+#[cfg(test)]
+mod virtual_host_tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Alter {
+        #[command(flatten)]
+        host: VirtualHost,
+        #[command(flatten)]
+        settings: SettingsArgs,
+    }
+
+    #[test]
+    fn dead_letters_stay_in_the_virtual_host() {
+        for (flag, key) in [("--dead-letter", "topic"), ("--dead-letter-exchange", "exchange")] {
+            let Alter { host, settings } = Alter::parse_from(["alter", flag, "failed", "--vhost", "shop"]);
+            assert_eq!(settings.within(&host).pairs()[&format!("queue.dead.letter.{key}")], "shop--failed");
+        }
+    }
+}
