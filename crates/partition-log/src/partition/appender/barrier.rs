@@ -23,7 +23,7 @@ impl Appender {
             }
             let (tx, rx) = oneshot::channel();
             // Wait for the next barrier. One that was sent before this request proves nothing for it.
-            state.barrier_waiters.push(tx);
+            state.barrier_waiters.get_or_insert_default().push(tx);
             if !state.barrier_running {
                 state.barrier_running = true;
                 let me = self.clone();
@@ -49,7 +49,7 @@ impl Appender {
         loop {
             let waiters = {
                 let mut state = self.state.lock();
-                let waiters = std::mem::take(&mut state.barrier_waiters);
+                let waiters = state.barrier_waiters.take().map_or_else(Vec::new, |waiters| *waiters);
                 if waiters.is_empty() {
                     state.barrier_running = false;
                     return;

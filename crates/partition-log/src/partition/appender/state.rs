@@ -90,7 +90,8 @@ pub(super) struct State {
     /// Open a ledger for a producer snapshot, even though nothing waits to be written.
     pub(super) want_open: bool,
     pub(super) driver_running: bool,
-    pub(super) barrier_waiters: Vec<oneshot::Sender<bool>>,
+    #[expect(clippy::box_collection, reason = "8 bytes instead of 24 in every idle partition")]
+    pub(super) barrier_waiters: Option<Box<Vec<oneshot::Sender<bool>>>>,
     pub(super) barrier_running: bool,
     pub(super) counters: LogCounters,
     /// Monotonic time of the last scan for expired producers, in seconds.
@@ -132,7 +133,7 @@ impl State {
             want_close: false,
             want_open: false,
             driver_running: false,
-            barrier_waiters: Vec::new(),
+            barrier_waiters: None,
             barrier_running: false,
             closed_bytes: 0,
             is_size_stale: false,
