@@ -20,6 +20,10 @@ from crowd.servers import INTERNAL_PARTITIONS, INTERNAL_TOPICS, MEMORY_CAP, MIB,
 SAMPLE_SECONDS = 0.2
 SCRAPE_SECONDS = 3
 OBJECTS_POOL = "objects"
+# Transactional ids cannot be deleted, and are kept for days. The warm-up has one, and so has the greedy Kafka client.
+TRANSACTIONS_POOL = "transactional_ids"
+KEPT_IDS = 2
+MAX_ID_BYTES = 10 << 10
 # At least 3 seconds, which is several of the brokers' updates.
 STABLE_SCRAPES = 30
 POOL_SERIES = re.compile(r'^tidemill_broker_memory_(used|capacity)_bytes\{[^}]*\bpool="([^"]+)"[^}]*\} (\S+)$', re.M)
@@ -136,6 +140,7 @@ class PoolWatch:
                 peers.enter_context(connected_channel(broker.grpc))
             used = self.scrape()
         self._idle = totals(used)
+        self._idle[TRANSACTIONS_POOL] = KEPT_IDS * MAX_ID_BYTES
         for broker in brokers:
             if not any(name == broker.name for name, _ in used):
                 report.violation(Violation.NO_POOL_METRICS, broker.name, "no tidemill_broker_memory_used_bytes")
