@@ -489,8 +489,8 @@ test("queues and exchanges are shown and found by their declared names, and a qu
   await page.goto(`${cluster.url}queues/Orders:Paid`);
   await page.waitForURL(/\/queues\/Orders_Paid\.\w{16}$/);
 
-  assert.match(cli(["queue", "list", "-o", "wide"]), /^shop--refunds .* refunds \(virtual host shop\)$/m);
-  assert.match(cli(["exchange", "list", "-o", "wide"]), /^Shop_Events\.\w+ .* Shop:Events$/m);
+  assert.match(cli(["queue", "list"]), /^shop--refunds .* refunds \(virtual host shop\)$/m);
+  assert.match(cli(["exchange", "list"]), /^Shop_Events\.\w+ .* Shop:Events$/m);
   assert.match(cli(["queue", "describe", "заказы"]), /^declared as: заказы$/m);
   assert.equal(JSON.parse(cli(["exchange", "describe", "Shop:Events", "-o", "json"])).declaredName, "Shop:Events");
   cli(["queue", "send", "заказы", "first order"]);
