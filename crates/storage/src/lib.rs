@@ -45,6 +45,7 @@ mod segment;
 mod shared;
 pub mod stats;
 mod wave;
+mod window;
 
 pub use config::{Driver, EngineConfig, SpaceLimits};
 pub use engine::{CollectGuard, Engine, Scanned};

@@ -14,12 +14,11 @@ use crate::{
     range::{Item, Wanted},
     segment::{Key, Segment},
     shared::Shared,
+    window::{MAX_GAP, Window, bounds},
 };
 
 /// One read from the disk covers at most this many bytes.
 const MAX_READ: u64 = 1 << 20;
-/// Entries of others between two of ours that are read along rather than skipped.
-const MAX_GAP: u64 = 16 << 10;
 /// Pieces of this mean size are worth a wait for the disk each; smaller ones share pages with entries that others will ask for.
 const BULK_FROM: u64 = 64 << 10;
 /// Entries that are looked up ahead.
@@ -67,19 +66,16 @@ struct Wave {
     start: u64,
     end: u64,
     entries: Vec<(EntryId, Place)>,
+    /// Bytes of `entries`, without the gaps.
+    own: u64,
     /// When it was read with others.
     bytes: Option<Bytes>,
-}
-
-fn bounds(place: Place) -> (u64, u64) {
-    let start = u64::from(place.offset);
-    (start, start + u64::from(place.len))
 }
 
 impl Wave {
     fn new(segment: Arc<Segment>, entry: EntryId, place: Place) -> Self {
         let (start, end) = bounds(place);
-        Self { segment, start, end, entries: vec![(entry, place)], bytes: None }
+        Self { segment, start, end, entries: vec![(entry, place)], own: end - start, bytes: None }
     }
 
     fn takes(&self, segment: &Arc<Segment>, place: Place) -> bool {
@@ -92,10 +88,30 @@ impl Wave {
 
     fn add(&mut self, entry: EntryId, place: Place) {
         self.end = bounds(place).1;
+        self.own += u64::from(place.len);
         self.entries.push((entry, place));
     }
 
-    fn read(self, shared: &Shared, id: LedgerId, out: &mut Vec<Item>) {
+    /// Whether less than half of it belongs to its entries. They are then copied out, because a slice keeps its whole buffer alive.
+    fn is_sparse(&self) -> bool {
+        2 * self.own < self.end - self.start
+    }
+
+    /// The entries without the gaps between them.
+    fn read_packed(&self, window: &mut Window) -> io::Result<Bytes> {
+        let mut packed = Vec::with_capacity(usize::try_from(self.own).unwrap_or(0));
+        let mut rest = &self.entries[..];
+        while !rest.is_empty() {
+            let (count, _) = window.fill(&self.segment.file, rest.iter().map(|(_, place)| *place))?;
+            for (_, place) in &rest[..count] {
+                packed.extend_from_slice(window.get(*place));
+            }
+            rest = &rest[count..];
+        }
+        Ok(Bytes::from(packed))
+    }
+
+    fn read(mut self, shared: &Shared, id: LedgerId, window: &mut Window, out: &mut Vec<Item>) {
         if let [(entry, place)] = self.entries[..]
             && self.bytes.is_none()
         {
@@ -103,18 +119,24 @@ impl Wave {
             out.push((entry, lookup::fetch(shared, &self.segment, place, key, ReadMode::Full)));
             return;
         }
-        let read = if let Some(bytes) = self.bytes {
+        let is_packed = self.bytes.is_none() && self.is_sparse();
+        let read = if let Some(bytes) = self.bytes.take() {
             Ok(bytes)
+        } else if is_packed {
+            self.read_packed(window)
         } else {
             let mut bytes = vec![0; usize::try_from(self.end - self.start).unwrap_or(0)];
             self.segment.file.read_exact_at(&mut bytes, self.start).map(|()| Bytes::from(bytes))
         };
+        let mut to = 0;
         for (entry, place) in self.entries {
             let key = Key { ledger: id, entry };
             let outcome = match &read {
                 Ok(bytes) => {
-                    let from = usize::try_from(u64::from(place.offset) - self.start).unwrap_or(0);
-                    check(shared, &bytes.slice(from..from + place.len as usize), key, ReadMode::Full)
+                    let in_wave = usize::try_from(u64::from(place.offset) - self.start).unwrap_or(0);
+                    let from = if is_packed { to } else { in_wave };
+                    to = from + place.len as usize;
+                    check(shared, &bytes.slice(from..to), key, ReadMode::Full)
                 }
                 Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => ReadOutcome::Corrupt,
                 Err(_) => ReadOutcome::Unknown(UnknownReason::Io),
@@ -176,7 +198,10 @@ fn read_bulk(steps: &mut [Step]) -> bool {
         .iter_mut()
         .filter_map(|step| if let Step::Read(wave) = step { Some(wave) } else { None })
         .collect();
-    if waves.iter().map(|w| w.end - w.start).sum::<u64>() < BULK_FROM * waves.len().max(1) as u64 {
+    // The gaps of a sparse wave hold entries that other readers will want from the page cache.
+    if waves.iter().any(|w| w.is_sparse())
+        || waves.iter().map(|w| w.end - w.start).sum::<u64>() < BULK_FROM * waves.len().max(1) as u64
+    {
         return false;
     }
     for of_segment in waves.chunk_by_mut(|a, b| Arc::ptr_eq(&a.segment, &b.segment)) {
@@ -200,10 +225,11 @@ pub(crate) fn read(shared: &Shared, wanted: Wanted, out: &mut Vec<Item>) {
     if through_cache && let Some(first) = behind {
         advise(&steps(shared, Wanted { first, ..wanted }).0);
     }
+    let mut window = Window::default();
     for step in now {
         match step {
             Step::Memory(entry, bytes) => out.push((entry, ReadOutcome::Entry(bytes))),
-            Step::Read(wave) => wave.read(shared, wanted.ledger, out),
+            Step::Read(wave) => wave.read(shared, wanted.ledger, &mut window, out),
             Step::Single(entry) => {
                 out.push((entry, lookup::read(shared, wanted.ledger, entry, ReadMode::Full)));
             }

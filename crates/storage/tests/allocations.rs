@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::cast_possible_wrap, reason = "a test: a failure is a panic")]
 
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
 use allocation_counter::measure;
 use bytes::Bytes;
@@ -32,14 +32,18 @@ fn entries(from: u64, count: u64) -> Vec<AddRequest> {
         .collect()
 }
 
-#[test]
-fn an_entry_costs_a_few_small_allocations() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut config = EngineConfig::new(vec![dir.path().join("lane")]);
+fn boot(dir: &Path) -> Engine {
+    let mut config = EngineConfig::new(vec![dir.join("lane")]);
     config.driver = Driver::Inline { wake: Arc::new(|| {}) };
     let mut scanned = Engine::open_scan(Arc::new(RealDisk), config).unwrap();
     scanned.write_pending(ClusterId(Uuid::from_u128(1)), Incarnation(1)).unwrap();
-    let engine = scanned.finish(FinishBoot { limbo: false, mark: Some(LedgerId(0)) }).unwrap();
+    scanned.finish(FinishBoot { limbo: false, mark: Some(LedgerId(0)) }).unwrap()
+}
+
+#[test]
+fn an_entry_costs_a_few_small_allocations() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = boot(dir.path());
     let sink: Arc<dyn AckSink> = Arc::new(Nobody);
     let mut next = 0;
     let mut of = |count: u64| {
@@ -56,4 +60,29 @@ fn an_entry_costs_a_few_small_allocations() {
     let ((few, _), (many, bytes)) = (of(64), of(128));
     assert!(many.saturating_sub(few) <= 64 * 3, "{few} allocations for 64 entries, {many} for 128");
     assert!(bytes < 128 * 2_000, "{bytes} bytes for 128 entries: are they copied?");
+}
+
+#[test]
+fn a_read_of_scattered_entries_keeps_only_their_bytes() {
+    const LEDGERS: u64 = 12;
+    const ENTRIES: i64 = 400;
+    let entry = |ledger: u64, id: i64| {
+        let body = [Bytes::from(vec![id.to_le_bytes()[0]; 1_000])];
+        Entry::encode(LedgerId(ledger), EntryId(id), EntryId(id - 1), 0, b"e", &body).unwrap().bytes().clone()
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let engine = boot(dir.path());
+    let adds = (0..ENTRIES).flat_map(|id| (1..=LEDGERS).map(move |ledger| entry(ledger, id)));
+    let adds = adds.map(|entry| AddRequest { request: 0, entry, kind: AddKind::Normal }).collect();
+    engine.add_batch(adds, &(Arc::new(Nobody) as Arc<dyn AckSink>));
+    engine.shutdown();
+
+    let mut read = Vec::new();
+    let counted = measure(|| read = engine.read_range(LedgerId(5), EntryId(0), 400, 1 << 20, ReadMode::Full));
+    let expected: Vec<_> = (0..ENTRIES).map(|id| (EntryId(id), ReadOutcome::Entry(entry(5, id)))).collect();
+    assert!(read == expected);
+    // The entries are spread over twelve times their size.
+    let returned = ENTRIES * entry(5, 0).len() as i64;
+    assert!(counted.bytes_current < returned * 5 / 4, "{counted:?} for {returned} bytes");
+    assert!((counted.bytes_total as i64) < 3 * returned, "{counted:?} for {returned} bytes");
 }
