@@ -63,6 +63,11 @@ impl Collector for EngineCollector {
             ("failed_writes", "Segments abandoned after a failed write", stats.failed_writes),
             ("sealed_segments", "Segments sealed", stats.sealed_segments),
             ("removed_segments", "Segments removed", stats.removed_segments),
+            (
+                "sorted_segments",
+                "Segments rewritten in ledger order to speed up reads",
+                stats.sorted_segments,
+            ),
             ("scrubbed_bytes", "Bytes verified by the scrubber", stats.scrubbed_bytes),
             ("scrubbed_segments", "Segments verified by the scrubber", stats.scrubbed_segments),
             (

@@ -16,6 +16,7 @@ mod quorum;
 mod scrub;
 mod sessions;
 mod shelf;
+mod sort;
 mod space;
 mod stalled;
 mod stop;

@@ -42,8 +42,11 @@ impl Role for Bookie {
         ("recent-bytes", "Size of the cache of recent entries, per disk"),
         ("scrub-interval-ms", "Interval between scrubs, which verify the checksums of all stored data"),
         ("scrub-bytes-per-second", "Maximum read rate of a scrub, per second"),
-        ("rewrite-live-percent", "A sealed segment is rewritten when its live data falls below this share"),
-        ("rewrite-bytes-per-second", "Maximum read rate of segment rewrites, per second"),
+        (
+            "rewrite-live-percent",
+            "A sealed segment with less live data is rewritten; 0 also turns off sorting",
+        ),
+        ("rewrite-bytes-per-second", "Maximum rate of segment rewrites, including sorting, per second"),
         ("repair-bytes-per-second", "Maximum rate at which repairs copy data to this bookie, per second"),
         ("gc-pass-ms", "Interval between garbage collections"),
     ];

@@ -78,7 +78,7 @@ pub struct EngineConfig {
     pub headroom_bytes: u64,
     /// When the disk counts as full.
     pub space: SpaceLimits,
-    /// A segment below this live share is rewritten, 0.0 to 1.0.
+    /// A segment below this live share is rewritten, 0.0 to 1.0. With 0.0, none is sorted either.
     pub rewrite_below: f64,
     /// Who runs the lanes.
     pub driver: Driver,

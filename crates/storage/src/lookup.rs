@@ -27,15 +27,37 @@ pub(crate) enum Resolved {
 
 /// Asks the extents, the newest first.
 pub(crate) fn resolve(shared: &Shared, lane: &Lane, extents: &[Extent], entry: i64) -> Resolved {
-    for x in extents {
+    for (i, x) in extents.iter().enumerate() {
         let Some(segment) = lane.segment(x.segment) else { return Resolved::Moved };
-        match segment.find(&shared.cache, x, entry) {
+        let found = segment.find(&shared.cache, x, entry);
+        // R24: a rewritten segment gets a higher number than the active one, so the replacement of a damaged entry may be in a lower one.
+        if segment.rewritten
+            && !matches!(found, Ok(None))
+            && let other @ (Resolved::At(..) | Resolved::Moved) =
+                resolve(shared, lane, &extents[i + 1..], entry)
+            && is_damaged(&segment, &found)
+        {
+            return other;
+        }
+        match found {
             Ok(Some(place)) => return Resolved::At(segment, place),
             Ok(None) => {}
             Err(e) => return Resolved::Failed(e),
         }
     }
     Resolved::Absent
+}
+
+/// Whether an entry or its index page is known to be damaged. A failed read proves nothing.
+fn is_damaged(segment: &Segment, found: &Result<Option<Place>, IndexError>) -> bool {
+    match found {
+        Ok(Some(place)) => match segment.read(*place, place.len as usize) {
+            Ok(bytes) => Entry::decode(bytes).is_err(),
+            Err(e) => e.kind() == std::io::ErrorKind::UnexpectedEof,
+        },
+        Err(IndexError::Damaged) => true,
+        Ok(None) | Err(IndexError::Io(_)) => false,
+    }
 }
 
 fn failed(shared: &Shared, error: &IndexError) -> ReadOutcome {

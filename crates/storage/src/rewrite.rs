@@ -1,9 +1,13 @@
-//! Maintenance of sealed segments (R21): removing dead ones, rewriting thinly filled ones.
+//! Maintenance of sealed segments (R21): removing dead ones, rewriting thinly filled ones, sorting scattered ones.
 //!
 //! Order: copy live entries, sync and seal the new segment, list it and unlist the old ones in one durable step, point the ledgers to it, only
 //! then unlink. States need no copying: the newest sealed log segment has a checkpoint of all of them and is never touched here.
 
+mod activity;
+mod batch;
 mod copy;
+mod runs;
+pub(crate) mod sort;
 
 use std::{
     collections::BTreeMap,
@@ -43,6 +47,34 @@ impl From<Poison> for Stop {
     }
 }
 
+/// Why segments are copied, and who limits the rate. The callbacks get a number of bytes and may sleep.
+#[derive(Clone, Copy)]
+enum Purpose<'a> {
+    /// To free space. The copy may use the reserve and always runs to its end.
+    Reclaim { after_write: &'a dyn Fn(u64) },
+    /// To speed up reads. The copy is abandoned when a callback returns `false`.
+    Sort { after_read: &'a dyn Fn(u64) -> bool, after_write: &'a dyn Fn(u64) -> bool },
+}
+
+impl Purpose<'_> {
+    fn after_read(self, bytes: u64) -> Result<(), Stop> {
+        match self {
+            Self::Reclaim { .. } => Ok(()),
+            Self::Sort { after_read, .. } => after_read(bytes).then_some(()).ok_or(Stop::Kept),
+        }
+    }
+
+    fn after_write(self, bytes: u64) -> Result<(), Stop> {
+        match self {
+            Self::Reclaim { after_write } => {
+                after_write(bytes);
+                Ok(())
+            }
+            Self::Sort { after_write, .. } => after_write(bytes).then_some(()).ok_or(Stop::Kept),
+        }
+    }
+}
+
 /// One round over all lanes.
 pub(crate) fn maintain(shared: &Shared, throttle: &dyn Fn(u64)) -> Result<bool, Poison> {
     let _one = shared.maintenance.lock();
@@ -60,12 +92,13 @@ pub(crate) fn maintain(shared: &Shared, throttle: &dyn Fn(u64)) -> Result<bool, 
     Ok(worked)
 }
 
-/// Sealed segments that may be touched.
+/// Sealed segments that may be touched. A damaged one may only be removed, once nothing in it is live.
 fn candidates(lane: &Lane) -> Vec<Arc<Segment>> {
     let segments = lane.segments.read();
     let sealed = || segments.values().filter(|s| s.footer.get().is_some());
     let newest = sealed().filter(|s| !s.rewritten).map(|s| s.number).max();
-    sealed().filter(|s| Some(s.number) != newest && !s.keep.load(Ordering::Relaxed)).cloned().collect()
+    let is_kept = |s: &Segment| s.keep.load(Ordering::Relaxed) && s.live() > 0;
+    sealed().filter(|s| Some(s.number) != newest && !is_kept(s)).cloned().collect()
 }
 
 fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, Stop> {
@@ -86,7 +119,7 @@ fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, S
     candidates.sort_by_key(|s| s.live());
     for s in candidates {
         #[expect(clippy::cast_precision_loss, reason = "a ratio that is compared with a percentage")]
-        let share = s.live() as f64 / s.len.load(Ordering::Relaxed).max(1) as f64;
+        let share = s.live() as f64 / comparable_len(&s).max(1) as f64;
         let after = live + s.live();
         let is_thin = share < shared.config.rewrite_below && after <= shared.config.segment_bytes / 2;
         let is_needed = is_full && !s.rewritten && sources.is_empty() && share < REWRITE_BELOW_WHEN_FULL;
@@ -98,16 +131,38 @@ fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, S
     if sources.is_empty() || !worth_it(&sources, live) {
         return Ok(false);
     }
-    let copied = copy(shared, lane, &sources, throttle)?;
+    replace(shared, lane, sources, Purpose::Reclaim { after_write: throttle })?;
+    Ok(true)
+}
+
+/// Replaces segments by one that has their live entries in ledger order.
+fn replace(
+    shared: &Shared,
+    lane: &Lane,
+    sources: Vec<Arc<Segment>>,
+    purpose: Purpose<'_>,
+) -> Result<(), Stop> {
+    let copied = copy(shared, lane, &sources, purpose)?;
     let new = Arc::clone(&copied.segment);
-    unlist(shared, lane, &sources, |c| {
+    let listed = unlist(shared, lane, &sources, |c| {
         let listed = crate::format::control::Listed { uuid: new.uuid, sealed: true, rewritten: true };
         c.segments.insert(new.number, listed);
-    })?;
+    });
+    if matches!(listed, Err(Stop::Kept)) {
+        unlink(shared, &new.path);
+    }
+    listed?;
     lane.segments.write().insert(new.number, Arc::clone(&new));
     point(shared, lane, &sources, &copied);
     remove(shared, lane, sources);
-    Ok(true)
+    Ok(())
+}
+
+/// The size that a segment's live bytes are compared with. For a rewritten one it leaves out the overhead per entry and ledger, which
+/// another copy would have too: otherwise one with tiny entries would be copied forever.
+fn comparable_len(segment: &Segment) -> u64 {
+    let len = segment.len.load(Ordering::Relaxed);
+    if segment.rewritten { len.min(segment.copied_bytes.load(Ordering::Relaxed) + 4 * BLOCK) } else { len }
 }
 
 /// Bytes that a copy may take for a while: what is free, and the reserve, which comes back with what the copy frees.
@@ -118,7 +173,7 @@ fn room(shared: &Shared, lane: &Lane) -> u64 {
 
 /// Small segments are mostly header, index and footer: copying one into the same size gains nothing.
 fn worth_it(sources: &[Arc<Segment>], live: u64) -> bool {
-    let old: u64 = sources.iter().map(|s| s.len.load(Ordering::Relaxed)).sum();
+    let old: u64 = sources.iter().map(|s| comparable_len(s)).sum();
     live + live / 4 + 8 * BLOCK < old
 }
 
@@ -153,12 +208,12 @@ fn point(shared: &Shared, lane: &Lane, sources: &[Arc<Segment>], copied: &Copied
     for run in &copied.runs {
         runs.entry(run.ledger).or_default().push(Extent::of(run, copied.segment.number));
     }
+    let mut collected = Vec::new();
     for (id, ledger) in &copied.ledgers {
         let extents = runs.remove(id).unwrap_or_default();
         let mut state = ledger.state.lock();
         if state.dead {
-            drop(state);
-            hide_copy(shared, lane, *id, copied.segment.number);
+            collected.push(*id);
             continue;
         }
         state.extents.retain(|x| !sources.iter().any(|s| s.number == x.segment));
@@ -167,10 +222,17 @@ fn point(shared: &Shared, lane: &Lane, sources: &[Arc<Segment>], copied: &Copied
             state.add_extent(x);
         }
     }
+    if !collected.is_empty() {
+        // The lane marks a ledger as dead before it records the deletion, and holds this lock for both.
+        let _core = shared.cores[usize::from(lane.index)].lock();
+        for id in collected {
+            hide_copy(lane, id, copied.segment.number);
+        }
+    }
 }
 
 /// The ledger was collected while it was copied: its deletion hides the copy as well, whose number is below the deletion's bound.
-fn hide_copy(_shared: &Shared, lane: &Lane, ledger: LedgerId, segment: u32) {
+fn hide_copy(lane: &Lane, ledger: LedgerId, segment: u32) {
     if let Some(h) = lane.hidden.lock().get_mut(&ledger)
         && h.deletion.hides(segment)
         && !h.segments.contains(&segment)

@@ -23,6 +23,9 @@ use crate::format::{
 };
 use crate::open_files::SegmentFile;
 
+/// The most index pages that one read brings into the cache. With tiny entries, single pages would take more reads than the data.
+const PAGES_PER_READ: u32 = 8;
+
 /// Key of a cached index page: lane, segment, page.
 pub(crate) type PageKey = (u16, u32, u32);
 pub(crate) type PageCache = Cache<PageKey, Bytes>;
@@ -80,7 +83,9 @@ pub(crate) struct Segment {
     pub(crate) len: AtomicU64,
     /// Bytes of entries that are still wanted.
     pub(crate) live: AtomicI64,
-    /// A live entry or the index in it is damaged: never rewritten or removed, so that nothing is denied (R14).
+    /// Of a rewritten segment: bytes of all its entries, live or not.
+    pub(crate) copied_bytes: AtomicU64,
+    /// A live entry or the index in it is damaged: never rewritten, and kept while anything in it is live, so that nothing is denied (R14).
     pub(crate) keep: AtomicBool,
     pub(crate) footer: OnceLock<Footer>,
 }
@@ -127,25 +132,47 @@ impl Segment {
         States::decode(&bytes, footer.states, footer.deletions).ok_or(IndexError::Damaged)
     }
 
-    fn page(&self, cache: &PageCache, number: u32) -> Result<Bytes, IndexError> {
-        let key = (self.lane, self.number, number);
-        if let Some(page) = cache.get(&key) {
+    /// An index page. If it is not cached, the following ones up to `last` may be read with it.
+    fn page(&self, cache: &PageCache, number: u32, last: u32) -> Result<Bytes, IndexError> {
+        if let Some(page) = cache.get(&(self.lane, self.number, number)) {
             return Ok(page);
         }
         let footer = self.footer.get().ok_or(IndexError::Damaged)?;
-        let mut page = vec![0; BLOCK_LEN];
-        self.file.read_exact_at(&mut page, footer.index_at + u64::from(number) * BLOCK)?;
-        if !index::check_page(self.uuid, number, &page) {
-            return Err(IndexError::Damaged);
+        let at = footer.index_at + u64::from(number) * BLOCK;
+        let mut pages = vec![0; (last - number + 1).min(PAGES_PER_READ) as usize * BLOCK_LEN];
+        match self.file.read_exact_at(&mut pages, at) {
+            Ok(()) => {}
+            // An unreadable later page must not hide this one.
+            Err(_) if last > number => return self.page(cache, number, number),
+            Err(e) => return Err(e.into()),
         }
-        let page = Bytes::from(page);
-        cache.insert(key, page.clone());
-        Ok(page)
+        let mut wanted = Err(IndexError::Damaged);
+        for (n, page) in (number..).zip(pages.chunks(BLOCK_LEN)) {
+            if index::check_page(self.uuid, n, page) {
+                let page = Bytes::copy_from_slice(page);
+                if n == number {
+                    wanted = Ok(page.clone());
+                }
+                cache.insert((self.lane, self.number, n), page);
+            }
+        }
+        wanted
     }
 
     /// Row `row` of the index: the entry, of a run that starts at `first`, and its place.
     pub(crate) fn row(&self, cache: &PageCache, first: i64, row: u32) -> Result<(i64, Place), IndexError> {
-        let page = self.page(cache, row / ROWS_PER_PAGE)?;
+        self.row_ahead(cache, first, row, row)
+    }
+
+    /// As [`Self::row`], for a reader that may continue up to `last_row`.
+    fn row_ahead(
+        &self,
+        cache: &PageCache,
+        first: i64,
+        row: u32,
+        last_row: u32,
+    ) -> Result<(i64, Place), IndexError> {
+        let page = self.page(cache, row / ROWS_PER_PAGE, last_row / ROWS_PER_PAGE)?;
         let (delta, place) = index::page_row(&page, row % ROWS_PER_PAGE).ok_or(IndexError::Damaged)?;
         Ok((first + i64::from(delta), place))
     }
@@ -167,7 +194,8 @@ impl Segment {
         }
         while low < high {
             let mid = low + (high - low) / 2;
-            let (found, place) = self.row(cache, extent.first, extent.row + mid)?;
+            let last_row = extent.row + extent.count - 1;
+            let (found, place) = self.row_ahead(cache, extent.first, extent.row + mid, last_row)?;
             match found.cmp(&entry) {
                 std::cmp::Ordering::Equal => return Ok(Some(place)),
                 std::cmp::Ordering::Less => low = mid + 1,

@@ -26,6 +26,7 @@ use crate::{
     ledger::Ledger,
     ledgers::{Ledgers, choose_lane},
     open_files::OpenFiles,
+    rewrite::sort::Sorter,
     scrub::damage::Damage,
     segment::PageCache,
 };
@@ -49,8 +50,8 @@ pub(crate) struct Shared {
     pub(crate) cookies: Mutex<Vec<Cookie>>,
     /// One change of them at a time. Who only looks at them does not wait for its syncs.
     changing_cookies: Mutex<()>,
-    /// One maintenance round at a time.
-    pub(crate) maintenance: Mutex<()>,
+    /// One maintenance round at a time. Holds a sorter for each lane.
+    pub(crate) maintenance: Mutex<Vec<Sorter>>,
     poison: OnceLock<Poison>,
     /// Held until the last handle of the engine is gone.
     pub(crate) _locks: Vec<Box<dyn Lock>>,
@@ -67,6 +68,7 @@ impl Shared {
         locks: Vec<Box<dyn Lock>>,
     ) -> Self {
         let pages = usize::try_from(config.index_cache_bytes / crate::format::BLOCK).unwrap_or(usize::MAX);
+        let now = config.clock.boottime();
         Self {
             limbo: AtomicBool::new(cookies.iter().any(|c| c.limbo)),
             read_only: AtomicBool::new(false),
@@ -75,7 +77,7 @@ impl Shared {
             damage: Damage::default(),
             cookies: Mutex::new(cookies),
             changing_cookies: Mutex::new(()),
-            maintenance: Mutex::new(()),
+            maintenance: Mutex::new(lanes.iter().map(|lane| Sorter::new(lane, now)).collect()),
             poison: OnceLock::new(),
             _locks: locks,
             cores: Vec::new(),

@@ -72,6 +72,8 @@ pub struct Stats {
     pub sealed_segments: u64,
     /// Segments removed.
     pub removed_segments: u64,
+    /// Segments rewritten only to put them in ledger order.
+    pub sorted_segments: u64,
     /// Bytes read by scrubbing.
     pub scrubbed_bytes: u64,
     /// Segments read by scrubbing.

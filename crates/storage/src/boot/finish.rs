@@ -99,6 +99,7 @@ fn lane(index: usize, s: ScannedLane, queue_bytes: usize) -> (Lane, Rest) {
         reserve_bytes: AtomicU64::new(0),
         writable_bytes: AtomicU64::new(0),
         essential_bytes: AtomicU64::new(0),
+        deleted_bytes: AtomicU64::new(0),
         dir: s.dir,
     };
     let rest = Rest {

@@ -99,6 +99,7 @@ fn open_segment(
         first_group: header.map_or(1, |h| h.first_group),
         len: AtomicU64::new(len),
         live: AtomicI64::new(0),
+        copied_bytes: AtomicU64::new(0),
         keep: AtomicBool::new(false),
         footer: OnceLock::new(),
     };

@@ -1,6 +1,9 @@
 //! Building the ledgers of a lane from directories, a checkpoint and scanned groups.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+};
 
 use tidemill_types::{EntryId, LedgerId};
 
@@ -82,6 +85,9 @@ impl<'a> Replay<'a> {
     }
 
     fn run(&mut self, segment: &Segment, run: &Run) {
+        if segment.rewritten {
+            segment.copied_bytes.fetch_add(u64::from(run.bytes), Ordering::Relaxed);
+        }
         if self.hides(run.ledger, segment.number) {
             return;
         }

@@ -298,6 +298,16 @@ impl Engine {
         rewrite::maintain(&self.shared, throttle)
     }
 
+    /// Rewrites in ledger order at most one segment per lane whose ledgers are scattered, and returns whether it did. On a quiet lane it
+    /// may seal the active segment first, so call it every few seconds. `pace` is called with the bytes read or written and may sleep. If
+    /// it returns `false`, the copy is deleted and the segment stays as it is.
+    ///
+    /// # Errors
+    /// [`Poison`] after a failed sync.
+    pub fn sort(&self, pace: &dyn Fn(u64) -> bool) -> Result<bool, Poison> {
+        rewrite::sort::sort(&self.shared, pace)
+    }
+
     /// Where the scrub of an earlier boot stood.
     #[must_use]
     pub fn scrub_position(&self) -> ScrubPosition {

@@ -112,6 +112,7 @@ impl Core {
         self.touched.remove(&ledger.id);
         let mut state = ledger.state.lock();
         state.dead = true;
+        add(&self.lane.deleted_bytes, state.bytes());
         let mut segments: Vec<u32> = Vec::new();
         for x in std::mem::take(&mut state.extents) {
             if let Some(s) = self.lane.segment(x.segment) {

@@ -37,6 +37,12 @@ pub(super) fn kept_free(shared: &Shared, space: Space) -> u64 {
     floor(shared, space) + shared.config.headroom_bytes.min(space.total / MAX_SHARE)
 }
 
+/// Free bytes that can be taken before plain adds are refused.
+pub(crate) fn spare_bytes(shared: &Shared, space: Space) -> u64 {
+    let above_mark = share_of(space.total, 1.0 - shared.config.space.read_only_at);
+    space.free.saturating_sub(kept_free(shared, space).max(above_mark))
+}
+
 /// The last bytes of the headroom on a file system of `total` bytes, which only commits and acknowledgements should use. It is
 /// more than the half of a small segment at which a lane reports that it has no headroom.
 pub(crate) fn kept_for_commits(shared: &Shared, total: u64) -> u64 {
@@ -76,12 +82,8 @@ impl Core {
         } else {
             0
         };
-        let above_mark = share_of(space.total, 1.0 - shared.config.space.read_only_at);
         let (plain, essential) = match self.lane.space_state() {
-            SpaceState::ReadWrite => (
-                open + space.free.saturating_sub(kept_free(shared, space).max(above_mark)),
-                open + in_new_segments,
-            ),
+            SpaceState::ReadWrite => (open + spare_bytes(shared, space), open + in_new_segments),
             SpaceState::ReadOnly => (0, open + in_new_segments),
             SpaceState::Full => (0, 0),
         };

@@ -61,6 +61,8 @@ pub(crate) struct Lane {
     pub(crate) writable_bytes: AtomicU64,
     /// Bytes that essential adds can still write.
     pub(crate) essential_bytes: AtomicU64,
+    /// Bytes of entries collected since the start.
+    pub(crate) deleted_bytes: AtomicU64,
 }
 
 impl Lane {

@@ -179,6 +179,7 @@ impl Core {
             first_group,
             len: AtomicU64::new(size),
             live: AtomicI64::new(0),
+            copied_bytes: AtomicU64::new(0),
             keep: AtomicBool::new(false),
             footer: OnceLock::new(),
         };

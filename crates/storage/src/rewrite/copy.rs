@@ -10,9 +10,9 @@ use std::{
 
 use bytes::Bytes;
 use tidemill_runtime::io::File;
-use tidemill_types::{EntryHeader, EntryId, LedgerId};
+use tidemill_types::{EntryHeader, LedgerId};
 
-use super::{Handles, Stop, unlink};
+use super::{Handles, Purpose, Stop, batch::BatchReader, unlink};
 use crate::{
     counters::add,
     format::{
@@ -26,8 +26,7 @@ use crate::{
     lane::{Lane, seal},
     ledger::Located,
     lookup::{self, Resolved},
-    outcome::{ReadMode, ReadOutcome},
-    segment::{IndexError, Key, Segment},
+    segment::{IndexError, Segment},
     shared::Shared,
 };
 
@@ -39,26 +38,26 @@ pub(super) struct Copied {
     pub(super) ledgers: Handles,
 }
 
-struct Live {
-    ledger: LedgerId,
-    entry: i64,
-    segment: Arc<Segment>,
-    place: Place,
+pub(super) struct Live {
+    pub(super) ledger: LedgerId,
+    pub(super) entry: i64,
+    pub(super) segment: Arc<Segment>,
+    pub(super) place: Place,
 }
 
-fn kept(error: &io::Error, segment: &Segment) -> Stop {
+pub(super) fn kept(error: &io::Error, segment: &Segment) -> Stop {
     tracing::warn!(%error, path = %segment.path.display(), "cannot rewrite segments; keeping the old ones");
     Stop::Kept
 }
 
-/// Damage in a source: it is kept for good, so that what it held is never denied (R14).
-fn keep(segment: &Segment) -> Stop {
+/// Damage in a source: it is kept while anything in it is live, so that what it held is never denied (R14).
+pub(super) fn keep(segment: &Segment) -> Stop {
     tracing::error!(path = %segment.path.display(), "a segment is corrupt, so it is not rewritten");
     segment.keep.store(true, Ordering::Relaxed);
     Stop::Kept
 }
 
-fn index_error(e: &IndexError, segment: &Segment) -> Stop {
+pub(super) fn index_error(e: &IndexError, segment: &Segment) -> Stop {
     match e {
         IndexError::Io(e) => kept(e, segment),
         IndexError::Damaged => keep(segment),
@@ -80,12 +79,12 @@ fn live(
             let Some(ledger) = shared.ledgers.get(run.ledger) else { continue };
             ledgers.entry(run.ledger).or_insert_with(|| Arc::clone(&ledger));
             for row in run.row..run.row + run.count {
-                let (entry, place) =
+                let (entry, _) =
                     source.row(&shared.cache, run.first, row).map_err(|e| index_error(&e, source))?;
                 let located = ledger.state.lock().locate(entry);
                 let Located::Sealed(extents) = located else { continue };
                 match lookup::resolve(shared, lane, &extents, entry) {
-                    Resolved::At(s, p) if s.number == source.number && p == place => {
+                    Resolved::At(s, place) if sources.iter().any(|source| source.number == s.number) => {
                         out.push(Live { ledger: run.ledger, entry, segment: s, place });
                     }
                     Resolved::Failed(e) => return Err(index_error(&e, source)),
@@ -94,17 +93,9 @@ fn live(
             }
         }
     }
-    out.sort_by_key(|l| (l.ledger, l.entry));
+    out.sort_unstable_by_key(|l| (l.ledger, l.entry));
+    out.dedup_by_key(|l| (l.ledger, l.entry));
     Ok(out)
-}
-
-fn read(shared: &Shared, l: &Live) -> Result<Bytes, Stop> {
-    let key = Key { ledger: l.ledger, entry: EntryId(l.entry) };
-    match lookup::fetch(shared, &l.segment, l.place, key, ReadMode::Full) {
-        ReadOutcome::Entry(b) => Ok(b),
-        ReadOutcome::Corrupt => Err(keep(&l.segment)),
-        _ => Err(Stop::Kept),
-    }
 }
 
 /// Bytes that the new segment will have: on a full disk it may not take more than it says.
@@ -133,7 +124,7 @@ pub(super) fn copy(
     shared: &Shared,
     lane: &Lane,
     sources: &[Arc<Segment>],
-    throttle: &dyn Fn(u64),
+    purpose: Purpose<'_>,
 ) -> Result<Copied, Stop> {
     // The number comes first: a deletion made from now on has a bound above it and hides what is being copied.
     let number = lane.control.lock().allocate();
@@ -141,8 +132,14 @@ pub(super) fn copy(
     let entries = live(shared, lane, sources, &mut ledgers)?;
     let path = lane.dir.join(segment_name(number));
     let size = size(&entries, group_bytes(shared));
-    // Nobody takes the room between the reserve's end and this file's beginning.
-    let file = match shared.cores[usize::from(lane.index)].lock().copy_file(shared, &path, size) {
+    let created = match purpose {
+        // Nobody takes the room between the reserve's end and this file's beginning.
+        Purpose::Reclaim { .. } => {
+            shared.cores[usize::from(lane.index)].lock().copy_file(shared, &path, size)
+        }
+        Purpose::Sort { .. } => shared.disk.create(&path, size),
+    };
+    let file = match created {
         Ok(f) => f,
         Err(error) => {
             tracing::warn!(%error, size, "not enough free space to rewrite segments");
@@ -159,10 +156,12 @@ pub(super) fn copy(
         first_group: 1,
         len: AtomicU64::new(size),
         live: AtomicI64::new(0),
+        copied_bytes: AtomicU64::new(entries.iter().map(|l| u64::from(l.place.len)).sum()),
         keep: AtomicBool::new(false),
         footer: OnceLock::new(),
     };
-    match fill(shared, lane, &segment, &entries, throttle) {
+    let reader = BatchReader::new(shared, purpose, sources);
+    match fill(shared, lane, &segment, &entries, reader, purpose) {
         Ok(runs) => Ok(Copied { segment: Arc::new(segment), runs, ledgers }),
         Err(stop) => {
             if matches!(stop, Stop::Kept) {
@@ -178,13 +177,14 @@ fn fill(
     lane: &Lane,
     segment: &Segment,
     entries: &[Live],
-    throttle: &dyn Fn(u64),
+    mut reader: BatchReader<'_>,
+    purpose: Purpose<'_>,
 ) -> Result<Vec<Run>, Stop> {
     let write = |parts: &[&[u8]], at: u64| {
         segment.file.write_blocks_at(parts, at).map_err(|e| kept(&e, segment))?;
         let len = parts.iter().map(|p| p.len() as u64).sum();
         add(&shared.counters.rewritten_bytes, len);
-        throttle(len);
+        purpose.after_write(len)?;
         Ok::<u64, Stop>(at + len)
     };
     let header = SegmentHeader {
@@ -202,8 +202,12 @@ fn fill(
     let mut builder = GroupBuilder::default();
     builder.clear();
     let mut group = 1;
-    for l in entries {
-        let bytes = read(shared, l)?;
+    let mut batch = Bytes::new();
+    for (i, l) in entries.iter().enumerate() {
+        if batch.is_empty() {
+            batch = reader.read(&entries[i..])?;
+        }
+        let bytes = batch.split_to(l.place.len as usize);
         if !builder.is_empty() && builder.len() + bytes.len() > group_bytes(shared) {
             at = write(&builder.finish(segment.uuid, group, false), at)?;
             group += 1;

@@ -11,8 +11,10 @@
 )]
 
 use std::{
+    cell::Cell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use crate::common::*;
@@ -128,6 +130,52 @@ fn live(bench: &Bench, engine: &Engine, told: &Shared, life: i64) {
     }
 }
 
+/// A life in which segments are sorted: full ones, the newest sealed one and the active one, with adds, fences and a collection
+/// during the copies.
+fn live_and_sort(bench: &Bench, engine: &Engine, told: &Shared, life: i64) {
+    let short = (1000 + life) as u64;
+    let first = life * 25;
+    for e in first..first + 25 {
+        for ledger in [1, 2, 3, 5, short] {
+            send(engine, told, ledger, e, AddKind::Normal);
+        }
+        if e % 10 == 3 {
+            fence(engine, told, 200 + e as u64);
+            lac(engine, told, 2, e + 100);
+        }
+        if e % 2 == 1 {
+            engine.step();
+        }
+    }
+    engine.step();
+    let (writes, copied) = (Cell::new(0), Cell::new(0));
+    let meanwhile = |_| {
+        let now = engine.stats().rewritten_bytes;
+        if copied.replace(now) == now {
+            return true;
+        }
+        writes.set(writes.get() + 1);
+        match writes.get() {
+            2 => collect(engine, told, short),
+            3 => fence(engine, told, 400 + life as u64),
+            4 => send(engine, told, 2000, life, AddKind::Normal),
+            _ => {}
+        }
+        engine.step();
+        true
+    };
+    for _ in 0..3 {
+        bench.clock.advance(Duration::from_secs(600));
+        while engine.sort(&meanwhile).is_ok_and(|sorted| sorted) {}
+        let _ = engine.maintain(&|_| {});
+    }
+    if engine.poisoned().is_none() {
+        told.lock().positions = engine.positions();
+    }
+}
+
+type Script = fn(&Bench, &Engine, &Shared, i64);
+
 fn check(engine: &Engine, report: &BootReport, told: &Told, what: &str) {
     assert!(!report.found_loss(), "{what}: {:?}", report.losses);
     assert!(!engine.limbo(), "{what}");
@@ -171,7 +219,7 @@ fn has_power(bench: &Bench) -> bool {
 const PLANS: [CrashPlan; 4] = [CrashPlan::LoseAll, CrashPlan::KeepAll, CrashPlan::Random, CrashPlan::Torn];
 
 /// One run: a clean life, then one in which the power goes after `n` operations, then a boot that loses power too, then the checks.
-fn run(n: u64, plan: CrashPlan, seed: u64, lanes: usize) -> bool {
+fn run(live: Script, n: u64, plan: CrashPlan, seed: u64, lanes: usize) -> bool {
     let what = format!("n {n}, {plan:?}, seed {seed}, {lanes} lanes");
     let bench = Bench::new(seed, lanes);
     let told: Shared = Shared::default();
@@ -203,11 +251,11 @@ fn run(n: u64, plan: CrashPlan, seed: u64, lanes: usize) -> bool {
     finished
 }
 
-fn matrix(lanes: usize, step: usize, plans: &[CrashPlan]) {
+fn matrix(live: Script, lanes: usize, step: usize, plans: &[CrashPlan]) {
     let mut n = 0;
     loop {
         let plan = plans[usize::try_from(n / step as u64).unwrap() % plans.len()];
-        if run(n, plan, n * 31 + lanes as u64, lanes) {
+        if run(live, n, plan, n * 31 + lanes as u64, lanes) {
             break;
         }
         n += step as u64;
@@ -217,18 +265,37 @@ fn matrix(lanes: usize, step: usize, plans: &[CrashPlan]) {
 
 #[test]
 fn power_loss_at_every_operation_one_lane() {
-    matrix(1, 1, &PLANS);
+    matrix(live, 1, 1, &PLANS);
+}
+
+#[test]
+fn power_loss_at_every_operation_of_a_sort() {
+    matrix(live_and_sort, 1, 1, &PLANS);
+    matrix(live_and_sort, 1, 1, &[CrashPlan::LastChange]);
+    matrix(live_and_sort, 2, 3, &PLANS);
+}
+
+#[test]
+fn the_sorting_script_seals_early_and_collects_during_a_copy() {
+    let bench = Bench::new(0, 1);
+    let told: Shared = Shared::default();
+    let (engine, _) = bench.boot();
+    live_and_sort(&bench, &engine, &told, 0);
+    let s = engine.stats();
+    assert!(s.sorted_segments >= 2 && s.sealed_segments > s.sorted_segments && s.collected == 1, "{s:?}");
+    let told = told.lock();
+    assert!(told.fenced.contains(&400) && told.acked.contains(&(2000, 0)));
 }
 
 #[test]
 fn power_loss_at_every_third_operation_two_lanes() {
-    matrix(2, 3, &PLANS);
+    matrix(live, 2, 3, &PLANS);
 }
 
 /// A segment is made before the control file lists it: its folder has to be synced in between.
 #[test]
 fn a_later_folder_change_does_not_outlive_an_earlier_one() {
-    matrix(1, 1, &[CrashPlan::LastChange]);
+    matrix(live, 1, 1, &[CrashPlan::LastChange]);
 }
 
 /// The matrix is worth what its script reaches.
@@ -260,7 +327,7 @@ fn the_script_seals_rewrites_and_collects() {
 fn many_subsets_of_few_moments() {
     for n in (40..400).step_by(37) {
         for seed in 0..12 {
-            run(n, if seed % 2 == 0 { CrashPlan::Random } else { CrashPlan::Torn }, seed, 1);
+            run(live, n, if seed % 2 == 0 { CrashPlan::Random } else { CrashPlan::Torn }, seed, 1);
         }
     }
 }

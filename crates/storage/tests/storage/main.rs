@@ -14,3 +14,4 @@ mod holes;
 mod read_ahead;
 mod real_disk;
 mod scrub;
+mod sort;

@@ -1,0 +1,226 @@
+//! Rewrites log segments with scattered ledgers in ledger order, so that a reader gets only its own bytes (R21).
+//!
+//! The copy is a rewritten segment, and those are never sorted. So sorting writes each entry at most once more, also across restarts,
+//! and needs no stored state.
+
+use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
+
+use super::{
+    Purpose, Stop,
+    activity::{Activity, SHORT_LIFE, Totals},
+    candidates,
+    copy::index_error,
+    replace,
+    runs::Runs,
+};
+use crate::{
+    counters::add,
+    error::Poison,
+    lane::{Lane, headroom::spare_bytes, reserve::Need, roll::RollError},
+    report::SpaceState,
+    segment::Segment,
+    shared::Shared,
+};
+
+/// A sort that failed or was abandoned is retried after this long, so that its partial copies stay a small load.
+const RETRY_AFTER: Duration = Duration::from_secs(3600);
+/// The least time between two early seals that release less than an eighth of a segment. It bounds the number of small files.
+const EARLY_SEAL_INTERVAL: Duration = Duration::from_secs(600);
+
+/// What is known about a sealed log segment since the start.
+#[derive(Debug)]
+struct Tracked {
+    seen_at: Duration,
+    retry_at: Duration,
+    is_worth_sorting: Option<bool>,
+}
+
+/// Chooses the segments to sort in one lane.
+#[derive(Debug)]
+pub(crate) struct Sorter {
+    activity: Activity,
+    segments: BTreeMap<u32, Tracked>,
+    /// The number and the live bytes of the active segment when it was last found not to be worth sorting.
+    active_measured: (u32, u64),
+    small_seal_at: Duration,
+}
+
+/// Sorts at most one segment in each lane. Returns whether there was any.
+pub(crate) fn sort(shared: &Shared, pace: &dyn Fn(u64) -> bool) -> Result<bool, Poison> {
+    let mut sorters = shared.maintenance.lock();
+    let mut worked = false;
+    for (lane, sorter) in shared.lanes.iter().zip(sorters.iter_mut()) {
+        if let Some(poison) = shared.poisoned() {
+            return Err(poison.clone());
+        }
+        worked |= sorter.round(shared, lane, pace)?;
+    }
+    Ok(worked)
+}
+
+fn totals(lane: &Lane, at: Duration) -> Totals {
+    let live = lane.segments.read().values().map(|s| s.live()).sum();
+    Totals { at, live, deleted: lane.deleted_bytes.load(Ordering::Relaxed) }
+}
+
+/// Whether plain adds would still have room for a whole segment after `bytes` more are taken.
+fn has_room(shared: &Shared, lane: &Lane, bytes: u64) -> bool {
+    lane.space_state() == SpaceState::ReadWrite
+        && shared
+            .disk
+            .space(&lane.dir)
+            .is_ok_and(|space| spare_bytes(shared, space) >= bytes + shared.config.segment_bytes)
+}
+
+/// Whether there is room for a copy and for a roll during it, so that the next roll does not end the sort.
+fn may_start(shared: &Shared, lane: &Lane, source_bytes: u64) -> bool {
+    has_room(shared, lane, source_bytes + shared.config.segment_bytes)
+}
+
+impl Sorter {
+    pub(crate) fn new(lane: &Lane, now: Duration) -> Self {
+        Self {
+            activity: Activity::new(totals(lane, now)),
+            segments: BTreeMap::new(),
+            active_measured: (0, 0),
+            small_seal_at: Duration::ZERO,
+        }
+    }
+
+    fn round(&mut self, shared: &Shared, lane: &Lane, pace: &dyn Fn(u64) -> bool) -> Result<bool, Poison> {
+        let now = shared.config.clock.boottime();
+        self.activity.observe(totals(lane, now));
+        // In limbo the disk is needed for repairs.
+        if shared.config.rewrite_below <= 0.0 || shared.limbo() || shared.read_only.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        self.segments.retain(|number, _| lane.segment(*number).is_some());
+        if !self.activity.is_short_lived() {
+            self.seal_early(shared, lane, now, pace)?;
+        }
+        // The newest first: they are read most, and retention deletes them last.
+        let mut logs = candidates(lane).into_iter().rev().filter(|s| !s.rewritten);
+        let Some(source) = logs.find(|s| self.is_due(shared, lane, s, now, pace)) else { return Ok(false) };
+        drop(logs);
+        self.tracked(source.number, now).retry_at = now + RETRY_AFTER;
+        // Checking the space costs a system call, so the frequent small reads do not do it.
+        let after_write = |bytes| pace(bytes) && has_room(shared, lane, 0);
+        match replace(
+            shared,
+            lane,
+            vec![source],
+            Purpose::Sort { after_read: pace, after_write: &after_write },
+        ) {
+            Ok(()) => {
+                add(&shared.counters.sorted_segments, 1);
+                Ok(true)
+            }
+            Err(Stop::Kept) => Ok(false),
+            Err(Stop::Fatal(poison)) => Err(poison),
+        }
+    }
+
+    fn tracked(&mut self, segment: u32, now: Duration) -> &mut Tracked {
+        self.segments.entry(segment).or_insert(Tracked {
+            seen_at: now,
+            retry_at: now,
+            is_worth_sorting: None,
+        })
+    }
+
+    /// Whether a sealed log segment should be sorted now. Its index is read once.
+    fn is_due(
+        &mut self,
+        shared: &Shared,
+        lane: &Lane,
+        segment: &Segment,
+        now: Duration,
+        pace: &dyn Fn(u64) -> bool,
+    ) -> bool {
+        let min_age = if self.activity.is_short_lived() { SHORT_LIFE } else { Duration::ZERO };
+        let tracked = self.tracked(segment.number, now);
+        if tracked.is_worth_sorting == Some(false)
+            || now < tracked.retry_at.max(tracked.seen_at + min_age)
+            || segment.live() == 0
+            || segment.keep.load(Ordering::Relaxed)
+            || !may_start(shared, lane, segment.len.load(Ordering::Relaxed))
+            || !pace(0)
+        {
+            return false;
+        }
+        if tracked.is_worth_sorting.is_some() {
+            return true;
+        }
+        match Runs::of_sealed(shared, segment) {
+            Ok((runs, read)) => {
+                let is_worth_sorting = runs.is_worth_sorting(shared.config.segment_bytes);
+                tracked.is_worth_sorting = Some(is_worth_sorting);
+                pace(read) && is_worth_sorting
+            }
+            Err(error) => {
+                index_error(&error, segment);
+                tracked.retry_at = now + RETRY_AFTER;
+                false
+            }
+        }
+    }
+
+    /// On a quiet lane, seals the active segment if that lets it or the newest sealed one be sorted. The latter holds the lane's
+    /// checkpoint, so it must stay until another one is sealed.
+    fn seal_early(
+        &mut self,
+        shared: &Shared,
+        lane: &Lane,
+        now: Duration,
+        pace: &dyn Fn(u64) -> bool,
+    ) -> Result<(), Poison> {
+        let newest_log = |sealed: bool| {
+            let segments = lane.segments.read();
+            segments.values().rev().find(|s| !s.rewritten && s.footer.get().is_some() == sealed).cloned()
+        };
+        let Some(active) = newest_log(false) else { return Ok(()) };
+        let sealed = newest_log(true).filter(|s| self.is_due(shared, lane, s, now, pace));
+        let bytes = active.live() + sealed.as_ref().map_or(0, |s| s.live());
+        let is_small = bytes < shared.config.segment_bytes / 8;
+        if !self.activity.is_quiet(bytes) || (is_small && now < self.small_seal_at) {
+            return Ok(());
+        }
+        let rolls = if self.is_active_due(shared, lane, &active) { 2 } else { usize::from(sealed.is_some()) };
+        if rolls == 0 {
+            return Ok(());
+        }
+        if is_small {
+            self.small_seal_at = now + EARLY_SEAL_INTERVAL;
+        }
+        for _ in 0..rolls {
+            // Queued writes may get their turn between two rolls.
+            let mut core = shared.cores[usize::from(lane.index)].lock();
+            if core.stopped || shared.poisoned().is_some() {
+                break;
+            }
+            match core.roll(shared, Need::Plain) {
+                Ok(()) => {}
+                // The lane has logged it, and retries with its next write.
+                Err(RollError::Stalled) => break,
+                Err(RollError::Fatal(poison)) => return Err(poison),
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the active segment would be sorted if it were sealed. It is measured again only after it has grown by an eighth.
+    fn is_active_due(&mut self, shared: &Shared, lane: &Lane, active: &Segment) -> bool {
+        let live = active.live();
+        let (number, measured) = self.active_measured;
+        let measured = if number == active.number { measured.min(live) } else { 0 };
+        self.active_measured = (active.number, measured);
+        if live <= measured + measured / 8 || !may_start(shared, lane, active.len.load(Ordering::Relaxed)) {
+            return false;
+        }
+        let is_worth_sorting = Runs::of_active(shared, active).is_worth_sorting(shared.config.segment_bytes);
+        if !is_worth_sorting {
+            self.active_measured = (active.number, live);
+        }
+        is_worth_sorting
+    }
+}
