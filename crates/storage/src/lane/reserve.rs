@@ -10,7 +10,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use tidemill_runtime::io::{Disk, File, OpenMode, Space, TEMP_SUFFIX};
+use tidemill_runtime::io::{File, OpenMode, Space, TEMP_SUFFIX};
 
 use super::core::Core;
 use crate::{format::BLOCK, shared::Shared};
@@ -81,9 +81,7 @@ impl Core {
         let mut temp = path.as_os_str().to_owned();
         temp.push(TEMP_SUFFIX);
         let temp = PathBuf::from(temp);
-        // Neither name nor length need be durable: what a crash loses is made again.
-        let made = replace(&*shared.disk, &temp, &path, size);
-        match made {
+        match replace(shared, &self.lane.dir, &temp, &path, size) {
             Ok(()) => self.set_reserve(size),
             Err(error) => {
                 tracing::warn!(%error, size, path = %path.display(), "cannot create the reserve file");
@@ -128,8 +126,9 @@ impl Core {
             size -= kept;
             file.set_len(size)?;
             file.sync_data()?;
-            match shared.disk.create(&from, kept) {
-                Ok(_) => self.set_reserve(kept),
+            // The caller syncs the directory for the new segment.
+            match allocate(shared, &from, kept) {
+                Ok(()) => self.set_reserve(kept),
                 Err(error) => {
                     tracing::warn!(%error, path = %from.display(), "cannot create the reserve file");
                 }
@@ -163,11 +162,23 @@ impl Core {
     }
 }
 
-fn replace(disk: &dyn Disk, temp: &Path, path: &Path, size: u64) -> io::Result<()> {
+/// Stops the engine if a sync has failed (R17).
+fn check_sync(shared: &Shared, path: &Path, synced: io::Result<()>) -> io::Result<()> {
+    synced.inspect_err(|error| drop(shared.poison("sync", path, error)))
+}
+
+/// Creates a file that keeps its blocks after a power loss. Otherwise another program could take them before the next start.
+fn allocate(shared: &Shared, path: &Path, size: u64) -> io::Result<()> {
+    check_sync(shared, path, shared.disk.create(path, size)?.sync_data())
+}
+
+fn replace(shared: &Shared, dir: &Path, temp: &Path, path: &Path, size: u64) -> io::Result<()> {
+    let disk = &shared.disk;
     match disk.remove(temp) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
         _ => {}
     }
-    disk.create(temp, size)?;
-    disk.rename(temp, path)
+    allocate(shared, temp, size)?;
+    disk.rename(temp, path)?;
+    check_sync(shared, dir, disk.sync_dir(dir))
 }

@@ -349,7 +349,7 @@ fn damage_after_a_crash_is_no_torn_tail() {
         let whole = Bench { disk: bench.disk.fork(n), ..Bench::new(n, 1) }.scan().unwrap().report().clone();
         let newest = bench.disk.list(std::path::Path::new("/lane0")).unwrap();
         let Some(newest) = newest.into_iter().rfind(|i| i.name.ends_with(".seg")) else { continue };
-        let path = std::path::Path::new("/lane0").join(newest.name);
+        let path = std::path::Path::new("/lane0").join(&newest.name);
         for at in (4096..newest.len).step_by(4096) {
             for hole in [false, true] {
                 let what = format!("n {n}, {} at {at}, hole {hole}", path.display());
@@ -370,6 +370,12 @@ fn damage_after_a_crash_is_no_torn_tail() {
                     }
                 } else if report.positions < whole.positions {
                     told_by_position += 1;
+                } else if newest.len < bench.config.segment_bytes {
+                    // Sealing has shortened it. A boot does not scan it, so reads report the damage.
+                    let mut intact = told.clone();
+                    intact.acked.retain(|&(ledger, e)| read(&engine, ledger, e) != ReadOutcome::Corrupt);
+                    intact.sent.retain(|sent| intact.acked.contains(sent) || !told.acked.contains(sent));
+                    check(&engine, &report, &intact, &what);
                 } else {
                     check(&engine, &report, &told, &what);
                 }

@@ -108,16 +108,18 @@ fn take_all_space(bench: &Bench) {
 
 #[test]
 fn a_disk_without_a_free_block_is_restarted_fenced_and_freed() {
-    for first in 0..2 {
+    for first in 0..4 {
         let mut bench = bench(40 + first);
         (bench.config.segment_bytes, bench.config.reserve_bytes) = (4 * SEGMENT, 4 * SEGMENT);
         bench.disk.set_total(8 << 20);
         let (mut engine, _) = bench.boot();
         let stored = fill(&bench, &engine);
         for round in first..first + 4 {
-            // Two kills, and then an orderly end.
-            match round % 3 {
-                1 | 2 => bench.disk.crash(CrashPlan::KeepAll),
+            // A power loss that loses all unsynced writes, a kill, a power loss that loses some, and an orderly end.
+            match round % 4 {
+                0 => bench.disk.crash(CrashPlan::LoseAll),
+                1 => bench.disk.crash(CrashPlan::KeepAll),
+                2 => bench.disk.crash(CrashPlan::Random),
                 _ => engine.shutdown(),
             }
             drop(engine);
