@@ -20,6 +20,9 @@ from confluent_kafka.admin import (
     AclOperation,
     AclPermissionType,
     AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
     ResourcePatternType,
     ResourceType,
 )
@@ -296,6 +299,39 @@ def test_a_reader_adds_topics_to_a_share_group_but_not_to_a_queue(cluster, name)
     assert [subscribe(name, first), subscribe(name, second), subscribe(queue, first)] == [0, 0, 0]
     assert subscribe(queue, second) == KafkaError.GROUP_AUTHORIZATION_FAILED
     assert second not in cluster.cli("queue", "describe", queue)
+
+
+def test_whoever_sets_a_share_groups_dead_letter_topic_owns_the_route(cluster, name):
+    dead, owner = f"{name}-dead", f"{name}-owner"
+    cluster.create(name)
+    cluster.create(dead)
+    grants = [f"--allow=all:group:{name}", f"--allow=read:topic:{name}", f"--allow=write:topic:{dead}"]
+    admin = AdminClient(cluster.config(credentials(owner, cluster.user(owner, *grants))))
+
+    def configure(key, value):
+        entry = ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET)
+        resource = ConfigResource(ResourceType.GROUP, name, incremental_configs=[entry])
+        admin.incremental_alter_configs([resource])[resource].result(WAIT)
+
+    def route():
+        described = json.loads(cluster.cli("queue", "describe", name, "-o", "json"))
+        return described.get("owner"), described.get("stopped")
+
+    configure("errors.deadletterqueue.topic.name", dead)
+    configure("share.auto.offset.reset", "earliest")
+    token = cluster.user(name, f"--allow=read:topic:{name}", f"--allow=read:group:{name}")
+    with closing(ShareConsumer(cluster.config({"group_id": name, **credentials(name, token)}))) as reader:
+        reader.subscribe([name])
+
+        def has_joined():
+            reader.poll(0.1)
+            return name in cluster.cli("queue", "list")
+
+        wait_until("the share group", has_joined)
+    assert route() == (owner, None)
+    cluster.cli("user", "alter", owner, f"--revoke=write:topic:{dead}")
+    why = f'its owner "{owner}" lacks the grant write:topic:{dead}'
+    wait_until("the stopped route", lambda: route() == (owner, why))
 
 
 def test_byte_quotas_hold_a_client_that_ignores_them(cluster, name, token):

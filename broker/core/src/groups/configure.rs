@@ -13,7 +13,9 @@ use crate::{
 };
 
 fn without_internal_settings(mut record: GroupRecord) -> GroupRecord {
-    if record.config.mode != GroupMode::Stream {
+    if record.config.mode == GroupMode::Stream {
+        record.config.settings.set(tidemill_queue::keys::OWNER, None);
+    } else {
         record.config.settings = tidemill_queue::visible_settings(&record.config.settings);
     }
     record

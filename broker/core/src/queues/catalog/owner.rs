@@ -3,7 +3,7 @@
 
 use tidemill_queue::{Options, keys};
 use tidemill_routing::{OWNERS_LEVEL, Owner};
-use tidemill_types::{GroupConfig, GroupName, Settings};
+use tidemill_types::{GroupConfig, GroupMode, GroupName, Settings};
 
 use super::{
     Catalog,
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     access::{Access, Need, Permission, RequestContext, Resource, Stop, permits},
-    api::OwnerInfo,
+    api::{OwnerInfo, ShareConfig},
     config::AuthMode,
     error::RequestError,
     names::without_secret,
@@ -76,8 +76,11 @@ impl Catalog {
             config.settings.set(keys::OWNER, None);
             return Ok(());
         }
-        let is_kept =
-            old.is_some_and(|old| is_same_route(old, &new) && old.dead_letter_topic == new.dead_letter_topic);
+        let is_kept = match old {
+            Some(old) => is_same_route(old, &new) && old.dead_letter_topic == new.dead_letter_topic,
+            // A share group can have an owner before it becomes a queue.
+            None => config.settings.get(keys::OWNER).is_some(),
+        };
         // A member adds topics to a share group without a grant on its dead-letter topic. The owner must then read those too.
         if !is_kept
             && with_needs(name, &config.settings, &new, |needs| ctx.meets(needs))
@@ -85,6 +88,33 @@ impl Catalog {
         {
             config.settings.set(keys::OWNER, Some(owner));
         }
+        Ok(())
+    }
+
+    /// Sets the owner in a `config` that replaces `old`, if one of them is that of a share group without topics. Whoever chose the
+    /// destination of its dead letters owns their route, not the member who subscribes first.
+    pub(in crate::queues) async fn mark_share_owner(
+        &self,
+        ctx: &RequestContext,
+        old: &GroupConfig,
+        config: &mut GroupConfig,
+    ) -> Result<(), RequestError> {
+        if old.mode != GroupMode::Stream && config.mode != GroupMode::Stream {
+            return Ok(());
+        }
+        let options = |config: &GroupConfig| Options {
+            topics: Vec::new(),
+            ..Options::stored(&ShareConfig::of(config).settings)
+        };
+        let (before, after) = (options(old), options(config));
+        let owner = if !after.has_dead_letters() {
+            None
+        } else if is_same_route(&before, &after) && before.dead_letter_topic == after.dead_letter_topic {
+            old.settings.get(keys::OWNER).map(str::to_owned)
+        } else {
+            self.new_owner(ctx).await?
+        };
+        config.settings.set(keys::OWNER, owner);
         Ok(())
     }
 

@@ -36,7 +36,7 @@ const POLL: Duration = Duration::from_millis(50);
 
 impl GroupConfigs {
     /// Replaces the validated configuration of a group of any mode, if `version` is its current one. `config` has no
-    /// internal settings, except [`keys::SUBSCRIBED`] for a new queue.
+    /// internal settings, except [`keys::SUBSCRIBED`] and [`keys::OWNER`] for a share group.
     pub(in crate::queues) fn store_config<'a>(
         &'a self,
         ctx: &'a RequestContext,

@@ -41,6 +41,7 @@ impl GroupConfigs {
                 attempts += 1;
                 self.check_group_config(ctx, &name, &config).await?;
                 if config.mode == GroupMode::Stream {
+                    let config = self.with_share_owner(ctx, &name, config).await?;
                     return self.groups.store_group_config(ctx, name, version, Some(config)).await;
                 }
                 let current = self.metadata.mirror().table().group(&name).map_or(Version(0), |g| g.version);
@@ -51,6 +52,21 @@ impl GroupConfigs {
                 }
             }
         })
+    }
+
+    /// A consumer group's `share.` settings can name a dead-letter topic, which then needs an owner.
+    async fn with_share_owner(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        mut config: GroupConfig,
+    ) -> Result<GroupConfig, RequestError> {
+        if config.mode == GroupMode::Stream && !config.settings.is_empty() {
+            self.metadata.refresh_metadata(ctx).await?;
+            let old = self.metadata.mirror().table().group(name).map(|group| group.config.clone());
+            self.catalog.mark_share_owner(ctx, &old.unwrap_or_default(), &mut config).await?;
+        }
+        Ok(config)
     }
 
     /// Checks a configuration as [`Self::configure_group`] and [`Self::declare_group`] do, and stores nothing. Returns the
@@ -112,6 +128,7 @@ impl GroupConfigs {
             let (mut version, merged) = self.groups.merge_group_config(ctx, &group, config).await?;
             let configured = merged.is_some();
             if let Some(config) = merged {
+                let config = self.with_share_owner(ctx, &group, config).await?;
                 version = self.store_config(ctx, &group, version, config).await?;
             }
             self.sends.fix_declared_start(ctx, &group, queue_start).await?;
