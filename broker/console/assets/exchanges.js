@@ -10,6 +10,9 @@ const EXCHANGES_MS = 10_000;
 const destination = (binding) => [`${binding.kind} `, link(`${binding.kind}s`, binding.name)];
 const optional = (text) => (text ? code(text) : "");
 
+/** Says why a revocation has stopped a route, if it has. @param {string | null} why */
+export const stopped = (why) => why && h("span", { class: "bad" }, ` (stopped: ${why})`);
+
 export function exchanges() {
   return searchableList({
     noun: "exchanges",
@@ -38,7 +41,7 @@ function routes({ routes: rows, total, steps }) {
 
 /** The bindings that lead to a queue. @param {string} name */
 export function bindingsOf(name) {
-  const row = (binding) => [link("exchanges", binding.source), optional(binding.key), optional(binding.filter), optional(binding.owner)];
+  const row = (binding) => [[link("exchanges", binding.source), stopped(binding.stopped)], optional(binding.key), optional(binding.filter), optional(binding.owner)];
   return section("Bindings", live(() => read("bindings", { name }), ({ rows, more }) => [
     rows.length > 0 ? table(["Exchange", "Key", "Headers", "Owner"], rows.map(row)) : muted("No exchange that you may see is bound to this queue."),
     more && muted(`Only the first ${rows.length} are shown. `, code(`tidemill exchange bindings --queue ${name}`), " lists all."),
@@ -64,13 +67,13 @@ function router(name) {
 
 /** @param {string} name */
 export function exchange(name) {
-  const row = (binding) => [destination(binding), optional(binding.key), optional(binding.filter), optional(binding.owner)];
+  const row = (binding) => [[destination(binding), stopped(binding.stopped)], optional(binding.key), optional(binding.filter), optional(binding.owner)];
   const summary = live(() => read("exchange", { name }), (x) => [
     ownership(x.owner),
     h("section", {}, facts([
       ["Type", x.type],
       ["Bindings", count(x.bindings)],
-      ["Alternate", x.alternate ? link("exchanges", x.alternate) : "none"],
+      ["Alternate", x.alternate ? [link("exchanges", x.alternate), stopped(x.alternateStopped)] : "none"],
       ["Delay header", x.delayHeader ?? "none"],
       ["Internal", x.internal ? "yes" : "no"],
       ["Auto-delete", x.autoDelete ? "yes" : "no"],

@@ -4,7 +4,7 @@ import { act, read } from "./api.js";
 import { backlog, trends } from "./chart.js";
 import { workers } from "./connections.js";
 import { action, code, facts, h, link, live, ownership, searchableList } from "./dom.js";
-import { bindingsOf } from "./exchanges.js";
+import { bindingsOf, stopped } from "./exchanges.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { messages } from "./messages.js";
 
@@ -75,7 +75,7 @@ export function queue(name) {
       ["Delayed", count(q.delayed)],
       ["Oldest", age(q.oldestMs)],
       ["Acknowledged", count(q.acknowledged)],
-      ["Dead-lettered", [count(q.deadLettered), deadLetterTarget(q)]],
+      ["Dead-lettered", [count(q.deadLettered), deadLetterTarget(q), stopped(q.deadLettersStopped)]],
       ["Dropped", [count(q.dropped), q.overflowed > 0 && ` (${count(q.overflowed)} over the length limit, or missed from an exchange)`]],
       ["Length limit", lengthLimit(q)],
       ["AMQP consumers", count(q.consumers)],

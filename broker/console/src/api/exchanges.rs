@@ -30,6 +30,7 @@ fn row(call: &Call<'_>, names: &mut Names, exchange: &ExchangeInfo) -> Value {
         "type": config.kind.as_str(),
         "bindings": exchange.bindings,
         "alternate": config.alternate.as_ref().map(ExchangeName::as_str),
+        "alternateStopped": exchange.alternate_owner.as_ref().and_then(|owner| owner.stopped.as_ref()),
         "delayHeader": config.delay_header,
         "internal": config.internal,
         "autoDelete": config.auto_delete,
@@ -68,6 +69,7 @@ async fn with_bindings(call: &Call<'_>, mut names: Names, query: BindingQuery, m
     for record in &page.bindings {
         let mut row = binding(call, &mut names, &record.binding);
         row["owner"] = json!(record.claim.as_ref().map(|claim| &claim.owner));
+        row["stopped"] = json!(record.owner.as_ref().and_then(|owner| owner.stopped.as_ref()));
         rows.push(row);
     }
     reply["rows"] = Value::Array(rows);

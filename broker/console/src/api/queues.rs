@@ -59,6 +59,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     reply["maxLength"] = json!(queue.options.max_length);
     reply["maxLengthBytes"] = json!(queue.options.max_length_bytes);
     reply["deadLetterExchange"] = json!(queue.options.dead_letter_exchange);
+    reply["deadLettersStopped"] = json!(queue.owner.as_ref().and_then(|owner| owner.stopped.as_ref()));
     let (consumers, is_temporary) =
         match call.broker.queues().admin().queue_state(&call.ctx, &queue.name).await {
             Err(e) if e.code() == ErrorCode::FeatureLevelTooLow => (0, false),
