@@ -29,11 +29,19 @@ pub struct MovesModel {
     pub rules: Rules,
     /// Whether only the owner that a request was meant for writes its batch.
     pub check_epochs: bool,
+    /// Whether a batch takes all messages that wait, and the operator may remove them while it is on its way.
+    pub removes_from_moves: bool,
 }
 
 impl Default for MovesModel {
     fn default() -> Self {
-        Self { requests: 3, faults: 1, rules: Rules::default(), check_epochs: true }
+        Self {
+            requests: 3,
+            faults: 1,
+            rules: Rules::default(),
+            check_epochs: true,
+            removes_from_moves: false,
+        }
     }
 }
 
@@ -97,6 +105,8 @@ struct Rest {
     /// Messages.
     dead: BTreeSet<u64>,
     removed: BTreeSet<u64>,
+    /// Those that were removed from a current move.
+    abandoned: BTreeSet<u64>,
     /// The messages that this coordinator has failed to move since its last retry.
     refused: BTreeSet<u64>,
     broken: Option<String>,
@@ -108,11 +118,17 @@ fn name() -> GroupName {
 }
 
 impl Rest {
-    fn send(&mut self, queue: &mut PartitionQueue) {
-        let begun = queue.resume_move().or_else(|| {
-            let offset = queue.pending(0, 1).first()?.offset;
+    fn send(&mut self, queue: &mut PartitionQueue, max: usize) {
+        let resumed = queue.resume_move();
+        if resumed.as_ref().is_some_and(|begun| queue.pending(0, 0).len() < begun.offsets.len()) {
+            self.task = Task::Closing;
+            return;
+        }
+        let begun = resumed.or_else(|| {
+            let offsets: Vec<u64> = queue.pending(0, max).iter().map(|message| message.offset).collect();
+            let offset = *offsets.first()?;
             let target = if offset == 0 && !self.is_redirected { LIMITED } else { ROOMY };
-            let next = Move { target, producer: self.sent.into(), sequence: 0, offsets: vec![offset] };
+            let next = Move { target, producer: self.sent.into(), sequence: 0, offsets };
             queue.begin_move(next.clone(), NOW).then_some(next)
         });
         if let Some(begun) = begun {
@@ -203,10 +219,11 @@ impl Model for MovesModel {
         let mut w = state.clone();
         let (r, Some(queue)) = (&mut w.rest, w.store.partition_mut(&name(), SOURCE)) else { return w };
         match step {
-            Step::Send => r.send(queue),
+            Step::Send => r.send(queue, if self.removes_from_moves { 2 } else { 1 }),
             Step::Arrive(number) => r.arrive(queue, number, self.check_epochs),
             Step::TimeOut => (r.task, r.faults) = (Task::Closing, r.faults + 1),
             Step::Close => {
+                r.task = Task::Idle;
                 if let Some(begun) = queue.current_move().cloned() {
                     r.closed.insert(begun.producer);
                     r.end(queue, &begun, r.written.contains(&begun.producer));
@@ -225,11 +242,21 @@ impl Model for MovesModel {
             Step::MoveTargets => (r.epoch, r.closed) = (r.epoch + 1, BTreeSet::new()),
             Step::FreeSpace => r.has_room = true,
             Step::Redirect => r.is_redirected = true,
+            Step::Delete if self.removes_from_moves && queue.delete_from_move(0, NOW) => {
+                r.abandoned.insert(0);
+            }
             Step::Delete => r.removed.extend(queue.delete(0, NOW).ok().map(|()| 0)),
             Step::Purge => {
                 let before: Vec<u64> = (0..3).filter(|offset| queue.contains(*offset)).collect();
                 queue.purge(3, NOW);
                 r.removed.extend(before.into_iter().filter(|offset| !queue.contains(*offset)));
+                if let Some(left) = queue.moving_before(3).filter(|_| self.removes_from_moves) {
+                    r.abandoned.extend((0..3).filter(|offset| queue.contains(*offset)));
+                    queue.purge_moving(&left, true, NOW);
+                    if !queue.is_empty() || queue.current_move().is_some() {
+                        r.broken = Some("Q15: a purge has left a message or a move".to_owned());
+                    }
+                }
             }
         }
         w.log.extend(w.store.drain(&name()));
@@ -243,7 +270,8 @@ impl Model for MovesModel {
     fn violated(&self, w: &World) -> Option<String> {
         let (r, queue) = (&w.rest, w.store.partition(&name(), SOURCE)?);
         let counts = queue.counts();
-        let is_lost = |o: u64| !queue.contains(o) && !r.dead.contains(&o) && !r.removed.contains(&o);
+        let (dead, purged) = (&r.dead - &r.abandoned, &r.removed | &r.abandoned);
+        let is_lost = |o: u64| !queue.contains(o) && !dead.contains(&o) && !purged.contains(&o);
         let left = |set: &BTreeSet<u64>| set.iter().filter(|offset| !queue.contains(**offset)).count() as u64;
         let is_between_moves = queue.current_move().is_none();
         let why = if !r.dead.is_disjoint(&r.removed) {
@@ -251,7 +279,7 @@ impl Model for MovesModel {
         } else if (0..3).any(is_lost) {
             "Q7: a message is lost"
         } else if [counts.accounted(), counts.totals.dead_lettered, counts.tally.purged]
-            != [3, left(&r.dead), left(&r.removed)]
+            != [3, left(&dead), left(&purged)]
         {
             "Q9: the counts are wrong"
         } else if is_between_moves && queue.contains(0) && !continues_after_deletion(queue.clone()) {

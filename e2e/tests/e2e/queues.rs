@@ -2,6 +2,7 @@
 
 mod full;
 mod kills;
+mod unresponsive;
 
 use std::{
     io::{BufRead, BufReader, Read, Write},

@@ -73,6 +73,7 @@ fn changes_and_removals_keep_every_message_accounted_for() {
 #[test]
 fn a_refused_dead_letter_can_be_redirected_or_removed_and_arrives_at_most_once() {
     holds(&MovesModel::default());
+    holds(&MovesModel { removes_from_moves: true, ..MovesModel::default() });
     breaks(MovesModel::default(), |m| m.rules.close_resumed_moves = false, &["Q6"]);
     breaks(MovesModel::default(), |m| m.check_epochs = false, &["Q6"]);
     breaks(MovesModel::default(), |m| m.rules.set_refused_aside = false, &["Q15"]);

@@ -1,7 +1,5 @@
 //! Passes each request about queues to the part that runs it on this broker.
 
-use tidemill_queue::PartitionQueue;
-
 use super::{
     abandoned::discard_if_abandoned,
     calls::requests::{
@@ -11,6 +9,7 @@ use super::{
         Receive, Redrive, RedriveChosen, ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord,
         UpdateLink, WriteMove,
     },
+    coordinator::maintain::PurgeScope,
     parts::Queues,
 };
 use crate::routing::handle_requests;
@@ -44,7 +43,7 @@ handle_requests! {
             return coordinator.purge_by_truncation(ctx, &queue).await;
         }
         let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        coordinator.purge(ctx, &activity, PartitionQueue::purge).await
+        coordinator.purge(ctx, &activity, PurgeScope::All).await
     }
 
     Redrive => |Redrive { destination, max }| {
@@ -133,7 +132,7 @@ handle_requests! {
             return coordinator.purge_by_truncation(ctx, &queue).await;
         }
         let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        coordinator.purge(ctx, &activity, PartitionQueue::purge_waiting).await
+        coordinator.purge(ctx, &activity, PurgeScope::Waiting).await
     }
 
     Browse => |browse| { queues.coordinator().browse_here(ctx, &queue, browse).await }

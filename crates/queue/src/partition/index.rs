@@ -89,7 +89,7 @@ impl PartitionQueue {
     }
 
     /// Removes all messages before `before`, leased or not, and returns their number. Records that were not read yet count
-    /// as messages.
+    /// as messages. Those of the current move are left to [`Self::purge_moving`].
     pub fn purge(&mut self, before: u64, now: Now) -> u64 {
         let (had, unread) = (self.backlog.live.len(), before.saturating_sub(self.header.cursor));
         self.truncate(before, true, now);

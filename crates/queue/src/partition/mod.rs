@@ -2,6 +2,7 @@
 //!
 //! Operations decide and then call `record`. Only `apply` changes what is stored, so a replay cannot differ from the original.
 
+mod abandon;
 mod accounts;
 mod apply;
 mod grant;
@@ -25,6 +26,7 @@ use roaring::RoaringTreemap;
 
 use self::refusals::MoveAttempts;
 pub use self::{
+    abandon::Moving,
     inspect::{INSPECTION_LEVEL, Listed, MessageState, SkipReason},
     length::{Length, Overflow},
     memory::{Admission, Footprint, Unread},

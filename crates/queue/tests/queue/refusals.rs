@@ -63,3 +63,26 @@ fn copies_are_remembered_only_while_their_message_is_marked() {
     w.run(|queue, _, now| queue.purge(3, now));
     assert_eq!(copied(&mut w), [false; 3]);
 }
+
+#[test]
+fn a_move_ends_with_the_last_of_its_messages_that_is_removed() {
+    let (mut w, first) = moving();
+    w.run(|queue, _, now| queue.store_tally(now));
+    let begun = Move { offsets: vec![0, 1], ..first.clone() };
+    assert!(w.run(|queue, _, now| queue.refuse_move(&first, now) && queue.begin_move(begun.clone(), now)));
+    assert_eq!(
+        [2, 0, 0].map(|o| w.run(|queue, _, now| queue.delete_from_move(o, now))),
+        [false, true, false]
+    );
+    w.fail_over();
+    assert_eq!((w.queue().current_move().cloned(), pending(&mut w)), (Some(begun.clone()), vec![1]));
+    assert_eq!(offsets(&w.receive(1)), [2]);
+
+    assert_eq!(w.run(|queue, _, now| queue.purge(3, now)), 1);
+    let left = w.queue().moving_before(3).unwrap();
+    assert_eq!([false, true].map(|all| w.run(|queue, _, now| queue.purge_moving(&left, all, now))), [0, 1]);
+    w.run(|queue, _, now| queue.end_move(&begun, true, now));
+    w.fail_over();
+    let counts = w.queue().counts();
+    assert_eq!((counts.tally.purged, counts.totals.dead_lettered, w.queue().current_move()), (3, 0, None));
+}

@@ -242,3 +242,29 @@ async fn a_shared_exchange_skips_a_full_queue_and_declarations_take_stopped_rout
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_purge_removes_stuck_dead_letters_or_says_that_it_has_left_them() -> Result<()> {
+    let (secure, address) = start(Vec::new())?;
+    let cli = |line: &str| {
+        let args: Vec<&str> = line.split(' ').collect();
+        Ok::<_, anyhow::Error>(secure.cli(&secure.admin, &args, b"")?.ok()?.stdout)
+    };
+    cli("queue create jobs --dead-letter dead")?;
+    cli("topic alter dead --config read.only=true")?;
+    cli("queue send jobs stuck leased waiting")?;
+    let receive = || cli("queue receive jobs --wait 50s --lease 1h -o receipt");
+    cli(&format!("queue reject jobs {}", receive()?.trim()))?;
+    receive()?;
+    let purge = |user: &str, token: &str| {
+        let mut client = Client::new(tls_stream(address, &secure.ca_file())?);
+        assert_eq!(client.log_in(user, Some(token), "/")?, OPEN);
+        client.call(1, QueuePurge { queue: "jobs".to_owned(), no_wait: false })
+    };
+    let reader = secure.user("reader", &["read:queue:jobs"]).await?;
+    assert_refusal(&purge("reader", &reader)?, 403, "purged 1 messages, but left 1 that are being moved");
+    assert_eq!(purge("admin", &secure.admin)?, "queue.purge-ok");
+    let counts: serde_json::Value = serde_json::from_str(&cli("queue describe jobs -o json")?)?;
+    assert_eq!(json!([counts["moving"], counts["inFlight"], counts["purged"]]), json!([0, 1, 2]));
+    Ok(())
+}

@@ -53,7 +53,7 @@ impl QueueAdmin {
         })
     }
 
-    /// Removes the messages at `positions`, except those that are leased or in the middle of a move, and counts them as purged.
+    /// Removes the messages at `positions`, except leased ones and those that wait for a redrive, and counts them as purged.
     /// Returns one result for each position. Other queues and consumers of the topics are not affected.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_queue::{Now, PartitionQueue, Reason, SkipReason};
+use tidemill_queue::{Now, PartitionQueue, Reason, SkipReason, Store};
 use tidemill_types::GroupName;
 
 use super::{
@@ -24,6 +24,11 @@ use crate::{
 
 /// What to do with the message at an offset. The number is its index in the request.
 type Step = Box<dyn Fn(&mut PartitionQueue, usize, u64, Now) -> Result<(), SkipReason> + Send>;
+
+fn count_redriven(store: &Store, name: &GroupName) -> u64 {
+    let partitions = store.queue(name).into_iter().flat_map(|queue| queue.partitions.values());
+    partitions.map(|partition| partition.counts().tally.redriven).sum()
+}
 
 /// Applies `step` to all positions in one operation, after the leases that are over have ended.
 async fn apply_to_each(
@@ -72,15 +77,17 @@ impl Coordinator {
     ) -> Result<Outcomes, RequestError> {
         let (activity, queue) = self.open_for_chosen(ctx, name).await?;
         let options = queue.options.clone();
+        let from_move = self.mover.can_remove_from_moves(ctx).await?;
         let deleted = self.mover.update_between_moves(ctx, &activity, move |store, name, now| {
             if let Some(state) = store.queue_mut(name) {
                 state.advance(&options, now);
             }
             let delete = |position: Position| {
-                store
-                    .partition_mut(name, position.partition)
-                    .ok_or(SkipReason::Gone)?
-                    .delete(position.offset, now)
+                let partition = store.partition_mut(name, position.partition).ok_or(SkipReason::Gone)?;
+                if from_move && partition.delete_from_move(position.offset, now) {
+                    return Ok(());
+                }
+                partition.delete(position.offset, now)
             };
             positions.into_iter().map(delete).collect::<Outcomes>()
         });
@@ -129,6 +136,7 @@ impl Coordinator {
             partition.mark(offset, reason, now);
             Ok(())
         });
+        let before = activity.update(ctx.deadline, |store, name, _| count_redriven(store, name)).await?;
         let marked = apply_to_each(ctx, (&*activity, &queue), positions.clone(), mark).await?;
         self.mover.start_mover(&activity);
         let source = name.clone();
@@ -143,9 +151,17 @@ impl Coordinator {
                     Some(_) => Some(Err(SkipReason::NoDestination)),
                 }
             };
-            positions.iter().zip(&marked).map(outcome).collect::<Option<Outcomes>>()
+            let outcomes = positions.iter().zip(&marked).map(outcome).collect::<Option<Outcomes>>()?;
+            Some((outcomes, count_redriven(&machine.store, &source).saturating_sub(before)))
         });
         let moved = ctx.deadline.bound(moved).await.map_err(|_| RequestError::deadline_unknown())?;
-        moved.map_err(|error| RequestError::outcome_unknown(format!("the messages may still move: {error}")))
+        let (outcomes, redriven) = moved.map_err(|error| {
+            RequestError::outcome_unknown(format!("the messages may still move: {error}"))
+        })?;
+        if outcomes.iter().flatten().count() as u64 > redriven {
+            let why = "some of the messages were purged or deleted during the redrive";
+            return Err(RequestError::outcome_unknown(why.to_owned()));
+        }
+        Ok(outcomes)
     }
 }

@@ -69,7 +69,7 @@ impl Coordinator {
         let ctx = &step_context().with_deadline(ctx.deadline);
         let queue = self.catalog.definition(name)?;
         let extents: Vec<_> = self.bodies.extents(ctx, &queue).await.into_iter().collect::<Result<_, _>>()?;
-        let count = self.count_before_purge(ctx.deadline, name, &extents).await;
+        let (count, in_moves) = self.count_before_purge(ctx.deadline, name, &extents).await;
         // A queue that was created before this point keeps its messages.
         self.metadata.refresh_metadata(ctx).await?;
         queue.topics.iter().try_for_each(|topic| self.check_sole_reader(name, topic))?;
@@ -78,6 +78,11 @@ impl Coordinator {
             .map(|(id, offsets)| self.truncate_for_purge(ctx, &queue, *id, offsets.end))
             .collect();
         stream::iter(truncations).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
+        if in_moves > 0 {
+            let why = "the bookies' disks are full; repeat the purge when there is room";
+            let purged = count.saturating_sub(in_moves);
+            return Err(maintain::incomplete_purge(ErrorCode::DiskFull, (purged, in_moves), why));
+        }
         Ok(count)
     }
 
@@ -115,14 +120,24 @@ impl Coordinator {
         Ok(())
     }
 
-    /// The number of messages. If the coordinator does not respond, every record counts as one, because freeing space must
-    /// not depend on it.
-    async fn count_before_purge(&self, deadline: Deadline, name: &GroupName, extents: &[Extent]) -> u64 {
+    /// The number of messages, and of those in a current move, which outlast a truncation. If the coordinator does not respond,
+    /// every record counts as one, because freeing space must not depend on it.
+    async fn count_before_purge(
+        &self,
+        deadline: Deadline,
+        name: &GroupName,
+        extents: &[Extent],
+    ) -> (u64, u64) {
         let deadline =
             deadline.at_most(deadline.remaining().map_or(COUNT_TIMEOUT, |d| COUNT_TIMEOUT.min(d / 4)));
         let counted = async {
             let (activity, extents) = (self.machines.activity(name, deadline).await?, extents.to_vec());
             let count = activity.observe(deadline, move |store, name, now| {
+                let partitions = store.queue(name).into_iter().flat_map(|queue| queue.partitions.values());
+                let in_moves = partitions
+                    .filter(|p| p.current_move().is_some())
+                    .map(|p| p.pending(0, 0).len() as u64)
+                    .sum();
                 let count = |(id, offsets): Extent| {
                     let Some(partition) = store.partition_mut(name, id) else {
                         return offsets.end.saturating_sub(offsets.start);
@@ -130,13 +145,13 @@ impl Coordinator {
                     partition.trim(offsets.start, now);
                     maintain::messages_before(partition, offsets.end)
                 };
-                extents.into_iter().map(count).sum()
+                (extents.into_iter().map(count).sum(), in_moves)
             });
             count.await
         };
         counted.await.unwrap_or_else(|error: RequestError| {
             tracing::debug!(queue = %name, %error, "a purge counts records instead of messages");
-            extents.iter().map(|(_, offsets)| offsets.end.saturating_sub(offsets.start)).sum()
+            (extents.iter().map(|(_, offsets)| offsets.end.saturating_sub(offsets.start)).sum(), 0)
         })
     }
 }

@@ -2,18 +2,30 @@
 
 use std::sync::Arc;
 
-use tidemill_queue::{Now, PartitionQueue, Runs};
-use tidemill_types::{GroupName, PartitionId};
+use tidemill_queue::{Now, PartitionQueue, Runs, Store};
+use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
-    access::RequestContext,
+    access::{Permission, RequestContext, Resource, permits},
     error::RequestError,
-    queues::{catalog::definition::Definition, machines::activity::Activity},
+    queues::{
+        calls::requests::MOVES_LEVEL, catalog::definition::Definition, machines::activity::Activity,
+        mover::purge::Left,
+    },
 };
 
 /// The most runs of needed offsets in a response. Everything after them counts as needed.
 const MAX_NEEDED_RUNS: usize = 100_000;
+
+/// What a purge removes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::queues) enum PurgeScope {
+    /// Messages in any state.
+    All,
+    /// It spares leased messages, and dead letters that move within a few seconds.
+    Waiting,
+}
 
 /// The messages in any state, and the unread records before `end`.
 pub(super) fn messages_before(partition: &PartitionQueue, end: u64) -> u64 {
@@ -67,19 +79,64 @@ impl Coordinator {
         self.reads.wait_for_transactions(ctx, &ids, &format!("{command} queue {name}")).await
     }
 
-    /// `remove` purges one partition up to an offset, and returns the number of messages.
+    /// Removes the earlier messages, and returns their number. If it leaves any that `scope` does not spare, it fails and says so.
     pub(in crate::queues) async fn purge(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
-        remove: fn(&mut PartitionQueue, u64, Now) -> u64,
+        scope: PurgeScope,
     ) -> Result<u64, RequestError> {
         let (_, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
-        let purged = self.mover.update_between_moves(ctx, activity, move |store, name, now| {
-            let all_open = ends.iter().all(|(id, _)| store.partition(name, *id).is_some());
-            let purge = |(id, end)| Some(remove(store.partition_mut(name, id)?, end, now));
-            all_open.then(|| ends.into_iter().filter_map(purge).sum())
-        });
-        purged.await?.ok_or_else(|| RequestError::not_ready("the queue is being opened"))
+        let first_step = move |store: &mut Store, name: &GroupName, now: Now| {
+            if ends.iter().any(|(id, _)| store.partition(name, *id).is_none()) {
+                return None;
+            }
+            let (mut purged, mut left) = (0, Vec::new());
+            for (id, end) in ends {
+                let partition = store.partition_mut(name, id)?;
+                purged += match scope {
+                    PurgeScope::All => partition.purge(end, now),
+                    PurgeScope::Waiting => partition.purge_waiting(end, now),
+                };
+                left.extend(partition.moving_before(end).map(|moving| (id, moving)));
+            }
+            Some((purged, Left::from(left)))
+        };
+        let done = match scope {
+            PurgeScope::All => self.mover.update_between_moves(ctx, activity, first_step).await?,
+            PurgeScope::Waiting => activity.update(ctx.deadline, first_step).await?,
+        };
+        let (purged, left) = done.ok_or_else(|| RequestError::not_ready("the queue is being opened"))?;
+        if left.is_empty() {
+            return Ok(purged);
+        }
+        let name = &activity.name;
+        let stopped = |error: RequestError| {
+            RequestError::outcome_unknown(format!("the purge stopped after {purged} messages: {error}"))
+        };
+        if scope == PurgeScope::Waiting {
+            let stuck = Box::pin(self.mover.wait_for_left(ctx, activity, &left)).await.map_err(stopped)?;
+            if stuck == 0 {
+                return Ok(purged);
+            }
+            if !permits(ctx, Permission::Manage, Resource::Group(name.as_str())) {
+                let why = "removing them needs manage on the queue";
+                return Err(incomplete_purge(ErrorCode::PermissionDenied, (purged, stuck), why));
+            }
+        }
+        let (removed, stuck) =
+            Box::pin(self.mover.purge_left(ctx, activity, &left)).await.map_err(stopped)?;
+        if stuck > 0 {
+            let why = format!(
+                "their destination does not respond, and removing them needs feature level {MOVES_LEVEL}"
+            );
+            return Err(incomplete_purge(ErrorCode::FeatureLevelTooLow, (purged + removed, stuck), &why));
+        }
+        Ok(purged + removed)
     }
+}
+
+/// The error of a purge that has removed some messages and left moving ones.
+pub(super) fn incomplete_purge(code: ErrorCode, (purged, left): (u64, u64), why: &str) -> RequestError {
+    RequestError::new(code, format!("purged {purged} messages, but left {left} that are being moved: {why}"))
 }

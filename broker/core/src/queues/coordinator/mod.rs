@@ -11,7 +11,7 @@ mod full;
 pub(super) mod inspection;
 mod length;
 mod links;
-mod maintain;
+pub(super) mod maintain;
 mod mirrored;
 mod redrive;
 mod redrive_room;

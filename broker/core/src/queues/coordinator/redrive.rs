@@ -106,9 +106,9 @@ impl Coordinator {
         let marks: Vec<_> = fitting.map(|(offset, target)| (offset, target.reason)).collect();
         let marked = activity.update_partition(ctx.deadline, id, move |partition, now| {
             let marked = marks.into_iter().filter(|(offset, reason)| partition.mark(*offset, *reason, now));
-            marked.map(|(offset, _)| offset).collect::<Vec<_>>()
+            (marked.map(|(offset, _)| offset).collect::<Vec<_>>(), partition.counts().tally.redriven)
         });
-        let (marked, name) = (marked.await?.unwrap_or_default(), activity.name.clone());
+        let ((marked, before), name) = (marked.await?.unwrap_or_default(), activity.name.clone());
         let next = idle.last().map(|last| last + 1);
         if marked.is_empty() {
             return Ok((0, next));
@@ -117,7 +117,11 @@ impl Coordinator {
         let gone = activity.handle.park(activity.name.clone(), move |machine| {
             let Some(partition) = machine.store.partition(&name, id) else { return Some(0) };
             let done = marked.iter().all(|offset| partition.reason(*offset).is_none());
-            done.then(|| marked.iter().filter(|offset| !partition.contains(**offset)).count() as u64)
+            done.then(|| {
+                let gone = marked.iter().filter(|offset| !partition.contains(**offset)).count() as u64;
+                // A purge can remove them too.
+                gone.min(partition.counts().tally.redriven.saturating_sub(before))
+            })
         });
         let count = ctx.deadline.bound(gone).await.map_err(|_| RequestError::deadline_unknown())?;
         Ok((count.map_err(|e| RequestError::outcome_unknown(e.to_string()))?, next))

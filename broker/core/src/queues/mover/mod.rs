@@ -6,6 +6,7 @@ mod letter;
 mod others;
 mod partition;
 mod producers;
+pub(super) mod purge;
 mod routed;
 mod stuck;
 mod task;

@@ -69,6 +69,12 @@ impl PartitionMover<'_> {
         else {
             return Ok(());
         };
+        if pending.len() < begun.offsets.len() {
+            // Some were deleted, so the same batch cannot be sent again.
+            let why = RequestError::not_ready("a move with deleted messages cannot be closed yet");
+            let is_written = Box::pin(self.final_outcome(ctx, &begun, &why)).await?;
+            return self.end(begun, is_written).await;
+        }
         let sent = async {
             let batch = encode(Some(&begun), self.reread(ctx, &pending, target).await?.iter())?;
             self.mover.sends.write_move(ctx, target, terms, batch).await
@@ -112,14 +118,14 @@ impl PartitionMover<'_> {
         };
         let (ctx, refused) = (&step_context(), begun.clone());
         // An internal error can also follow a write.
-        let has_ended = !leaves_doubt(&error)
-            && error.code() != ErrorCode::Internal
-            && self
-                .activity
-                .update_partition(ctx.deadline, self.id, move |p, now| p.refuse_move(&refused, now))
-                .await?
-                != Some(false);
-        if !has_ended {
+        let is_certain = !leaves_doubt(&error) && error.code() != ErrorCode::Internal;
+        let has_ended =
+            self.activity.update_partition(ctx.deadline, self.id, move |p, now| match is_certain {
+                true => p.refuse_move(&refused, now),
+                // A move also ends when its messages are deleted.
+                false => p.current_move() != Some(&refused),
+            });
+        if has_ended.await? == Some(false) {
             let is_written = Box::pin(self.final_outcome(ctx, &begun, &error)).await?;
             self.end(begun.clone(), is_written).await?;
             if is_written {

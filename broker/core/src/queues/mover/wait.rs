@@ -9,6 +9,7 @@ use tidemill_types::GroupName;
 use super::Mover;
 use crate::{
     access::RequestContext,
+    deadline::Deadline,
     error::RequestError,
     queues::{calls::dead_letters::TIMEOUT, machines::activity::Activity},
 };
@@ -18,6 +19,11 @@ const MAX_WAITING: u64 = 1_000;
 
 /// A move takes longer than this only if its target does not respond.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Until when a request waits for moves before it removes their messages.
+pub(super) fn move_deadline(ctx: &RequestContext) -> Deadline {
+    ctx.deadline.at_most(ctx.deadline.remaining().map_or(MOVE_TIMEOUT, |left| MOVE_TIMEOUT.min(left / 2)))
+}
 
 fn has_current_move(store: &Store, name: &GroupName) -> bool {
     store.queue(name).is_some_and(|queue| queue.partitions.values().any(|p| p.current_move().is_some()))
@@ -45,17 +51,15 @@ impl Moves {
 }
 
 impl Mover {
-    /// [`Activity::update`] for an operation that removes messages. It cannot remove those of a current move, so it runs between
-    /// two moves, unless one does not end in time.
+    /// [`Activity::update`] for an operation that removes messages. Those of a current move may still reach their target, so it
+    /// runs between two moves, unless one does not end in time.
     pub(in crate::queues) async fn update_between_moves<T: Send + 'static>(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
         operation: impl FnOnce(&mut Store, &GroupName, Now) -> T + Clone + Send + 'static,
     ) -> Result<T, RequestError> {
-        let until = ctx
-            .deadline
-            .at_most(ctx.deadline.remaining().map_or(MOVE_TIMEOUT, |left| MOVE_TIMEOUT.min(left / 2)));
+        let until = move_deadline(ctx);
         loop {
             let (is_last, attempt) = (until.passed(), operation.clone());
             let done = activity.update(ctx.deadline, move |store, name, now| {

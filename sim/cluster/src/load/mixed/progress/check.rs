@@ -93,7 +93,11 @@ impl History {
             ("only a request purges", counts.purged == 0 || may_remove),
             ("every removed message is counted", counts.purged + truncated >= removed),
             ("every counted dead letter has arrived", truncated > 0 || counts.dead_lettered <= arrived),
-            ("every dead letter is counted", !has_one_destination || counts.dead_lettered >= arrived),
+            // A message that is purged while its batch is on its way can still arrive.
+            (
+                "every dead letter is counted",
+                !has_one_destination || counts.dead_lettered + counts.purged >= arrived,
+            ),
         ]);
         violations.extend(counts::broken(&case.name, counts, &rules));
         violations

@@ -1,0 +1,70 @@
+//! Finishes a purge that has left messages which wait to be moved.
+
+use std::sync::Arc;
+
+use tidemill_queue::{Moving, Store};
+use tidemill_types::{GroupName, PartitionId};
+
+use super::{Mover, wait::move_deadline};
+use crate::{access::RequestContext, error::RequestError, queues::machines::activity::Activity};
+
+/// The messages that the first step of a purge has left.
+pub(in crate::queues) type Left = Arc<[(PartitionId, Moving)]>;
+
+fn count(store: &Store, name: &GroupName, left: &Left) -> u64 {
+    left.iter().filter_map(|(id, moving)| Some(store.partition(name, *id)?.count_left(moving))).sum()
+}
+
+impl Mover {
+    /// Whether a message may be removed while its batch is on its way. An older coordinator would send the others again as a
+    /// different batch.
+    pub(in crate::queues) async fn can_remove_from_moves(
+        &self,
+        ctx: &RequestContext,
+    ) -> Result<bool, RequestError> {
+        self.sends.can_close_moves(ctx).await
+    }
+
+    /// Waits a few seconds for these messages to move, and returns how many have not.
+    pub(in crate::queues) async fn wait_for_left(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        left: &Left,
+    ) -> Result<u64, RequestError> {
+        self.start_mover(activity);
+        let (name, awaited, left) = (activity.name.clone(), left.clone(), left.clone());
+        let moved = activity
+            .handle
+            .park(name.clone(), move |machine| (count(&machine.store, &name, &awaited) == 0).then_some(()));
+        if let Ok(moved) = move_deadline(ctx).bound(Box::pin(moved)).await {
+            return moved.map(|()| 0);
+        }
+        activity.update(ctx.deadline, move |store, name, _| count(store, name, &left)).await
+    }
+
+    /// Removes these messages. Returns their number, and the number of those that the feature level does not allow to remove.
+    pub(in crate::queues) async fn purge_left(
+        &self,
+        ctx: &RequestContext,
+        activity: &Activity,
+        left: &Left,
+    ) -> Result<(u64, u64), RequestError> {
+        let (from_move, mut purged) = (self.can_remove_from_moves(ctx).await?, 0);
+        loop {
+            let left = left.clone();
+            let step = activity.update(ctx.deadline, move |store, name, now| {
+                let removed = left.iter().find_map(|(id, moving)| {
+                    let removed = store.partition_mut(name, *id)?.purge_moving(moving, from_move, now);
+                    (removed > 0).then_some(removed)
+                });
+                (removed.unwrap_or(0), count(store, name, &left))
+            });
+            let (removed, remaining) = step.await?;
+            purged += removed;
+            if removed == 0 || remaining == 0 {
+                return Ok((purged, remaining));
+            }
+        }
+    }
+}
