@@ -51,13 +51,13 @@ impl<'a> User<'a> {
         self.run(&format!("queue receive {queue} --wait 50s --ack -o value"))
     }
 
-    fn wait_for_stuck_dead_letters(&self, queue: &str) -> Result<()> {
-        wait_until("stuck dead letters", || {
-            let health = self.secure.cli(&self.token, &["cluster", "health"], b"")?.stdout;
-            Ok(health.contains(&format!(
-                "queue {queue} has dead letters that cannot move: an owner lacks a grant"
-            )))
-        })
+    fn health(&self) -> Result<String> {
+        Ok(self.secure.cli(&self.token, &["cluster", "health"], b"")?.stdout)
+    }
+
+    fn wait_for_stuck_dead_letters(&self, queue: &str, why: &str) -> Result<()> {
+        let problem = format!("DeadLettersStuck: queue {queue} has dead letters that cannot move: {why}");
+        wait_until(&problem, || Ok(self.health()?.contains(&problem)))
     }
 }
 
@@ -85,7 +85,7 @@ fn a_queue_keeps_its_dead_letters_while_its_owner_may_not_read_its_topic() -> Re
     // An administrator's other changes do not make it the owner.
     admin.run("queue alter team-jobs --lease 5s")?;
     admin.write("produce payments", "secret\n")?;
-    admin.wait_for_stuck_dead_letters("team-jobs")?;
+    admin.wait_for_stuck_dead_letters("team-jobs", "an owner lacks a grant")?;
     let jobs = team.json("queue describe team-jobs")?;
     let why = "its owner \"team\" lacks the grant read:topic:payments";
     assert_eq!(json!([jobs["owner"], jobs["stopped"], jobs["moving"]]), json!(["team", why, 1]));
@@ -108,6 +108,50 @@ fn a_queue_keeps_its_dead_letters_while_its_owner_may_not_read_its_topic() -> Re
     successor.run("queue alter team-jobs --dead-letter team-dead")?;
     assert_eq!(successor.await_message("team-dead")?, "second\n");
     assert_eq!(admin.json("user routes --stopped")?, json!([]));
+    Ok(())
+}
+
+#[test]
+fn health_names_each_destination_that_refuses_dead_letters_until_it_is_fixed() -> Result<()> {
+    let secure = SecureCluster::small(1, &[])?;
+    let admin = User::admin(&secure);
+    let body = "x".repeat(70_000);
+    let mut cases = [
+        ("missing", "a destination's topic does not exist", "topic create missing --partitions 1"),
+        ("frozen", "a destination's topic is read-only", "topic alter frozen --config read.only=false"),
+        (
+            "full",
+            "a destination's topic is at its size limit",
+            "topic alter full --config retention.bytes=-1",
+        ),
+        ("small", "one is too large", "queue alter to-small --dead-letter frozen"),
+        ("compacted", "one has no key", "queue purge to-compacted --yes"),
+    ];
+    for (topic, ..) in cases {
+        admin.run(&format!("topic create {topic} --partitions 1"))?;
+        admin.run(&format!("queue create to-{topic} --dead-letter {topic} --allow-compacted"))?;
+    }
+    admin.run("topic delete missing --yes")?;
+    admin.run("topic alter frozen --config read.only=true")?;
+    admin.run("topic alter full --config retention.bytes=10000 --config retention.overflow=reject")?;
+    wait_until("a full topic", || Ok(admin.write("produce full", &body).is_err()))?;
+    admin.run("topic alter small --config max.message.bytes=65536")?;
+    admin.run("topic alter compacted --config cleanup.policy=compact")?;
+    for (topic, ..) in cases {
+        admin.run(&format!("queue send to-{topic} {body}"))?;
+        let receipt = admin.run(&format!("queue receive to-{topic} --wait 50s -o receipt"))?;
+        admin.run(&format!("queue reject to-{topic} {}", receipt.trim()))?;
+    }
+    // The check names only the first three queues, in the order of their names.
+    cases.sort_unstable();
+    for (topic, why, remedy) in cases {
+        admin.wait_for_stuck_dead_letters(&format!("to-{topic}"), why)?;
+        admin.run(remedy)?;
+    }
+    wait_until("no stuck dead letter", || Ok(!admin.health()?.contains("DeadLettersStuck")))?;
+    for (topic, ..) in cases {
+        assert_eq!(admin.json(&format!("queue describe to-{topic}"))?["moving"], 0, "{topic}");
+    }
     Ok(())
 }
 
@@ -167,7 +211,7 @@ fn a_stopped_binding_or_alternate_routes_nothing_and_what_it_misses_is_counted()
     // A dead letter that only stopped bindings lead to is kept.
     admin.run("queue create failing --ttl 1s --dead-letter-exchange team-other")?;
     admin.run("queue send failing 6")?;
-    admin.wait_for_stuck_dead_letters("failing")?;
+    admin.wait_for_stuck_dead_letters("failing", "an owner lacks a grant")?;
     admin.run("exchange bind team-other --queue team-rest")?;
     assert_eq!(admin.await_message("team-rest")?, "6\n");
     admin.run("exchange unbind team-other --queue team-rest")?;
