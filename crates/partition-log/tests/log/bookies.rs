@@ -50,6 +50,7 @@ pub(crate) struct Bookie {
     sent: AtomicUsize,
     /// Calls of readers.
     reads: AtomicUsize,
+    header_reads: AtomicUsize,
 }
 
 impl Bookie {
@@ -64,6 +65,7 @@ impl Bookie {
             spare_headroom_bytes: 0.into(),
             sent: AtomicUsize::new(0),
             reads: AtomicUsize::new(0),
+            header_reads: AtomicUsize::new(0),
         })
     }
 
@@ -143,6 +145,7 @@ impl Bookie {
         }
         self.sent.fetch_add(bytes, Ordering::SeqCst);
         self.reads.fetch_add(1, Ordering::SeqCst);
+        self.header_reads.fetch_add(usize::from(spec.header_only), Ordering::SeqCst);
         out
     }
 }
@@ -160,6 +163,11 @@ impl Network {
     /// Calls of readers to all bookies so far.
     pub(crate) fn reads(&self) -> usize {
         self.bookies.iter().map(|b| b.reads.load(Ordering::SeqCst)).sum()
+    }
+
+    /// Those of [`Self::reads`] that asked for headers only.
+    pub(crate) fn header_reads(&self) -> usize {
+        self.bookies.iter().map(|b| b.header_reads.load(Ordering::SeqCst)).sum()
     }
 
     fn bookie(&self, t: &Target) -> Arc<Bookie> {

@@ -129,6 +129,39 @@ async fn many_readers_at_once_share_the_memory() {
     assert!(sent <= kept * 2, "{sent} bytes were read for {kept}");
 }
 
+/// 32 readers fetch in turn, and keep `kept` of the three batches of each response. Returns the header reads, all reads and the
+/// bytes read for the 64 fetches after the first ones.
+async fn read_in_turn(kept: usize) -> (usize, usize, usize) {
+    let (c, _b, log) = filled(1 << 20).await;
+    let mut offsets: Vec<i64> = (0..32).map(|i| i * 5).collect();
+    let mut round = async || {
+        for at in &mut offsets {
+            let batches = log.read(Offset(*at), 4_000).await.unwrap().batches;
+            let bases: Vec<i64> = batches.iter().map(|b| b.base_offset.0).collect();
+            assert_eq!(bases, [*at, *at + 1, *at + 2]);
+            *at = bases[kept - 1] + 1;
+        }
+        (c.network.header_reads(), c.network.reads(), c.network.sent())
+    };
+    let first = round().await;
+    round().await;
+    let last = round().await;
+    (last.0 - first.0, last.1 - first.1, last.2 - first.2)
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_readers_search_only_for_their_first_fetch() {
+    let (header_reads, reads, bytes) = read_in_turn(3).await;
+    assert_eq!((header_reads, reads), (0, 64), "{bytes} bytes");
+    assert!(bytes < 64 * 5_000, "{bytes} bytes");
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_readers_do_not_search_after_truncated_responses() {
+    let (header_reads, reads, _) = read_in_turn(2).await;
+    assert_eq!((header_reads, reads), (0, 64));
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_next_stretch_is_fetched_meanwhile_only_for_who_reads_on() {
     let (c, _b, log) = filled(1 << 20).await;

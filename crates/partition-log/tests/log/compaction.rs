@@ -165,6 +165,31 @@ async fn the_last_record_of_each_key_stays_at_its_offset() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn readers_whose_runs_are_evicted_get_the_same_records_and_gaps() {
+    let c = cluster(|_| {});
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    log.set_config(Arc::new(config(CleanupPolicy::Compact)));
+    fill(&b, &log, 6, 30, &mut Map::new()).await;
+    passes(&b, &log, 1).await;
+    let end = log.high_watermark().0;
+    let mut first_reads = Vec::new();
+    // Backwards, so that no read continues an earlier one.
+    for offset in (0..end).rev() {
+        let read = log.read(Offset(offset), 1).await.unwrap();
+        first_reads.push((offset, read.batches.first().cloned(), read.gap));
+    }
+    assert!(first_reads.iter().any(|(_, _, gap)| gap.is_some()));
+    // Each offset is the start, the middle or the end of some evicted run.
+    for bytes in [1, 400, 1, 1_000, 400] {
+        for (offset, batch, gap) in &first_reads {
+            let read = log.read(Offset(*offset), bytes).await.unwrap();
+            assert_eq!((read.batches.first(), &read.gap), (batch.as_ref(), gap), "offset {offset}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn records_within_the_minimum_lag_are_not_compacted() {
     let c = cluster(|_| {});
     let b = c.broker(1);

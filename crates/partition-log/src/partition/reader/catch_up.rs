@@ -114,7 +114,8 @@ impl Reader<'_> {
     }
 
     fn keep_run(&self, run: Run) {
-        self.cache.lock().get_or_insert_default().runs.keep(run, self.ctx.clock.boottime());
+        let now = self.ctx.clock.boottime();
+        self.cache.lock().get_or_insert_default().runs.keep(run, now, &self.ctx.catch_up);
     }
 
     /// Finds the entry that contains `offset`, or the next one in a compacted ledger: by the chain's base offsets,

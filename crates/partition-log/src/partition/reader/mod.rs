@@ -6,6 +6,7 @@ mod isolation;
 mod manifests;
 mod offsets;
 mod outcomes;
+mod positions;
 mod read_ahead;
 mod runs;
 mod search;

@@ -7,7 +7,10 @@ use tidemill_memory::Charge;
 use tidemill_types::{Entry, EntryId, Offset};
 use tokio::task::JoinHandle;
 
-use super::{Reader, runs::Run};
+use super::{
+    Reader,
+    runs::{Origin, Run},
+};
 use crate::{
     FetchError,
     partition::entries::{corrupt, envelope_of, fetch_error},
@@ -57,7 +60,9 @@ impl Reader<'_> {
         {
             read
         } else {
-            let ahead = self.ctx.config.read_ahead_bytes.min(self.free_share());
+            // With so many consumers, what is read ahead would be evicted before the next fetch.
+            let is_wasted = previous.origin == Origin::Resumed;
+            let ahead = if is_wasted { 0 } else { self.ctx.config.read_ahead_bytes.min(self.free_share()) };
             let free = self.free();
             let want = affordable(max_bytes, free).max(ahead);
             let _reading = self.try_reserve(want.min(free));
@@ -68,9 +73,11 @@ impl Reader<'_> {
         let entries = read.into_iter().map(|e| envelope_of(&e.envelope()).map(|envelope| (envelope, e)));
         let mut run = previous.followed_by(entries.collect::<Result<_, _>>()?, last, self.try_reserve(bytes));
         // Prefetch only for a consumer that came back for more, so that fetching one record stays one read.
-        if previous.was_read() && run.next <= last {
+        if previous.origin != Origin::Located && run.next <= last {
             self.yield_to_writes(bytes).await;
-            run.prefetch = self.prefetch(handle, run.next, max_bytes, bytes);
+            if previous.origin == Origin::Read {
+                run.prefetch = self.prefetch(handle, run.next, max_bytes, bytes);
+            }
         }
         Ok(run)
     }

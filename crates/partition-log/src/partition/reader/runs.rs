@@ -3,13 +3,16 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use tidemill_memory::Charge;
+use tidemill_memory::{Charge, Pool};
 use tidemill_types::{Entry, EntryId, LedgerId, Offset};
 
-use super::read_ahead::Prefetch;
+use super::{
+    positions::{Position, Positions},
+    read_ahead::Prefetch,
+};
 use crate::envelope::{Envelope, Kind};
 
-/// Read positions that are remembered per partition.
+/// Runs that keep their entries, per partition. Of older ones only the position is kept.
 const MAX_RUNS: usize = 8;
 /// A consumer that has not fetched for this long has reached the tail or is gone.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -18,6 +21,18 @@ const ACTIVE: Duration = Duration::from_secs(1);
 /// Stands for a ledger end that is not known yet.
 const UNKNOWN: EntryId = EntryId(i64::MAX);
 
+/// How a run came to be. Only one that was read has entries.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// A search, or the start of a ledger.
+    Located,
+    Read,
+    /// The position of an evicted run.
+    Resumed,
+    /// The start of an evicted run, because the response was truncated. The entries before this one were returned.
+    Rewound(EntryId),
+}
+
 /// Consecutive entries of a ledger.
 pub(super) struct Run {
     pub(super) ledger: LedgerId,
@@ -25,6 +40,7 @@ pub(super) struct Run {
     pub(super) next: EntryId,
     /// The last readable entry at the time of the read.
     pub(super) last: EntryId,
+    pub(super) origin: Origin,
     /// The run has no holes from this offset on.
     from: Offset,
     entries: VecDeque<(Envelope, Entry)>,
@@ -44,6 +60,7 @@ impl Run {
             ledger,
             next,
             last: UNKNOWN,
+            origin: Origin::Located,
             from,
             entries: VecDeque::new(),
             consumed: 0,
@@ -61,12 +78,21 @@ impl Run {
         permit: Option<Charge>,
     ) -> Self {
         let next = entries.back().map_or(self.next, |(_, e)| e.header().entry.next());
-        Self { next, last, entries, permit, ..Self::at(self.position(), self.ledger, next) }
-    }
-
-    /// Whether it was read from a ledger, and is not only a position.
-    pub(super) fn was_read(&self) -> bool {
-        self.last != UNKNOWN
+        let mut run = Self {
+            last,
+            entries,
+            permit,
+            origin: Origin::Read,
+            ..Self::at(self.position(), self.ledger, next)
+        };
+        if let Origin::Rewound(end) = self.origin {
+            run.consumed = run.entries.partition_point(|(_, e)| e.header().entry < end);
+            run.seek(run.from);
+            if run.entries.is_empty() {
+                run.origin = self.origin;
+            }
+        }
+        run
     }
 
     pub(super) fn has_records(&self) -> bool {
@@ -98,6 +124,28 @@ impl Run {
         (self.from <= offset && offset <= self.position()).then(|| self.position().0 - offset.0)
     }
 
+    fn into_position(self) -> Position {
+        let entry_at = |i| self.entries.get(i).map_or(self.next, |(_, e): &(_, Entry)| e.header().entry);
+        Position {
+            ledger: self.ledger,
+            start: (self.from, entry_at(0)),
+            end: (self.position(), entry_at(self.consumed)),
+            last: self.last,
+            used: self.used,
+        }
+    }
+
+    /// An empty run that continues at `offset`, which the position contains.
+    fn resume(position: &Position, offset: Offset) -> Self {
+        let (end_offset, end_entry) = position.end;
+        let (next, origin) = if offset == end_offset {
+            (end_entry, Origin::Resumed)
+        } else {
+            (position.start.1, Origin::Rewound(end_entry))
+        };
+        Self { last: position.last, origin, ..Self::at(offset, position.ledger, next) }
+    }
+
     /// Makes `offset` the next one to return, and drops the entries before it.
     fn seek(&mut self, offset: Offset) {
         while self.entries.front().is_some_and(|(e, _)| self.consumed > 0 && e.next_offset() <= offset) {
@@ -111,37 +159,50 @@ impl Run {
 
 /// The runs of a partition.
 #[derive(Default)]
-pub(super) struct Runs(VecDeque<Run>);
+pub(super) struct Runs {
+    /// The least recently used first.
+    loaded: VecDeque<Run>,
+    evicted: Positions,
+}
 
 impl Runs {
     /// Takes the run that contains `offset`. Of several it picks the closest, so that consumers near each other keep
     /// their own runs.
     pub(super) fn take(&mut self, ledger: LedgerId, offset: Offset) -> Option<Run> {
-        let runs = self.0.iter().enumerate().filter(|(_, r)| r.ledger == ledger);
-        let (_, i) = runs.filter_map(|(i, r)| Some((r.distance_back(offset)?, i))).min()?;
-        let mut run = self.0.remove(i)?;
+        let runs = self.loaded.iter().enumerate().filter(|(_, r)| r.ledger == ledger);
+        let closest = runs.filter_map(|(i, r)| Some((r.distance_back(offset)?, i))).min();
+        let distance = closest.map_or(i64::MAX, |(distance, _)| distance);
+        if let Some(position) = self.evicted.take_closer(ledger, offset, distance) {
+            return Some(Run::resume(&position, offset));
+        }
+        let mut run = self.loaded.remove(closest?.1)?;
         run.seek(offset);
         Some(run)
     }
 
-    pub(super) fn keep(&mut self, run: Run, now: Duration) {
-        if self.0.len() == MAX_RUNS {
-            self.0.pop_front();
+    /// Keeps a run for the next fetch. `pool` is charged for the position of the run that this evicts.
+    pub(super) fn keep(&mut self, run: Run, now: Duration, pool: &Pool) {
+        if self.loaded.len() == MAX_RUNS
+            && let Some(oldest) = self.loaded.pop_front()
+        {
+            self.evicted.push(oldest.into_position(), pool);
         }
-        self.0.push_back(Run { used: now, ..run });
+        self.loaded.push_back(Run { used: now, ..run });
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.loaded.is_empty() && self.evicted.is_empty()
     }
 
     /// How many consumers are catching up, without those whose run is taken.
     pub(super) fn active(&self, now: Duration) -> usize {
-        self.0.iter().filter(|r| now.saturating_sub(r.used) < ACTIVE).count()
+        let loaded = self.loaded.iter().filter(|r| now.saturating_sub(r.used) < ACTIVE).count();
+        loaded + self.evicted.used_within(now, ACTIVE)
     }
 
     /// Drops idle runs.
     pub(super) fn expire(&mut self, now: Duration) {
-        self.0.retain(|r| now.saturating_sub(r.used) < IDLE_TIMEOUT);
+        self.loaded.retain(|r| now.saturating_sub(r.used) < IDLE_TIMEOUT);
+        self.evicted.expire(now, IDLE_TIMEOUT);
     }
 }
