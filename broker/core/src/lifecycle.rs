@@ -270,7 +270,7 @@ impl Lifecycle {
         let clock = client.clock();
         let access = QuorumAccess::start(&client, &self.tasks);
         let mut ledgers = ledger_config(&config, cluster, &self.metrics);
-        ledgers.unacked_cap = ledgers.unacked_cap.min(self.slot.memory().max_bookie_backlog());
+        ledgers.max_backlog = self.slot.memory().fit_bookie_backlog(0);
         let ledgers = LedgerClient::new(access.clone(), ledgers);
         let session = Arc::new(CurrentSession(client.clone()));
         let (log_config, memory) = (log_config(&config), self.slot.memory().clone());

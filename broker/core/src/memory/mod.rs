@@ -33,6 +33,7 @@ pub struct Memory {
     /// Held for the cache of blocks from the bucket.
     bucket_cache: Mutex<Share>,
     bookie_backlog: Mutex<Share>,
+    min_bookie_backlog: u64,
 }
 
 impl Memory {
@@ -40,7 +41,8 @@ impl Memory {
         let pools = Pools::new(config);
         let bucket_cache = Mutex::new(Share::new(pools.bucket_cache.clone()));
         let bookie_backlog = Mutex::new(Share::new(pools.bookie_backlog.clone()));
-        Self { pools, wait: config.produce_wait(), bucket_cache, bookie_backlog }
+        let min_bookie_backlog = table::min_bookie_backlog(config);
+        Self { pools, wait: config.produce_wait(), bucket_cache, bookie_backlog, min_bookie_backlog }
     }
 
     pub(crate) fn pools(&self) -> &Pools {
@@ -74,14 +76,11 @@ impl Memory {
         pool.count(None, wanted.min(pool.fair_room(None).max(MIN_STREAM_CREDIT)))
     }
 
-    /// The most that the broker keeps for a bookie that is behind the ack quorum. It must exceed the writes in flight.
-    pub(crate) fn max_bookie_backlog(&self) -> u64 {
-        self.pools.bookie_backlog.capacity()
-    }
-
-    /// Records what the slowest bookie has not stored yet. The writes in flight are a part of that, and have their own pool.
-    pub(crate) fn note_bookie_backlog(&self, bytes: u64) {
-        self.bookie_backlog.lock().set(bytes.saturating_sub(self.pools.writes.used()));
+    /// Records the `bytes` that the broker keeps for bookies that are behind the ack quorum, and returns their limit.
+    pub(crate) fn fit_bookie_backlog(&self, bytes: u64) -> u64 {
+        let pool = &self.pools.bookie_backlog;
+        self.bookie_backlog.lock().set(bytes);
+        (bytes + pool.room()).min(pool.capacity()).max(self.min_bookie_backlog)
     }
 
     /// The most memory that the items of one request may take. Beyond the capacity of their pool, the request runs alone.
@@ -144,6 +143,15 @@ mod tests {
         assert!(memory.reserve_response(&system(), 320).await.is_ok());
         drop(first);
         assert!(futures::poll!(&mut second).is_ready());
+    }
+
+    #[test]
+    fn the_limit_of_the_bookie_backlog_follows_the_budget_and_the_reserve() {
+        let of = |mib: u64| Memory::new(&BrokerConfig { memory_bytes: mib << 20, ..BrokerConfig::default() });
+        assert_eq!([64, 128, 1_024].map(|mib| of(mib).fit_bookie_backlog(0) >> 20), [32, 64, 256]);
+        let memory = of(1_024);
+        let _reserve = memory.pools.staged.count(None, 2 << 30);
+        assert_eq!([0, 100, 300].map(|mib| memory.fit_bookie_backlog(mib << 20) >> 20), [64, 100, 256]);
     }
 
     #[test]

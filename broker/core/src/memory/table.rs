@@ -24,6 +24,7 @@ const BASE_CHANNEL_BYTES: u64 = 6 << 20;
 /// The cache of message bodies holds several batches of the default size, however small the budget is.
 const MIN_BODY_CACHE_BYTES: u64 = 8 << 20;
 const MIN_GROUP_BYTES: u64 = 32 << 20;
+const MIN_BACKLOG_BYTES: u64 = 64 << 20;
 
 /// The memory that a broker with this budget stays within.
 #[must_use]
@@ -91,7 +92,7 @@ pools! {
     /// Writes that the bookies have not acknowledged.
     writes: Work, 8, 32, 32, 0;
     /// Acknowledged writes that a slow bookie still has to store.
-    bookie_backlog: Work, 0, 64, 64, 0;
+    bookie_backlog: Work, 0, 32, 32, 0, with_min_backlog;
     /// The newest records of all partitions.
     tail_cache: Cache, 4, 32, 32, 0;
     /// Reads from bookies for consumers that are behind.
@@ -146,6 +147,15 @@ fn guarantee_more<const BYTES: u64>(spec: PoolSpec, _: &BrokerConfig) -> PoolSpe
 
 fn at_least<const BYTES: u64>(spec: PoolSpec, _: &BrokerConfig) -> PoolSpec {
     PoolSpec { capacity: spec.capacity.max(BYTES), per_holder: spec.per_holder.max(BYTES / 2), ..spec }
+}
+
+/// How far bookies may fall behind even while other pools have the reserve, so that a short pause replaces none of them.
+pub(super) fn min_bookie_backlog(config: &BrokerConfig) -> u64 {
+    MIN_BACKLOG_BYTES.min(config.memory_bytes / 2)
+}
+
+fn with_min_backlog(spec: PoolSpec, config: &BrokerConfig) -> PoolSpec {
+    PoolSpec { capacity: spec.capacity.max(min_bookie_backlog(config)), ..spec }
 }
 
 /// A window cannot continue in the log, so its size limits the rate of sends. Commit 27bdf8e allowed 3 million ids in each

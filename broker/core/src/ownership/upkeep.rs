@@ -40,7 +40,8 @@ pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
     m.degraded_ledgers.set(degraded.into());
     ownership.memory.lock().set(memory);
     ownership.metadata.charge_objects();
-    ownership.node.memory().note_bookie_backlog(ownership.logs.ledgers.largest_backlog());
+    let ledgers = &ownership.logs.ledgers;
+    ledgers.limit_backlog(ownership.node.memory().fit_bookie_backlog(ledgers.backlog()));
     ownership.logs.fit_tail_cache();
     m.tail_cache_bytes.set(ownership.logs.tail_cache_bytes());
     let (hits, misses) = ownership.logs.tail_cache_reads();

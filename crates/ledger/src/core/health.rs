@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use tidemill_types::{BookieState, Incarnation};
+use tidemill_types::{BookieId, BookieState, Incarnation};
 
 /// What the limits are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,17 +13,11 @@ pub struct HealthConfig {
     pub change_delay: Duration,
     /// The same after an announced restart.
     pub restart_delay: Duration,
-    /// Unacknowledged bytes.
-    pub unacked_cap: u64,
 }
 
 impl Default for HealthConfig {
     fn default() -> Self {
-        Self {
-            change_delay: Duration::from_secs(5),
-            restart_delay: Duration::from_mins(1),
-            unacked_cap: 64 << 20,
-        }
+        Self { change_delay: Duration::from_secs(5), restart_delay: Duration::from_mins(1) }
     }
 }
 
@@ -49,8 +43,8 @@ pub enum Input {
         /// A restart was announced.
         restarting: bool,
     },
-    /// All bytes that it has not acknowledged, over all ledgers of this broker.
-    Unacknowledged(u64),
+    /// Whether [`too_far_behind`] names it.
+    TooFarBehind(bool),
 }
 
 /// Why its ledgers should change their ensembles.
@@ -68,7 +62,7 @@ pub enum Reason {
     OtherIdentity,
     /// Away longer than the delay.
     Away,
-    /// Its unacknowledged bytes passed the cap.
+    /// See [`too_far_behind`].
     Backlog,
 }
 
@@ -98,6 +92,17 @@ pub fn wants_roll(state: BookieState, degraded: bool) -> bool {
     }
 }
 
+/// The bookie that is furthest behind, if the backlogs of all bookies together exceed `limit`.
+///
+/// A backlog has only entries that the ack quorum has confirmed. Bookies that are equally slow have none, and slow down the
+/// producers instead.
+#[must_use]
+pub fn too_far_behind(backlogs: &[(BookieId, u64)], limit: u64) -> Option<BookieId> {
+    let total: u64 = backlogs.iter().map(|(_, bytes)| bytes).sum();
+    let furthest = backlogs.iter().max_by_key(|(bookie, bytes)| (*bytes, *bookie));
+    furthest.filter(|_| total > limit).map(|(bookie, _)| *bookie)
+}
+
 /// The health of one bookie.
 #[derive(Clone, Copy, Debug)]
 pub struct Health {
@@ -109,7 +114,7 @@ pub struct Health {
     overloaded_until: Option<Duration>,
     state: Option<BookieState>,
     restarting: bool,
-    unacked: u64,
+    is_too_far_behind: bool,
 }
 
 impl Health {
@@ -125,7 +130,7 @@ impl Health {
             overloaded_until: None,
             state: Some(BookieState::Rw),
             restarting: false,
-            unacked: 0,
+            is_too_far_behind: false,
         }
     }
 
@@ -157,7 +162,7 @@ impl Health {
                 self.state = state;
                 self.restarting = restarting;
             }
-            Input::Unacknowledged(bytes) => self.unacked = bytes,
+            Input::TooFarBehind(is_behind) => self.is_too_far_behind = is_behind,
         }
     }
 
@@ -171,7 +176,7 @@ impl Health {
             Some(BookieState::Draining) => return Verdict::Change(Reason::Draining),
             Some(BookieState::Rw | BookieState::Limbo) => {}
         }
-        if self.unacked > self.config.unacked_cap {
+        if self.is_too_far_behind {
             return Verdict::Change(Reason::Backlog);
         }
         if self.read_only {
@@ -195,12 +200,6 @@ impl Health {
     #[must_use]
     pub fn connected(&self) -> Option<Incarnation> {
         self.connected
-    }
-
-    /// Unacknowledged bytes.
-    #[must_use]
-    pub fn unacknowledged(&self) -> u64 {
-        self.unacked
     }
 }
 
@@ -244,10 +243,17 @@ mod tests {
     #[test]
     fn a_silent_disk_changes_nothing_before_the_cap() {
         let mut h = connected();
-        h.step(Input::Unacknowledged(64 << 20), at(2_000));
+        h.step(Input::TooFarBehind(false), at(2_000));
         assert_eq!(h.verdict(at(2_000)), Verdict::Healthy);
-        h.step(Input::Unacknowledged((64 << 20) + 1), at(2_000));
+        h.step(Input::TooFarBehind(true), at(2_000));
         assert_eq!(h.verdict(at(2_000)), Verdict::Change(Reason::Backlog));
+    }
+
+    #[test]
+    fn the_bookie_that_is_furthest_behind_is_named_when_all_backlogs_exceed_the_limit() {
+        let [a, b, c] = [1, 2, 3].map(|n| tidemill_types::MemberId(uuid::Uuid::from_u128(n)));
+        let backlogs = [(a, 30), (b, 70), (c, 0)];
+        assert_eq!([100, 99].map(|limit| too_far_behind(&backlogs, limit)), [None, Some(b)]);
     }
 
     #[test]

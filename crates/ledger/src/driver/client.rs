@@ -37,8 +37,8 @@ pub struct LedgerConfig {
     pub ensemble_change_delay: Duration,
     /// The same after an announced restart.
     pub restart_delay: Duration,
-    /// Unacknowledged bytes per bookie.
-    pub unacked_cap: u64,
+    /// The limit of [`LedgerClient::backlog`]. Beyond it, the bookie that is furthest behind is replaced.
+    pub max_backlog: u64,
     /// Ensemble changes of one ledger before a roll is wanted instead.
     pub max_ensemble_changes: u32,
     /// Least wait before a read is sent to a second replica as well; else the 95th percentile of what first answers took.
@@ -66,7 +66,7 @@ impl LedgerConfig {
             add_timeout: Duration::from_secs(2),
             ensemble_change_delay: Duration::from_secs(5),
             restart_delay: Duration::from_mins(1),
-            unacked_cap: 64 << 20,
+            max_backlog: 64 << 20,
             max_ensemble_changes: 8,
             speculative_read: Duration::from_millis(10),
             cross_zone_read_delay: Duration::from_millis(500),
@@ -190,10 +190,15 @@ impl LedgerClient {
         self.shared.has_headroom(bookie)
     }
 
-    /// The bytes that the slowest bookie has not acknowledged.
+    /// The bytes that the ack quorum has confirmed and other bookies have not, summed over all bookies.
     #[must_use]
-    pub fn largest_backlog(&self) -> u64 {
-        self.shared.links().iter().map(|link| link.unacked.load(Ordering::Relaxed)).max().unwrap_or(0)
+    pub fn backlog(&self) -> u64 {
+        self.shared.backlog.load(Ordering::Relaxed)
+    }
+
+    /// Replaces [`LedgerConfig::max_backlog`].
+    pub fn limit_backlog(&self, bytes: u64) {
+        self.shared.max_backlog.store(bytes, Ordering::Relaxed);
     }
 
     /// Asks to write `bytes` of records into the headroom of full disks. An urgent write may use more of it.

@@ -1,7 +1,7 @@
 //! The health task: judges every bookie in use and tells the writers what follows (R28).
 
 use std::{
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering},
     time::Duration,
 };
 
@@ -12,7 +12,7 @@ use super::{shared::Shared, writer::WriterShared};
 use crate::{
     BookieInfo, BookieTable,
     core::{
-        health::{self, Reason, Verdict, wants_roll},
+        health::{self, Reason, Verdict, too_far_behind, wants_roll},
         writer::Input,
     },
 };
@@ -28,7 +28,19 @@ pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
             () = stop.cancelled() => return,
         }
         judge(&s);
+        release_memory(&s);
     }
+}
+
+/// Frees what the links keep for nobody.
+fn release_memory(s: &Shared) {
+    let max_bytes = s.max_backlog.load(Ordering::Relaxed) / 2;
+    for link in s.links() {
+        if link.is_congested(s.now(), max_bytes, s.config.add_timeout) {
+            link.drop_abandoned(s);
+        }
+    }
+    s.drop_retired_links(&s.table());
 }
 
 /// One pass.
@@ -37,7 +49,11 @@ fn judge(s: &Arc<Shared>) {
     let table = s.table();
     let mut change: Vec<(BookieId, Reason)> = Vec::new();
     let mut rolls: Vec<(BookieId, BookieState)> = Vec::new();
-    for link in s.links() {
+    let links = s.links();
+    let backlogs: Vec<_> = links.iter().map(|l| (l.bookie, l.backlog.load(Ordering::Relaxed))).collect();
+    let behind = too_far_behind(&backlogs, s.max_backlog.load(Ordering::Relaxed));
+    for link in links {
+        link.hear(health::Input::TooFarBehind(behind == Some(link.bookie)), now);
         let info = table.get(link.bookie);
         rolls.extend(info.filter(|b| wants_roll(b.state, true)).map(|b| (b.id, b.state)));
         link.hear(

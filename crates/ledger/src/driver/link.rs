@@ -1,14 +1,12 @@
 //! The data link to one bookie: adds of all ledgers go out in shared messages, acks come back likewise.
 
 use std::{
-    collections::VecDeque,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicU64, Ordering},
-    },
+    collections::{HashMap, VecDeque},
+    sync::{Arc, Weak, atomic::AtomicU64},
     time::Duration,
 };
 
+use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
 use parking_lot::Mutex;
 use tidemill_runtime::retry::Backoff;
@@ -43,11 +41,22 @@ pub(crate) struct Sent {
     at: Duration,
 }
 
+/// An add that waits for room on the connection.
+struct Unsent {
+    /// Counts the adds of this link.
+    number: u64,
+    add: Sent,
+    entry: Bytes,
+}
+
 #[derive(Default)]
 struct Queue {
     /// The process that the open stream reaches.
     open: Option<Incarnation>,
-    adds: VecDeque<WireAdd>,
+    adds: VecDeque<Unsent>,
+    /// The size of `adds`.
+    bytes: usize,
+    next_number: u64,
     /// Adds without an answer; the first has the id `first`.
     sent: VecDeque<Option<Sent>>,
     first: u64,
@@ -70,18 +79,26 @@ pub(crate) struct Link {
     queue: Mutex<Queue>,
     wake: Notify,
     health: Mutex<Health>,
-    /// Bytes that this bookie has not acknowledged, over all writers.
-    pub(crate) unacked: AtomicU64,
+    /// Bytes that the ack quorum has confirmed and this bookie has not, over all writers.
+    pub(crate) backlog: AtomicU64,
+    /// Ends its task.
+    pub(crate) stop: CancellationToken,
 }
 
 impl Link {
-    pub(crate) fn new(bookie: BookieId, config: HealthConfig, now: Duration) -> Self {
+    pub(crate) fn new(
+        bookie: BookieId,
+        config: HealthConfig,
+        now: Duration,
+        stop: CancellationToken,
+    ) -> Self {
         Self {
             bookie,
             queue: Mutex::default(),
             wake: Notify::new(),
             health: Mutex::new(Health::new(config, now)),
-            unacked: AtomicU64::new(0),
+            backlog: AtomicU64::new(0),
+            stop,
         }
     }
 
@@ -100,16 +117,11 @@ impl Link {
         if q.open != Some(attempt.incarnation) {
             return;
         }
-        let request_id = q.first + q.sent.len() as u64;
-        q.sent.push_back(Some(Sent {
-            ledger,
-            index,
-            attempt,
-            entry: entry.header().entry,
-            essential,
-            at: now,
-        }));
-        q.adds.push_back(WireAdd { request_id, entry: entry.bytes().clone(), essential });
+        let add = Sent { ledger, index, attempt, entry: entry.header().entry, essential, at: now };
+        let number = q.next_number;
+        q.next_number += 1;
+        q.bytes += entry.bytes().len();
+        q.adds.push_back(Unsent { number, add, entry: entry.bytes().clone() });
         drop(q);
         self.wake.notify_one();
     }
@@ -124,9 +136,7 @@ impl Link {
     }
 
     pub(crate) fn verdict(&self, now: Duration) -> Verdict {
-        let mut h = self.health.lock();
-        h.step(health::Input::Unacknowledged(self.unacked.load(Ordering::Relaxed)), now);
-        h.verdict(now)
+        self.health.lock().verdict(now)
     }
 
     fn batch(&self) -> Vec<WireAdd> {
@@ -142,7 +152,33 @@ impl Link {
             .count()
             .max(1)
             .min(q.adds.len());
-        q.adds.drain(..n).collect()
+        let Queue { adds, bytes, sent, first, .. } = &mut *q;
+        let to_wire = |Unsent { add, entry, .. }| {
+            let request_id = *first + sent.len() as u64;
+            sent.push_back(Some(add));
+            *bytes -= entry.len();
+            WireAdd { request_id, entry, essential: add.essential }
+        };
+        adds.drain(..n).map(to_wire).collect()
+    }
+
+    /// Whether more than `max_bytes` are waiting for room on the connection, or an add has waited for `max_wait`.
+    pub(crate) fn is_congested(&self, now: Duration, max_bytes: u64, max_wait: Duration) -> bool {
+        let q = self.queue.lock();
+        q.bytes as u64 > max_bytes || q.adds.front().is_some_and(|a| now.saturating_sub(a.add.at) >= max_wait)
+    }
+
+    /// Drops the unsent adds that no writer waits for. They are in no backlog, so nothing else limits their memory.
+    pub(crate) fn drop_abandoned(&self, shared: &Shared) {
+        // Writers are locked before the queue. They may add more meanwhile, and those adds must stay.
+        let newer = self.queue.lock().next_number;
+        let awaited: HashMap<LedgerId, EntryId> =
+            shared.writers().iter().filter_map(|w| Some((w.ledger, w.first_awaited(self.bookie)?))).collect();
+        let mut q = self.queue.lock();
+        q.adds.retain(|a| {
+            a.number >= newer || awaited.get(&a.add.ledger).is_some_and(|first| a.add.entry >= *first)
+        });
+        q.bytes = q.adds.iter().map(|a| a.entry.len()).sum();
     }
 
     /// The oldest add without an answer, when it is older than `timeout`: to be sent again, not a verdict.
@@ -235,11 +271,13 @@ async fn serve(
         let mut q = link.queue.lock();
         q.open = None;
         q.adds.clear();
+        q.bytes = 0;
         // Answers from a closed connection are dropped: ids are never used twice.
         q.first += q.sent.len() as u64;
         q.sent.clear();
     }
-    if let Some(s) = shared.upgrade() {
+    // A stopped link has no writers, and must not disturb those of its successor.
+    if let Some(s) = shared.upgrade().filter(|_| !stop.is_cancelled()) {
         for w in s.writers() {
             w.step(Input::BookieDown { bookie: link.bookie });
         }

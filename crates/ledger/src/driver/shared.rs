@@ -2,12 +2,12 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::AtomicU64},
     time::Duration,
 };
 
 use parking_lot::Mutex;
-use tidemill_types::{BookieId, LedgerId};
+use tidemill_types::{BookieId, BookieState, LedgerId};
 use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -29,6 +29,9 @@ pub(crate) struct Shared {
     pub(crate) transport: Arc<dyn Transport>,
     links: Mutex<HashMap<BookieId, Arc<Link>>>,
     writers: Mutex<HashMap<LedgerId, Weak<WriterShared>>>,
+    /// The sum of the backlogs of all links.
+    pub(crate) backlog: AtomicU64,
+    pub(crate) max_backlog: AtomicU64,
     /// Wakes the health task before its tick.
     pub(crate) judge: Notify,
     /// Ends all tasks.
@@ -48,6 +51,8 @@ impl Shared {
         transport: Arc<dyn Transport>,
     ) -> Arc<Self> {
         Arc::new(Self {
+            backlog: AtomicU64::new(0),
+            max_backlog: AtomicU64::new(config.max_backlog),
             config,
             meta,
             transport,
@@ -77,7 +82,6 @@ impl Shared {
         HealthConfig {
             change_delay: self.config.ensemble_change_delay,
             restart_delay: self.config.restart_delay,
-            unacked_cap: self.config.unacked_cap,
         }
     }
 
@@ -105,15 +109,30 @@ impl Shared {
         if let Some(l) = links.get(&bookie) {
             return l.clone();
         }
-        let link = Arc::new(Link::new(bookie, self.health_config(), self.now()));
+        let link = Arc::new(Link::new(bookie, self.health_config(), self.now(), self.stop.child_token()));
         links.insert(bookie, link.clone());
         drop(links);
-        tokio::spawn(super::link::run(Arc::downgrade(self), link.clone(), self.stop.clone()));
+        tokio::spawn(super::link::run(Arc::downgrade(self), link.clone(), link.stop.clone()));
         link
     }
 
     pub(crate) fn links(&self) -> Vec<Arc<Link>> {
         self.links.lock().values().cloned().collect()
+    }
+
+    /// Closes the links and connections to bookies that are retired or removed, once no writer uses them.
+    pub(crate) fn drop_retired_links(&self, table: &BookieTable) {
+        let is_member = |bookie| table.get(bookie).is_some_and(|b| b.state != BookieState::Retired);
+        let mut links = self.links.lock();
+        links.retain(|bookie, link| {
+            // This map and the link's task have one reference each. Writers get theirs under this lock.
+            let is_needed = is_member(*bookie) || Arc::strong_count(link) > 2;
+            if !is_needed {
+                link.stop.cancel();
+            }
+            is_needed
+        });
+        self.transport.retain_connections(&|bookie| is_member(bookie) || links.contains_key(&bookie));
     }
 
     /// What is known of its health; `None` when nobody used it yet.

@@ -127,9 +127,7 @@ impl WriterShared {
         let links: Vec<Arc<Link>> = members.iter().map(|b| self.shared.link(*b)).collect();
         {
             let mut i = self.inner.lock();
-            for (l, reported) in i.links.drain(..) {
-                l.unacked.fetch_sub(reported, Ordering::Relaxed);
-            }
+            i.unlink(&self.shared);
             i.links = links.iter().map(|l| (l.clone(), 0)).collect();
         }
         self.steps(
@@ -216,7 +214,7 @@ impl WriterShared {
         // A resend of a whole backlog is rare: its room is given back.
         out.shrink_to(1024);
         i.scratch = out;
-        i.report();
+        let has_grown = i.report(&self.shared);
         if after.lac.is_some() {
             // Under the lock, so that the LAC never steps back for whoever watches.
             self.lac.send_replace(i.core.lac());
@@ -224,8 +222,8 @@ impl WriterShared {
                 f(i.core.lac());
             }
         }
-        let capped =
-            i.links.iter().any(|(l, _)| l.unacked.load(Ordering::Relaxed) > self.shared.config.unacked_cap);
+        let capped = has_grown
+            && self.shared.backlog.load(Ordering::Relaxed) > self.shared.max_backlog.load(Ordering::Relaxed);
         drop(i);
         for w in after.wake {
             w.wake();
@@ -319,6 +317,10 @@ impl WriterShared {
         self.inner.lock().want_roll();
     }
 
+    pub(crate) fn first_awaited(&self, bookie: BookieId) -> Option<EntryId> {
+        self.inner.lock().core.first_awaited(bookie)
+    }
+
     pub(crate) fn is_degraded(&self, bookie: BookieId) -> bool {
         self.inner.lock().core.is_degraded(bookie)
     }
@@ -338,26 +340,35 @@ impl Inner {
         }
     }
 
-    /// Tells the links how many bytes their bookies owe this ledger.
-    fn report(&mut self) {
-        let stopped = self.core.is_stopped();
-        for ((link, reported), (bookie, unacked)) in self.links.iter_mut().zip(self.core.unacknowledged()) {
-            let unacked = if stopped || link.bookie != bookie { 0 } else { unacked };
-            if unacked > *reported {
-                link.unacked.fetch_add(unacked - *reported, Ordering::Relaxed);
-            } else if unacked < *reported {
-                link.unacked.fetch_sub(*reported - unacked, Ordering::Relaxed);
-            }
-            *reported = unacked;
+    /// Updates this ledger's part of the bookies' backlogs. Returns whether one has grown.
+    fn report(&mut self, shared: &Shared) -> bool {
+        let (stopped, mut has_grown) = (self.core.is_stopped(), false);
+        for ((link, reported), (bookie, backlog)) in self.links.iter_mut().zip(self.core.backlogs()) {
+            let backlog = if stopped || link.bookie != bookie { 0 } else { backlog };
+            has_grown |= backlog > *reported;
+            change_backlog(shared, link, std::mem::replace(reported, backlog), backlog);
         }
+        has_grown
+    }
+
+    fn unlink(&mut self, shared: &Shared) {
+        for (link, reported) in self.links.drain(..) {
+            change_backlog(shared, &link, reported, 0);
+        }
+    }
+}
+
+fn change_backlog(shared: &Shared, link: &Link, old: u64, new: u64) {
+    if new != old {
+        // The addition wraps around, so it also subtracts.
+        link.backlog.fetch_add(new.wrapping_sub(old), Ordering::Relaxed);
+        shared.backlog.fetch_add(new.wrapping_sub(old), Ordering::Relaxed);
     }
 }
 
 impl Drop for WriterShared {
     fn drop(&mut self) {
-        for (l, reported) in self.inner.get_mut().links.drain(..) {
-            l.unacked.fetch_sub(reported, Ordering::Relaxed);
-        }
+        self.inner.get_mut().unlink(&self.shared);
         self.shared.unregister(self.ledger);
     }
 }

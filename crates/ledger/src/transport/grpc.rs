@@ -156,4 +156,8 @@ impl Transport for GrpcTransport {
             Err(_) => futures::future::ready(None).boxed(),
         }
     }
+
+    fn retain_connections(&self, is_needed: &dyn Fn(BookieId) -> bool) {
+        self.bookies.lock().retain(|bookie, _| is_needed(*bookie));
+    }
 }

@@ -140,4 +140,7 @@ pub trait Transport: Send + Sync + 'static {
     fn disk_space(&self, _target: Target) -> BoxFuture<'static, Option<DiskSpace>> {
         Box::pin(std::future::ready(None))
     }
+
+    /// Closes the connections to all other bookies, once their requests have finished.
+    fn retain_connections(&self, _is_needed: &dyn Fn(BookieId) -> bool) {}
 }

@@ -110,6 +110,9 @@ impl WriterCore {
         let len = op.len;
         if waited && let Some(m) = self.members.get_mut(index) {
             m.unacked = m.unacked.saturating_sub(len);
+            if entry <= self.lac {
+                m.backlog = m.backlog.saturating_sub(len);
+            }
         }
         if entry > self.lac {
             self.advance(out);
@@ -138,7 +141,11 @@ impl WriterCore {
             if (op.acks & mask).count_ones() < u32::from(self.record.ack_quorum) {
                 break;
             }
-            self.lac_length = op.cumulative;
+            let (cumulative, len, settled) = (op.cumulative, op.len, op.acks | op.given_up);
+            for (_, m) in self.members.iter_mut().enumerate().filter(|(i, _)| settled & bit(*i) == 0) {
+                m.backlog += len;
+            }
+            self.lac_length = cumulative;
             self.lac = self.lac.next();
         }
         if self.lac > before {

@@ -192,7 +192,7 @@ impl WriterCore {
             // Below the new fragment nobody sends the missing copies any more.
             self.give_up_below(i, start);
             let mut id = self.first;
-            let mut unacked = 0;
+            let (mut unacked, mut backlog) = (0, 0);
             for op in &mut self.ops {
                 if id >= start {
                     if self.rules.clear_replaced_acks {
@@ -201,11 +201,12 @@ impl WriterCore {
                     op.given_up &= !bit(i);
                     if op.misses(bit(i)) {
                         unacked += op.len;
+                        backlog += if id <= self.lac { op.len } else { 0 };
                     }
                 }
                 id = id.next();
             }
-            self.members[i] = Member { unacked, ..Member::new(*bookie, seq) };
+            self.members[i] = Member { unacked, backlog, ..Member::new(*bookie, seq) };
             self.members[i].attempt = Attempt { seq, incarnation: tidemill_types::Incarnation(0) };
         }
         for r in &change.under {

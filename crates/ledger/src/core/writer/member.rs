@@ -19,6 +19,8 @@ pub(super) struct Member {
     pub(super) degraded: bool,
     /// Bytes of entries in memory that it has not acknowledged.
     pub(super) unacked: u64,
+    /// The part of `unacked` that is at or below the LAC, and so is in memory only for members that are behind.
+    pub(super) backlog: u64,
 }
 
 impl Member {
@@ -31,6 +33,7 @@ impl Member {
             skipped: false,
             degraded: false,
             unacked: 0,
+            backlog: 0,
         }
     }
 }
@@ -117,6 +120,7 @@ impl WriterCore {
                 self.under.insert(id);
                 if let Some(m) = self.members.get_mut(index) {
                     m.unacked = m.unacked.saturating_sub(op.len);
+                    m.backlog = m.backlog.saturating_sub(op.len);
                 }
                 any = true;
             }

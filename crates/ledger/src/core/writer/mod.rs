@@ -74,8 +74,7 @@ pub enum Input<'a> {
         /// Bookies that may be newly named.
         spares: &'a [BookieId],
     },
-    /// The bookie's cap of unacknowledged bytes is passed and there is no spare: acknowledged entries that it lacks are
-    /// given up.
+    /// The bookie is too far behind and there is no spare: acknowledged entries that it lacks are given up.
     Shed {
         /// The bookie.
         bookie: BookieId,
@@ -302,6 +301,18 @@ impl WriterCore {
     /// Members of the current ensemble with the bytes that each has not acknowledged.
     pub fn unacknowledged(&self) -> impl Iterator<Item = (BookieId, u64)> {
         self.members.iter().map(|m| (m.bookie, m.unacked))
+    }
+
+    /// Members of the current ensemble with the bytes that each lacks although the ack quorum has confirmed them.
+    pub fn backlogs(&self) -> impl Iterator<Item = (BookieId, u64)> {
+        self.members.iter().map(|m| (m.bookie, m.backlog))
+    }
+
+    /// The oldest entry that this writer still expects the bookie to store.
+    #[must_use]
+    pub fn first_awaited(&self, bookie: BookieId) -> Option<EntryId> {
+        let index = self.members.iter().position(|m| m.bookie == bookie).filter(|_| !self.is_stopped())?;
+        (self.first.0..).zip(&self.ops).find(|(_, op)| op.misses(bit(index))).map(|(id, _)| EntryId(id))
     }
 
     /// Whether it should be replaced, and there is no spare (R28).

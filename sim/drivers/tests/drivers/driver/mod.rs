@@ -9,6 +9,7 @@
     reason = "a test"
 )]
 
+mod backlog;
 mod closing;
 mod fake;
 mod reading;

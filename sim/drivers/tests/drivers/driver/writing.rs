@@ -207,7 +207,7 @@ async fn overload_and_unknown_answers_bring_the_same_bytes_again() {
 
 #[tokio::test(start_paused = true)]
 async fn past_the_cap_without_a_spare_copies_are_given_up_and_a_roll_is_wanted() {
-    let c = Cluster::with(3, |f| f.unacked_cap = 10_000);
+    let c = Cluster::with(3, |f| f.max_backlog = 10_000);
     let w = c.client.open_writer(c.create(1, 3, 2));
     let mut events = w.events();
     append(&w, 1).await;

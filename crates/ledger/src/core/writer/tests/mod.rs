@@ -1,6 +1,7 @@
 //! A writer without I/O: what it sends and says after a list of inputs.
 
 mod acks;
+mod backlog;
 mod change;
 mod stop;
 

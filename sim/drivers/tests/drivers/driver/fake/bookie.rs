@@ -34,6 +34,8 @@ pub(super) struct State {
     pub(super) no_reads: bool,
     /// How long a read takes.
     pub(super) read_delay: Duration,
+    /// How long each add takes.
+    pub(super) add_delay: Duration,
     /// Adds are accepted and not synced.
     stalled: bool,
     /// Requests get no answer at all.
@@ -44,6 +46,9 @@ pub(super) struct State {
     adds_seen: usize,
     messages_seen: usize,
     pub(super) fence_calls: usize,
+    pub(super) stream_requests: usize,
+    /// Adds stay in the network until this is cancelled.
+    pub(super) paused: Option<CancellationToken>,
 }
 
 pub(crate) struct FakeBookie {
@@ -83,12 +88,29 @@ impl FakeBookie {
         self.state.lock().read_delay = delay;
     }
 
+    pub(crate) fn delay_adds(&self, delay: Duration) {
+        self.state.lock().add_delay = delay;
+    }
+
     pub(crate) fn is_fenced(&self, ledger: LedgerId) -> bool {
         self.state.lock().ledgers.get(&ledger).is_some_and(|b| b.fenced)
     }
 
     pub(crate) fn stall(&self) {
         self.state.lock().stalled = true;
+    }
+
+    /// Stops reading adds from its connections, which stay open.
+    pub(crate) fn pause(&self) {
+        self.state.lock().paused = Some(CancellationToken::new());
+    }
+
+    pub(crate) fn resume(&self) {
+        self.state.lock().paused.take().unwrap().cancel();
+    }
+
+    pub(crate) fn stream_requests(&self) -> usize {
+        self.state.lock().stream_requests
     }
 
     pub(crate) fn silent(&self) {

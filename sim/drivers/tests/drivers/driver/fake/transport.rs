@@ -28,6 +28,7 @@ impl Transport for FakeTransport {
     fn open_adds(&self, target: Target) -> BoxFuture<'static, Result<AddStream, NoStream>> {
         let b = self.bookie(&target);
         async move {
+            b.state.lock().stream_requests += 1;
             if !b.answers().await || b.state.lock().no_streams {
                 return Err(NoStream(Unknown::Closed));
             }
@@ -41,9 +42,19 @@ impl Transport for FakeTransport {
                         () = cut.cancelled() => return,
                     };
                     let Some(batch) = batch else { return };
-                    let out = b.take_adds(batch, &tx);
-                    if !out.is_empty() && tx.send(out).await.is_err() {
-                        return;
+                    let paused = b.state.lock().paused.clone();
+                    if let Some(paused) = paused {
+                        paused.cancelled().await;
+                    }
+                    let delay = b.state.lock().add_delay;
+                    for part in batch.chunks(if delay.is_zero() { usize::MAX } else { 1 }) {
+                        if !delay.is_zero() {
+                            tokio::time::sleep(delay).await;
+                        }
+                        let out = b.take_adds(part.to_vec(), &tx);
+                        if !out.is_empty() && tx.send(out).await.is_err() {
+                            return;
+                        }
                     }
                 }
             });
