@@ -25,6 +25,7 @@ pub mod recode;
 mod server;
 mod service;
 mod start;
+mod ticks;
 mod types;
 
 pub use config::MetaConfig;

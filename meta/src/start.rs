@@ -150,6 +150,7 @@ pub fn start_on<'a>(
         sup.spawn_until_stop("meta leader check", checking);
         sup.spawn_until_stop("meta duties", lead::run(node.clone()));
         sup.spawn_until_stop("meta cluster id", keep_cluster(node.clone()));
+        sup.spawn_until_stop("meta ticks", crate::ticks::run(raft.clone()));
         sup.spawn_until_stop("meta health", server::keep_health(node.clone(), switch));
         sup.spawn_until_stop("meta raft", watch_raft(node.clone()));
         let serving = CancellationToken::new();
