@@ -20,6 +20,7 @@ impl AckSink for Nobody {
 }
 
 const BODY: usize = 64 << 10;
+const CACHE_BYTES: usize = 512 << 10;
 
 fn entries(from: u64, count: u64) -> Vec<AddRequest> {
     let body = Bytes::from(vec![0x5a; BODY]);
@@ -33,7 +34,12 @@ fn entries(from: u64, count: u64) -> Vec<AddRequest> {
 }
 
 fn boot(dir: &Path) -> Engine {
+    boot_with(dir, |_| {})
+}
+
+fn boot_with(dir: &Path, change: impl FnOnce(&mut EngineConfig)) -> Engine {
     let mut config = EngineConfig::new(vec![dir.join("lane")]);
+    change(&mut config);
     config.driver = Driver::Inline { wake: Arc::new(|| {}) };
     let mut scanned = Engine::open_scan(Arc::new(RealDisk), config).unwrap();
     scanned.write_pending(ClusterId(Uuid::from_u128(1)), Incarnation(1)).unwrap();
@@ -85,4 +91,33 @@ fn a_read_of_scattered_entries_keeps_only_their_bytes() {
     let returned = ENTRIES * entry(5, 0).len() as i64;
     assert!(counted.bytes_current < returned * 5 / 4, "{counted:?} for {returned} bytes");
     assert!((counted.bytes_total as i64) < 3 * returned, "{counted:?} for {returned} bytes");
+}
+
+/// The heap that an engine holds after entries of `len` bytes have filled its cache twice.
+fn heap_after_adds(recent_bytes: usize, len: usize) -> i64 {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = boot_with(dir.path(), |config| config.recent_bytes = recent_bytes);
+    let (sink, body): (Arc<dyn AckSink>, _) = (Arc::new(Nobody), [Bytes::from(vec![7; len])]);
+    let add = |ledger: u64, id: i64| {
+        let entry = Entry::encode(LedgerId(ledger), EntryId(id), EntryId(id - 1), 0, b"e", &body).unwrap();
+        // The transport gives each small entry a buffer of its own.
+        AddRequest { request: 0, entry: Bytes::copy_from_slice(entry.bytes()), kind: AddKind::Normal }
+    };
+    let counted = measure(|| {
+        for id in 0..(2 * CACHE_BYTES / 100).div_ceil(len + 128) as i64 {
+            engine.add_batch((1..=100).map(|ledger| add(ledger, id)).collect(), &sink);
+            engine.step();
+        }
+    });
+    // The system allocator adds about 16 bytes to each block.
+    counted.bytes_current + 16 * counted.count_current
+}
+
+#[test]
+fn the_cache_of_recent_entries_stays_near_its_budget() {
+    for len in [10, 170, 4_000] {
+        let cache = heap_after_adds(CACHE_BYTES, len) - heap_after_adds(0, len);
+        let percent = 100 * cache / CACHE_BYTES as i64;
+        assert!((60..=130).contains(&percent), "{percent}% of the budget with bodies of {len} bytes");
+    }
 }

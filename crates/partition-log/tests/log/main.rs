@@ -28,6 +28,7 @@ mod reading;
 mod retention;
 mod rolling;
 mod stress;
+mod tail_memory;
 mod take_over;
 mod tier;
 mod transactions;
