@@ -25,7 +25,7 @@ pub(crate) enum Resolved {
     Failed(IndexError),
 }
 
-/// Asks the extents, the newest first.
+/// Asks the extents, the newest first. They are only those whose range contains the entry, so there is usually one.
 pub(crate) fn resolve(shared: &Shared, lane: &Lane, extents: &[Extent], entry: i64) -> Resolved {
     for (i, x) in extents.iter().enumerate() {
         let Some(segment) = lane.segment(x.segment) else { return Resolved::Moved };
