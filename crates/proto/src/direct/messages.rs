@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn a_large_payload_is_shared() {
-        let entry = Bytes::from(vec![5; 10_000]);
+        let entry = Bytes::from(vec![5; 64 << 10]);
         let adds = vec![AddEntry { request_id: 1, entry: entry.clone(), recovery: false, essential: false }];
         let pieces = pieces_of(&AddRequest { hello: None, adds });
         assert_eq!(pieces.len(), 2);

@@ -1,11 +1,15 @@
-//! An encoded message as pieces: small fields together, payloads as they are.
+//! An encoded message as pieces: small ones share a frame, and large payloads stay as they are.
 
 use std::collections::VecDeque;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// Payloads below this are copied: a piece of its own costs more.
+/// Payloads below this are copied at once, to the fields around them.
 const COPY_BELOW: usize = 4 << 10;
+/// A smaller payload is cheaper to copy than to send as its own HTTP/2 frame, which takes one write and two or three reads.
+pub(super) const LARGE: usize = 64 << 10;
+/// A frame takes no further piece once it has this many bytes.
+pub(super) const JOINED: usize = 256 << 10;
 
 /// The compressed flag and the length in front of each message.
 const PREFIX: usize = 5;
@@ -14,7 +18,7 @@ const PREFIX: usize = 5;
 #[derive(Debug, Default)]
 pub struct Pieces {
     small: BytesMut,
-    ready: VecDeque<Bytes>,
+    ready: VecDeque<Piece>,
     waiting: usize,
 }
 
@@ -31,14 +35,13 @@ impl Pieces {
         &mut self.small
     }
 
-    /// A payload, shared when it is large.
+    /// A payload. One of 64 KiB or more is never copied.
     pub fn payload(&mut self, bytes: &Bytes) {
         if bytes.len() < COPY_BELOW {
             self.small.extend_from_slice(bytes);
         } else {
             self.cut();
-            self.waiting += bytes.len();
-            self.ready.push_back(bytes.clone());
+            self.push(bytes.clone());
         }
     }
 
@@ -47,16 +50,21 @@ impl Pieces {
         self.cut();
         // Or this call would keep the memory of those pieces.
         self.small = BytesMut::new();
-        if let Some(piece) = self.ready.pop_back() {
-            self.ready.push_back(Bytes::from_owner(Guarded { piece, _guard: guard }));
+        if let Some(piece) = self.ready.back_mut() {
+            piece.guard = Some(Box::new((piece.guard.take(), guard)));
         }
     }
 
     fn cut(&mut self) {
         if !self.small.is_empty() {
-            self.waiting += self.small.len();
-            self.ready.push_back(self.small.split().freeze());
+            let bytes = self.small.split().freeze();
+            self.push(bytes);
         }
+    }
+
+    fn push(&mut self, bytes: Bytes) {
+        self.waiting += bytes.len();
+        self.ready.push_back(Piece { bytes, guard: None });
     }
 
     /// Bytes that were not taken yet.
@@ -64,14 +72,48 @@ impl Pieces {
         self.waiting + self.small.len()
     }
 
-    /// The next piece.
+    /// The next frame. Small pieces are joined only now, so a slow receiver holds few copies.
     pub fn take(&mut self) -> Option<Bytes> {
-        if self.ready.is_empty() {
-            self.cut();
+        self.cut();
+        let (count, len) = self.joinable();
+        let Piece { bytes, guard } = if count > 1 {
+            let (mut joined, mut guard) = (Vec::with_capacity(len), None);
+            for piece in self.ready.drain(..count) {
+                joined.extend_from_slice(&piece.bytes);
+                guard = piece.guard;
+            }
+            Piece { bytes: joined.into(), guard }
+        } else {
+            self.ready.pop_front()?
+        };
+        self.waiting -= bytes.len();
+        Some(match guard {
+            Some(guard) => Bytes::from_owner(Guarded { piece: bytes, _guard: guard }),
+            None => bytes,
+        })
+    }
+
+    /// The number and the bytes of the leading pieces that share a frame. Only the last of them can have a guard.
+    fn joinable(&self) -> (usize, usize) {
+        let (mut count, mut len) = (0, 0);
+        for piece in self.ready.iter().take_while(|piece| piece.bytes.len() < LARGE) {
+            (count, len) = (count + 1, len + piece.bytes.len());
+            if len >= JOINED || piece.guard.is_some() {
+                break;
+            }
         }
-        let piece = self.ready.pop_front()?;
-        self.waiting -= piece.len();
-        Some(piece)
+        (count, len)
+    }
+}
+
+struct Piece {
+    bytes: Bytes,
+    guard: Option<Box<dyn Send>>,
+}
+
+impl std::fmt::Debug for Piece {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Piece({} bytes)", self.bytes.len())
     }
 }
 
@@ -94,7 +136,7 @@ mod tests {
 
     #[test]
     fn a_guard_lives_as_long_as_the_last_piece_whether_that_is_copied_or_shared() {
-        for (len, pieces) in [(COPY_BELOW - 1, 1), (COPY_BELOW, 2)] {
+        for (len, pieces) in [(COPY_BELOW - 1, 1), (LARGE - 1, 1), (LARGE, 2)] {
             let (mut out, guard, payload) = (Pieces::default(), Arc::new(()), Bytes::from(vec![7; len]));
             out.begin(len);
             out.payload(&payload);

@@ -4,9 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// Payloads below this are copied out of their piece, so that a small one that is kept for long does not keep a large
-/// piece with it.
-const COPY_BELOW: usize = 16 << 10;
+use super::pieces::LARGE;
 
 /// A queue of pieces, none of them empty.
 #[derive(Debug, Default)]
@@ -61,13 +59,13 @@ impl Buf for Rope {
         }
     }
 
-    /// A slice of a piece where it lies in one, else a copy.
+    /// Only a large payload within one piece is a slice. A small one shares its frame with others, which a cache would keep alive
+    /// without counting them.
     fn copy_to_bytes(&mut self, n: usize) -> Bytes {
         let n = n.min(self.len);
         let Some(front) = self.pieces.front_mut() else { return Bytes::new() };
         if n <= front.len() {
-            let small = n < COPY_BELOW && front.len() > n;
-            let slice = if small { Bytes::copy_from_slice(&front[..n]) } else { front.slice(..n) };
+            let slice = if n < LARGE { Bytes::copy_from_slice(&front[..n]) } else { front.slice(..n) };
             self.advance(n);
             return slice;
         }
@@ -108,13 +106,14 @@ mod tests {
 
     #[test]
     fn a_large_payload_is_not_copied_and_a_small_one_does_not_hold_its_piece() {
-        let piece = Bytes::from(vec![7; COPY_BELOW * 2]);
+        let piece = Bytes::from(vec![7; LARGE * 2]);
         let at = piece.as_ptr();
         let mut r = Rope::default();
         r.push(piece);
-        assert_eq!(r.copy_to_bytes(COPY_BELOW).as_ptr(), at);
-        let small = r.copy_to_bytes(COPY_BELOW - 1);
-        assert_ne!(small.as_ptr(), at.wrapping_add(COPY_BELOW));
-        assert_eq!(r.remaining(), 1);
+        assert_eq!(r.copy_to_bytes(LARGE).as_ptr(), at);
+        let small = r.copy_to_bytes(LARGE - 1);
+        assert_ne!(small.as_ptr(), at.wrapping_add(LARGE));
+        assert_ne!(r.copy_to_bytes(1).as_ptr(), at.wrapping_add(2 * LARGE - 1), "nor does the last one");
+        assert_eq!(r.remaining(), 0);
     }
 }

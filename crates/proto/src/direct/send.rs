@@ -1,4 +1,4 @@
-//! The sending side: a body whose payloads are not copied.
+//! The sending side: a body whose large payloads are not copied.
 
 use std::{
     pin::Pin,
@@ -13,10 +13,7 @@ use tonic::{
     codegen::{Service, http, tokio_stream::Stream},
 };
 
-use super::{Pieces, swap::Swap};
-
-/// Messages that are ready together share pieces up to about this size.
-const TOGETHER: usize = 64 << 10;
+use super::{Pieces, pieces::JOINED, swap::Swap};
 
 /// A message that can say its bytes piece by piece. What it says MUST be what `prost` would encode, up to the order of
 /// fields.
@@ -101,7 +98,7 @@ where
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let me = &mut *self;
-        while !me.ended && me.pieces.waiting() < TOGETHER {
+        while !me.ended && me.pieces.waiting() < JOINED {
             match me.messages.as_mut().poll_next(cx) {
                 Poll::Ready(Some(message)) => message.put(&mut me.pieces),
                 Poll::Ready(None) => me.ended = true,
@@ -112,6 +109,52 @@ where
             Some(piece) => Poll::Ready(Some(Ok(Frame::data(piece)))),
             None if me.ended => Poll::Ready(me.trailers.take().map(|t| Ok(Frame::trailers(t)))),
             None => Poll::Pending,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body::Body as _;
+    use tonic::codegen::tokio_stream;
+
+    use super::*;
+    use crate::{
+        bookie::{ReadResponse, ReadResult},
+        v1::ProduceFrame,
+    };
+
+    async fn frames<M: Pieced + Send + 'static>(messages: Vec<M>) -> Vec<Bytes> {
+        let (mut body, mut frames) = (body(tokio_stream::iter(messages), None), Vec::new());
+        while let Some(frame) = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
+            frames.push(frame.unwrap().into_data().unwrap());
+        }
+        frames
+    }
+
+    /// The frames of 1 MiB, as one response and as a message for each batch.
+    async fn one_mebibyte(batch: &Bytes) -> [Vec<Bytes>; 2] {
+        let count = (1 << 20) / batch.len();
+        let results = vec![ReadResult { entry: 1, code: 1, bytes: batch.clone() }; count];
+        let request = ProduceFrame { batches: batch.clone(), ..ProduceFrame::default() };
+        [frames(vec![ReadResponse { results }]).await, frames(vec![request; count]).await]
+    }
+
+    /// A frame costs one write and at most three reads.
+    #[tokio::test]
+    async fn a_mebibyte_of_small_batches_takes_at_most_five_frames() {
+        for len in [16 << 10, 32 << 10] {
+            for frames in one_mebibyte(&vec![7; len].into()).await {
+                assert!((4..=5).contains(&frames.len()), "{} frames for batches of {len}", frames.len());
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn large_batches_are_not_copied() {
+        let batch = Bytes::from(vec![7; 256 << 10]);
+        for frames in one_mebibyte(&batch).await {
+            assert_eq!(frames.iter().filter(|frame| frame.as_ptr() == batch.as_ptr()).count(), 4);
         }
     }
 }
