@@ -337,6 +337,12 @@ impl Store {
         records
     }
 
+    /// Whether the next sweep has no queue to visit.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.busy.0.is_empty()
+    }
+
     /// Makes the next sweep visit every queue.
     pub fn wake_all(&mut self) {
         self.busy.0.extend(self.queues.keys().cloned());

@@ -54,6 +54,11 @@ pub(crate) trait StateMachine: Send + 'static {
     /// paused, so silence from clients proves nothing.
     fn tick(&mut self, now: Now, stalled: bool) -> Self::Effects;
 
+    /// Whether one tick a second is enough until the next operation or input. It is called after a tick.
+    fn is_idle(&self) -> bool {
+        false
+    }
+
     /// Called after `effects` have become durable.
     fn durable(&mut self, effects: &Self::Effects);
 

@@ -18,4 +18,5 @@ mod snapshot;
 pub(crate) mod test_support;
 #[cfg(test)]
 mod tests;
+mod ticks;
 pub(crate) mod volatile;

@@ -8,7 +8,7 @@ use tidemill_runtime::Clock;
 use tidemill_types::{ErrorCode, Offset};
 use tokio::{
     sync::{mpsc, watch},
-    time::{Instant, MissedTickBehavior, interval},
+    time::Instant,
 };
 
 use super::{
@@ -17,11 +17,10 @@ use super::{
     load::{LoadError, load},
     machine::{Effects, StateMachine},
     snapshot::Snapshots,
+    ticks::Ticks,
 };
 use crate::error::RequestError;
 
-/// How often timeouts are applied.
-pub(super) const TICK: Duration = Duration::from_millis(100);
 /// Operations have priority for this long after a tick. Without a limit, constant traffic would starve timeouts and inputs.
 const PRIORITY: Duration = Duration::from_millis(500);
 /// A tick that is this late means that the process was paused.
@@ -85,8 +84,7 @@ impl<M: StateMachine> Runner<M> {
     }
 
     async fn serve(&mut self) -> Result<(), Stop> {
-        let mut ticks = interval(TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = Ticks::new();
         let (mut tick_began, mut drained, mut swept) = (Instant::now(), Instant::now(), Instant::now());
         loop {
             tokio::select! {
@@ -111,7 +109,7 @@ impl<M: StateMachine> Runner<M> {
                     let effects = self.machine.apply_input(now(&*self.clock));
                     self.commit(effects.into()).await?;
                 }
-                _ = ticks.tick() => {
+                () = ticks.tick() => {
                     let (as_of, gap) = (now(&*self.clock), tick_began.elapsed());
                     tick_began = Instant::now();
                     // A heartbeat may be queued behind many commits. Apply all that has arrived before any timeout.
@@ -122,6 +120,11 @@ impl<M: StateMachine> Runner<M> {
                         self.inbox.sweep();
                     }
                     self.tick(as_of, gap).await?;
+                    // After a slow tick, operations have no priority, and would wait for the whole rest.
+                    let was_quick = drained.elapsed() < PRIORITY / 2;
+                    if was_quick && self.machine.is_idle() && !self.snapshots.is_in_progress() {
+                        ticks.rest(&*self.clock);
+                    }
                 }
             }
         }

@@ -30,6 +30,10 @@ impl<M: StateMachine> Snapshots<M> {
         Self { log_bytes: 0, in_progress: None }
     }
 
+    pub(super) fn is_in_progress(&self) -> bool {
+        self.in_progress.is_some()
+    }
+
     /// Writes the next part of a snapshot if one is due or in progress. After an error the coordinator must stop.
     pub(super) async fn step(
         &mut self,

@@ -10,7 +10,7 @@ mod cluster;
 #[allow(dead_code, reason = "the tests of the partition log use the rest")]
 mod quorum;
 
-use std::{sync::Arc, time::Duration};
+use std::{cell::Cell, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::pending};
 use tidemill_group::Now;
@@ -34,6 +34,11 @@ use crate::{deadline::Deadline, error::RequestError};
 const NOW: Now = Now { mono: Duration::ZERO, wall_ms: 0 };
 /// On the paused clock, it passes only if a request is stuck.
 const STUCK: Duration = Duration::from_secs(60);
+
+thread_local! {
+    /// The ticks of this test's machine.
+    static TICKS: Cell<u32> = const { Cell::new(0) };
+}
 
 /// A number of items.
 struct Stock(u32);
@@ -84,7 +89,12 @@ impl StateMachine for Stock {
     }
 
     fn tick(&mut self, _: Now, _: bool) -> Changes {
+        TICKS.set(TICKS.get() + 1);
         Changes::default()
+    }
+
+    fn is_idle(&self) -> bool {
+        self.0 == 0
     }
 
     fn durable(&mut self, _: &Changes) {}
@@ -230,4 +240,25 @@ async fn the_runner_answers_a_poll_before_the_write_of_queued_operations() {
     cluster.hold_adds(false);
     assert_eq!(handle.query(Deadline::NONE, |stock: &Stock| stock.0).await, Ok(1));
     assert_eq!(log.high_watermark(), Offset(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_coordinator_ticks_once_a_second_and_responds_at_once() {
+    let cluster = Cluster::new();
+    let (handle, _log) = start_runner(&cluster).await;
+    // The rest ends at a whole second of this clock.
+    let past_second = tidemill_runtime::Clock::boottime(&*cluster.clock).subsec_nanos();
+    cluster.clock.advance(Duration::from_nanos((1_000_000_000 - past_second).into()));
+    let ticks_in = async |ms| {
+        TICKS.set(0);
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+        TICKS.get()
+    };
+    assert!((9..=11).contains(&ticks_in(10_700).await));
+    for _ in 0..3 {
+        let deadline = Deadline::within(Duration::from_millis(50));
+        assert_eq!(handle.query(deadline, |stock| stock.0).await.unwrap(), 0);
+    }
+    supply(&handle, 1);
+    assert!((9..=11).contains(&ticks_in(1_000).await));
 }

@@ -3,14 +3,15 @@
 use tidemill_runtime::Clock;
 use tokio::{
     sync::{mpsc, watch},
-    time::{Instant, MissedTickBehavior, interval},
+    time::Instant,
 };
 
 use super::{
     handle::{Handle, Stage},
     inbox::{Entry, Inbox, QUEUE},
     machine::StateMachine,
-    runner::{SWEEP, TICK, now},
+    runner::{SWEEP, now},
+    ticks::Ticks,
 };
 
 /// Receives the operations of its handle. They wait until it runs.
@@ -31,20 +32,22 @@ impl<M: StateMachine> Volatile<M> {
 
     /// Runs until it is dropped.
     pub(crate) async fn run(mut self, mut machine: M, clock: &dyn Clock) {
-        let mut ticks = interval(TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = Ticks::new();
         let mut swept = Instant::now();
         loop {
-            let mut entry = tokio::select! {
+            let (mut entry, is_tick) = tokio::select! {
                 biased;
-                _ = ticks.tick() => Entry::from(machine.tick(now(clock), false)),
-                Some(first) = self.inbox.queue.recv() => self.inbox.run(first, &mut machine, || now(clock)),
+                () = ticks.tick() => (Entry::from(machine.tick(now(clock), false)), true),
+                Some(first) = self.inbox.queue.recv() => (self.inbox.run(first, &mut machine, || now(clock)), false),
             };
             self.inbox.resume(&mut entry, &mut machine, || now(clock));
             self.inbox.wake(&mut entry, &machine);
             machine.durable(&entry.effects);
             for reply in entry.replies {
                 reply(None);
+            }
+            if is_tick && machine.is_idle() {
+                ticks.rest(clock);
             }
             if swept.elapsed() >= SWEEP {
                 swept = Instant::now();

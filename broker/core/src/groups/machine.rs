@@ -23,8 +23,6 @@ use crate::{
 
 /// How often committed offsets are checked for expiry. They are kept for days.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
-/// How often the gauges and the sizes of changed groups are updated.
-const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The index of a group's partition in an offsets topic with `partitions` partitions.
 pub(super) fn partition_index(group: &GroupName, partitions: NonZeroU32) -> u32 {
@@ -53,6 +51,7 @@ pub(crate) struct GroupMachine {
     /// The revision of the view that was applied last.
     applied: Option<Revision>,
     next_expiry: Duration,
+    /// The gauges and the sizes of changed groups are updated at each whole second, when an idle coordinator has its tick.
     next_gauges: Duration,
 }
 
@@ -174,7 +173,7 @@ impl StateMachine for GroupMachine {
         }
         let metrics = &self.env.metrics;
         if now.mono >= self.next_gauges {
-            self.next_gauges = now.mono + GAUGE_INTERVAL;
+            self.next_gauges = Duration::from_secs(now.mono.as_secs() + 1);
             self.accounts.refresh(&self.groups);
             let members = self.groups.list().map(|g| g.members).sum();
             metrics.groups_of(self.partition.index, self.groups.len(), members);
@@ -192,6 +191,10 @@ impl StateMachine for GroupMachine {
             }
         }
         effects
+    }
+
+    fn is_idle(&self) -> bool {
+        self.groups.next_deadline().is_none()
     }
 
     fn durable(&mut self, effects: &Effects) {

@@ -1,7 +1,7 @@
 //! The metrics of queues.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
 };
 
@@ -50,7 +50,8 @@ pub(crate) struct QueueMetrics {
     accepted: Family<ByQueue, Counter>,
     settled: Family<ByOutcome, Counter>,
     dropped: Family<ByReason, Counter>,
-    exported: Arc<Mutex<BTreeSet<GroupName>>>,
+    /// The values of the series.
+    exported: Arc<Mutex<BTreeMap<GroupName, (QueueAccounts, usize)>>>,
 }
 
 fn states(name: &GroupName, s: &QueueStats) -> [(ByState, u64); 5] {
@@ -124,7 +125,7 @@ impl QueueMetrics {
         now_ms: i64,
     ) {
         let mut exported = self.exported.lock();
-        for gone in exported.iter().filter(|name| !all.contains_key(*name)) {
+        for gone in exported.keys().filter(|name| !all.contains_key(*name)) {
             for (labels, _) in states(gone, &QueueStats::default()) {
                 self.messages.remove(&labels);
             }
@@ -138,8 +139,14 @@ impl QueueMetrics {
             self.consumers.remove(&ByQueue { queue: gone.to_string() });
             self.oldest.remove(&ByQueue { queue: gone.to_string() });
         }
-        for (name, (accounts, consumers)) in all {
+        exported.retain(|name, _| all.contains_key(name));
+        for (name, current @ (accounts, consumers)) in all {
             let stats = &accounts.stats;
+            // Without a message that ages, equal counts give equal series.
+            if stats.oldest_ms.is_none() && exported.get(name) == Some(current) {
+                continue;
+            }
+            exported.insert(name.clone(), *current);
             for (labels, count) in states(name, stats) {
                 self.messages.get_or_create(&labels).set(count.cast_signed());
             }
@@ -155,7 +162,6 @@ impl QueueMetrics {
             let age_ms = stats.oldest_ms.map_or(0, |oldest_ms| now_ms.saturating_sub(oldest_ms).max(0));
             self.oldest.get_or_create(&queue).set(age_ms / 1_000);
         }
-        *exported = all.keys().cloned().collect();
         self.queues.set(i64::try_from(count).unwrap_or(i64::MAX));
     }
 }

@@ -117,6 +117,10 @@ impl StateMachine for TransactionMachine {
         self.state.take_effects()
     }
 
+    fn is_idle(&self) -> bool {
+        self.state.unfinished().next().is_none()
+    }
+
     // T3: markers are sent only from here.
     fn durable(&mut self, effects: &Effects) {
         for completion in &effects.completions {

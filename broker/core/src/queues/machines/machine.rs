@@ -10,6 +10,7 @@ use tidemill_partition_log::StoredBatch;
 use tidemill_queue::{Admission, Now, Options, PartitionQueue, RETIRED, Record, Store, keys};
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
 use tidemill_types::{GroupName, GroupRecord, Offset, PartitionId, Revision, SessionId};
+use tokio::sync::watch;
 
 use super::{
     Machines,
@@ -120,6 +121,9 @@ pub(crate) struct QueueMachine {
     pub(super) reconciled: Option<u64>,
     /// The queues that have to be compared even if the metadata has not changed.
     unchecked: BTreeSet<GroupName>,
+    metadata_changes: watch::Receiver<Option<Revision>>,
+    /// Whether the metadata is known to have changed since the last tick.
+    needs_tick: bool,
     is_temporary: bool,
     /// Whether the queues without an ID have been told to store their tally.
     tallies: bool,
@@ -142,6 +146,8 @@ impl QueueMachine {
             options: BTreeMap::new(),
             reconciled: None,
             unchecked: BTreeSet::new(),
+            metadata_changes: machines.metadata.mirror().changed(),
+            needs_tick: true,
             is_temporary: false,
             tallies: false,
             sessions: Sessions::default(),
@@ -379,17 +385,23 @@ impl StateMachine for QueueMachine {
         self.reconcile()
     }
 
-    /// The metadata is compared on each tick instead, which bounds the work while many queues are created.
+    /// It only wakes an idle coordinator. The metadata is compared on ticks, which bounds the work while many queues are created.
     async fn input_changed(&mut self) -> bool {
-        std::future::pending().await
+        if self.needs_tick {
+            return std::future::pending().await;
+        }
+        self.metadata_changes.changed().await.is_ok()
     }
 
     fn apply_input(&mut self, _: tidemill_group::Now) -> Changes {
-        self.reconcile()
+        self.needs_tick = true;
+        Changes::default()
     }
 
     /// It takes all events that are not stored yet, as the snapshot that may follow requires.
     fn tick(&mut self, now: tidemill_group::Now, _stalled: bool) -> Changes {
+        self.metadata_changes.mark_unchanged();
+        self.needs_tick = false;
         let mut changes = self.reconcile();
         self.end_sessions(queue_time(now));
         let tallies = self.catalog.allows_tally(0);
@@ -426,6 +438,14 @@ impl StateMachine for QueueMachine {
         self.share.set(memory);
         changes.records.extend(records);
         changes
+    }
+
+    fn is_idle(&self) -> bool {
+        // Nothing but a tick notices that a temporary queue has ended.
+        if self.is_temporary {
+            return self.store.queues().next().is_none();
+        }
+        !self.needs_tick && self.store.is_idle() && self.unchecked.is_empty() && self.sessions.are_applied
     }
 
     fn durable(&mut self, changes: &Changes) {
