@@ -8,7 +8,7 @@ use tidemill_record::{
     BatchBuilder, BatchError, BatchOptions, HEADER_BYTES, HeaderRef, Limits, ProducerFields, Provenance,
 };
 use tidemill_types::{ErrorCode, Offset};
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 
 use crate::{api::Record, error::RequestError, memory::Charge};
 
@@ -19,6 +19,7 @@ type Outcome = Result<Option<Offset>, RequestError>;
 pub(super) struct Submission {
     records: Vec<Record>,
     provenance: Provenance,
+    pub(super) created: Instant,
     progress: Mutex<Progress>,
     finished: Notify,
     _charge: Arc<Charge>,
@@ -28,8 +29,8 @@ pub(super) struct Submission {
 struct Progress {
     /// One for each record so far.
     outcomes: Vec<Outcome>,
-    /// How many records after those are in the batch that is being sent.
-    in_flight: usize,
+    /// How many records have an outcome or are in a batch.
+    taken: usize,
     /// Why the latest attempt to write to the partition failed.
     cause: Option<RequestError>,
     /// The request no longer waits, so no further record may be sent.
@@ -61,7 +62,14 @@ fn size_bound(r: &Record) -> usize {
 
 impl Submission {
     pub(super) fn new(records: Vec<Record>, provenance: Provenance, charge: Arc<Charge>) -> Self {
-        Self { records, provenance, progress: Mutex::default(), finished: Notify::new(), _charge: charge }
+        Self {
+            records,
+            provenance,
+            created: Instant::now(),
+            progress: Mutex::default(),
+            finished: Notify::new(),
+            _charge: charge,
+        }
     }
 
     /// Resolves once every record has an outcome.
@@ -85,7 +93,7 @@ impl Submission {
         if outcomes.len() < self.records.len() {
             let cause = p.cause.as_ref().map_or_else(String::new, |e| format!(": {e} ({})", e.code()));
             let unknown = format!("the record was not acknowledged in time and may have been written{cause}");
-            outcomes.resize(outcomes.len() + p.in_flight, Err(RequestError::outcome_unknown(unknown)));
+            outcomes.resize(p.taken, Err(RequestError::outcome_unknown(unknown)));
             let unsent = format!("the record could not be sent in time and was not written{cause}");
             outcomes.resize(self.records.len(), Err(RequestError::new(ErrorCode::NotWritten, unsent)));
         }
@@ -104,7 +112,7 @@ impl Batch {
         let mut batch = Self { parts: Vec::new(), bytes: HEADER_BYTES };
         while let Some(submission) = queue.front().cloned() {
             let mut p = submission.progress.lock();
-            let first = if p.withdrawn { submission.records.len() } else { p.outcomes.len() };
+            let first = if p.withdrawn { submission.records.len() } else { p.taken };
             let mut end = first;
             for size in submission.records[first..].iter().map(size_bound) {
                 if batch.bytes > HEADER_BYTES && batch.bytes + size > max_bytes {
@@ -113,8 +121,8 @@ impl Batch {
                 batch.bytes += size;
                 end += 1;
             }
-            p.in_flight = end - first;
             if end > first {
+                p.taken = end;
                 batch.parts.push((submission.clone(), first..end));
             }
             if end < submission.records.len() {
@@ -160,30 +168,44 @@ impl Batch {
         for (submission, range) in self.parts {
             let mut p = submission.progress.lock();
             p.outcomes.extend(offsets.by_ref().take(range.len()));
-            p.in_flight = 0;
             if range.end == submission.records.len() {
                 submission.finished.notify_one();
             }
         }
     }
 
-    /// Fails the batch's records, and the later records of the same requests so that no key is reordered.
-    pub(super) fn fail(self, error: &RequestError) {
-        let mut later = error.clone();
-        if error.code() == ErrorCode::OutcomeUnknown {
-            later = RequestError::new(
-                ErrorCode::NotWritten,
-                "not written because an earlier record of the partition failed",
-            );
+    /// Returns the records to the front of `queue`. The batch was not written, and later ones have returned already.
+    pub(super) fn requeue(self, queue: &mut VecDeque<Arc<Submission>>) {
+        for (submission, range) in self.parts.into_iter().rev() {
+            submission.progress.lock().taken = range.start;
+            if !queue.front().is_some_and(|front| Arc::ptr_eq(front, &submission)) {
+                queue.push_front(submission);
+            }
         }
+    }
+
+    /// Fails the batch's records, and the unsent records of the same requests so that no key is reordered. The caller must
+    /// then fail all later batches, in order.
+    pub(super) fn fail(self, error: &RequestError) {
+        let later = error_after(error);
         for (submission, range) in self.parts {
             let mut p = submission.progress.lock();
             p.outcomes.resize(range.end, Err(error.clone()));
-            p.outcomes.resize(submission.records.len(), Err(later.clone()));
-            p.in_flight = 0;
-            submission.finished.notify_one();
+            if p.taken == range.end {
+                p.taken = submission.records.len();
+                p.outcomes.resize(submission.records.len(), Err(later.clone()));
+                submission.finished.notify_one();
+            }
         }
     }
+}
+
+/// The error of the records that are not written because an earlier one has failed with `error`.
+pub(super) fn error_after(error: &RequestError) -> RequestError {
+    if error.code() != ErrorCode::OutcomeUnknown {
+        return error.clone();
+    }
+    RequestError::new(ErrorCode::NotWritten, "not written because an earlier record of the partition failed")
 }
 
 #[cfg(test)]

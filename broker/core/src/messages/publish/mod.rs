@@ -3,6 +3,7 @@
 mod atomic;
 mod sender;
 mod transactional;
+mod window;
 
 use std::{
     collections::BTreeMap,
