@@ -13,6 +13,7 @@ pub mod hash;
 pub mod model;
 pub mod offload;
 pub mod partition;
+pub mod pipeline;
 pub mod queue;
 pub mod queue_changes;
 pub mod queue_consumers;

@@ -16,6 +16,7 @@ pub mod index;
 mod memory;
 mod mirror;
 mod partition;
+pub mod pipeline;
 mod priority;
 pub mod producers;
 pub mod retention;

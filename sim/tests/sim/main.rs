@@ -11,6 +11,7 @@ mod model_repair;
 mod mutations;
 mod offload;
 mod partition;
+mod pipeline;
 mod queue;
 mod repair;
 mod sessions;

@@ -42,6 +42,25 @@ pub struct ProduceHandle {
     pub(super) receiver: oneshot::Receiver<Result<ProduceOutcome, ProduceError>>,
 }
 
+impl ProduceHandle {
+    /// Returns the handle unless the request has failed already. A serving log refuses a request before `submit` returns, so a
+    /// caller can check this before it submits one that depends on it.
+    ///
+    /// # Errors
+    /// The request's error.
+    pub fn accepted(mut self) -> Result<Self, ProduceError> {
+        match self.receiver.try_recv() {
+            Err(oneshot::error::TryRecvError::Empty) => Ok(self),
+            Err(oneshot::error::TryRecvError::Closed) => Err(ProduceError::Unknown),
+            Ok(result) => {
+                let (outcome, (tx, receiver)) = (result?, oneshot::channel());
+                Waiter { tx, outcome, reservation: None }.written();
+                Ok(Self { receiver })
+            }
+        }
+    }
+}
+
 impl Future for ProduceHandle {
     type Output = Result<ProduceOutcome, ProduceError>;
 
