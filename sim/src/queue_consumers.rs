@@ -29,13 +29,23 @@ pub struct ConsumersModel {
     pub late_copies: u8,
     /// Failovers.
     pub failovers: u8,
+    /// Whether the coordinator answers the next poll before it arrives (K5).
+    pub polls_ahead: bool,
     /// The rules of the state machine.
     pub rules: Rules,
 }
 
 impl Default for ConsumersModel {
     fn default() -> Self {
-        Self { messages: 2, channels: 1, prefetch: 1, late_copies: 1, failovers: 1, rules: Rules::default() }
+        Self {
+            messages: 2,
+            channels: 1,
+            prefetch: 1,
+            late_copies: 1,
+            failovers: 1,
+            polls_ahead: false,
+            rules: Rules::default(),
+        }
     }
 }
 
@@ -56,6 +66,8 @@ pub enum Step {
     LateCopy,
     /// The coordinator answers a poll.
     Poll,
+    /// It answers the poll that follows if the link accepts the whole response.
+    PollAhead,
     /// That response reaches the link.
     Accept,
     /// Another coordinator replays the log; with `true`, the old one wrote a snapshot first.
@@ -86,6 +98,8 @@ struct Broker {
     late_copies: u8,
     delayed: Option<Update>,
     polled: Option<(Poll, Vec<Granted>)>,
+    /// The poll that the coordinator expects next, with the leases that it has read for it.
+    ahead: Option<(Poll, Vec<Granted>)>,
     failovers: u8,
     has_session: bool,
     broken: Option<String>,
@@ -116,7 +130,23 @@ impl World {
     /// The response that a poll would get now. The link polls only after its first update.
     fn poll(&self) -> Option<Polled> {
         let queue = self.store.queue(&name()).filter(|_| self.broker.updates > 0)?;
-        queue.poll(&self.broker.link.poll(), usize::MAX)
+        let poll = self.broker.link.poll();
+        match &self.broker.ahead {
+            Some((expected, leases)) if expected.has_position_of(&poll) && !leases.is_empty() => {
+                Some(Polled::Leases(leases.clone()))
+            }
+            _ => queue.poll(&poll, usize::MAX),
+        }
+    }
+
+    /// The leases after those that were read for the expected poll.
+    fn poll_ahead(&self) -> Option<Vec<Granted>> {
+        let (mut poll, read) = self.broker.ahead.clone()?;
+        poll.advance(&read);
+        match self.store.queue(&name())?.poll(&poll, usize::MAX)? {
+            Polled::Leases(leases) => Some(leases),
+            Polled::NeedsUpdate => None,
+        }
     }
 
     fn take(&mut self, channel: u64) {
@@ -161,6 +191,7 @@ impl Model for ConsumersModel {
             late_copies: 0,
             delayed: None,
             polled: None,
+            ahead: None,
             failovers: 0,
             has_session: true,
             broken: None,
@@ -198,6 +229,7 @@ impl Model for ConsumersModel {
             );
         }
         out.extend(b.delayed.is_some().then_some(Step::LateCopy));
+        out.extend(w.poll_ahead().map(|_| Step::PollAhead));
         if b.polled.is_some() {
             out.push(Step::Accept);
         } else if w.poll().is_some_and(|polled| polled != Polled::NeedsUpdate || w.is_settled()) {
@@ -242,9 +274,19 @@ impl Model for ConsumersModel {
                 }
             }
             Step::Poll => match state.poll() {
-                Some(Polled::Leases(leases)) => b.polled = Some((b.link.poll(), leases)),
+                Some(Polled::Leases(leases)) => {
+                    let mut next = b.link.poll();
+                    next.advance(&leases);
+                    b.ahead = self.polls_ahead.then_some((next, Vec::new()));
+                    b.polled = Some((b.link.poll(), leases));
+                }
                 Some(Polled::NeedsUpdate) | None => b.link.resend(),
             },
+            Step::PollAhead => {
+                if let Some((_, read)) = &mut b.ahead {
+                    read.extend(state.poll_ahead().unwrap_or_default());
+                }
+            }
             Step::Accept => {
                 if let Some((poll, leases)) = b.polled.take() {
                     for granted in leases {
@@ -255,6 +297,7 @@ impl Model for ConsumersModel {
             }
             Step::FailOver(snapshot) => {
                 b.failovers += 1;
+                b.ahead = None;
                 if snapshot {
                     w.log = w.store.snapshot(None, usize::MAX).0;
                 }
@@ -265,6 +308,7 @@ impl Model for ConsumersModel {
                 // Nothing of the broker matters any more.
                 (b.link, b.has_session, b.delayed, b.polled) = (Link::new(SessionId(1)), false, None, None);
                 (b.opened, b.updates, b.late_copies) = (0, 0, 0);
+                b.ahead = None;
                 b.open.clear();
                 b.signalled.clear();
                 b.held.clear();

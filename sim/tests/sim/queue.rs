@@ -93,6 +93,13 @@ fn no_lease_outlives_its_channel() {
 }
 
 #[test]
+fn a_poll_that_is_answered_ahead_keeps_the_invariants() {
+    let model = ConsumersModel { polls_ahead: true, late_copies: 0, ..ConsumersModel::default() };
+    holds(&ConsumersModel { prefetch: 2, ..model.clone() });
+    holds(&ConsumersModel { channels: 2, failovers: 0, ..model });
+}
+
+#[test]
 fn each_rule_is_needed() {
     breaks(QueueModel::default(), |m| m.store_grants = false, &["Q1", "Q5"]);
     breaks(QueueModel::default(), |m| m.rules.rearm_leases = false, &["Q1"]);

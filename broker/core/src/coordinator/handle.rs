@@ -177,30 +177,24 @@ impl<M: StateMachine> Handle<M> {
         key: <M::Effects as Effects>::Key,
         condition: impl FnMut(&M) -> Option<T> + Send + 'static,
     ) -> Result<T, RequestError> {
-        self.park_in(&self.operations, key, condition).await
-    }
-
-    /// [`Self::park`], but it overtakes the operations that are not applied yet. If the condition holds without them, the
-    /// response does not wait for their write.
-    pub(crate) async fn poll<T: Send + 'static>(
-        &self,
-        key: <M::Effects as Effects>::Key,
-        condition: impl FnMut(&M) -> Option<T> + Send + 'static,
-    ) -> Result<T, RequestError> {
-        self.park_in(&self.polls, key, condition).await
-    }
-
-    async fn park_in<T: Send + 'static>(
-        &self,
-        queue: &mpsc::Sender<Operation<M, M::Effects>>,
-        key: <M::Effects as Effects>::Key,
-        condition: impl FnMut(&M) -> Option<T> + Send + 'static,
-    ) -> Result<T, RequestError> {
         let (tx, rx) = oneshot::channel();
-        self.enqueue_in(queue, Operation::Park(key, Box::new(Parked { tx: Some(tx), condition })))?;
+        self.enqueue(Operation::Park(key, Box::new(Parked { tx: Some(tx), condition })))?;
         // Waiting changes nothing, so a retry is safe however the coordinator stopped.
         let moved = || RequestError::new(ErrorCode::NotReady, "the coordinator moved");
         rx.await.map_err(|_| moved())?.map_err(|_| moved())
+    }
+
+    /// [`Self::park`] that continues after each value, until the receiver is dropped or the coordinator stops. `condition` must
+    /// limit the number of values. The first check overtakes the operations that are not applied yet, and does not wait for their
+    /// write.
+    pub(crate) fn watch<T: Send + 'static>(
+        &self,
+        key: <M::Effects as Effects>::Key,
+        condition: impl FnMut(&M) -> Option<T> + Send + 'static,
+    ) -> Result<mpsc::UnboundedReceiver<T>, RequestError> {
+        let (tx, rx) = mpsc::unbounded_channel();
+        self.enqueue_in(&self.polls, Operation::Park(key, Box::new(Watching { tx, condition })))?;
+        Ok(rx)
     }
 
     fn enqueue(&self, operation: Operation<M, M::Effects>) -> Result<(), RequestError> {
@@ -236,6 +230,34 @@ impl<M, T: Send + 'static, F: FnMut(&M) -> Option<T> + Send> Waiter<M> for Parke
 
     fn is_abandoned(&self) -> bool {
         self.tx.as_ref().is_none_or(oneshot::Sender::is_closed)
+    }
+}
+
+struct Watching<T, F> {
+    tx: mpsc::UnboundedSender<T>,
+    condition: F,
+}
+
+impl<M, T: Send + 'static, F: FnMut(&M) -> Option<T> + Send> Waiter<M> for Watching<T, F> {
+    fn check(&mut self, machine: &M) -> Option<Reply> {
+        if self.tx.is_closed() {
+            return None;
+        }
+        let (value, tx) = ((self.condition)(machine)?, self.tx.clone());
+        Some(Box::new(move |failed| {
+            // After a failure the coordinator stops, which closes the channel. A send fails only if the receiver is gone.
+            if failed.is_none() {
+                drop(tx.send(value));
+            }
+        }))
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.tx.is_closed()
+    }
+
+    fn repeats(&self) -> bool {
+        true
     }
 }
 

@@ -32,6 +32,11 @@ pub(super) trait Waiter<M>: Send {
 
     /// Whether the caller has stopped waiting.
     fn is_abandoned(&self) -> bool;
+
+    /// Whether it stays parked after a response.
+    fn repeats(&self) -> bool {
+        false
+    }
 }
 
 /// An operation that waits for a condition, and is applied in the entry that makes it true.
@@ -115,9 +120,9 @@ impl<M, E: Effects> Inbox<M, E> {
                 None
             }
             Operation::Park(key, mut waiter) => {
-                match waiter.check(machine) {
-                    Some(reply) => entry.replies.push(reply),
-                    None => self.parked.entry(key).or_default().push(waiter),
+                if waiter.check(machine).map(|reply| entry.replies.push(reply)).is_none() || waiter.repeats()
+                {
+                    self.parked.entry(key).or_default().push(waiter);
                 }
                 None
             }
@@ -167,7 +172,9 @@ impl<M, E: Effects> Inbox<M, E> {
     pub(super) fn wake(&mut self, entry: &mut Entry<E>, machine: &M) {
         for key in entry.effects.touched() {
             let Some(waiters) = self.parked.get_mut(key) else { continue };
-            waiters.retain_mut(|w| w.check(machine).map(|reply| entry.replies.push(reply)).is_none());
+            waiters.retain_mut(|w| {
+                w.check(machine).map(|reply| entry.replies.push(reply)).is_none() || w.repeats()
+            });
         }
     }
 

@@ -3,9 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemill_group::Now;
-use tidemill_partition_log::{PartitionLog, ProduceError};
+use tidemill_partition_log::PartitionLog;
 use tidemill_runtime::Clock;
-use tidemill_types::{ErrorCode, Offset};
+use tidemill_types::Offset;
 use tokio::{
     sync::{mpsc, watch},
     time::Instant,
@@ -15,11 +15,11 @@ use super::{
     handle::Stage,
     inbox::{Entry, Inbox, Operation},
     load::{LoadError, load},
-    machine::{Effects, StateMachine},
+    machine::StateMachine,
     snapshot::Snapshots,
     ticks::Ticks,
+    writer::{Stop, Writer},
 };
-use crate::error::RequestError;
 
 /// Operations have priority for this long after a tick. Without a limit, constant traffic would starve timeouts and inputs.
 const PRIORITY: Duration = Duration::from_millis(500);
@@ -27,9 +27,6 @@ const PRIORITY: Duration = Duration::from_millis(500);
 const STALL: Duration = Duration::from_secs(3);
 /// How often abandoned parked requests are removed.
 pub(super) const SWEEP: Duration = Duration::from_secs(1);
-
-/// The coordinator must stop, because its state in memory may be ahead of its log.
-struct Stop;
 
 /// A state machine with its log.
 pub(super) struct Runner<M: StateMachine> {
@@ -39,6 +36,7 @@ pub(super) struct Runner<M: StateMachine> {
     polls: mpsc::Receiver<Operation<M, M::Effects>>,
     clock: Arc<dyn Clock>,
     snapshots: Snapshots<M>,
+    writer: Writer<M>,
 }
 
 pub(super) fn now(clock: &dyn Clock) -> Now {
@@ -53,7 +51,15 @@ impl<M: StateMachine> Runner<M> {
         polls: mpsc::Receiver<Operation<M, M::Effects>>,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        Self { machine, log, inbox, polls, clock, snapshots: Snapshots::new() }
+        Self {
+            machine,
+            writer: Writer::new(log.clone()),
+            log,
+            inbox,
+            polls,
+            clock,
+            snapshots: Snapshots::new(),
+        }
     }
 
     /// Runs until the partition is released, or the coordinator has to be loaded again.
@@ -71,7 +77,8 @@ impl<M: StateMachine> Runner<M> {
             }
         }
         let effects = self.machine.start(now(&*self.clock));
-        if self.commit(effects.into()).await.is_err() {
+        let submitted = self.commit(effects.into()).await;
+        if self.writer.flush(&mut self.machine).await.and(submitted).is_err() {
             return;
         }
         tracing::debug!(partition = %log.id(), took = ?began.elapsed(), "a coordinator is loaded");
@@ -81,24 +88,34 @@ impl<M: StateMachine> Runner<M> {
             _stopped = self.serve() => {}
         }
         stage.send_replace(Stage::Loading);
+        // K3: the next load must not miss an entry that is still in flight.
+        let _stopped = self.writer.flush(&mut self.machine).await;
     }
 
     async fn serve(&mut self) -> Result<(), Stop> {
         let mut ticks = Ticks::new();
         let (mut tick_began, mut drained, mut swept) = (Instant::now(), Instant::now(), Instant::now());
+        // The number of the entry after that of the last tick.
+        let mut ticked = 0;
         loop {
+            self.writer.wait_for_room(&mut self.machine).await?;
+            // Clients are silent while they wait for a stalled log. Ticks wait too, so the next one notices the stall.
+            let can_tick = self.writer.pipeline.has_reached(ticked);
+            let takes_requests = !can_tick || drained.elapsed() < PRIORITY;
             tokio::select! {
                 biased;
-                // Between two entries, all that a poll can see is durable. It takes the polls that wait now and no later
-                // ones, and then one entry of operations, so that neither starves the other.
-                first = self.polls.recv(), if drained.elapsed() < PRIORITY => {
+                completed = self.writer.completed() => self.writer.complete(completed, &mut self.machine)?,
+                // It takes the polls that wait now and no later ones, and then one entry of operations, so that neither starves
+                // the other.
+                first = self.polls.recv(), if takes_requests => {
                     self.answer_polls(first.ok_or(Stop)?).await?;
+                    self.writer.wait_for_room(&mut self.machine).await?;
                     let entry = self.inbox.run_some(&mut 1, &mut self.machine, || now(&*self.clock));
                     if let Some(entry) = entry {
                         self.commit(entry).await?;
                     }
                 }
-                first = self.inbox.queue.recv(), if drained.elapsed() < PRIORITY => {
+                first = self.inbox.queue.recv(), if takes_requests => {
                     let entry = self.inbox.run(first.ok_or(Stop)?, &mut self.machine, || now(&*self.clock));
                     self.commit(entry).await?;
                 }
@@ -109,7 +126,7 @@ impl<M: StateMachine> Runner<M> {
                     let effects = self.machine.apply_input(now(&*self.clock));
                     self.commit(effects.into()).await?;
                 }
-                () = ticks.tick() => {
+                () = ticks.tick(), if can_tick => {
                     let (as_of, gap) = (now(&*self.clock), tick_began.elapsed());
                     tick_began = Instant::now();
                     // A heartbeat may be queued behind many commits. Apply all that has arrived before any timeout.
@@ -120,6 +137,7 @@ impl<M: StateMachine> Runner<M> {
                         self.inbox.sweep();
                     }
                     self.tick(as_of, gap).await?;
+                    ticked = self.writer.pipeline.next_number();
                     // After a slow tick, operations have no priority, and would wait for the whole rest.
                     let was_quick = drained.elapsed() < PRIORITY / 2;
                     if was_quick && self.machine.is_idle() && !self.snapshots.is_in_progress() {
@@ -145,6 +163,7 @@ impl<M: StateMachine> Runner<M> {
     async fn drain(&mut self) -> Result<(), Stop> {
         let mut left = self.inbox.queue.len();
         loop {
+            self.writer.wait_for_room(&mut self.machine).await?;
             let entry = self.inbox.run_some(&mut left, &mut self.machine, || now(&*self.clock));
             let Some(entry) = entry else { return Ok(()) };
             self.commit(entry).await?;
@@ -161,54 +180,23 @@ impl<M: StateMachine> Runner<M> {
         }
         let effects = self.machine.tick(if stalled { now(&*self.clock) } else { as_of }, stalled);
         self.commit(effects.into()).await?;
+        if !self.snapshots.is_due(&self.machine) {
+            return Ok(());
+        }
+        // K4
+        self.writer.flush(&mut self.machine).await?;
         self.snapshots.step(&mut self.machine, &self.log, self.clock.realtime_ms()).await.map_err(|why| {
             tracing::debug!(partition = %self.log.id(), why, "a coordinator stops: cannot write a snapshot");
             Stop
         })
     }
 
-    /// Makes an entry durable, then sends its responses.
+    /// Submits an entry. The writer sends its responses once it is durable.
     async fn commit(&mut self, mut entry: Entry<M::Effects>) -> Result<(), Stop> {
         self.inbox.resume(&mut entry, &mut self.machine, || now(&*self.clock));
         self.inbox.wake(&mut entry, &self.machine);
-        let error = self.append(&mut entry).await.err();
-        for reply in entry.replies {
-            reply(error.clone());
-        }
-        if let Some(error) = error {
-            tracing::debug!(partition = %self.log.id(), %error, "a coordinator stops");
-            return Err(Stop);
-        }
-        self.machine.durable(&entry.effects);
+        self.snapshots.log_bytes +=
+            self.writer.submit(entry, &mut self.machine, self.clock.realtime_ms()).await?;
         Ok(())
     }
-
-    /// Appends the entry's records. For responses without records, it checks ownership instead.
-    async fn append(&mut self, entry: &mut Entry<M::Effects>) -> Result<(), RequestError> {
-        let batches = entry.effects.encode(self.clock.realtime_ms());
-        let batches =
-            batches.map_err(|why| RequestError::internal("encode a coordinator's records", &why))?;
-        if batches.is_empty() && !entry.replies.is_empty() {
-            let confirmed = self.log.confirm_ownership().await;
-            return confirmed.map_err(|e| RequestError::new(e.code(), format!("the coordinator moved: {e}")));
-        }
-        for batch in batches {
-            let bytes = batch.bytes.len() as u64;
-            self.log.produce(vec![batch]).await.map_err(|e| append_error(&e))?;
-            self.snapshots.log_bytes += bytes;
-        }
-        Ok(())
-    }
-}
-
-fn append_error(e: &ProduceError) -> RequestError {
-    let code = match e {
-        ProduceError::Unknown => ErrorCode::OutcomeUnknown,
-        ProduceError::NotOwner | ProduceError::NotWritten | ProduceError::Overloaded { .. } => {
-            ErrorCode::NotReady
-        }
-        ProduceError::DiskFull { .. } => ErrorCode::DiskFull,
-        _ => ErrorCode::Internal,
-    };
-    RequestError::new(code, format!("the coordinator cannot write its log: {e}"))
 }

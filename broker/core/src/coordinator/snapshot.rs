@@ -34,20 +34,21 @@ impl<M: StateMachine> Snapshots<M> {
         self.in_progress.is_some()
     }
 
-    /// Writes the next part of a snapshot if one is due or in progress. After an error the coordinator must stop.
+    /// Whether [`Self::step`] has something to write.
+    pub(super) fn is_due(&self, machine: &M) -> bool {
+        self.in_progress.is_some()
+            || (self.log_bytes >= MIN_LOG_BYTES
+                && machine.snapshot_size().is_some_and(|size| self.log_bytes >= 4 * size))
+    }
+
+    /// Writes the next part of a snapshot. No entry may be in flight. After an error the coordinator must stop.
     pub(super) async fn step(
         &mut self,
         machine: &mut M,
         log: &Arc<PartitionLog>,
         now_ms: i64,
     ) -> Result<(), String> {
-        let due = self.log_bytes >= MIN_LOG_BYTES
-            && machine.snapshot_size().is_some_and(|size| self.log_bytes >= 4 * size);
-        let mut progress = match self.in_progress.take() {
-            Some(progress) => progress,
-            None if due => Progress { first: None, after: None, bytes: 0 },
-            None => return Ok(()),
-        };
+        let mut progress = self.in_progress.take().unwrap_or(Progress { first: None, after: None, bytes: 0 });
         let (pieces, next) = machine.snapshot_part(progress.after.as_ref(), PART_BYTES);
         for piece in pieces {
             let batches = piece.encode(now_ms)?;

@@ -60,6 +60,9 @@ impl Effects for Changes {
 
     /// One record for each entry, so that the end of the log is the number of writes.
     fn encode(&self, _: i64) -> Result<Vec<Batch>, String> {
+        if self.0.contains(&"invalid") {
+            return Err("invalid".to_owned());
+        }
         Ok(if self.0.is_empty() { Vec::new() } else { vec![batch(&["changes"], None)] })
     }
 
@@ -233,12 +236,14 @@ async fn the_runner_answers_a_poll_before_the_write_of_queued_operations() {
     cluster.hold_adds(true);
     // The runtime has one thread, so both are queued before the runner continues.
     supply(&handle, 1);
-    let polled = timeout(STUCK, handle.poll((), |stock: &Stock| Some(stock.0))).await;
-    assert_eq!(polled, Ok(Ok(0)));
+    let mut watch = handle.watch((), |stock: &Stock| Some(stock.0)).unwrap();
+    assert_eq!(timeout(STUCK, watch.recv()).await, Ok(Some(0)));
+    assert!(timeout(STUCK, watch.recv()).await.is_err(), "the supply is not durable yet");
     assert_eq!(log.high_watermark(), Offset(0));
 
     cluster.hold_adds(false);
     assert_eq!(handle.query(Deadline::NONE, |stock: &Stock| stock.0).await, Ok(1));
+    assert_eq!(watch.try_recv(), Ok(1));
     assert_eq!(log.high_watermark(), Offset(1));
 }
 
@@ -261,4 +266,67 @@ async fn an_idle_coordinator_ticks_once_a_second_and_responds_at_once() {
     }
     supply(&handle, 1);
     assert!((9..=11).contains(&ticks_in(1_000).await));
+}
+
+/// Queues an operation, and lets the runner apply it. Its response is the number of items before it.
+async fn operate(
+    handle: &Handle<Stock>,
+    changes: &'static [&'static str],
+) -> tokio::task::JoinHandle<Result<u32, ErrorCode>> {
+    let handle = handle.clone();
+    let operation = move |stock: &mut Stock, _: Now| {
+        let before = stock.0;
+        stock.0 += u32::from(!changes.is_empty());
+        (Changes(changes.to_vec()), before)
+    };
+    let response =
+        tokio::spawn(async move { handle.apply(Deadline::NONE, operation).await.map_err(|e| e.code()) });
+    settle().await;
+    response
+}
+
+#[tokio::test(start_paused = true)]
+async fn sixteen_entries_are_in_flight_and_a_read_waits_for_those_before_it() {
+    let cluster = Cluster::new();
+    let (handle, log) = start_runner(&cluster).await;
+    cluster.hold_adds(true);
+    let mut writes = vec![operate(&handle, &["supply"]).await];
+    let read = operate(&handle, &[]).await;
+    for _ in 1..20 {
+        writes.push(operate(&handle, &["supply"]).await);
+    }
+    assert!(!read.is_finished() && !writes.iter().any(tokio::task::JoinHandle::is_finished));
+
+    cluster.hold_adds(false);
+    assert_eq!(read.await.unwrap(), Ok(1));
+    for (before, write) in (0..).zip(writes) {
+        assert_eq!(write.await.unwrap(), Ok(before));
+    }
+    assert_eq!(log.high_watermark(), Offset(17), "the last four share an entry");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_entry_stops_the_coordinator_after_the_earlier_ones_and_nothing_follows_it() {
+    let cluster = Cluster::new();
+    let (handle, log) = start_runner(&cluster).await;
+    cluster.hold_adds(true);
+    let earlier = operate(&handle, &["supply"]).await;
+    let refused = operate(&handle, &["invalid"]).await;
+    let later = operate(&handle, &["supply"]).await;
+    assert!(handle.stopped().now_or_never().is_none(), "a reload would miss the entry in flight");
+
+    cluster.hold_adds(false);
+    assert_eq!((earlier.await.unwrap(), refused.await.unwrap()), (Ok(0), Err(ErrorCode::Internal)));
+    assert!(later.await.unwrap().is_err());
+    assert_eq!(log.high_watermark(), Offset(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_fails_with_the_entry_that_it_has_seen() {
+    let cluster = Cluster::new();
+    let (handle, log) = start_runner(&cluster).await;
+    cluster.hold_adds(true);
+    let (write, read) = (operate(&handle, &["supply"]).await, operate(&handle, &[]).await);
+    log.abandon();
+    assert!(write.await.unwrap().is_err() && read.await.unwrap().is_err());
 }

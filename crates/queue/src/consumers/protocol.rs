@@ -123,6 +123,25 @@ pub struct Poll {
     pub(super) recalls: u64,
 }
 
+impl Poll {
+    /// The session of the link's broker.
+    #[must_use]
+    pub fn session(&self) -> SessionId {
+        self.session
+    }
+
+    /// Turns it into the poll that the link sends after it has accepted `leases`.
+    pub fn advance(&mut self, leases: &[Granted]) {
+        leases.iter().for_each(|granted| self.received.advance(&granted.lease));
+    }
+
+    /// Whether a response to this poll is also a slow response to `other`, at the same coordinator.
+    #[must_use]
+    pub fn has_position_of(&self, other: &Self) -> bool {
+        (self.session, self.recalls, &self.received) == (other.session, other.recalls, &other.received)
+    }
+}
+
 /// The response to a [`Poll`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Polled {

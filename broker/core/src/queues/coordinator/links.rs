@@ -25,9 +25,7 @@ use crate::{
 
 /// How long a poll waits. Each one keeps the queue's feeds running for longer than that.
 const POLL_WAIT: Duration = Duration::from_secs(10);
-/// The most messages in the response to a poll.
-const POLL_MESSAGES: usize = 2_048;
-/// It takes no further message once it has this many bytes.
+/// The response to a poll takes no further message once it has this many bytes.
 const POLL_BYTES: usize = 2 << 20;
 
 /// A record that shares no buffer with its batch, which a slow client would otherwise keep in memory.
@@ -121,16 +119,8 @@ impl Coordinator {
     ) -> Result<Leased, RequestError> {
         let (activity, mut queue) = self.linked_queue(ctx, (name, id)).await?;
         self.follow(&activity, &queue);
-        let polled_name = name.clone();
-        let polled = activity.handle.poll(name.clone(), move |machine| {
-            let state = machine
-                .store
-                .queue(&polled_name)
-                .filter(|_| !machine.store.belongs_to_another(&polled_name, id));
-            // The update finds out that the queue was deleted.
-            state.map_or(Some(Polled::NeedsUpdate), |state| state.poll(&poll, POLL_MESSAGES))
-        });
-        let Ok(polled) = ctx.deadline.at_most(POLL_WAIT).bound(polled).await else {
+        let mut watch = activity.link_watches.take(&activity, &poll)?;
+        let Ok(polled) = ctx.deadline.at_most(POLL_WAIT).bound(watch.next()).await else {
             return Ok(Leased::default());
         };
         let Polled::Leases(leases) = polled? else {
@@ -139,6 +129,7 @@ impl Coordinator {
         if leases.iter().any(|granted| queue.topic(granted.lease.partition.topic).is_none()) {
             queue = self.machines.definition_for(&activity)?;
         }
+        activity.link_watches.keep(watch, &leases);
         let (mut messages, mut bytes) = (Vec::with_capacity(leases.len()), 0);
         for granted in leases {
             let message = match self.leased_record(ctx, &activity, &queue, granted).await {

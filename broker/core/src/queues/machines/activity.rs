@@ -16,6 +16,7 @@ use super::{
     Machines,
     feeds::Feeds,
     machine::{Changes, Opening, QueueMachine, queue_time},
+    polls::LinkWatches,
     waiting::WaitingReceives,
     withheld::Withheld,
 };
@@ -46,6 +47,7 @@ pub(in crate::queues) struct Activity {
     pub(in crate::queues) handle: Handle<QueueMachine>,
     pub(in crate::queues) storage: Storage,
     pub(in crate::queues) feeds: Mutex<Feeds>,
+    pub(in crate::queues) link_watches: LinkWatches,
     pub(in crate::queues) withheld: Mutex<Withheld>,
     /// Only the holder fetches bodies, because others probably need the same records.
     pub(in crate::queues) reading: tokio::sync::Mutex<()>,
@@ -240,6 +242,7 @@ impl Machines {
             _memory: self.node.pools().objects.count(None, storage.hosted().map_or(ACTIVITY_BYTES, |_| 0)),
             storage,
             feeds: Mutex::default(),
+            link_watches: LinkWatches::default(),
             withheld: Mutex::default(),
             reading: tokio::sync::Mutex::default(),
             mover: Arc::default(),

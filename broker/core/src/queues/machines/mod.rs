@@ -5,6 +5,7 @@ pub(crate) mod backup;
 mod ends;
 pub(super) mod feeds;
 pub(super) mod machine;
+mod polls;
 mod reports;
 mod run;
 mod sessions;
