@@ -6,6 +6,7 @@ use clap::{Parser, ValueEnum};
 use tidemill_runtime::MirrorRules;
 use tidemill_sim_cluster::{
     plan::Plan,
+    round_trips,
     run::{Outcome, run},
     trace::Trace,
     two_clusters,
@@ -34,6 +35,9 @@ pub(crate) struct Args {
     /// Run the mirror scenario
     #[arg(long, conflicts_with_all = ["mixed", "sabotage"])]
     pub(crate) mirror: bool,
+    /// Count the round trips to the bookies that a write and a delivery take
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "sabotage", "calm"])]
+    round_trips: bool,
     /// Turn a rule off: the run has to fail
     #[arg(long, value_enum, requires = "mirror")]
     without: Option<Rule>,
@@ -66,18 +70,22 @@ impl Args {
         }
     }
 
-    /// The scenario as a result names it, and the flag that selects it.
+    /// The scenario as a result names it, and the command that runs it.
     pub(crate) fn scenario(&self) -> (&'static str, &'static str) {
         match (self.mixed, self.mirror) {
-            (true, _) => ("mixed ", " --mixed"),
-            (_, true) => ("mirror ", " --mirror"),
-            _ => ("", ""),
+            (true, _) => ("mixed ", "cargo xtask sim --mixed"),
+            (_, true) => ("mirror ", "cargo xtask sim --mirror"),
+            _ if self.round_trips => ("round trip ", "sim-cluster --round-trips"),
+            _ => ("", "cargo xtask sim"),
         }
     }
 
     pub(crate) fn run(&self, trace: &Trace) -> anyhow::Result<Outcome> {
         if self.mirror {
             return two_clusters::run(self.seed, !self.calm, trace);
+        }
+        if self.round_trips {
+            return round_trips::run(self.seed, trace);
         }
         let plan = self.plan();
         trace.line(format_args!("plan: {plan:?}"));

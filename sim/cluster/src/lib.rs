@@ -11,6 +11,7 @@ pub mod lines;
 pub mod links;
 pub mod load;
 pub mod plan;
+pub mod round_trips;
 pub mod run;
 mod scenes;
 pub mod schedule;

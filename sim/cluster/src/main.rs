@@ -36,7 +36,7 @@ fn main() -> ExitCode {
         eprintln!("error: the trace was not written: {e}");
         return ExitCode::from(2);
     }
-    let (seed, (kind, flag)) = (args.seed, args.scenario());
+    let (seed, (kind, command)) = (args.seed, args.scenario());
     match outcome {
         Ok(o) => {
             println!(
@@ -48,7 +48,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(e) => {
-            println!("{kind}seed {seed}: FAILED: {e:#}; again with: cargo xtask sim{flag} --seed {seed}");
+            println!("{kind}seed {seed}: FAILED: {e:#}; again with: {command} --seed {seed}");
             ExitCode::FAILURE
         }
     }

@@ -63,3 +63,10 @@ fn mirrored_batches_in_the_producer_state_swallow_a_new_producers_records() {
 fn a_mirror_that_skips_deleted_records_silently_is_caught() {
     fails_without("losses-are-counted", "has skipped 2 offsets, and counted 0");
 }
+
+/// The scenario fails above a median of 1.2 round trips for a `Publish`, or 2.2 for a delivery.
+#[test]
+fn a_publish_takes_one_round_trip_and_a_delivery_two() {
+    let (ok, said) = run(&["--round-trips", "--seed", "1"]);
+    assert!(ok, "{said}");
+}

@@ -13,6 +13,7 @@ mod read;
 pub mod record;
 pub(crate) mod restore;
 pub(crate) mod rotation;
+pub(crate) mod round_trips;
 pub mod topic;
 pub(crate) mod transactions;
 
