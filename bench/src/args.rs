@@ -7,7 +7,8 @@ use clap::{Parser, ValueEnum};
 use crate::page::Section;
 
 /// Flags that choose other work than that of the performance page.
-const NOT_FOR_THE_PAGE: [&str; 11] = [
+const NOT_FOR_THE_PAGE: [&str; 12] = [
+    "baseline",
     "peers",
     "only",
     "skip",
@@ -43,7 +44,7 @@ pub(crate) enum PeerName {
 #[command(name = "cargo xtask bench")]
 #[expect(clippy::struct_excessive_bools, reason = "flags")]
 pub(crate) struct Args {
-    /// Measure every figure of docs/performance.md, and write its tables to page.md. It takes about an hour.
+    /// Measure every figure of docs/performance.md, and write its tables to page.md. It takes over two hours.
     #[arg(long, conflicts_with_all = NOT_FOR_THE_PAGE)]
     page: bool,
     /// Like --page, but only these sections, separated by commas.
@@ -52,6 +53,17 @@ pub(crate) struct Args {
     /// Like --page, but skip the sections that already succeeded with the same build, machine and timing.
     #[arg(long = "continue", conflicts_with_all = NOT_FOR_THE_PAGE)]
     pub(crate) continues: bool,
+    /// Measure only this section and save it. The benchmark passes this to itself in a new network namespace.
+    #[arg(long, value_enum, hide = true)]
+    pub(crate) isolated: Option<Section>,
+    /// Compare --binary with this other tidemill binary. --only and --skip choose among `live`, `wide`, `full speed`, `large batches`,
+    /// `1 KiB batches` and `256 KiB batches`.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["peers", "profile", "scaling", "queues", "amqp", "transactions", "kafka_tools", "security", "mirror"])]
+    pub(crate) baseline: Option<PathBuf>,
+    /// Records of a replay with default settings. They are written at 10,000 a second, and twice as many at full speed. Otherwise 3 million,
+    /// with --quick 50,000.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(50_000..=100_000_000))]
+    replay_records: Option<u64>,
     /// Systems to compare with, separated by commas; none: Tidemill alone.
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(crate) peers: Vec<PeerName>,
@@ -149,14 +161,18 @@ impl Args {
 
     /// Measured time of a piece of work.
     pub(crate) fn time(&self) -> Duration {
-        let full = if self.is_page() { 5 } else { 12 };
+        let full = if self.is_page() || self.baseline.is_some() { 5 } else { 12 };
         Duration::from_secs(self.seconds.unwrap_or(if self.quick { 6 } else { full }))
     }
 
     /// Length of the load that comes first.
     pub(crate) fn run_in(&self) -> Duration {
-        let full = if self.is_page() { 120 } else { 150 };
+        let full = if self.is_page() || self.baseline.is_some() { 120 } else { 150 };
         Duration::from_secs(self.run_in.unwrap_or(if self.quick { 30 } else { full }))
+    }
+
+    pub(crate) fn replay_records(&self) -> u64 {
+        self.replay_records.unwrap_or(if self.quick { 50_000 } else { 3_000_000 })
     }
 
     /// Whether work of this name is done.

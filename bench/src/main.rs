@@ -15,6 +15,7 @@ mod job;
 mod kafka_tools;
 mod limits;
 mod mirror;
+mod network;
 mod outcome;
 mod page;
 mod piece;
@@ -37,17 +38,18 @@ use clap::Parser;
 
 fn main() -> ExitCode {
     let args = args::Args::parse();
-    let result = match () {
-        () if args.is_page() => page::run(&args),
-        () if args.profile => profile::run(&args),
-        () if args.scaling => scaling::run(&args),
-        () if args.queues => queues::run(&args),
-        () if args.amqp => amqp::run(&args),
-        () if args.mirror => mirror::run(&args),
-        () if args.security => security::run(&args),
-        () if args.kafka_tools => kafka_tools::run(&args),
-        () if args.transactions => transactions::run(&args),
-        () => run::run(&args),
+    let result = match args.baseline.as_deref() {
+        Some(baseline) => page::builds::run(&args, baseline),
+        None if args.is_page() => page::run(&args),
+        None if args.profile => profile::run(&args),
+        None if args.scaling => scaling::run(&args),
+        None if args.queues => queues::run(&args),
+        None if args.amqp => amqp::run(&args),
+        None if args.mirror => mirror::run(&args),
+        None if args.security => security::run(&args),
+        None if args.kafka_tools => kafka_tools::run(&args),
+        None if args.transactions => transactions::run(&args),
+        None => run::run(&args),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -6,10 +6,11 @@ use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
+    sync::atomic::{AtomicU16, Ordering},
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{outcome::as_f64, work::Blow};
@@ -189,9 +190,25 @@ pub(crate) fn ports(n: usize) -> anyhow::Result<Vec<u16>> {
     Ok(held?.iter().map(|l| l.local_addr().map(|a| a.port())).collect::<std::io::Result<_>>()?)
 }
 
+/// Free ports for servers that restart. They are below the ephemeral range, so that no connection takes one meanwhile, and none is returned twice.
+pub(crate) fn lasting_ports(n: usize) -> anyhow::Result<Vec<u16>> {
+    static NEXT: AtomicU16 = AtomicU16::new(24_000);
+    let candidates =
+        std::iter::repeat_with(|| NEXT.fetch_add(1, Ordering::Relaxed)).take_while(|port| *port < 32_000);
+    let free: Vec<u16> =
+        candidates.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).take(n).collect();
+    ensure!(free.len() == n, "fewer than {n} ports from 24000 to 31999 are free");
+    Ok(free)
+}
+
 /// Status and body of a page.
 pub(crate) fn get(port: u16, path: &str) -> anyhow::Result<(u16, String)> {
-    let mut to = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    get_at((Ipv4Addr::LOCALHOST, port).into(), path)
+}
+
+/// The same from any host.
+pub(crate) fn get_at(at: SocketAddr, path: &str) -> anyhow::Result<(u16, String)> {
+    let mut to = TcpStream::connect(at)?;
     to.set_read_timeout(Some(Duration::from_secs(10)))?;
     write!(to, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
     let answer = std::io::read_to_string(to)?;
@@ -202,7 +219,12 @@ pub(crate) fn get(port: u16, path: &str) -> anyhow::Result<(u16, String)> {
 
 /// Waits until something listens.
 pub(crate) fn wait_for(port: u16, servers: &mut [Server], limit: Duration) -> anyhow::Result<()> {
-    let (end, at) = (Instant::now() + limit, SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+    wait_at((Ipv4Addr::LOCALHOST, port).into(), servers, limit)
+}
+
+/// The same on any host.
+pub(crate) fn wait_at(at: SocketAddr, servers: &mut [Server], limit: Duration) -> anyhow::Result<()> {
+    let end = Instant::now() + limit;
     while TcpStream::connect_timeout(&at, LOOK).is_err() {
         for s in &mut *servers {
             s.check()?;

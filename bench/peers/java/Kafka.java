@@ -5,6 +5,7 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
 import java.util.Properties;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.admin.Admin;
@@ -117,6 +118,15 @@ final class Kafka implements Peer {
         });
         reader.setDaemon(true);
         reader.start();
+    }
+
+    @Override
+    public String run(String mode, BooleanSupplier stopped) throws Exception {
+        return switch (mode) {
+            case "keyed" -> new KafkaDefaults(address, topic, settings, stopped).write();
+            case "replay" -> new KafkaDefaults(address, topic, settings, stopped).replay();
+            default -> Peer.super.run(mode, stopped);
+        };
     }
 
     @Override

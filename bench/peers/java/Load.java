@@ -26,7 +26,7 @@ final class Load {
             case "e2e" -> endToEnd();
             case "consume" -> consume();
             case "cycle" -> cycle();
-            default -> throw new IllegalArgumentException(mode + ": not a mode");
+            default -> ownLoad(mode);
         };
     }
 
@@ -38,6 +38,12 @@ final class Load {
         Peer p = (Peer) Class.forName(name).getDeclaredConstructor().newInstance();
         p.connect(address, topic, settings);
         return p;
+    }
+
+    private String ownLoad(String mode) throws Exception {
+        try (Peer p = connected()) {
+            return p.run(mode, () -> stopped);
+        }
     }
 
     private String create() throws Exception {
@@ -74,7 +80,7 @@ final class Load {
     private String produce() throws Exception {
         try (Peer p = connected()) {
             p.openWriter();
-            Sender sender = new Sender(p, settings);
+            Sender sender = new Sender(p::write, settings);
             sender.run(() -> stopped);
             return sender.report(sender.acks);
         }
@@ -89,7 +95,7 @@ final class Load {
                 if (due >= measured.join()) received.record(due, System.nanoTime());
             });
             writer.openWriter();
-            Sender sender = new Sender(writer, settings);
+            Sender sender = new Sender(writer::write, settings);
             received.begin(sender.measured);
             measured.complete(sender.measured);
             sender.run(() -> stopped);

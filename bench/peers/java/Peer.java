@@ -1,4 +1,5 @@
 import java.nio.ByteBuffer;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /** What a system has to offer to be measured by {@link Load}. One class per system. */
@@ -22,6 +23,11 @@ interface Peer extends AutoCloseable {
 
     /** Delivers every record, of the whole topic or only those to come, on any thread; returns once it is subscribed. */
     void read(boolean fromStart, Consumer<ByteBuffer> each) throws Exception;
+
+    /** Runs a load that only this system has, and returns its result as JSON. */
+    default String run(String mode, BooleanSupplier stopped) throws Exception {
+        throw new IllegalArgumentException(mode + ": not a mode");
+    }
 
     @Override
     void close();

@@ -7,6 +7,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 
 /**
  * Writes at a rate, or as fast as it goes. Latencies count from when a record was due, so that a stall shows in all records that were due
@@ -23,13 +24,18 @@ final class Sender {
         new Random(7).nextBytes(POOL);
     }
 
+    /** See {@link Peer#write}. */
+    interface Writer {
+        void write(byte[] value, Consumer<Throwable> done) throws Exception;
+    }
+
     private record Retry(byte[] value, long due, long at) {}
 
     final Latencies acks = new Latencies();
     /** What is due from here on is measured. */
     final long measured;
     private final long begin = System.nanoTime();
-    private final Peer peer;
+    private final Writer peer;
     private final Settings settings;
     /** Null where the client has a bound of its own. */
     private final Semaphore room;
@@ -45,7 +51,7 @@ final class Sender {
     private long windowRecords, windowNanos;
     private volatile Throwable firstFailure;
 
-    Sender(Peer peer, Settings settings) {
+    Sender(Writer peer, Settings settings) {
         this.peer = peer;
         this.settings = settings;
         int bound = settings.size("inFlightRecords", 0);
@@ -57,12 +63,12 @@ final class Sender {
 
     /** Returns when all is acknowledged; throws when something never is. */
     void run(BooleanSupplier stopped) throws Exception {
-        long end = measured + settings.number("ms", 10_000) * 1_000_000, sent = 0;
+        long end = measured + settings.number("ms", 10_000) * 1_000_000, sent = 0, limit = settings.number("limit", Long.MAX_VALUE);
         int bytes = settings.size("bytes", 100);
         byte[][] values = new byte[POOL.length / bytes][bytes];
         for (int i = 0; i < values.length; i++) System.arraycopy(POOL, i * bytes, values[i], 0, bytes);
         long ackedBefore = -1, windowBegin = 0;
-        for (long now; (now = System.nanoTime()) < end && !stopped.getAsBoolean(); ) {
+        for (long now; (now = System.nanoTime()) < end && sent < limit && !stopped.getAsBoolean(); ) {
             if (ackedBefore < 0 && now >= measured) {
                 ackedBefore = acked.get();
                 windowBegin = now;
@@ -89,6 +95,13 @@ final class Sender {
             retry(System.nanoTime());
         }
         lastAck = System.nanoTime();
+    }
+
+    /** Throws unless {@code limit} records were acknowledged, each at its first attempt. */
+    void requireAll() throws Exception {
+        if (firstFailure != null) throw new Exception("a send failed", firstFailure);
+        long limit = settings.number("limit", 0);
+        if (acked.get() != limit) throw new Exception("only %d of %d records were sent in time".formatted(acked.get(), limit));
     }
 
     private void retry(long now) {

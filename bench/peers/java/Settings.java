@@ -1,3 +1,4 @@
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.Map;
 
@@ -16,6 +17,11 @@ final class Settings {
     long number(String name, long otherwise) {
         String value = values.get(name);
         return value == null ? otherwise : Long.parseLong(value);
+    }
+
+    /** A list that is separated by commas. */
+    long[] numbers(String name) {
+        return Arrays.stream(values.get(name).split(",")).mapToLong(Long::parseLong).toArray();
     }
 
     int size(String name, long otherwise) {

@@ -177,7 +177,8 @@ async fn planned(args: &Args) -> anyhow::Result<String> {
     Ok(timed_row("Planned promotion after clients stop; nothing lost or repeated", 15, took))
 }
 
-async fn many_topics(args: &Args) -> anyhow::Result<String> {
+/// A source and a target that has copied 1,000 topics with one record each, and has closed their ledgers.
+pub(crate) async fn idle_topics(args: &Args) -> anyhow::Result<(Site, Site)> {
     let Pair { source, target, .. } = Pair::start(args, Owners::Usual, Duration::ZERO).await?;
     let producer = source.client.producer(ProducerConfig::default()).await?;
     for index in 0..MANY_TOPICS {
@@ -193,7 +194,11 @@ async fn many_topics(args: &Args) -> anyhow::Result<String> {
     };
     target.wait_for("the copies", &copied).await?;
     sleep(BUSY.max(IDLE_CLOSE) + IDLE_CLOSE).await;
+    Ok((source, target))
+}
 
+async fn many_topics(args: &Args) -> anyhow::Result<String> {
+    let (source, target) = idle_topics(args).await?;
     let entries = || target.system.metric("bookie-", "tidemill_bookie_entries_total");
     let cpu = |site: &Site| process::cost(&site.running.servers).cpu_seconds;
     let (entries_before, before, time) = (entries()?, [&target, &source].map(cpu), 2 * args.time());
@@ -206,6 +211,6 @@ async fn many_topics(args: &Args) -> anyhow::Result<String> {
     let idle =
         row("1,000 idle partitions", "2% of a core; no writes", &measured, own <= 2.0 && written < 1.0);
 
-    drop((producer, source));
+    drop(source);
     Ok(idle + &timed_row("Forced promotion of 1,000 topics", 5, target.promote(true).await?))
 }

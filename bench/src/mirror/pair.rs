@@ -26,9 +26,9 @@ const MIRROR: &str = "bench";
 /// Closing an idle ledger writes to it once. By default that would take 10 minutes.
 pub(super) const IDLE_CLOSE: Duration = Duration::from_secs(10);
 
-pub(super) struct Site {
-    pub(super) system: Tidemill,
-    pub(super) running: Running,
+pub(crate) struct Site {
+    pub(crate) system: Tidemill,
+    pub(crate) running: Running,
     pub(super) client: Client,
 }
 

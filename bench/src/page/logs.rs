@@ -38,7 +38,7 @@ pub(super) const FAILOVER: &str = "Each case starts a new cluster with default t
 const RUST_CLIENT: &str = "Tidemill, Rust client";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Case {
+pub(super) enum Case {
     EndToEnd,
     Acknowledge,
     Commit,
@@ -137,7 +137,7 @@ pub(super) fn pulsar(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
 
 /// Starts and warms each system once. They take turns at each case, so that a slow minute affects all of them, and the others are idle
 /// meanwhile. Each group of cases starts without topics, which limits the disk space.
-fn compare(
+pub(super) fn compare(
     args: &Args,
     sheet: &mut Sheet,
     systems: &[(&str, &dyn System)],

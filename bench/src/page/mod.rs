@@ -1,11 +1,16 @@
 //! `cargo xtask bench --page`: every figure of `docs/performance.md`, from one build on one machine.
 
 mod alone;
+pub(crate) mod builds;
+mod defaults;
+mod delayed;
+mod idle;
+mod keyed;
 mod logs;
 mod queues;
 mod sheet;
 
-use std::{fs, time::Instant};
+use std::{fs, path::Path, time::Instant};
 
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
@@ -13,9 +18,11 @@ use clap::ValueEnum;
 use self::sheet::Sheet;
 use crate::{
     args::Args,
-    files, process,
+    files,
+    network::{self, Host},
+    process,
     report::Results,
-    system::{System, Tidemill},
+    system::{self, System, Tidemill},
 };
 
 /// The column of Tidemill's figures.
@@ -24,6 +31,10 @@ const OURS: &str = "Tidemill";
 /// A table of the page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Section {
+    /// Keyed writes, replays and wide consumers beside Kafka, with the client's default settings.
+    Defaults,
+    /// Some of those loads with 1 ms of delay between hosts. Needs root.
+    Network,
     /// Writes, reads, latency and transactions beside Kafka.
     Kafka,
     /// Writes and reads with TLS beside Kafka.
@@ -34,6 +45,12 @@ pub(crate) enum Section {
     Queues,
     /// The Messages service beside an empty gRPC call.
     Messages,
+    /// Round trips to the bookies for a queue's delivery and for `Publish`. Needs root.
+    RoundTrips,
+    /// Latency at a million records per second on one broker.
+    Paced,
+    /// CPU use of an empty cluster, of idle queues and of idle mirrored partitions.
+    Idle,
     /// Keyed writes over 20,000 partitions.
     Partitions,
     /// Uploads to MinIO and reads from it. Needs `minio` on the path.
@@ -50,16 +67,45 @@ impl Section {
     /// Its name, what its table needs to be understood, and its work.
     fn parts(self) -> (&'static str, &'static str, Measure) {
         match self {
+            Self::Defaults => ("defaults", defaults::METHOD, defaults::measure),
+            Self::Network => ("network", delayed::NETWORK, delayed::network),
             Self::Kafka => ("kafka", logs::KAFKA, logs::kafka),
             Self::Tls => ("tls", logs::TLS, logs::tls),
             Self::Failover => ("failover", logs::FAILOVER, logs::failover),
             Self::Queues => ("queues", queues::METHOD, queues::measure),
             Self::Messages => ("messages", alone::MESSAGES, alone::messages),
+            Self::RoundTrips => ("round-trips", delayed::ROUND_TRIPS, delayed::round_trips),
+            Self::Paced => ("paced", alone::PACED, alone::paced),
+            Self::Idle => ("idle", idle::METHOD, idle::measure),
             Self::Partitions => ("partitions", alone::PARTITIONS, alone::partitions),
             Self::Offload => ("offload", alone::OFFLOAD, alone::offload),
             Self::Mirror => ("mirror", alone::MIRROR, alone::mirror),
             Self::Pulsar => ("pulsar", logs::PULSAR, logs::pulsar),
         }
+    }
+
+    /// Measures it in this process.
+    fn measure(self, args: &Args, setup: &str) -> Sheet {
+        let mut sheet = Sheet::new(setup);
+        if let Err(error) = files::emptied(&args.data).and_then(|()| self.parts().2(args, &mut sheet)) {
+            sheet.fail(format!("{error:#}"));
+        }
+        sheet
+    }
+
+    /// Measures it in a process with a network namespace of its own, which saves the sheet in `dir`.
+    fn measure_isolated(self, args: &Args, setup: &str, dir: &Path) -> Sheet {
+        let name = self.parts().0;
+        // Packages cannot be fetched from inside.
+        let fetch = || system::kafka_on(args, [Host::LOOPBACK; 3])?.fetch();
+        let fetched = if self == Self::Network { fetch() } else { Ok(()) };
+        let saved =
+            fetched.and_then(|()| network::run_isolated(name)).and_then(|()| Sheet::load(dir, name, setup));
+        saved.and_then(|sheet| sheet.context("no results were saved")).unwrap_or_else(|error| {
+            let mut sheet = Sheet::new(setup);
+            sheet.fail(format!("{error:#}"));
+            sheet
+        })
     }
 }
 
@@ -67,18 +113,23 @@ impl Section {
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let (setup, dir, page) = (setup(args)?, args.out.join("page"), args.out.join("page.md"));
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    if let Some(section) = args.isolated {
+        return section.measure(args, &setup).save(&dir, section.parts().0);
+    }
     let sections = if args.section.is_empty() { Section::value_variants() } else { args.section.as_slice() };
     let mut failed = Vec::new();
-    for (name, _, measure) in sections.iter().map(|section| section.parts()) {
+    for section in sections {
+        let name = section.parts().0;
         if args.continues && Sheet::load(&dir, name, &setup)?.is_some_and(|old| old.failures.is_empty()) {
             println!("{name}: already measured");
             continue;
         }
         println!("{name}:");
-        let (mut sheet, begin) = (Sheet::new(&setup), Instant::now());
-        if let Err(error) = files::emptied(&args.data).and_then(|()| measure(args, &mut sheet)) {
-            sheet.fail(format!("{error:#}"));
-        }
+        let begin = Instant::now();
+        let sheet = match section {
+            Section::Network | Section::RoundTrips => section.measure_isolated(args, &setup, &dir),
+            _ => section.measure(args, &setup),
+        };
         sheet.save(&dir, name)?;
         println!("{name}: took {} s\n\n{}", begin.elapsed().as_secs(), sheet.table());
         if !sheet.failures.is_empty() {
@@ -108,7 +159,7 @@ fn setup(args: &Args) -> anyhow::Result<String> {
     let (version, bytes) = (process::done(version)?, fs::metadata(&args.binary)?.len());
     Ok(format!(
         "- Build: {}, a binary of {bytes} bytes.\n\
-         - Machine: {}. Clients and servers share it, and communicate over loopback.\n\
+         - Machine: {}. Clients and servers share it, and communicate over loopback unless a section says otherwise.\n\
          - Method: each cell is the median of {} rounds, with the lowest and the highest in parentheses. Systems take turns within \
          a round, and a ratio is taken within each round. A load is measured for {} s after a warm-up, unless its section says \
          otherwise. Java servers get {} s of load first.{}",

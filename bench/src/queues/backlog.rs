@@ -89,11 +89,9 @@ async fn indexed(queues: &Queues, count: u64) -> anyhow::Result<()> {
     }
 }
 
-async fn idle(args: &Args, count: u64) -> anyhow::Result<String> {
-    let ours = Tidemill::new(args)?;
-    let running = ours.start(Owners::Usual)?;
-    let (queues, broker) = (native::connect(&running.address).await?, ours.pid("broker-0")?);
-    let before = process::memory(broker);
+/// Creates empty queues, and makes the broker load them.
+pub(crate) async fn create_idle(address: &str, count: u64) -> anyhow::Result<()> {
+    let queues = native::connect(address).await?;
     let mut creators = JoinSet::new();
     for creator in 0..CREATORS {
         let queues = queues.clone();
@@ -107,7 +105,15 @@ async fn idle(args: &Args, count: u64) -> anyhow::Result<String> {
             anyhow::Ok(())
         });
     }
-    creators.join_all().await.into_iter().collect::<anyhow::Result<()>>()?;
+    creators.join_all().await.into_iter().collect()
+}
+
+async fn idle(args: &Args, count: u64) -> anyhow::Result<String> {
+    let ours = Tidemill::new(args)?;
+    let running = ours.start(Owners::Usual)?;
+    let broker = ours.pid("broker-0")?;
+    let before = process::memory(broker);
+    create_idle(&running.address, count).await?;
     tokio::time::sleep(args.time()).await;
     let settled = process::cost(&running.servers).written_bytes;
     tokio::time::sleep(args.time()).await;

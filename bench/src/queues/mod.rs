@@ -9,6 +9,7 @@ use std::{fs, time::Duration};
 use anyhow::ensure;
 use tokio::runtime::Runtime;
 
+pub(crate) use self::backlog::create_idle;
 use crate::{
     args::{Args, PeerName},
     files,

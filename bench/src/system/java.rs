@@ -39,6 +39,8 @@ pub(super) fn prepare(place: &Place, pom: &str, peer: &str) -> anyhow::Result<()
     fs::create_dir_all(&classes)?;
     let mut javac = Command::new("javac");
     javac.args(["-nowarn", "-d"]).arg(&classes).arg("-cp").arg(all_of(&jars));
+    // For the classes that only one peer uses.
+    javac.args(["-Xprefer:source", "-sourcepath"]).arg(place.clients.join("java"));
     for file in ["Peer", "Settings", "Latencies", "Sender", "Load", "Main", peer] {
         javac.arg(place.clients.join("java").join(format!("{file}.java")));
     }

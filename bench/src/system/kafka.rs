@@ -4,13 +4,16 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
-    time::Duration,
+    time::{Duration, Instant},
 };
+
+use anyhow::ensure;
 
 use super::{Owners, Place, Running, System, java};
 use crate::{
     files,
-    job::Job,
+    job::{Job, PATIENCE},
+    network::Host,
     process::{self, Server},
     transactions::TransactionLoad,
     work::Work,
@@ -25,6 +28,7 @@ pub(super) struct Kafka {
     flush: bool,
     /// With TLS on every listener: the folder with `ca.crt` and `keystore.pem`.
     certificate: Option<PathBuf>,
+    hosts: [Host; 3],
 }
 
 /// The settings that make Kafka and its clients trust a CA.
@@ -34,7 +38,11 @@ pub(super) fn trusting(ca: &Path) -> String {
 
 impl Kafka {
     pub(super) fn new(place: Place, flush: bool) -> Self {
-        Self { place, flush, certificate: None }
+        Self { place, flush, certificate: None, hosts: [Host::LOOPBACK; 3] }
+    }
+
+    pub(super) fn on(self, hosts: [Host; 3]) -> Self {
+        Self { hosts, ..self }
     }
 
     pub(super) fn with_tls(self, certificate: &Path) -> Self {
@@ -56,8 +64,20 @@ impl Kafka {
         Ok(("SSL", server))
     }
 
-    fn java(&self, heap: &str) -> Command {
-        let mut java = Command::new("java");
+    /// Whether a node still has the folder of a deleted partition.
+    fn is_deleting(&self) -> anyhow::Result<bool> {
+        for id in 1..=3 {
+            for entry in fs::read_dir(self.place.data.join(format!("{id}/log")))? {
+                if entry?.file_name().to_string_lossy().ends_with("-delete") {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    fn java(&self, host: Host, heap: &str) -> Command {
+        let mut java = host.command("java");
         java.args([
             &format!("-Xms{heap}"),
             &format!("-Xmx{heap}"),
@@ -102,9 +122,10 @@ impl System for Kafka {
         fs::create_dir_all(&self.place.logs)?;
         let (protocol, security) = self.prepare_listeners()?;
         let ports = process::ports(6)?;
-        let (clients, controllers) = ports.split_at(3);
+        let addresses: Vec<_> = self.hosts.iter().cycle().zip(ports).map(|(host, p)| host.at(p)).collect();
+        let (clients, controllers) = addresses.split_at(3);
         let voters: Vec<String> =
-            controllers.iter().zip(1..).map(|(p, id)| format!("{id}@127.0.0.1:{p}")).collect();
+            controllers.iter().zip(1..).map(|(address, id)| format!("{id}@{address}")).collect();
         let mut servers = Vec::new();
         for ((client, controller), id) in clients.iter().zip(controllers).zip(1..) {
             let dir = self.place.data.join(id.to_string());
@@ -112,7 +133,7 @@ impl System for Kafka {
             let flush = if self.flush { "log.flush.interval.messages=1\n" } else { "" };
             let config = format!(
                 "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={}\n\
-                 listeners={protocol}://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}\n\
+                 listeners={protocol}://{client},CONTROLLER://{controller}\n\
                  controller.listener.names=CONTROLLER\nlog.dirs={}\ndefault.replication.factor=3\n\
                  min.insync.replicas=2\noffsets.topic.replication.factor=3\n\
                  socket.send.buffer.bytes=-1\nsocket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1\n\
@@ -123,22 +144,22 @@ impl System for Kafka {
             );
             let file = dir.join("server.properties");
             fs::write(&file, config)?;
-            let mut format = self.java("256m");
+            let mut format = self.java(Host::LOOPBACK, "256m");
             format
                 .args(["kafka.tools.StorageTool", "format", "-t", "AAAAAAAAQACAAAAAAAAAAA", "-c"])
                 .arg(&file);
             process::done(format)?;
         }
-        for id in 1..=3 {
-            let mut server = self.java("1g");
+        for (host, id) in self.hosts.into_iter().zip(1..) {
+            let mut server = self.java(host, "1g");
             let file = self.place.data.join(id.to_string()).join("server.properties");
             server.arg("kafka.Kafka").arg(file);
             servers.push(Server::start(server, self.place.logs.join(format!("kafka-{id}.log")))?);
         }
-        for port in clients {
-            process::wait_for(*port, &mut servers, Duration::from_secs(120))?;
+        for address in clients {
+            process::wait_at(*address, &mut servers, Duration::from_secs(120))?;
         }
-        let address: Vec<String> = clients.iter().map(|p| format!("127.0.0.1:{p}")).collect();
+        let address: Vec<String> = clients.iter().map(ToString::to_string).collect();
         java::running(&self.place, (POM, PEER), servers, address.join(","))
     }
 
@@ -146,6 +167,11 @@ impl System for Kafka {
         running.call("all clear", Duration::ZERO)?.finish(|| false)?;
         // The brokers delete the files after `log.segment.delete.delay.ms`.
         std::thread::sleep(Duration::from_secs(3));
+        let deadline = Instant::now() + PATIENCE;
+        while self.is_deleting()? {
+            ensure!(Instant::now() < deadline, "Kafka has not deleted its topics after {PATIENCE:?}");
+            std::thread::sleep(process::LOOK);
+        }
         Ok(())
     }
 
@@ -154,7 +180,7 @@ impl System for Kafka {
         running: &Running,
         load: TransactionLoad,
     ) -> anyhow::Result<Option<Command>> {
-        let mut client = self.java("1g");
+        let mut client = self.java(Host::LOOPBACK, "1g");
         // The launcher compiles a single source file by itself.
         client.arg(self.place.clients.join("java/KafkaTransactions.java")).arg(&running.address).args([
             load.rounds.to_string(),

@@ -4,6 +4,7 @@ pub(crate) mod elasticmq;
 mod java;
 mod kafka;
 mod kafka_listener;
+mod members;
 mod nats;
 mod pulsar;
 mod rabbitmq;
@@ -15,10 +16,15 @@ use std::{
     time::Duration,
 };
 
-pub(crate) use self::{kafka_listener::KafkaListener, tidemill::Tidemill};
+pub(crate) use self::{
+    kafka_listener::KafkaListener,
+    members::{Layout, Members},
+    tidemill::Tidemill,
+};
 use crate::{
     args::{Args, PeerName},
     job::Job,
+    network::Host,
     process::{self, Server},
     transactions::TransactionLoad,
     work::Work,
@@ -153,6 +159,11 @@ impl Place {
     fn secure(self) -> Self {
         Self { client_properties: Some(self.data.join("client.properties")), ..self }
     }
+}
+
+/// Kafka with a node on each of these hosts.
+pub(crate) fn kafka_on(args: &Args, hosts: [Host; 3]) -> anyhow::Result<Box<dyn System>> {
+    Ok(Box::new(kafka::Kafka::new(Place::new(args, "kafka")?, false).on(hosts)))
 }
 
 /// The Kafka peers, with TLS on every listener. `certificate` is a folder with `ca.crt` and `keystore.pem`.

@@ -1,0 +1,75 @@
+//! The sections with a delay between hosts. They run in a network namespace of their own.
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+
+use super::{
+    OURS, alone,
+    keyed::{self, Column, Contender, Write},
+    sheet::Sheet,
+};
+use crate::{
+    args::Args,
+    network::Network,
+    outcome::as_f64,
+    queues,
+    system::{self, Layout, Members, Tidemill},
+};
+
+pub(super) const NETWORK: &str = "Loads of the first section, with 1 ms of delay in each direction between hosts. The client and every \
+    server have a network namespace of their own. A process delays each IP packet, on the cores that the servers use; it limits no \
+    bandwidth and drops nothing. At 200 records/s, one producer writes to 10 partitions, and its latency includes the default linger of \
+    5 ms. The consumer's default receive buffer of 64 KiB limits what a round trip carries, so the second replay lets the kernel size it. \
+    Both replays start before sorting has finished.";
+pub(super) const ROUND_TRIPS: &str = "Only the bookies are on other hosts, with a round trip of 100 ms. Each figure is a latency divided \
+    by the measured round trip. The queue gets 20 messages/s from the Rust client, and its latency is the median from send to delivery. \
+    `Publish` has 64 callers that each send one record to its owner, and its latency is the mean.";
+
+/// As in `tidemill bench messages`.
+const CALLERS: f64 = 64.0;
+
+pub(super) fn network(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
+    let network = Network::<7>::new(args, Duration::from_millis(1))?;
+    let [meta, bookies @ .., first, second, third] = network.others;
+    let brokers = [first, second, third];
+    let (ours, kafka) =
+        (Members::new(args, Layout { meta, bookies, brokers })?, system::kafka_on(args, brokers)?);
+
+    let slow = |column: &mut Column<'_>, sheet: &mut Sheet| {
+        let round_trip_ms = network.round_trip()?.as_secs_f64() * 1e3;
+        sheet.add("Idle network", column.name, Ok(vec![("round trip, ms", round_trip_ms)]))?;
+        let measured = column.write(Write::slow(10, 0, 3 * args.time()))?;
+        sheet.add("Acknowledgement at 200 records/s", column.name, measured.latency())
+    };
+    let full_speed = |column: &mut Column<'_>, sheet: &mut Sheet| {
+        let (write, before) = (Write::full_speed(args.replay_records()), network.cpu_seconds());
+        let measured = column.write(write)?;
+        let mut figures = measured.rate_and_cpu();
+        figures.push(("CPU of the delay", (network.cpu_seconds() - before) / as_f64(measured.records) * 1e6));
+        sheet.add("Full speed", column.name, Ok(figures))?;
+        column.empty_caches()?;
+        sheet.add("Replay", column.name, column.replay(write, ""))?;
+        sheet.add("Replay with the kernel's buffer size", column.name, column.replay(write, "kernelBuffer=1"))
+    };
+    let contenders = [Contender::Tidemill(OURS, &ours), Contender::Kafka(kafka.as_ref())];
+    keyed::compare(args, sheet, contenders, &[("low rate", &slow), ("full speed", &full_speed)])
+}
+
+pub(super) fn round_trips(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
+    let network = Network::<3>::new(args, Duration::from_millis(50))?;
+    let layout = Layout { meta: network.own, bookies: network.others, brokers: [network.own; 3] };
+    let (ours, client) = (Members::new(args, layout)?, Tidemill::new(args)?);
+    let round_trip = network.round_trip()?.as_secs_f64();
+    for _ in 0..args.rounds() {
+        let running = ours.start_servers()?;
+        let delivery = queues::load(args, &running, "", 20)?.latency_us.context("no latencies")?.p50 / 1e6;
+        sheet.add("A queue's delivery", OURS, Ok(vec![("round trips", delivery / round_trip)]))?;
+        let arguments = format!("messages --record-bytes=100B --seconds={}", args.time().as_secs());
+        let text = alone::bench(&client, &running, &arguments)?.json;
+        let rate = alone::number_after(&text, "the same at the owner")?;
+        ensure!(rate > 0.0, "nothing was published: {text}");
+        sheet.add("`Publish`", OURS, Ok(vec![("round trips", CALLERS / rate / round_trip)]))?;
+    }
+    Ok(())
+}

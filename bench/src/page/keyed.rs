@@ -1,0 +1,229 @@
+//! Loads with keyed records and Kafka's Java client at its defaults (`peers/java/KafkaDefaults.java`), on one running system.
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use serde::Deserialize;
+
+use super::sheet::{Figures, Sheet};
+use crate::{
+    args::Args,
+    files, limits,
+    outcome::{COPIES, Latency, as_f64},
+    process::{self, Server},
+    system::{Members, Owners, Running, System},
+};
+
+const RECORD_BYTES: u64 = 200;
+/// A load that is slower than this many records per second times out.
+const SLOWEST_RATE: u64 = 5_000;
+
+/// A load on a new topic.
+#[derive(Clone, Copy)]
+pub(super) struct Write {
+    pub(super) topic: &'static str,
+    pub(super) partitions: u32,
+    pub(super) producers: u64,
+    /// Consumer groups that read the records as they arrive. Each has one consumer.
+    pub(super) groups: u32,
+    /// Records per second of all producers together, or 0 for full speed.
+    pub(super) rate: u64,
+    pub(super) records: u64,
+}
+
+impl Write {
+    pub(super) fn live(records: u64) -> Self {
+        Self { topic: "live", partitions: 100, producers: 4, groups: 2, rate: 10_000, records }
+    }
+
+    pub(super) fn full_speed(records: u64) -> Self {
+        Self { topic: "full-speed", groups: 0, rate: 0, ..Self::live(records) }
+    }
+
+    /// One producer with 200 records/s.
+    pub(super) fn slow(partitions: u32, groups: u32, time: Duration) -> Self {
+        Self { topic: "slow", partitions, producers: 1, groups, rate: 200, records: 200 * time.as_secs() }
+    }
+
+    /// The records that are sent: each producer sends the same number.
+    fn total(self) -> u64 {
+        self.records.next_multiple_of(self.producers)
+    }
+
+    /// Bytes of the values on all replicas.
+    pub(super) fn payload_bytes(self) -> f64 {
+        as_f64(self.total() * RECORD_BYTES) * COPIES
+    }
+
+    fn time_limit(self) -> Duration {
+        let rate = if self.rate == 0 { SLOWEST_RATE } else { SLOWEST_RATE.min(self.rate / 2) };
+        Duration::from_secs(60 + self.records / rate)
+    }
+}
+
+/// The client's result.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Measured {
+    pub(super) records: u64,
+    pub(super) seconds: f64,
+    server_cpu_seconds: f64,
+    /// Until a group has a record; without groups, until its acknowledgement.
+    latency_us: Option<Latency>,
+}
+
+impl Measured {
+    pub(super) fn rate_and_cpu(&self) -> Figures {
+        let records = as_f64(self.records);
+        vec![("records/s", records / self.seconds), ("server CPU", self.server_cpu_seconds / records * 1e6)]
+    }
+
+    pub(super) fn latency(&self) -> anyhow::Result<Figures> {
+        let latency = self.latency_us.context("no latencies")?;
+        Ok(vec![("p50 ms", latency.p50 / 1e3), ("p99 ms", latency.p99 / 1e3)])
+    }
+}
+
+/// A system that is compared.
+#[derive(Clone, Copy)]
+pub(super) enum Contender<'a> {
+    Tidemill(&'a str, &'a Members),
+    Kafka(&'a dyn System),
+}
+
+/// A running system and its warm client.
+pub(super) struct Column<'a> {
+    pub(super) args: &'a Args,
+    pub(super) name: &'a str,
+    pub(super) system: &'a dyn System,
+    /// `None` for Kafka.
+    pub(super) tidemill: Option<&'a Members>,
+    pub(super) running: Running,
+}
+
+/// Loads that share a topic. It adds their rows to the sheet.
+pub(super) type Turn<'a> = &'a dyn Fn(&mut Column<'_>, &mut Sheet) -> anyhow::Result<()>;
+
+/// Starts each system once, and lets them take turns. A system is emptied after its turn, so that its background work cannot slow the next.
+pub(super) fn compare(
+    args: &Args,
+    sheet: &mut Sheet,
+    contenders: [Contender<'_>; 2],
+    turns: &[(&str, Turn<'_>)],
+) -> anyhow::Result<()> {
+    let mut columns = Vec::new();
+    for contender in contenders {
+        columns.push(Column::start(args, contender)?);
+    }
+    for (name, turn) in (0..args.rounds()).flat_map(|_| turns) {
+        for column in &mut columns {
+            if let Err(error) = turn(column, sheet) {
+                sheet.add(name, column.name, Err(error))?;
+            }
+            column.system.clear(&mut column.running)?;
+        }
+    }
+    Ok(())
+}
+
+impl<'a> Column<'a> {
+    fn start(args: &'a Args, contender: Contender<'a>) -> anyhow::Result<Self> {
+        let (name, system, tidemill): (_, &dyn System, _) = match contender {
+            Contender::Tidemill(name, members) => (name, members, Some(members)),
+            Contender::Kafka(system) => ("Kafka", system, None),
+        };
+        println!("  starting {name}");
+        system.fetch()?;
+        let running = system.start(Owners::Three).with_context(|| format!("cannot start {name}"))?;
+        let mut column = Self { args, name, system, tidemill, running };
+        column.warm_up().with_context(|| format!("cannot warm up {name}"))?;
+        Ok(column)
+    }
+
+    /// Lets the JVMs compile the code for small requests, for full batches and for replays. Only the client needs it against Tidemill.
+    fn warm_up(&mut self) -> anyhow::Result<()> {
+        let share = if self.system.compiles_as_it_runs() { 1 } else { 3 };
+        let seconds = self.args.run_in().as_secs().div_ceil(share);
+        // The paced load takes three quarters of the time.
+        for write in [Write::live(seconds * 7_500), Write::full_speed(seconds * 25_000)] {
+            self.write(write)?;
+            self.read(write, "")?;
+        }
+        self.system.clear(&mut self.running)
+    }
+
+    /// Creates the topic, and runs the load.
+    pub(super) fn write(&mut self, write: Write) -> anyhow::Result<Measured> {
+        let Write { topic, partitions, producers, groups, rate, .. } = write;
+        // Twice what the values take, for a sorted copy, and as much again for the padding of small batches.
+        let room = as_f64(files::room(&self.args.data, self.args.cap_bytes()));
+        ensure!(room > 4.0 * write.payload_bytes(), "the disk is nearly full, or --cap was reached");
+        let create = format!("{topic} create partitions={partitions}");
+        self.running.call(&create, Duration::ZERO)?.finish(|| false).context("cannot create the topic")?;
+        files::synced(&self.args.data)?;
+        if rate > 0 {
+            limits::settle(&self.args.data)?;
+        }
+        // The first fifth, and at most 3 s, does not count for latency.
+        let warmup = Duration::from_millis((write.records * 200).checked_div(rate).unwrap_or(0).min(3_000));
+        let settings = format!(
+            "producers={producers} groups={groups} rate={} limit={} warmupMs={} ms={}",
+            rate / producers,
+            write.total() / producers,
+            warmup.as_millis(),
+            write.time_limit().as_millis()
+        );
+        self.call("keyed", write, &settings)
+    }
+
+    /// Restarts Tidemill's brokers, so that a replay has to read from the bookies.
+    pub(super) fn empty_caches(&mut self) -> anyhow::Result<()> {
+        self.tidemill.map_or(Ok(()), |members| members.restart_brokers(&mut self.running))
+    }
+
+    /// Reads everything that `write` wrote. It needs [`Self::empty_caches`] first. `settings` are further ones for the client.
+    pub(super) fn replay(&mut self, write: Write, settings: &str) -> anyhow::Result<Figures> {
+        let mut state = Vec::new();
+        if let Some(members) = self.tidemill {
+            let cached = members.tail_cache_bytes()?;
+            ensure!(cached < 1.0, "the brokers' tail caches hold {cached} bytes");
+            state.extend(members.sorted_share()?.map(|share| ("% sorted before it", share * 100.0)));
+        }
+        files::synced(&self.args.data)?;
+        let measured = self.read(write, settings)?;
+        Ok([measured.rate_and_cpu(), vec![("seconds", measured.seconds)], state].concat())
+    }
+
+    fn read(&mut self, write: Write, settings: &str) -> anyhow::Result<Measured> {
+        self.call("replay", write, &format!("records={} {settings}", write.total()))
+    }
+
+    /// Returns when the system has no more disk writes to do.
+    pub(super) fn finish_background_work(&mut self, small_batches: bool) -> anyhow::Result<()> {
+        if let Some(members) = self.tidemill {
+            members.wait_for_sorting(&mut self.running, small_batches)?;
+        }
+        files::synced(&self.args.data)
+    }
+
+    /// Bytes that the servers have written to disk so far.
+    pub(super) fn written_bytes(&self) -> f64 {
+        process::cost(&self.running.servers).written_bytes
+    }
+
+    fn call(&mut self, mode: &str, write: Write, settings: &str) -> anyhow::Result<Measured> {
+        let servers: Vec<String> =
+            self.running.servers.iter().map(|server| server.pid().to_string()).collect();
+        let line = format!(
+            "{} {mode} partitions={} bytes={RECORD_BYTES} servers={} {}",
+            write.topic,
+            write.partitions,
+            servers.join(","),
+            settings.trim()
+        );
+        let done = self.running.call(&line, write.time_limit())?.finish(|| false);
+        self.running.servers.iter_mut().try_for_each(Server::check)?;
+        let json = done?.json;
+        serde_json::from_str(&json).with_context(|| format!("not a result: {json}"))
+    }
+}
