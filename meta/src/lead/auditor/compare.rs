@@ -3,14 +3,19 @@
 //! Every member is asked for the head of every entry. A head holds position, length and the digest of the body, and has a
 //! digest of its own; that a body fits its digest is what each bookie's scrub looks at.
 
-use std::sync::Arc;
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::Arc,
+};
 
 use tidemill_ledger::{
     BookieTable,
     core::{ReadAnswer, repair::span},
     transport::{ReadSpec, Target, Transport},
 };
-use tidemill_types::{BookieId, BookieState, ClusterId, EntryHeader, EntryId, LedgerRecord};
+use tidemill_types::{BookieId, BookieState, ClusterId, EntryHeader, EntryId, EntryRange, LedgerRecord};
+
+use super::divergence::Divergence;
 
 /// Entries that are compared at once.
 const RUN: i64 = 10_000;
@@ -20,7 +25,7 @@ const CALL_BYTES: u32 = 4 << 20;
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// How a comparison ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Compared {
     /// Every member has every entry, and they are the same.
     Same {
@@ -34,13 +39,8 @@ pub(super) enum Compared {
         /// Its limbo count.
         limbo_count: u32,
     },
-    /// Two members have different entries for one id: an alarm, never a choice (R24).
-    Differs {
-        /// The entry.
-        entry: EntryId,
-        /// Whose copy differs from an earlier member's.
-        bookie: BookieId,
-    },
+    /// Members have different entries for one id, in each of these fragments: an alarm, never a choice (R24).
+    Differs(Vec<Divergence>),
     /// Somebody did not answer, or cannot read its copy.
     Unknown,
 }
@@ -52,44 +52,84 @@ pub(super) async fn compare(
     table: Arc<BookieTable>,
     record: &LedgerRecord,
 ) -> Compared {
-    let mut copies = 0;
+    let (mut copies, mut divergences) = (0, Vec::new());
     for (i, f) in record.fragments.iter().enumerate() {
         let Some(all) = span(record, i) else { continue };
-        let mut first = all.first;
-        while first <= all.last {
-            let last = all.last.min(EntryId(first.0 + RUN - 1));
-            let mut reference: Option<Vec<u64>> = None;
-            for b in &f.ensemble {
-                let Some(info) = table.get(*b) else { return Compared::Unknown };
-                if matches!(info.state, BookieState::Lost | BookieState::Retired) {
-                    return Compared::Unknown;
-                }
-                let target = Target {
-                    cluster,
-                    bookie: *b,
-                    incarnation: info.incarnation,
-                    endpoint: info.endpoint.clone(),
-                };
-                let prints = match heads(transport, target, record, (first, last)).await {
-                    Ok(prints) => prints,
-                    Err(true) => return Compared::Lacks { bookie: *b, limbo_count: info.limbo_count },
-                    Err(false) => return Compared::Unknown,
-                };
-                copies += prints.len() as u64;
-                match &reference {
-                    None => reference = Some(prints),
-                    Some(other) => {
-                        let differs = (first.0..).zip(other.iter().zip(&prints)).find(|(_, (a, b))| a != b);
-                        if let Some((entry, _)) = differs {
-                            return Compared::Differs { entry: EntryId(entry), bookie: *b };
-                        }
-                    }
-                }
-            }
-            first = last.next();
+        match compare_fragment(transport, cluster, &table, record, &f.ensemble, all).await {
+            Compared::Same { copies: more } => copies += more,
+            Compared::Differs(more) => divergences.extend(more),
+            failed if divergences.is_empty() => return failed,
+            Compared::Lacks { .. } | Compared::Unknown => {}
         }
     }
-    Compared::Same { copies }
+    if divergences.is_empty() { Compared::Same { copies } } else { Compared::Differs(divergences) }
+}
+
+/// It reads on after a difference, because a bookie that agrees about one entry can have another one damaged.
+async fn compare_fragment(
+    transport: &dyn Transport,
+    cluster: ClusterId,
+    table: &BookieTable,
+    record: &LedgerRecord,
+    ensemble: &[BookieId],
+    all: EntryRange,
+) -> Compared {
+    // The digest of each replica so far, or `None` once it could not be read.
+    let mut digests = vec![Some(DefaultHasher::new()); ensemble.len()];
+    let (mut copies, mut differs_at, mut first) = (0, None, all.first);
+    while first <= all.last {
+        let last = all.last.min(EntryId(first.0 + RUN - 1));
+        let (mut replicas, mut failure) = (Vec::new(), None);
+        for (bookie, digest) in ensemble.iter().zip(&mut digests) {
+            let Some(hasher) = digest else { continue };
+            match read_replica(transport, cluster, table, record, *bookie, (first, last)).await {
+                Ok(prints) => {
+                    copies += prints.len() as u64;
+                    prints.hash(hasher);
+                    replicas.push(prints);
+                }
+                Err(failed) => {
+                    failure.get_or_insert(failed);
+                    *digest = None;
+                }
+            }
+        }
+        differs_at = differs_at.or_else(|| first_difference(first, &replicas));
+        if let (Some(failed), None) = (failure, differs_at) {
+            return failed;
+        }
+        first = last.next();
+    }
+    let Some(entry) = differs_at else { return Compared::Same { copies } };
+    let digests = digests.iter().map(|digest| digest.as_ref().map(Hasher::finish));
+    Compared::Differs(vec![Divergence::new(entry, ensemble.iter().copied().zip(digests))])
+}
+
+/// Each replica has the digests of the entries from `first` on.
+fn first_difference(first: EntryId, replicas: &[Vec<u64>]) -> Option<EntryId> {
+    let (reference, others) = replicas.split_first()?;
+    let differs_at = |other: &Vec<u64>| {
+        (first.0..).zip(reference.iter().zip(other)).find(|(_, (a, b))| a != b).map(|(id, _)| EntryId(id))
+    };
+    others.iter().filter_map(differs_at).min()
+}
+
+/// The digests of these entries on one bookie. The error is `Lacks` or `Unknown`.
+async fn read_replica(
+    transport: &dyn Transport,
+    cluster: ClusterId,
+    table: &BookieTable,
+    record: &LedgerRecord,
+    bookie: BookieId,
+    entries: (EntryId, EntryId),
+) -> Result<Vec<u64>, Compared> {
+    let info = table.get(bookie).filter(|b| !matches!(b.state, BookieState::Lost | BookieState::Retired));
+    let info = info.ok_or(Compared::Unknown)?;
+    let target = Target { cluster, bookie, incarnation: info.incarnation, endpoint: info.endpoint.clone() };
+    heads(transport, target, record, entries).await.map_err(|is_denied| match is_denied {
+        true => Compared::Lacks { bookie, limbo_count: info.limbo_count },
+        false => Compared::Unknown,
+    })
 }
 
 /// Both digests of each entry. `Err(true)`: the bookie denies one; `Err(false)`: it does not say.
@@ -209,7 +249,7 @@ mod tests {
     }
 
     fn world() -> (Heads, Arc<BookieTable>, LedgerRecord) {
-        let copies = (1..=2).flat_map(|n| (0..5).map(move |e| ((b(n), e), head(e, b"body")))).collect();
+        let copies = (1..=3).flat_map(|n| (0..5).map(move |e| ((b(n), e), head(e, b"body")))).collect();
         let info = |n| BookieInfo {
             id: b(n),
             incarnation: Incarnation(1),
@@ -237,11 +277,39 @@ mod tests {
             repair: None,
             created_ms: 0,
         };
-        (Heads(copies), Arc::new((1..=2).map(info).collect()), record)
+        (Heads(copies), Arc::new((1..=3).map(info).collect()), record)
     }
 
     async fn run(t: &Heads, table: &Arc<BookieTable>, record: &LedgerRecord) -> Compared {
         compare(t, ClusterId(Uuid::from_u128(9)), table.clone(), record).await
+    }
+
+    /// For each fragment that differs, the first such entry and the minority.
+    fn differences(compared: Compared) -> Vec<(i64, Option<Vec<BookieId>>)> {
+        let Compared::Differs(all) = compared else { panic!("{compared:?}") };
+        all.iter().map(|divergence| (divergence.entry.0, divergence.minority())).collect()
+    }
+
+    #[tokio::test]
+    async fn the_minority_is_named_wherever_it_is_in_the_ensemble() {
+        for bad in 1..=3 {
+            let (mut t, table, mut record) = world();
+            record.fragments[0].ensemble.push(b(3));
+            t.0.insert((b(bad), 3), head(3, b"evil"));
+            assert_eq!(differences(run(&t, &table, &record).await), [(3, Some(vec![b(bad)]))]);
+
+            let other = b(bad % 3 + 1);
+            t.0.insert((other, 4), head(4, b"evil"));
+            assert_eq!(differences(run(&t, &table, &record).await), [(3, None)], "two are damaged");
+
+            let mut split = record.clone();
+            split.fragments.push(Fragment { first_entry: EntryId(4), ..record.fragments[0].clone() });
+            let expected = [(3, Some(vec![b(bad)])), (4, Some(vec![other]))];
+            assert_eq!(differences(run(&t, &table, &split).await), expected);
+
+            t.0.remove(&(other, 0));
+            assert_eq!(differences(run(&t, &table, &record).await), [(3, None)], "one is incomplete");
+        }
     }
 
     #[tokio::test]
@@ -249,7 +317,7 @@ mod tests {
         let (mut t, table, record) = world();
         assert_eq!(run(&t, &table, &record).await, Compared::Same { copies: 10 });
         t.0.insert((b(2), 3), head(3, b"evil"));
-        assert_eq!(run(&t, &table, &record).await, Compared::Differs { entry: EntryId(3), bookie: b(2) });
+        assert_eq!(differences(run(&t, &table, &record).await), [(3, None)]);
         t.0.remove(&(b(2), 2));
         assert_eq!(run(&t, &table, &record).await, Compared::Lacks { bookie: b(2), limbo_count: 3 });
         let mut damaged = head(1, b"body").to_vec();

@@ -50,7 +50,7 @@ impl Memory {
                 let whole = verdict != Verdict::Complete || as_of == members(&record, table);
                 self.looked(&record, if whole { verdict } else { Verdict::Unknown }, table, now)
             }
-            Finding::Compared { record, compared } => self.compared(&record, compared, table, now),
+            Finding::Compared { record, compared } => self.compared(&record, &compared, table, now),
             Finding::Recovered { ledger, done } => {
                 self.recovering.remove(&ledger);
                 match done {
@@ -68,25 +68,32 @@ impl Memory {
     fn compared(
         &mut self,
         record: &LedgerRecord,
-        compared: Compared,
+        compared: &Compared,
         table: &BookieTable,
         now: Duration,
     ) -> Option<Command> {
         self.comparing.remove(&record.id);
-        let next = match compared {
-            Compared::Same { .. } | Compared::Differs { .. } => self.settings.compare_every,
-            Compared::Lacks { .. } | Compared::Unknown => COMPARE_AGAIN.min(self.settings.compare_every),
+        let is_complete = match compared {
+            Compared::Same { .. } => true,
+            Compared::Differs(all) => all.iter().all(|divergence| divergence.unread.is_empty()),
+            Compared::Lacks { .. } | Compared::Unknown => false,
         };
-        self.compare_at.insert(record.id, now + next);
-        match compared {
+        let every = self.settings.compare_every;
+        self.compare_at.insert(record.id, now + if is_complete { every } else { COMPARE_AGAIN.min(every) });
+        self.divergent.entry(record.id).and_modify(|version| *version = record.version);
+        match *compared {
             Compared::Unknown => None,
             Compared::Same { .. } => {
-                self.divergent.remove(&record.id);
+                if self.divergent.remove(&record.id).is_some() {
+                    tracing::info!(ledger = %record.id, "the replicas of a ledger are identical again");
+                }
                 None
             }
-            Compared::Differs { entry, bookie } => {
-                self.divergent.insert(record.id);
-                tracing::error!(ledger = %record.id, %entry, %bookie, "replicas of an entry differ; nothing was changed, and this needs manual intervention");
+            Compared::Differs(ref all) => {
+                self.divergent.insert(record.id, record.version);
+                for divergence in all {
+                    tracing::error!(ledger = %record.id, entry = %divergence.entry, "replicas differ and need manual intervention: {divergence}");
+                }
                 None
             }
             Compared::Lacks { bookie, limbo_count } => {

@@ -7,6 +7,7 @@
 
 mod access;
 mod compare;
+mod divergence;
 mod findings;
 mod look;
 mod lost;

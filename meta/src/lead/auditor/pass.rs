@@ -66,8 +66,9 @@ pub(super) struct Memory {
     /// When the replicas of a ledger are compared next; at once when it is not here.
     pub(super) compare_at: HashMap<LedgerId, Duration>,
     pub(super) recovering: HashSet<LedgerId>,
-    /// Copies differ (R24): a person has to look.
-    pub(super) divergent: HashSet<LedgerId>,
+    /// The ledgers whose replicas differ (R24), with the version that was compared last. A repair changes the version, and
+    /// the ledger stays here until a comparison finds its new replicas identical.
+    pub(super) divergent: HashMap<LedgerId, Version>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -104,7 +105,7 @@ impl Memory {
             comparing: HashSet::new(),
             compare_at: HashMap::new(),
             recovering: HashSet::new(),
-            divergent: HashSet::new(),
+            divergent: HashMap::new(),
         }
     }
 
@@ -130,7 +131,7 @@ impl Memory {
         self.pauses.retain(|l, _| state.ledger(*l).is_some());
         self.complete.retain(|l, (v, _)| state.ledger(*l).is_some_and(|r| r.version == *v));
         self.compare_at.retain(|l, _| state.ledger(*l).is_some());
-        self.divergent.retain(|l| state.ledger(*l).is_some());
+        self.divergent.retain(|l, _| state.ledger(*l).is_some_and(|r| !r.is_tier_only()));
         let divergent = self.divergent.len() as u64;
         pass.report = Report { divergent, ..self.progress.finish(now) };
         pass
@@ -199,11 +200,9 @@ impl Memory {
         if n.none() && !ownerless && !under_replicated {
             self.pauses.remove(&l.id);
             let holds = l.state == LedgerState::Closed && l.last_entry.is_some_and(|e| e >= EntryId::FIRST);
-            if holds
-                && self.compare_at.get(&l.id).is_none_or(|at| *at <= now)
-                && self.comparing.len() < COMPARES
-                && self.comparing.insert(l.id)
-            {
+            let is_due = self.compare_at.get(&l.id).is_none_or(|at| *at <= now)
+                || self.divergent.get(&l.id).is_some_and(|compared| *compared != l.version);
+            if holds && is_due && self.comparing.len() < COMPARES && self.comparing.insert(l.id) {
                 pass.compares.push(l.clone());
             }
             return;

@@ -133,7 +133,7 @@ fn count(node: &Node, found: &Finding) {
                 node.counters.audit_compared.inc();
                 node.counters.audit_copies.inc_by(*copies);
             }
-            Compared::Differs { .. } => {
+            Compared::Differs(_) => {
                 node.counters.audit_divergent.inc();
             }
             Compared::Lacks { .. } | Compared::Unknown => {}

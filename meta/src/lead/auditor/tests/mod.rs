@@ -15,6 +15,7 @@ use uuid::Uuid;
 use self::cluster::Cluster;
 use super::{
     compare::Compared,
+    divergence::Divergence,
     findings::Finding,
     pass::{Memory, Settings, members},
 };
@@ -323,18 +324,60 @@ fn closed_ledgers_are_compared_again_and_again() {
     assert!(c.pass(&mut m, s(2)).compares.is_empty(), "once at a time");
     let same = Compared::Same { copies: 30 };
     let found = |c: &Cluster, compared| Finding::Compared { record: Box::new(c.record(l)), compared };
-    assert_eq!(m.found(found(&c, same), &pass.table, s(3)), None);
+    assert_eq!(m.found(found(&c, same.clone()), &pass.table, s(3)), None);
     assert!(c.pass(&mut m, s(1_002)).compares.is_empty());
     assert_eq!(c.pass(&mut m, s(1_003)).compares.len(), 1);
     let lacks = Compared::Lacks { bookie: id(2), limbo_count: 0 };
     let start = m.found(found(&c, lacks), &pass.table, s(1_004)).unwrap();
     c.lead(start);
     assert_eq!(c.record(l).repair.unwrap().target, id(2), "what is missing is filled up");
-    let differs = Compared::Differs { entry: EntryId(1), bookie: id(3) };
-    assert_eq!(m.found(found(&c, differs), &pass.table, s(1_005)), None, "an alarm, never a choice");
+    assert_eq!(m.found(found(&c, third_differs()), &pass.table, s(1_005)), None, "an alarm, never a choice");
     assert_eq!(c.pass(&mut m, s(1_006)).report.divergent, 1);
     m.found(found(&c, same), &pass.table, s(1_007));
     assert_eq!(c.pass(&mut m, s(1_008)).report.divergent, 0, "somebody mended it");
+}
+
+fn third_differs() -> Compared {
+    let digests = [(id(1), Some(7)), (id(2), Some(7)), (id(3), Some(8))];
+    Compared::Differs(vec![Divergence::new(EntryId(1), digests)])
+}
+
+#[test]
+fn a_divergent_ledger_is_compared_again_as_soon_as_it_is_repaired() {
+    let (mut c, mut m) = (Cluster::new(), memory());
+    let l = c.ledger(&[1, 2, 3]);
+    c.close(l, vec![]);
+    let table = c.pass(&mut m, s(0)).table;
+    let found = |c: &Cluster, compared| Finding::Compared { record: Box::new(c.record(l)), compared };
+    let look = |c: &mut Cluster, m: &mut Memory, now| {
+        let pass = c.pass(m, s(now));
+        (pass.compares.len(), pass.report.divergent)
+    };
+    m.found(found(&c, third_differs()), &table, s(1));
+    assert_eq!(look(&mut c, &mut m, 2), (0, 1));
+
+    c.expire(3);
+    c.set(3, BookieState::Lost);
+    assert_eq!(look(&mut c, &mut m, 3), (0, 1));
+    c.finish(l, RepairOutcome::Replaced { from: id(3), fragments: all(0) });
+    assert_eq!(look(&mut c, &mut m, 4), (1, 1), "the repair may have copied the damage");
+    m.found(found(&c, Compared::Unknown), &table, s(5));
+    assert_eq!(look(&mut c, &mut m, 6), (0, 1), "a failed comparison is not repeated at once");
+    assert_eq!(look(&mut c, &mut m, 605), (1, 1));
+    m.found(found(&c, Compared::Same { copies: 30 }), &table, s(606));
+    assert_eq!(look(&mut c, &mut m, 607), (0, 0));
+}
+
+#[test]
+fn a_deleted_ledger_is_not_divergent() {
+    let (mut c, mut m) = (Cluster::new(), memory());
+    let l = c.ledger(&[1, 2, 3]);
+    c.close(l, vec![]);
+    let table = c.pass(&mut m, s(0)).table;
+    m.found(Finding::Compared { record: Box::new(c.record(l)), compared: third_differs() }, &table, s(1));
+    assert_eq!(c.pass(&mut m, s(2)).report.divergent, 1);
+    c.broker(Command::DeleteTopic { topic: P.topic });
+    assert_eq!(c.pass(&mut m, s(3)).report.divergent, 0);
 }
 
 #[test]
