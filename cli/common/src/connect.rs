@@ -259,7 +259,11 @@ pub fn lookup_failed(e: &ClientError, needed: &str) -> CliError {
 
 /// Several causes share one code, so the reason selects the help.
 fn security_help(why: &str) -> Option<&'static str> {
-    const HELP: [(&str, &str); 9] = [
+    const HELP: [(&str, &str); 10] = [
+        (
+            "connections to this broker",
+            "close another connection of this user, or have an administrator run `tidemill user alter NAME --quota-connections N`",
+        ),
         (
             "cannot publish to the internal exchange",
             "publish to an exchange that is bound to it, or use `tidemill exchange alter NAME --internal false`",
@@ -363,6 +367,18 @@ mod tests {
         };
         assert!(help("DISK_FULL").contains("`consume` without --group"));
         assert!(help("NOT_READY").contains("raise --timeout"));
+    }
+
+    #[test]
+    fn the_help_at_a_connection_quota_needs_no_connection_of_that_user() {
+        let help = |why: &str| {
+            let message = format!("connect: timed out; last error: user \"u\" {why} (QUOTA_EXCEEDED)");
+            connect_failed(&ClientError::new(ErrorCode::DeadlineExceeded, message)).help.unwrap()
+        };
+        assert!(
+            help("has reached its quota of 1 connections to this broker").contains("--quota-connections")
+        );
+        assert!(help("is over its quota of 1 requests per second on this broker").contains("auth whoami"));
     }
 
     #[test]

@@ -16,7 +16,7 @@ use tidemill_proto::{
 use tidemill_types::ErrorCode;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::{Status, Streaming, transport::Channel};
+use tonic::{Code, Status, Streaming, transport::Channel};
 
 /// Only a hang takes this long.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -286,7 +286,10 @@ async fn a_user_far_over_its_quotas_is_refused_but_its_small_calls_and_other_use
     let first = Tenant::new(&secure, "single", UserQuotas { connections: 1, ..Default::default() }).await?;
     first.whoami().await?;
     let second = Tenant { channel: secure.channel().await?, token: first.token.clone() };
-    assert!(is_over_quota(&second.whoami().await));
+    let refusals = [second.whoami().await.map(drop), second.publish("t", 1).await.map(drop)];
+    assert!(refusals.iter().all(is_over_quota), "{refusals:?}");
+    let statuses = refusals.map(|refusal| refusal.unwrap_err().downcast::<Status>().unwrap().code());
+    assert_eq!(statuses, [Code::ResourceExhausted, Code::Unavailable]);
     drop(first);
     eventually(async || Ok(second.whoami().await.is_ok())).await
 }
