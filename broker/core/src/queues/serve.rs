@@ -40,7 +40,7 @@ handle_requests! {
         let coordinator = queues.coordinator();
         coordinator.wait_for_transactions(ctx, &queue, "purge").await?;
         if coordinator.needs_truncation(ctx, &queue).await? {
-            return coordinator.purge_by_truncation(ctx, &queue).await;
+            return coordinator.purge_by_truncation(ctx, &queue, PurgeScope::All).await;
         }
         let activity = queues.machines().activity(&queue, ctx.deadline).await?;
         coordinator.purge(ctx, &activity, PurgeScope::All).await
@@ -129,7 +129,7 @@ handle_requests! {
         coordinator.wait_for_transactions(ctx, &queue, "purge").await?;
         if coordinator.needs_truncation(ctx, &queue).await? {
             coordinator.check_may_purge_held(ctx, &queue).await?;
-            return coordinator.purge_by_truncation(ctx, &queue).await;
+            return coordinator.purge_by_truncation(ctx, &queue, PurgeScope::Waiting).await;
         }
         let activity = queues.machines().activity(&queue, ctx.deadline).await?;
         coordinator.purge(ctx, &activity, PurgeScope::Waiting).await

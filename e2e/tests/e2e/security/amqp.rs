@@ -51,6 +51,7 @@ impl Client {
                 return Ok(match frame.method()? {
                     Method::ConnectionClose(close) => format!("{} {}", close.reply_code, close.reply_text),
                     Method::ChannelClose(close) => format!("{} {}", close.reply_code, close.reply_text),
+                    Method::QueuePurgeOk(ok) => format!("purged {}", ok.message_count),
                     other => other.name().to_owned(),
                 });
             }
@@ -244,7 +245,7 @@ async fn a_shared_exchange_skips_a_full_queue_and_declarations_take_stopped_rout
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_purge_removes_stuck_dead_letters_or_says_that_it_has_left_them() -> Result<()> {
+async fn a_purge_succeeds_for_a_reader_and_removes_stuck_dead_letters_for_a_manager() -> Result<()> {
     let (secure, address) = start(Vec::new())?;
     let cli = |line: &str| {
         let args: Vec<&str> = line.split(' ').collect();
@@ -262,9 +263,14 @@ async fn a_purge_removes_stuck_dead_letters_or_says_that_it_has_left_them() -> R
         client.call(1, QueuePurge { queue: "jobs".to_owned(), no_wait: false })
     };
     let reader = secure.user("reader", &["read:queue:jobs"]).await?;
-    assert_refusal(&purge("reader", &reader)?, 403, "purged 1 messages, but left 1 that are being moved");
-    assert_eq!(purge("admin", &secure.admin)?, "queue.purge-ok");
-    let counts: serde_json::Value = serde_json::from_str(&cli("queue describe jobs -o json")?)?;
-    assert_eq!(json!([counts["moving"], counts["inFlight"], counts["purged"]]), json!([0, 1, 2]));
+    for (user, token, expected) in [("reader", &reader, [1, 1, 1]), ("admin", &secure.admin, [0, 1, 2])] {
+        assert_eq!(purge(user, token)?, "purged 1", "{user}");
+        let counts: serde_json::Value = serde_json::from_str(&cli("queue describe jobs -o json")?)?;
+        assert_eq!(
+            json!([counts["moving"], counts["inFlight"], counts["purged"]]),
+            json!(expected),
+            "{user}"
+        );
+    }
     Ok(())
 }

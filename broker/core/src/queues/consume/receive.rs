@@ -248,9 +248,9 @@ impl Consumers {
     }
 
     /// Removes the messages that were sent before the call, except leased ones, and returns their number. It needs only the
-    /// grants for receiving, with which a client could remove them one by one. Dead letters get a few seconds to move, and removing
-    /// those that do not needs `manage`. On full disks it truncates the topics as `QueueAdmin::purge_queue` does. That spares no
-    /// message, so it needs `manage` if there is one to spare.
+    /// grants for receiving, with which a client could remove them one by one. If the caller has `manage`, it also removes dead
+    /// letters that do not move within a few seconds. On full disks it truncates the topics as `QueueAdmin::purge_queue` does. That
+    /// spares no message, so it needs `manage` if there is one to spare.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `FEATURE_LEVEL_TOO_LOW`, `DISK_FULL`, `WRONG_STATE` while an earlier transaction stays open or with

@@ -8,7 +8,10 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
-use super::{Coordinator, counts, maintain};
+use super::{
+    Coordinator, counts,
+    maintain::{self, PurgeScope},
+};
 use crate::{
     access::{Permission, RequestContext, Resource, permits},
     deadline::Deadline,
@@ -64,6 +67,7 @@ impl Coordinator {
         &self,
         ctx: &RequestContext,
         name: &GroupName,
+        scope: PurgeScope,
     ) -> Result<u64, RequestError> {
         // The caller may manage the queue, and needs no permission for its topics.
         let ctx = &step_context().with_deadline(ctx.deadline);
@@ -78,12 +82,12 @@ impl Coordinator {
             .map(|(id, offsets)| self.truncate_for_purge(ctx, &queue, *id, offsets.end))
             .collect();
         stream::iter(truncations).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
-        if in_moves > 0 {
+        let purged = count.saturating_sub(in_moves);
+        if in_moves > 0 && scope == PurgeScope::All {
             let why = "the bookies' disks are full; repeat the purge when there is room";
-            let purged = count.saturating_sub(in_moves);
             return Err(maintain::incomplete_purge(ErrorCode::DiskFull, (purged, in_moves), why));
         }
-        Ok(count)
+        Ok(purged)
     }
 
     fn check_sole_reader(&self, name: &GroupName, topic: &Topic) -> Result<(), RequestError> {

@@ -23,7 +23,7 @@ const MAX_NEEDED_RUNS: usize = 100_000;
 pub(in crate::queues) enum PurgeScope {
     /// Messages in any state.
     All,
-    /// It spares leased messages, and dead letters that move within a few seconds.
+    /// It spares leased messages, and dead letters that move within a few seconds or that the caller cannot remove.
     Waiting,
 }
 
@@ -107,10 +107,11 @@ impl Coordinator {
             PurgeScope::Waiting => activity.update(ctx.deadline, first_step).await?,
         };
         let (purged, left) = done.ok_or_else(|| RequestError::not_ready("the queue is being opened"))?;
-        if left.is_empty() {
+        let may_remove_moving = scope == PurgeScope::All
+            || permits(ctx, Permission::Manage, Resource::Group(activity.name.as_str()));
+        if left.is_empty() || !may_remove_moving {
             return Ok(purged);
         }
-        let name = &activity.name;
         let stopped = |error: RequestError| {
             RequestError::outcome_unknown(format!("the purge stopped after {purged} messages: {error}"))
         };
@@ -119,14 +120,10 @@ impl Coordinator {
             if stuck == 0 {
                 return Ok(purged);
             }
-            if !permits(ctx, Permission::Manage, Resource::Group(name.as_str())) {
-                let why = "removing them needs manage on the queue";
-                return Err(incomplete_purge(ErrorCode::PermissionDenied, (purged, stuck), why));
-            }
         }
         let (removed, stuck) =
             Box::pin(self.mover.purge_left(ctx, activity, &left)).await.map_err(stopped)?;
-        if stuck > 0 {
+        if stuck > 0 && scope == PurgeScope::All {
             let why = format!(
                 "their destination does not respond, and removing them needs feature level {MOVES_LEVEL}"
             );
