@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_queue::{Now, PartitionQueue, Reason, SkipReason, Store};
+use tidemill_queue::{Now, PartitionQueue, Reason, SkipReason};
 use tidemill_types::GroupName;
 
 use super::{
@@ -22,13 +22,8 @@ use crate::{
     },
 };
 
-/// What to do with the message at an offset. The number is its index in the request.
-type Step = Box<dyn Fn(&mut PartitionQueue, usize, u64, Now) -> Result<(), SkipReason> + Send>;
-
-fn count_redriven(store: &Store, name: &GroupName) -> u64 {
-    let partitions = store.queue(name).into_iter().flat_map(|queue| queue.partitions.values());
-    partitions.map(|partition| partition.counts().tally.redriven).sum()
-}
+/// What to do with the message at a position. The number is its index in the request.
+type Step = Box<dyn Fn(&mut PartitionQueue, usize, Position, Now) -> Result<(), SkipReason> + Send>;
 
 /// Applies `step` to all positions in one operation, after the leases that are over have ended.
 async fn apply_to_each(
@@ -44,7 +39,7 @@ async fn apply_to_each(
         }
         let apply = |(i, position): (usize, Position)| {
             let partition = store.partition_mut(name, position.partition).ok_or(SkipReason::Gone)?;
-            step(partition, i, position.offset, now)
+            step(partition, i, position, now)
         };
         positions.into_iter().enumerate().map(apply).collect::<Outcomes>()
     });
@@ -102,7 +97,7 @@ impl Coordinator {
         RedriveChosen { positions, destination }: RedriveChosen,
     ) -> Result<Outcomes, RequestError> {
         let (activity, queue) = self.open_for_chosen(ctx, name).await?;
-        let check: Step = Box::new(|partition, _, offset, _| partition.check_waiting(offset));
+        let check: Step = Box::new(|partition, _, position, _| partition.check_waiting(position.offset));
         let waiting = apply_to_each(ctx, (&*activity, &queue), positions.clone(), check).await?;
         let mut targets: Vec<Result<RedriveTarget, SkipReason>> = Vec::new();
         for (position, waits) in positions.iter().zip(waiting) {
@@ -130,38 +125,34 @@ impl Coordinator {
         let mut fitting = |target: RedriveTarget| room.take(&target).then_some(target.reason);
         let reasons: Vec<Result<Reason, SkipReason>> =
             targets.into_iter().map(|target| fitting(target?).ok_or(SkipReason::NoDestination)).collect();
-        let mark: Step = Box::new(move |partition, i, offset, now| {
+        let redrive = activity.redrives.begin();
+        let marking = redrive.clone();
+        let mark: Step = Box::new(move |partition, i, Position { partition: id, offset }, now| {
             let reason = reasons.get(i).copied().unwrap_or(Err(SkipReason::Gone))?;
             partition.check_waiting(offset)?;
             partition.mark(offset, reason, now);
+            marking.note_marked((id, offset));
             Ok(())
         });
-        let before = activity.update(ctx.deadline, |store, name, _| count_redriven(store, name)).await?;
         let marked = apply_to_each(ctx, (&*activity, &queue), positions.clone(), mark).await?;
         self.mover.start_mover(&activity);
         let source = name.clone();
         let moved = activity.handle.park(name.clone(), move |machine| {
             let outcome = |(position, marked): (&Position, &Result<(), SkipReason>)| {
+                if marked.is_err() || redrive.has_moved((position.partition, position.offset)) {
+                    return Some(*marked);
+                }
                 let partition = machine.store.partition(&source, position.partition);
-                let holder = partition.filter(|p| marked.is_ok() && p.contains(position.offset));
-                match holder.map(|p| p.reason(position.offset)) {
-                    None => Some(*marked),
+                match partition.filter(|p| p.contains(position.offset)).map(|p| p.reason(position.offset)) {
+                    None => Some(Err(SkipReason::Gone)),
                     Some(Some(Reason::Redrive { .. })) => None,
                     // The mover has returned it to the queue.
                     Some(_) => Some(Err(SkipReason::NoDestination)),
                 }
             };
-            let outcomes = positions.iter().zip(&marked).map(outcome).collect::<Option<Outcomes>>()?;
-            Some((outcomes, count_redriven(&machine.store, &source).saturating_sub(before)))
+            positions.iter().zip(&marked).map(outcome).collect::<Option<Outcomes>>()
         });
         let moved = ctx.deadline.bound(moved).await.map_err(|_| RequestError::deadline_unknown())?;
-        let (outcomes, redriven) = moved.map_err(|error| {
-            RequestError::outcome_unknown(format!("the messages may still move: {error}"))
-        })?;
-        if outcomes.iter().flatten().count() as u64 > redriven {
-            let why = "some of the messages were purged or deleted during the redrive";
-            return Err(RequestError::outcome_unknown(why.to_owned()));
-        }
-        Ok(outcomes)
+        moved.map_err(|error| RequestError::outcome_unknown(format!("the messages may still move: {error}")))
     }
 }

@@ -37,7 +37,7 @@ fn stopped_redrive(error: RequestError, moved: u64) -> RequestError {
 }
 
 impl Coordinator {
-    /// Marks the waiting messages to be moved, a step at a time, and counts those that have left. Those for which
+    /// Marks the waiting messages to be moved, a step at a time, and counts those that have moved. Those for which
     /// their queue has no room stay.
     pub(in crate::queues) async fn redrive(
         self: &Arc<Self>,
@@ -104,26 +104,30 @@ impl Coordinator {
         let _turns = self.measure_room(ctx, room, targets.iter().map(|(_, target)| target).collect()).await?;
         let fitting = targets.into_iter().filter(|(_, target)| room.take(target));
         let marks: Vec<_> = fitting.map(|(offset, target)| (offset, target.reason)).collect();
+        let redrive = activity.redrives.begin();
+        let marking = redrive.clone();
         let marked = activity.update_partition(ctx.deadline, id, move |partition, now| {
-            let marked = marks.into_iter().filter(|(offset, reason)| partition.mark(*offset, *reason, now));
-            (marked.map(|(offset, _)| offset).collect::<Vec<_>>(), partition.counts().tally.redriven)
+            let mut marked = Vec::new();
+            for (offset, reason) in marks {
+                if partition.mark(offset, reason, now) {
+                    marking.note_marked((id, offset));
+                    marked.push(offset);
+                }
+            }
+            marked
         });
-        let ((marked, before), name) = (marked.await?.unwrap_or_default(), activity.name.clone());
+        let (marked, name) = (marked.await?.unwrap_or_default(), activity.name.clone());
         let next = idle.last().map(|last| last + 1);
         if marked.is_empty() {
             return Ok((0, next));
         }
         self.mover.start_mover(activity);
-        let gone = activity.handle.park(activity.name.clone(), move |machine| {
-            let Some(partition) = machine.store.partition(&name, id) else { return Some(0) };
-            let done = marked.iter().all(|offset| partition.reason(*offset).is_none());
-            done.then(|| {
-                let gone = marked.iter().filter(|offset| !partition.contains(**offset)).count() as u64;
-                // A purge can remove them too.
-                gone.min(partition.counts().tally.redriven.saturating_sub(before))
-            })
+        let moved = activity.handle.park(activity.name.clone(), move |machine| {
+            let partition = machine.store.partition(&name, id);
+            let done = partition.is_none_or(|p| marked.iter().all(|offset| p.reason(*offset).is_none()));
+            done.then(|| redrive.count_moved())
         });
-        let count = ctx.deadline.bound(gone).await.map_err(|_| RequestError::deadline_unknown())?;
+        let count = ctx.deadline.bound(moved).await.map_err(|_| RequestError::deadline_unknown())?;
         Ok((count.map_err(|e| RequestError::outcome_unknown(e.to_string()))?, next))
     }
 

@@ -17,6 +17,7 @@ use super::{
     feeds::Feeds,
     machine::{Changes, Opening, QueueMachine, queue_time},
     polls::LinkWatches,
+    redrives::Redrives,
     waiting::WaitingReceives,
     withheld::Withheld,
 };
@@ -58,6 +59,7 @@ pub(in crate::queues) struct Activity {
     /// The average size of the messages that were delivered last, or 0.
     pub(in crate::queues) message_bytes: AtomicUsize,
     pub(in crate::queues) waiting_receives: WaitingReceives,
+    pub(in crate::queues) redrives: Redrives,
     _memory: Charge,
 }
 
@@ -249,6 +251,7 @@ impl Machines {
             moves_blocked: tokio::sync::watch::Sender::new(false),
             message_bytes: AtomicUsize::new(0),
             waiting_receives: WaitingReceives::default(),
+            redrives: Redrives::default(),
         });
         active.insert(name.clone(), Arc::downgrade(&activity));
         activity

@@ -6,6 +6,7 @@ mod ends;
 pub(super) mod feeds;
 pub(super) mod machine;
 mod polls;
+mod redrives;
 mod reports;
 mod run;
 mod sessions;

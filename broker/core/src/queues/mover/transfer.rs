@@ -5,7 +5,7 @@
 //! that its messages can be sent elsewhere or deleted. If the batch may still be on its way, the target closes the producer first.
 
 use bytes::Bytes;
-use tidemill_queue::{Move, Pending};
+use tidemill_queue::{Move, Pending, Reason};
 use tidemill_record::{BatchBuilder, Compression, Limits, ProducerFields};
 use tidemill_types::{ErrorCode, PartitionId};
 
@@ -164,11 +164,18 @@ impl PartitionMover<'_> {
     }
 
     async fn end(&self, begun: Move, written: bool) -> Result<(), RequestError> {
-        let deadline = step_context().deadline;
-        self.activity
-            .update_partition(deadline, self.id, move |p, now| p.end_move(&begun, written, now))
-            .await
-            .map(drop)
+        let (id, redrives) = (self.id, self.activity.redrives.clone());
+        let ended = self.activity.update_partition(step_context().deadline, id, move |partition, now| {
+            if written && partition.current_move() == Some(&begun) {
+                for &offset in &begun.offsets {
+                    if matches!(partition.reason(offset), Some(Reason::Redrive { .. })) {
+                        redrives.note_moved((id, offset));
+                    }
+                }
+            }
+            partition.end_move(&begun, written, now);
+        });
+        ended.await.map(drop)
     }
 }
 
