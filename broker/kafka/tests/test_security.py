@@ -260,18 +260,23 @@ def test_acls_are_grants(cluster, name):
     assert cluster.admin.describe_acls(matching(None)).result() == producer[-1:]
 
 
-def test_the_share_group_of_a_reader_does_not_keep_a_queues_topic(cluster, name):
-    cluster.cli("queue", "create", name)
-    group = f"{name}-reader"
-    token = cluster.user(name, f"--allow=read:topic:{name}", f"--allow=read:group:{group}")
-    with closing(ShareConsumer(cluster.config({"group_id": group, **credentials(name, token)}))) as reader:
-        reader.subscribe([name])
+def create_share_group(cluster, group, topic, user):
+    """Subscribe with the credentials `user` until the group has its queue."""
+    with closing(ShareConsumer(cluster.config({"group_id": group, **user}))) as reader:
+        reader.subscribe([topic])
 
         def has_joined():
             reader.poll(0.1)
             return group in cluster.cli("queue", "list")
 
         wait_until("the share group", has_joined)
+
+
+def test_the_share_group_of_a_reader_does_not_keep_a_queues_topic(cluster, name):
+    cluster.cli("queue", "create", name)
+    group = f"{name}-reader"
+    token = cluster.user(name, f"--allow=read:topic:{name}", f"--allow=read:group:{group}")
+    create_share_group(cluster, group, name, credentials(name, token))
     cluster.cli("queue", "delete", name, "--yes")
     assert name not in cluster.admin.list_topics(timeout=WAIT).topics
 
@@ -320,14 +325,7 @@ def test_whoever_sets_a_share_groups_dead_letter_topic_owns_the_route(cluster, n
     configure("errors.deadletterqueue.topic.name", dead)
     configure("share.auto.offset.reset", "earliest")
     token = cluster.user(name, f"--allow=read:topic:{name}", f"--allow=read:group:{name}")
-    with closing(ShareConsumer(cluster.config({"group_id": name, **credentials(name, token)}))) as reader:
-        reader.subscribe([name])
-
-        def has_joined():
-            reader.poll(0.1)
-            return name in cluster.cli("queue", "list")
-
-        wait_until("the share group", has_joined)
+    create_share_group(cluster, name, name, credentials(name, token))
     assert route() == (owner, None)
     cluster.cli("user", "alter", owner, f"--revoke=write:topic:{dead}")
     why = f'its owner "{owner}" lacks the grant write:topic:{dead}'

@@ -46,6 +46,11 @@ fn with_needs<T>(
     check(&needs)
 }
 
+/// Whether the dead letters have the same sources and destination after a change.
+fn keeps_owner(old: &Options, new: &Options) -> bool {
+    is_same_route(old, new) && old.dead_letter_topic == new.dead_letter_topic
+}
+
 impl Definition {
     fn owner(&self) -> Option<&str> {
         self.record.config.settings.get(keys::OWNER)
@@ -77,7 +82,7 @@ impl Catalog {
             return Ok(());
         }
         let is_kept = match old {
-            Some(old) => is_same_route(old, &new) && old.dead_letter_topic == new.dead_letter_topic,
+            Some(old) => keeps_owner(old, &new),
             // A share group can have an owner before it becomes a queue.
             None => config.settings.get(keys::OWNER).is_some(),
         };
@@ -109,7 +114,7 @@ impl Catalog {
         let (before, after) = (options(old), options(config));
         let owner = if !after.has_dead_letters() {
             None
-        } else if is_same_route(&before, &after) && before.dead_letter_topic == after.dead_letter_topic {
+        } else if keeps_owner(&before, &after) {
             old.settings.get(keys::OWNER).map(str::to_owned)
         } else {
             self.new_owner(ctx).await?
