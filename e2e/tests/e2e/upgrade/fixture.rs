@@ -41,10 +41,11 @@ impl Fixture {
 
     /// A stopped cluster with the fixture's data, and with new certificates.
     pub(super) fn open_secure(self, options: Options) -> Result<SecureCluster> {
+        let bookies = (0..options.bookies).map(|n| format!("bookie-{n}"));
         let mut secure = SecureCluster::start(options)?;
         secure.cluster.kill_all()?;
         let data = secure.cluster.data();
-        for member in ["meta-0", "bookie-0"] {
+        for member in bookies.chain(["meta-0".to_owned()]) {
             fs::remove_dir_all(data.join(member))?;
         }
         self.unpack(&data)?;

@@ -90,7 +90,7 @@ fn check_recorded_snapshot(data: &Path) -> Result<()> {
 }
 
 /// Joins a share group, which creates its queue or adds the topics to it.
-fn subscribe(set: &Set<'_>, kafka: &mut Kafka, group: &str, topics: &[&str]) -> Result<()> {
+pub(super) fn subscribe(set: &Set<'_>, kafka: &mut Kafka, group: &str, topics: &[&str]) -> Result<()> {
     let request = ShareGroupHeartbeatRequest {
         group: name(set, group),
         member: "member".to_owned(),

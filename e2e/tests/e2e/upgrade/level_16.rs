@@ -1,25 +1,42 @@
 //! Data in the formats of feature level 16 opens whole: the owners of bindings, alternates and dead-letter routes, exchanges that
-//! skip refusals, the attribute bits of records, and the first keys of dead letters.
+//! skip refusals, the attribute bits of records, the first keys of dead letters, the owners of share groups without topics, and
+//! moves that list purged messages.
 //! Routes from earlier levels have no owner, and keep working.
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
+
+mod moves;
 
 use std::path::Path;
 
 use anyhow::{Context, Result};
 use serde_json::json;
-use tidemill_e2e::security::SecureCluster;
+use tidemill_e2e::{Options, security::SecureCluster};
+use tidemill_kafka_wire::{
+    Code,
+    messages::{ConfigChange, ConfigChanges, IncrementalAlterConfigsRequest},
+};
 use tokio::runtime::Runtime;
 
 use super::{
     fixture::{
         Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options, options_with,
     },
+    kafka::Kafka,
     level_11::Set,
+    level_12::subscribe,
 };
 
 const FIXTURE: Fixture = Fixture(16);
 const GRANTS: &str = "--allow all:queue:@* --allow all:exchange:@*";
+/// Kafka's numbers for the resource type of a group, and for setting a key.
+const GROUP: i8 = 32;
+const SET: i8 = 0;
+
+/// An unfinished move needs a quorum of bookies that works while one is frozen.
+fn with_three_bookies(options: Options) -> Options {
+    Options { bookies: 3, ..options }
+}
 
 /// It is too long for the history of a dead letter, so it gets a header of its own.
 fn long_key() -> String {
@@ -59,13 +76,22 @@ fn check_headers(set: &Set<'_>) -> Result<()> {
     Ok(())
 }
 
+/// The first member creates the queue, and its route belongs to the user who chose the dead-letter topic.
+fn check_share_owner(set: &Set<'_>) -> Result<()> {
+    assert!(!set.run("queue list -o name")?.contains(&format!("{}-shared", set.prefix)));
+    subscribe(set, &mut Kafka::login(set.secure, "admin", &set.secure.admin)?, "shared", &["forwarded"])?;
+    assert_eq!(routes(set, "@sharer")?, ["queue @shared -> topic @dead"]);
+    Ok(())
+}
+
 #[test]
 fn data_of_feature_level_16_opens_whole() -> Result<()> {
-    let mut secure = FIXTURE.open_secure(options())?;
+    let mut secure = FIXTURE.open_secure(with_three_bookies(options()))?;
     check_metadata_snapshot(&secure.cluster.data())?;
     secure.cluster.up()?;
     for prefix in [IN_SNAPSHOT, IN_LOG] {
         let set = Set { secure: &secure, prefix };
+        moves::check(&set)?;
         check_owners(&set)?;
         set.run("exchange publish @events message")?;
         assert_eq!(set.counts("@jobs")?, "accepted=1 available=1");
@@ -76,7 +102,9 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         assert_eq!(routes(&set, "--stopped")?.len(), 4);
     }
     for prefix in [IN_SNAPSHOT, IN_LOG] {
-        check_headers(&Set { secure: &secure, prefix })?;
+        let set = Set { secure: &secure, prefix };
+        check_headers(&set)?;
+        check_share_owner(&set)?;
     }
     secure.cluster.kill_all()
 }
@@ -137,26 +165,44 @@ fn record_headers(set: &Set<'_>) -> Result<()> {
     set.wait_for_count("@rejected", "available=1")
 }
 
+fn record_share_owner(set: &Set<'_>) -> Result<()> {
+    let name = |suffix: &str| format!("{}-{suffix}", set.prefix);
+    let token = set.run(&format!("user create @sharer {GRANTS} -o token"))?;
+    let change = ConfigChange {
+        name: "errors.deadletterqueue.topic.name".to_owned(),
+        operation: SET,
+        value: Some(name("dead")),
+    };
+    let resources = vec![ConfigChanges { kind: GROUP, name: name("shared"), configs: vec![change] }];
+    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let response = Kafka::login(set.secure, &name("sharer"), token.trim())?.call(&request)?;
+    assert_eq!(response.resources[0].error, Code::NONE, "{response:?}");
+    Ok(())
+}
+
 fn record(set: &Set<'_>) -> Result<()> {
     record_owners(set)?;
-    record_headers(set)
+    record_headers(set)?;
+    record_share_owner(set)?;
+    moves::create(set)
 }
 
 #[test]
 #[ignore = "writes e2e/fixtures/level-16.tar.gz, which must not change once the level is released"]
 fn record_feature_level_16() -> Result<()> {
     FIXTURE.check_absent()?;
-    let mut secure = SecureCluster::start(options_with([], true))?;
+    let mut secure = SecureCluster::start(with_three_bookies(options_with([], true)))?;
     let data = secure.cluster.data();
 
     record(&Set { secure: &secure, prefix: IN_SNAPSHOT })?;
     force_snapshot(&secure, &Runtime::new()?, "last-change")?;
     secure.cluster.stop()?;
 
-    *secure.cluster.options_mut() = options();
+    *secure.cluster.options_mut() = Options { processes: true, ..with_three_bookies(options()) };
     secure.cluster.up()?;
     record(&Set { secure: &secure, prefix: IN_LOG })?;
+    moves::record(&secure)?;
     secure.cluster.kill_all()?;
     check_metadata_snapshot(&data)?;
-    FIXTURE.record(&data, &[])
+    FIXTURE.record(&data, &["bookie-1", "bookie-2"])
 }
