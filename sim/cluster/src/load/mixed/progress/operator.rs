@@ -7,6 +7,7 @@ use tidemill_client::{ClientError, Settlement, v1};
 use super::{
     SPARE,
     case::{DEAD_LETTER_EXCHANGE, Obstacle, Remedy, Route, TARGET_BYTES},
+    check::Purge,
     driver::Driver,
     local_queue,
 };
@@ -97,6 +98,7 @@ impl Driver {
         let (progress, name) = (self.progress.clone(), self.case.name.clone());
         let run = &progress.run;
         let mut stuck = self.peek(&name).await?;
+        let held = self.indexes(&stuck);
         stuck.retain(|peeked| peeked.state == "moving" && !self.removed.contains(&peeked.position));
         let mut positions: BTreeSet<String> = stuck.iter().map(|peeked| peeked.position.clone()).collect();
         if positions.is_empty() {
@@ -104,11 +106,10 @@ impl Driver {
         }
         if self.case.remedy == Remedy::Purge {
             let (span, purged) = run.timed(run.queues.purge(&name)).await;
-            self.history.purged_until = self.history.purged_until.max(Some(span.horizon()));
+            self.history.purges.push(Purge { held, began: span.began, until: span.horizon() });
             purged?;
         } else {
-            let messages = stuck.iter().filter_map(|peeked| peeked.message.as_ref());
-            self.history.deleted.extend(messages.filter_map(|message| self.case.index_of(&message.body)));
+            self.history.deleted.extend(self.indexes(&stuck));
             let response = run.queues.delete_messages(&name, positions.iter().cloned().collect()).await?;
             for skipped in response.skipped {
                 run.trace.line(format_args!("mixed: a deletion skipped {skipped:?}"));
@@ -117,6 +118,10 @@ impl Driver {
         }
         self.removed.extend(positions);
         Ok(())
+    }
+
+    fn indexes(&self, peeked: &[v1::PeekedMessage]) -> BTreeSet<usize> {
+        peeked.iter().filter_map(|peeked| self.case.index_of(&peeked.message.as_ref()?.body)).collect()
     }
 
     async fn drain_target(&mut self) -> Result<(), ClientError> {
