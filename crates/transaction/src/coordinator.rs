@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use crate::{
-    AbortReason, Connection, Entry, Marker, Now, Participant, Producer, Rules, TransactionError,
+    AbortReason, Connection, Entry, Marker, Now, Participant, Pressure, Producer, Rules, TransactionError,
     TransactionalId, log::Record,
 };
 
@@ -80,6 +80,9 @@ pub struct Coordinator {
     effects: Effects,
     /// The sum of [`Entry::memory`].
     memory: usize,
+    pub(crate) pressure: Pressure,
+    /// As of the last [`Self::find_large_families`].
+    pub(crate) large_families: Vec<u64>,
 }
 
 impl Coordinator {
@@ -205,7 +208,7 @@ impl Coordinator {
         self.append(Record { id: id.clone(), entry: Some(entry) });
     }
 
-    fn append(&mut self, record: Record) {
+    pub(crate) fn append(&mut self, record: Record) {
         self.effects.records.push(record.clone());
         self.replay(record);
     }

@@ -56,9 +56,15 @@ pub struct Transaction {
 impl Entry {
     /// An estimate of its bytes in a coordinator, with the entries of the indexes.
     pub(crate) fn memory(&self, id: &TransactionalId) -> usize {
-        let participants = self.transaction.as_ref().map_or(0, |transaction| transaction.participants.len());
+        let all = self.transaction.as_ref().map(|transaction| &transaction.participants);
+        let participants = all.map_or(0, BTreeSet::len);
+        // Groups are ordered after partitions.
+        let names = all.into_iter().flatten().rev().map_while(|participant| match participant {
+            Participant::Group(name) => Some(name.as_str().len()),
+            Participant::Partition(_) => None,
+        });
         let outcomes = self.recent.len() + self.replaced.len();
-        ENTRY_BYTES + 2 * id.as_str().len() + ITEM_BYTES * (participants + outcomes)
+        ENTRY_BYTES + 2 * id.as_str().len() + ITEM_BYTES * (participants + outcomes) + names.sum::<usize>()
     }
 
     pub(crate) fn new(producer: Producer, flow: Flow, timeout_ms: u32) -> Self {

@@ -34,6 +34,9 @@ pub enum TransactionError {
     /// The caller has no memory for another id.
     #[error("the broker has no memory for more transactional ids: reuse ids, or raise memory-bytes")]
     NoMemory,
+    /// The caller has no memory for a larger transaction.
+    #[error("the broker is short of memory for transactions: retry, or raise memory-bytes")]
+    NoMemoryForParticipants,
     /// A field has an invalid value.
     #[error("invalid {field}: expected {allowed}")]
     Invalid {
@@ -55,7 +58,7 @@ impl TransactionError {
             Self::InvalidState(_) => ErrorCode::InvalidTransactionState,
             Self::Completing => ErrorCode::ConcurrentTransactions,
             Self::ReplacedConnection | Self::NeedsProducerId => ErrorCode::NotReady,
-            Self::TooManyIds(_) | Self::NoMemory => ErrorCode::Overloaded,
+            Self::TooManyIds(_) | Self::NoMemory | Self::NoMemoryForParticipants => ErrorCode::Overloaded,
             Self::Invalid { .. } => ErrorCode::InvalidArgument,
         }
     }

@@ -16,6 +16,7 @@ mod error;
 pub mod log;
 mod operations;
 mod partition;
+mod pressure;
 mod rules;
 mod types;
 
@@ -25,6 +26,7 @@ pub use entry::{Entry, Transaction};
 pub use error::TransactionError;
 pub use operations::Init;
 pub use partition::{AbortedRanges, OpenTransaction, PartitionTransactions, Visibility};
+pub use pressure::{MIN_IDLE_MS, Pressure};
 pub use rules::Rules;
 pub use types::{
     AbortReason, Decision, Flow, Isolation, LAST_EPOCH, Marker, Now, Participant, Producer,

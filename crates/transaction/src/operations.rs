@@ -23,7 +23,7 @@ impl Coordinator {
     /// Gives the id a new epoch, which fences all earlier ones, and aborts its open transaction (T1).
     ///
     /// # Errors
-    /// `Invalid`, `Fenced`, `Completing`, `TooManyIds`, `NeedsProducerId`.
+    /// `Invalid`, `Fenced`, `Completing`, `TooManyIds`, `NoMemory`, `NeedsProducerId`.
     pub fn init(
         &mut self,
         id: &TransactionalId,
@@ -38,9 +38,10 @@ impl Coordinator {
             return Err(TransactionError::Invalid { field: "timeout_ms", allowed });
         }
         let Ok(entry) = self.entry(id) else {
-            if self.entries().len() >= self.settings.max_ids {
+            if self.has_most_ids() {
                 return Err(TransactionError::TooManyIds(self.settings.max_ids));
             }
+            self.check_memory_for_id(id)?;
             let producer = Producer { id: fresh.ok_or(TransactionError::NeedsProducerId)?, epoch: 0 };
             self.store(id, Entry::new(producer, init.flow, timeout_ms), now);
             return Ok(producer);
@@ -83,7 +84,7 @@ impl Coordinator {
     /// Adds participants to the producer's transaction, which begins if necessary. Returns the transaction's number.
     ///
     /// # Errors
-    /// `Unknown`, `Fenced`, `Aborted`, `InvalidState`, `Completing`, `Invalid`.
+    /// `Unknown`, `Fenced`, `Aborted`, `InvalidState`, `Completing`, `Invalid`, `NoMemoryForParticipants`.
     pub fn add(
         &mut self,
         id: &TransactionalId,
@@ -115,6 +116,7 @@ impl Coordinator {
             );
             return Err(TransactionError::Invalid { field: "partitions", allowed });
         }
+        self.check_memory_for_participants(id, transaction.participants.len())?;
         let mut entry = entry.clone();
         (entry.number, entry.transaction) = (number, Some(transaction));
         self.store(id, entry, now);

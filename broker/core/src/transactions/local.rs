@@ -82,14 +82,10 @@ impl<'a> Local<'a> {
         loop {
             let (subject, operation) = (subject.clone(), operation.clone());
             let attempt = move |machine: &mut TransactionMachine, now: tidemill_group::Now| {
+                machine.update_pressure(now);
                 let state = &machine.state;
                 let id = subject.or_else(|producer_id| state.id_of(producer_id).map_err(|_| producer_id));
-                let result = id.map(|id| match operation(&mut machine.state, &id, fresh, now_of(now)) {
-                    Err(e @ TransactionError::NeedsProducerId) => {
-                        (machine.check_memory_for(&id).and(Err(e)), id)
-                    }
-                    result => (result, id),
-                });
+                let result = id.map(|id| (operation(&mut machine.state, &id, fresh, now_of(now)), id));
                 (machine.state.take_effects(), result)
             };
             let applied = match completing.take() {
@@ -142,7 +138,7 @@ mod tests {
     use std::{num::NonZeroU32, sync::Arc};
 
     use futures::future::join_all;
-    use tidemill_transaction::{Decision, Flow, Init, Participant, TRANSACTIONS_TOPIC};
+    use tidemill_transaction::{Decision, Flow, Init, Participant, Pressure, Producer, TRANSACTIONS_TOPIC};
     use tidemill_types::TopicId;
 
     use super::*;
@@ -175,11 +171,13 @@ mod tests {
         let mut machine = TransactionMachine::new(transactions, COORDINATOR);
         let [known, new] = ["known", "new"].map(|id| TransactionalId::new(id).unwrap());
         machine.state.init(&known, Init::default(), Some(9), now_of(NOW)).unwrap();
-        assert_eq!(machine.check_memory_for(&new), Ok(()));
+        assert_eq!(machine.update_pressure(NOW), Pressure::None);
         assert!(pool.used() > 0);
         let _others = pool.count(None, usize::try_from(pool.room()).unwrap());
-        assert_eq!(machine.check_memory_for(&new), Err(TransactionError::NoMemory));
-        assert_eq!(machine.check_memory_for(&known), Ok(()));
+        assert_eq!(machine.update_pressure(NOW), Pressure::Full);
+        let mut init = |id| machine.state.init(id, Init::default(), Some(10), now_of(NOW));
+        assert_eq!(init(&new), Err(TransactionError::NoMemory));
+        assert_eq!(init(&known), Ok(Producer { id: 9, epoch: 1 }));
     }
 
     #[tokio::test(start_paused = true)]

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tidemill_group::Now;
 use tidemill_partition_log::StoredBatch;
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
-use tidemill_transaction::{Coordinator, Effects, Settings, TransactionError, TransactionalId, log::Record};
+use tidemill_transaction::{Coordinator, Effects, Pressure, Settings, TransactionalId, log::Record};
 use tidemill_types::{Offset, PartitionId};
 use tokio::task::JoinSet;
 
@@ -22,6 +22,8 @@ const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFA
 const BATCH_BYTES: usize = 2 << 20;
 /// How often ids are checked for expiry. They are kept for days.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
+/// How often all ids are visited while memory is short.
+const PRESSURE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) fn now_of(now: Now) -> tidemill_transaction::Now {
     tidemill_transaction::Now { mono: now.mono, wall_ms: now.wall_ms }
@@ -35,6 +37,8 @@ pub(super) struct TransactionMachine {
     /// One task for each decided transaction. They stop with this coordinator, and the next one starts them again.
     completions: JoinSet<()>,
     next_expiry: Duration,
+    next_count: Duration,
+    next_relief: Duration,
     memory: Charge,
 }
 
@@ -48,17 +52,41 @@ impl TransactionMachine {
             partition,
             completions: JoinSet::new(),
             next_expiry: Duration::ZERO,
+            next_count: Duration::ZERO,
+            next_relief: Duration::ZERO,
             memory,
         }
     }
 
-    /// Refuses an id that the coordinator does not know while the ids of this broker use all of their memory.
-    pub(super) fn check_memory_for(&mut self, id: &TransactionalId) -> Result<(), TransactionError> {
+    /// Charges the ids, and tells the coordinator how short memory is.
+    pub(super) fn update_pressure(&mut self, now: Now) -> Pressure {
         self.memory.set(self.state.memory());
-        if self.state.entry(id).is_ok() || self.transactions.node.pools().transactional_ids.room() > 0 {
-            return Ok(());
+        let pool = &self.transactions.node.pools().transactional_ids;
+        let pressure = Pressure::of(pool.used(), pool.room());
+        self.state.set_pressure(pressure);
+        if (pressure > Pressure::None || self.state.has_most_ids()) && now.mono >= self.next_count {
+            self.next_count = now.mono + PRESSURE_INTERVAL;
+            self.state.find_large_families();
         }
-        Err(TransactionError::NoMemory)
+        pressure
+    }
+
+    /// Forgets idle ids early if ids are the reason why memory is short. Other pools may have the reserve only for a moment.
+    fn relieve_pressure(&mut self, now: Now, pressure: Pressure, passed_ms: i64) {
+        let pool = &self.transactions.node.pools().transactional_ids;
+        let is_short = pressure > Pressure::None && pool.used() >= pool.capacity() / 4;
+        if !(is_short || self.state.has_most_ids()) || now.mono < self.next_relief {
+            return;
+        }
+        self.next_relief = now.mono + PRESSURE_INTERVAL;
+        let forgotten = self.state.forget_idle_ids(passed_ms);
+        if forgotten > 0 {
+            self.memory.set(self.state.memory());
+            tracing::warn!(
+                partition = %self.partition, forgotten,
+                "forgetting idle transactional ids early; reuse ids, or raise memory-bytes"
+            );
+        }
     }
 }
 
@@ -106,12 +134,14 @@ impl StateMachine for TransactionMachine {
         let started =
             self.state.unfinished().filter_map(|entry| Some(entry.transaction.as_ref()?.started_ms));
         metrics.note_coordinator(self.partition.index, started);
-        self.memory.set(self.state.memory());
-        if now.mono >= self.next_expiry {
-            self.next_expiry = now.mono + EXPIRY_INTERVAL;
-            // Ids expire only once both the quorum's clock and this broker's say so.
-            if let Some(quorum_ms) = self.transactions.ownership.logs().meta.quorum_time_ms() {
-                self.state.expire_ids(quorum_ms.min(now.wall_ms));
+        let pressure = self.update_pressure(now);
+        // Ids expire only once both the quorum's clock and this broker's say so.
+        if let Some(quorum_ms) = self.transactions.ownership.logs().meta.quorum_time_ms() {
+            let passed_ms = quorum_ms.min(now.wall_ms);
+            self.relieve_pressure(now, pressure, passed_ms);
+            if now.mono >= self.next_expiry {
+                self.next_expiry = now.mono + EXPIRY_INTERVAL;
+                self.state.expire_ids(passed_ms);
             }
         }
         self.state.take_effects()

@@ -44,7 +44,7 @@ fn code(call: &Call, fenced_from: i16, e: &RequestError) -> Code {
         (ErrorCode::InvalidArgument, Some(("timeout_ms", _))) => Code::INVALID_TRANSACTION_TIMEOUT,
         (ErrorCode::InvalidArgument, Some(("metadata", _))) => Code::OFFSET_METADATA_TOO_LARGE,
         (ErrorCode::InvalidArgument, Some(("offset", _))) => Code::INVALID_COMMIT_OFFSET_SIZE,
-        // Ids expire only after days, so a retry would not help.
+        // A client that invents ids must see why it fails. A retry would hide that behind a timeout.
         (ErrorCode::Overloaded, Some(("transactional_ids", _))) => Code::POLICY_VIOLATION,
         (ErrorCode::UnknownGroup, _) => Code::UNKNOWN_MEMBER_ID,
         _ => codes::transaction(e),

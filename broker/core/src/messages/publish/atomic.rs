@@ -28,8 +28,9 @@ use crate::{
 const SLOTS: usize = 64;
 /// If this broker dies, `read_committed` consumers wait this long for its open transactions to be aborted.
 const TIMEOUT_MS: u32 = 15_000;
-/// A producer that was idle for longer is initialised again, because its id may have expired.
-const IDLE: Duration = Duration::from_secs(600);
+/// A producer that was idle for longer is initialised again, because its id may have been forgotten. It is below
+/// [`tidemill_transaction::MIN_IDLE_MS`].
+const IDLE: Duration = Duration::from_secs(90);
 
 /// The transactional ids of this broker. They are reused, so that a request rarely has to initialise one.
 pub(in crate::messages) struct AtomicProducers {
