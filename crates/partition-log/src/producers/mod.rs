@@ -18,7 +18,7 @@ mod transactions;
 
 use std::{
     cmp::Reverse,
-    collections::{HashMap, VecDeque},
+    collections::{HashMap, HashSet, VecDeque},
 };
 
 use tidemill_record::BatchHeader;
@@ -317,20 +317,40 @@ impl Producers {
     /// Expires producers whose last batch has an append time at or below `expired_before` (ms). For the newest of them,
     /// that batch is kept for [`ExpiredProducer::Resume`].
     pub fn expire(&mut self, expired_before: i64) {
-        let mut expired = std::mem::take(&mut self.expired).into_vec();
-        // A producer that resumed stays here until its new batch expires, because that batch may not be written yet.
-        expired.retain(|(id, _)| self.map.get(id).is_none_or(|k| last_time(k) > expired_before));
-        let due = self.map.extract_if(|_, k| last_time(k) <= expired_before);
-        expired.extend(due.filter_map(|(id, known)| Some((id, *known.back()?))));
-        expired.sort_unstable_by_key(|(_, last)| Reverse(last.offset));
-        expired.truncate(MAX_EXPIRED);
-        self.expired = expired.into_boxed_slice();
+        self.forget(|_, known| last_time(known) <= expired_before);
         if let Some(closed) = &mut self.closed {
             closed.retain(|_, (_, at)| *at > expired_before);
             if closed.is_empty() {
                 self.closed = None;
             }
         }
+    }
+
+    /// Expires up to an eighth of the producers, those that were idle the longest, and returns their number. It keeps those
+    /// with a batch after `idle_before` (ms), with a batch that is not written yet, or with an open transaction.
+    pub(crate) fn expire_oldest(&mut self, idle_before: i64, high_watermark: Offset) -> usize {
+        let idle = self.map.iter().filter_map(|(id, known)| {
+            let last = known.back()?;
+            let is_open = self.transactions.as_ref().is_some_and(|t| t.open(*id).is_some());
+            let is_idle = last.append_time_ms <= idle_before && last.offset < high_watermark.0 && !is_open;
+            is_idle.then_some((last.offset, *id))
+        });
+        let mut idle: Vec<(i64, i64)> = idle.collect();
+        idle.sort_unstable();
+        let oldest: HashSet<i64> = idle.iter().take(self.map.len().div_ceil(8)).map(|(_, id)| *id).collect();
+        self.forget(|id, _| oldest.contains(&id));
+        oldest.len()
+    }
+
+    fn forget(&mut self, is_due: impl Fn(i64, &VecDeque<Known>) -> bool) {
+        let mut expired = std::mem::take(&mut self.expired).into_vec();
+        // A producer that resumed stays here until its new batch expires, because that batch may not be written yet.
+        expired.retain(|(id, _)| self.map.get(id).is_none_or(|known| !is_due(*id, known)));
+        let due = self.map.extract_if(|id, known| is_due(*id, known));
+        expired.extend(due.filter_map(|(id, known)| Some((id, *known.back()?))));
+        expired.sort_unstable_by_key(|(_, last)| Reverse(last.offset));
+        expired.truncate(MAX_EXPIRED);
+        self.expired = expired.into_boxed_slice();
         if self.map.len() <= self.map.capacity() / 4 {
             self.map.shrink_to_fit();
         }

@@ -256,3 +256,30 @@ async fn a_partition_without_memory_serves_known_producers_and_forgets_idle_ones
     write(known, 0).await.unwrap();
     assert!(write(0, 1).await.unwrap().duplicate);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_producer_for_each_record_keeps_no_other_producer_out() {
+    let c = Cluster::with(|c| c.producer_bytes = 64 << 10);
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    let write = async |id, sequence| log.produce(vec![batch(&["x"], Some((id, 0, sequence)))]).await;
+    let mut known = 0;
+    while write(known, 0).await.is_ok() {
+        known += 1;
+        assert!(known < 200, "the producers have no limit");
+    }
+    let pass = |seconds: i64| c.quorum.own(Command::Tick { wall_ms: NOW_MS + seconds * 1_000, jump: true });
+    pass(110);
+    assert!(matches!(write(known, 0).await, Err(ProduceError::Overloaded { .. })));
+    write(0, 1).await.unwrap();
+
+    pass(125);
+    write(known, 0).await.unwrap();
+    let left = i64::try_from(log.describe().producers).unwrap();
+    assert_eq!(left, known + 1 - (known + 7) / 8, "only the oldest eighth is forgotten");
+    assert!(write(0, 1).await.unwrap().duplicate && write(known - 1, 0).await.unwrap().duplicate);
+    for id in known + 1..2 * known - 1 {
+        write(id, 0).await.unwrap();
+    }
+    assert!(write(0, 1).await.unwrap().duplicate, "a producer that wrote recently stays");
+}

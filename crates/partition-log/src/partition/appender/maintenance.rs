@@ -72,7 +72,7 @@ impl Appender {
     }
 
     /// A time that has certainly passed, so that a wrong local clock expires no producer.
-    fn quorum_bound(&self) -> i64 {
+    pub(super) fn quorum_bound(&self) -> i64 {
         self.owner.ctx.meta.quorum_time_ms().map_or(i64::MIN, |q| q.min(self.owner.ctx.clock.realtime_ms()))
     }
 

@@ -77,7 +77,7 @@ pub(super) struct State {
     pub(super) submitted: LogPosition,
     pub(super) producers: Producers,
     /// The charge for `producers`, unless there are none.
-    pub(super) producer_memory: Option<Box<tidemill_memory::Charge>>,
+    pub(super) producer_memory: Option<Box<super::producer_memory::ProducerMemory>>,
     /// Entries that have offsets but are in no ledger yet, in order.
     pub(super) queued: VecDeque<PendingEntry>,
     /// Requests that arrived during the takeover.

@@ -3,7 +3,6 @@
 use std::{
     cmp,
     sync::{Arc, atomic::Ordering},
-    time::Duration,
 };
 
 use tidemill_record::Batch;
@@ -177,6 +176,7 @@ impl Appender {
     ) -> Result<Admission, ProduceError> {
         let batches = request.batches.as_slice();
         self.check_sizes(state, batches)?;
+        self.make_room_for_producers(state, batches);
         let ids: Vec<i64> = match batches {
             [_] => Vec::new(),
             many => many.iter().filter_map(|b| Sequenced::of(&b.header)).map(|s| s.id).collect(),
@@ -223,9 +223,6 @@ impl Appender {
         for (n, b) in batches.iter().enumerate() {
             let sequenced = Sequenced::of(&b.header);
             let verdict = match &sequenced {
-                Some(s) if !state.producers.has_room_for(s.id) => {
-                    return Err(ProduceError::Overloaded { retry_after: Duration::from_mins(1) });
-                }
                 Some(s) => match (state.producers.judge(s, hwm, expired), on_expired) {
                     (Verdict::UnknownProducer, ExpiredProducer::Resume) => {
                         state.producers.judge_expired(s, hwm)
