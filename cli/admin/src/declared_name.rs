@@ -75,12 +75,29 @@ pub(crate) fn alternative(name: &str) -> Option<String> {
     Some(scoped_name("", name)).filter(|stored| stored != name)
 }
 
-/// The error of a failed lookup of `name`. Its help names the virtual hosts in which one of `others` is declared under that name.
-pub(crate) fn not_found(
+/// Looks up an object by its stored or its declared name. If there is none, the error's help names the virtual hosts in which
+/// that name is declared.
+pub(crate) async fn find<T>(
     name: &str,
-    error: &ClientError,
-    others: impl Iterator<Item = DeclaredName>,
-) -> CliError {
+    describe: impl AsyncFn(&str) -> Result<T, ClientError>,
+    list: impl Future<Output = Result<Vec<T>, ClientError>>,
+    declared: fn(&T) -> Option<DeclaredName>,
+) -> Result<T, CliError> {
+    let error = match describe(name).await {
+        Err(error) if error.code.is_some_and(|code| !code.retryable()) => error,
+        described => return described.map_err(|e| failed(&e)),
+    };
+    if let Some(stored) = alternative(name)
+        && let Ok(object) = describe(&stored).await
+    {
+        return Ok(object);
+    }
+    // The list only improves the help of an error.
+    let all = list.await.unwrap_or_default();
+    Err(not_found(name, &error, all.iter().filter_map(declared)))
+}
+
+fn not_found(name: &str, error: &ClientError, others: impl Iterator<Item = DeclaredName>) -> CliError {
     let hosts: Vec<String> =
         others.filter(|other| other.name == name).filter_map(|other| other.virtual_host).collect();
     match hosts.first() {

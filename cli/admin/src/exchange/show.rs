@@ -58,18 +58,7 @@ fn declared(exchange: &v1::Exchange) -> Option<DeclaredName> {
 
 /// The exchange with this stored name, or else with this declared one.
 pub(super) async fn find(exchanges: &Exchanges, name: &str) -> Result<v1::Exchange, CliError> {
-    let error = match exchanges.describe(name).await {
-        Err(error) if error.code.is_some_and(|code| !code.retryable()) => error,
-        described => return described.map_err(|e| failed(&e)),
-    };
-    if let Some(stored) = declared_name::alternative(name)
-        && let Ok(exchange) = exchanges.describe(&stored).await
-    {
-        return Ok(exchange);
-    }
-    // The list only improves the help of an error.
-    let all = exchanges.list().await.unwrap_or_default();
-    Err(declared_name::not_found(name, &error, all.iter().filter_map(declared)))
+    declared_name::find(name, async |name| exchanges.describe(name).await, exchanges.list(), declared).await
 }
 
 fn row(exchange: &v1::Exchange) -> Row {

@@ -159,18 +159,7 @@ pub(super) async fn list(queues: &Queues, host: &VirtualHost, form: Output) -> R
 
 /// The queue with this stored name, or else with this declared one.
 async fn find(queues: &Queues, name: &str) -> Result<v1::Queue, CliError> {
-    let error = match queues.describe(name).await {
-        Err(error) if error.code.is_some_and(|code| !code.retryable()) => error,
-        described => return described.map_err(|e| failed(&e)),
-    };
-    if let Some(stored) = declared_name::alternative(name)
-        && let Ok(queue) = queues.describe(&stored).await
-    {
-        return Ok(queue);
-    }
-    // The list only improves the help of an error.
-    let all = queues.list().await.unwrap_or_default();
-    Err(declared_name::not_found(name, &error, all.iter().filter_map(declared)))
+    declared_name::find(name, async |name| queues.describe(name).await, queues.list(), declared).await
 }
 
 pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Result<(), CliError> {
