@@ -94,8 +94,18 @@ fn no_form_of_delete_removes_the_topic_of_a_queue() -> Result<()> {
         }
         assert_eq!(plain_deletion(&cluster, name)?, v1::DeletionDone::Tombstoned);
         cli(&cluster, "delete -f - --dry-run", &both)?.ok()?;
-        cli(&cluster, "delete -f -", &both)?.ok()?;
+        stdout(&cluster, &format!("queue send {name} two"))?;
+        let done = cli(&cluster, "delete -f -", &both)?.ok()?;
+        assert_eq!(done.stderr.contains("cannot be used without its topic"), policy == "Retain", "{done:?}");
         assert_eq!(json(&cluster, &format!("topic describe {name}"))?["state"], "deleted");
+        if policy == "Retain" {
+            // Both remedies of the warning work, the second one also after the topic is purged.
+            cli(&cluster, "apply -f -", &both)?.ok()?;
+            assert_eq!(stdout(&cluster, "queue receive retained --wait 60s -o value")?, "two\n");
+            cli(&cluster, "delete -f -", &both)?.ok()?;
+            stdout(&cluster, "topic delete retained")?;
+            stdout(&cluster, "queue delete retained")?;
+        }
     }
     cluster.stop()
 }

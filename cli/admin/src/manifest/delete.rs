@@ -1,6 +1,6 @@
 //! `delete`: tombstones; the records stay until they are purged, and applying again brings them back.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use tidemill_cli_common::{connect::failed, error::CliError, output};
 use tidemill_client::{Client, v1};
@@ -63,11 +63,15 @@ pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) 
             _ => done.push((m, Done::Refused(plan.verdict.reason, plan.verdict.message))),
         }
     }
+    let mut deleted_topics: BTreeSet<&str> = BTreeSet::new();
     for some in deletions.chunks(BATCH) {
         let topics = some.iter().map(|(_, d)| d.clone()).collect();
         let request = v1::DeleteTopicsRequest { topics, dry_run };
         let answer = client.control().delete_topics(request).await.map_err(|e| failed(&e))?;
-        for ((m, _), result) in some.iter().zip(answer.results) {
+        for ((m, deletion), result) in some.iter().zip(answer.results) {
+            if matches!(result.done(), v1::DeletionDone::Tombstoned | v1::DeletionDone::Already) {
+                deleted_topics.insert(&deletion.name);
+            }
             if let Some(refused) = told(&m.full_name(), result, dry_run)? {
                 done.push((m, refused));
             }
@@ -89,7 +93,7 @@ pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) 
             "note: the topic is kept and no longer managed by the manifest (deletionPolicy: Retain)",
         );
     }
-    done.extend(groups::delete(client, all, dry_run).await?);
+    done.extend(groups::delete(client, all, &deleted_topics, dry_run).await?);
     done.extend(Box::pin(exchanges::delete(client, all, dry_run)).await?);
     done.extend(users::delete(client, all, dry_run).await?);
     if !dry_run {

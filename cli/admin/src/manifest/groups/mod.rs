@@ -247,6 +247,7 @@ async fn carry_out(groups: &Groups, action: GroupAction) -> Result<(), ClientErr
 pub(super) async fn delete<'a>(
     client: &Client,
     manifests: &'a [Manifest],
+    deleted_topics: &BTreeSet<&str>,
     dry_run: bool,
 ) -> Result<Vec<(&'a Manifest, Done)>, CliError> {
     let (groups, topics) = (client.groups(), super::topics::names(manifests));
@@ -271,9 +272,15 @@ pub(super) async fn delete<'a>(
             return Err(failed(&e));
         }
         let name = group.group_name();
-        told(&m.full_name(), name, retained, dry_run)?;
         let reads_own_name = group.spec.mode != GroupMode::Stream && group.spec.topics.is_empty();
-        if !retained && reads_own_name && !topics.iter().any(|topic| topic == name) {
+        let names_topic = topics.iter().any(|topic| topic == name);
+        let loses_topic = retained && reads_own_name && deleted_topics.contains(name);
+        told(&m.full_name(), name, retained && !loses_topic, dry_run)?;
+        if loses_topic {
+            output::note(&format!(
+                "warning: queue {name} is kept (deletionPolicy: Retain), but cannot be used without its topic; apply the manifests again to restore both, or run `tidemill queue delete {name}`"
+            ));
+        } else if !retained && reads_own_name && !names_topic {
             output::note(&format!(
                 "note: a ConsumerGroup deletes no topic, so a new queue {name} would read topic {name} again"
             ));
