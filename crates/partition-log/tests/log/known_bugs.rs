@@ -268,12 +268,15 @@ async fn a_producer_for_each_record_keeps_no_other_producer_out() {
         known += 1;
         assert!(known < 200, "the producers have no limit");
     }
-    let pass = |seconds: i64| c.quorum.own(Command::Tick { wall_ms: NOW_MS + seconds * 1_000, jump: true });
-    pass(110);
+    let pass = |seconds: u64, total: i64| {
+        c.quorum.own(Command::Tick { wall_ms: NOW_MS + total * 1_000, jump: true });
+        b.tick(&log, Duration::from_secs(seconds));
+    };
+    pass(110, 110);
     assert!(matches!(write(known, 0).await, Err(ProduceError::Overloaded { .. })));
     write(0, 1).await.unwrap();
 
-    pass(125);
+    pass(15, 125);
     write(known, 0).await.unwrap();
     let left = i64::try_from(log.describe().producers).unwrap();
     assert_eq!(left, known + 1 - (known + 7) / 8, "only the oldest eighth is forgotten");
