@@ -9,7 +9,7 @@ pub enum GroupError {
     #[error("the group does not exist")]
     UnknownGroup,
     /// The member is not in the group: never joined, left, or removed because it was not heard.
-    #[error("the member is not in the group: join again with epoch 0")]
+    #[error("the member is not in the group: join it again")]
     UnknownMember,
     /// The epoch is not the member's: another process joined under its id, or the partition was assigned later than that.
     #[error("the member is fenced: {why}")]
