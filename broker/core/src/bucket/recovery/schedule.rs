@@ -1,6 +1,6 @@
 //! Decides when the next recovery point is due, and takes it.
 
-use std::{sync::Arc, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use tidemill_offload::PointKey;
 use tidemill_partition_log::tier;
@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::{
     Recovery,
     cut::Ends,
-    steps::{Peer, Release, Status},
+    steps::{HOLD_LEASE, Hold, Peer, Release, Status},
 };
 use crate::{bucket::Bucket, routing::Target};
 
@@ -23,6 +23,8 @@ const QUICK_RETRIES: u32 = 8;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The rest after a slow recovery point is one catalog interval, but long enough for every partition to start a compaction.
 const MIN_REST: Duration = Duration::from_secs(2);
+/// C4: a hold is renewed for this long, so that an outage of the bucket does not stop compaction.
+const MAX_HOLD: Duration = Duration::from_mins(10);
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The last recovery point that this broker saved.
@@ -114,7 +116,11 @@ impl Recovery {
         bucket.health.lock().recovery.begin();
         bucket.store.probe().await.map_err(|e| e.to_string())?;
         let (id, began) = (Uuid::new_v4().as_u64_pair().1, Instant::now());
-        let taken = self.take(bucket, &peers, id, previous).await;
+        let taken = tokio::select! {
+            biased;
+            taken = self.take(bucket, &peers, id, previous) => taken,
+            never = self.renew_hold(&peers, id) => match never {},
+        };
         if let Err(why) = self.ask_all(&peers, Release(id)).await {
             tracing::debug!(why, "cannot end the hold of a recovery point; it will expire");
         }
@@ -137,6 +143,17 @@ impl Recovery {
         let mut cut = Box::pin(self.take_cut(peers, id)).await?;
         Box::pin(self.save(bucket, &mut cut, previous)).await?;
         Ok((cut.point.time_ms, cut.ends))
+    }
+
+    async fn renew_hold(&self, peers: &[Peer], id: u64) -> Infallible {
+        let began = Instant::now();
+        while began.elapsed() + HOLD_LEASE < MAX_HOLD {
+            sleep(HOLD_LEASE / 3).await;
+            if let Err(why) = self.ask_all(peers, Hold(id)).await {
+                tracing::debug!(why, "cannot renew the hold of a recovery point");
+            }
+        }
+        std::future::pending().await
     }
 
     /// Copies the status of the broker that takes the recovery points.

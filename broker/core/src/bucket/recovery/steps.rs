@@ -22,8 +22,8 @@ use crate::{
 
 /// Timeout of one step.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// C4: a hold ends after this long, so that an outage of the bucket does not stop compaction.
-const MAX_HOLD: Duration = Duration::from_mins(10);
+/// C4: a hold ends unless it is renewed within this time, so that it does not outlast an attempt whose broker is lost.
+pub(super) const HOLD_LEASE: Duration = Duration::from_secs(30);
 
 // An `id` identifies the attempt that a hold or a pause belongs to.
 declare_requests! {
@@ -48,7 +48,7 @@ declare_requests! {
     Hold(id: u64) -> ()
     where tag = [2], target = AnyBroker, level = RECOVERY_LEVEL, repeatable = true
     {
-        recovery.offload.ownership.logs().tier.hold_history(id, MAX_HOLD);
+        recovery.offload.ownership.logs().tier.hold_history(id, HOLD_LEASE);
         Ok(())
     }
 

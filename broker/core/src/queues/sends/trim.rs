@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream};
-use tidemill_partition_log::{LogState, PartitionLog};
+use tidemill_partition_log::{LogState, PartitionLog, tier};
 use tidemill_types::{Offset, PartitionId};
 use tokio::time::Instant;
 
@@ -71,8 +71,10 @@ pub(in crate::queues) async fn run(sends: &Arc<Sends>) {
             logs.into_iter().filter(|log| log.state() == LogState::Serving && !log.write_mode().is_mirror())
         {
             let schedule = schedules.entry(log.id()).or_insert_with(|| Schedule::new(now));
-            if let Some(limit) =
-                schedule.due(now, log.log_start(), log.last_ledger_start(), is_full(sends, &log))
+            // A check that is due during a hold stays due.
+            if !is_held(sends, &log)
+                && let Some(limit) =
+                    schedule.due(now, log.log_start(), log.last_ledger_start(), is_full(sends, &log))
             {
                 checks.push(check(sends, log, limit));
             }
@@ -86,6 +88,17 @@ fn is_full(sends: &Sends, log: &PartitionLog) -> bool {
     log.disks_are_full()
         || log.is_full()
         || sends.metadata.topic_name_of(log.id().topic).is_some_and(is_refused)
+}
+
+/// C4: a recovery point that is being saved may have acknowledged messages as not acknowledged.
+fn is_held(sends: &Sends, log: &PartitionLog) -> bool {
+    sends.ownership.logs().tier.holds_history()
+        && sends
+            .metadata
+            .mirror()
+            .table()
+            .topic(log.id().topic)
+            .is_some_and(|topic| tier::is_enabled(&topic.config))
 }
 
 async fn check(sends: &Arc<Sends>, log: Arc<PartitionLog>, limit: Offset) {
@@ -119,8 +132,7 @@ async fn free(sends: &Arc<Sends>, log: &Arc<PartitionLog>, limit: Offset) -> Res
         let since_ms = sends.node.clock().realtime_ms().saturating_sub_unsigned(window_ms);
         end = end.min(window::appended_after(log, since_ms).await.map_err(failed)?);
     }
-    // C4: a recovery point that is being saved may have these messages as not acknowledged.
-    if sends.ownership.logs().tier.holds_history() {
+    if is_held(sends, log) {
         return Ok(());
     }
     let floor = needed.iter().map(|run| run.start).fold(end, Offset::min);
