@@ -2,7 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_partition_log::{FetchError, GapKind, PartitionLog};
+use tidemill_partition_log::{FetchError, GapKind, PartitionLog, StoredBatch};
+use tidemill_types::Offset;
 
 use super::machine::StateMachine;
 
@@ -12,7 +13,7 @@ const READ_BYTES: usize = 1 << 20;
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Why a log was not replayed.
-pub(super) enum LoadError {
+pub(crate) enum LoadError {
     /// The partition moved to another broker.
     NotOwner,
     /// The log is damaged, or was not written by this kind of coordinator.
@@ -21,6 +22,14 @@ pub(super) enum LoadError {
 
 /// Replays the whole log into `machine`, and returns the number of bytes read.
 pub(super) async fn load(log: &Arc<PartitionLog>, machine: &mut impl StateMachine) -> Result<u64, LoadError> {
+    replay(log, |batch, from| machine.replay(batch, from)).await
+}
+
+/// Passes every batch of the log to `apply`, with the first offset that counts. Returns the number of bytes read.
+pub(crate) async fn replay(
+    log: &Arc<PartitionLog>,
+    mut apply: impl FnMut(&StoredBatch, Offset) -> Result<(), String>,
+) -> Result<u64, LoadError> {
     let broken =
         |why: String| LoadError::Broken(format!("cannot load the coordinator in {}: {why}", log.id()));
     let mut bytes = 0;
@@ -49,7 +58,7 @@ pub(super) async fn load(log: &Arc<PartitionLog>, machine: &mut impl StateMachin
         }
         for batch in &read.batches {
             bytes += batch.bytes.len() as u64;
-            machine.replay(batch, at).map_err(broken)?;
+            apply(batch, at).map_err(broken)?;
         }
         at = read.next_offset.max(at);
         tokio::task::yield_now().await;

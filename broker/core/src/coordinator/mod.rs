@@ -11,7 +11,7 @@
 pub(crate) mod handle;
 pub(crate) mod host;
 mod inbox;
-mod load;
+pub(crate) mod load;
 pub(crate) mod machine;
 mod runner;
 mod snapshot;

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Longest wait for a coordinator to be assigned or loaded.
-const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 
 const OFFSETS: InternalTopic = InternalTopic {
     name: OFFSETS_TOPIC,

@@ -34,6 +34,11 @@ const FULL: [&str; 3] = [
     "bookie.disk-recovery-stop-percent=3",
 ];
 const BOOKIES: [&str; 3] = ["bookie-0", "bookie-1", "bookie-2"];
+const DECLARED_QUEUE: &str = "apiVersion: tidemill.dev/v1alpha1
+kind: ConsumerGroup
+metadata: {name: declared}
+spec: {clusterRef: {name: demo}, mode: Queue, topics: [probe]}
+";
 const SENDS: usize = 6;
 /// Messages of 1 kB in one send.
 const MESSAGES: usize = 500;
@@ -159,12 +164,14 @@ fn without_headroom_a_purge_frees_full_disks_unless_others_need_the_records() ->
         "create kept --config delete.on.ack=false",
         "send shared a b",
         "send kept a b",
+        "create unused",
         "create pushed",
         "send pushed a b",
         "receive pushed --wait 60s --lease 1h",
     ] {
         stdout(&cluster, line)?;
     }
+    cli(&cluster, "apply -f -", DECLARED_QUEUE.as_bytes())?;
     let input = format!("{}\n", "x".repeat(1_000)).repeat(MESSAGES);
     for _ in 0..SENDS {
         queue(&cluster, "send jobs", &[], input.as_bytes())?.ok()?;
@@ -187,6 +194,11 @@ fn without_headroom_a_purge_frees_full_disks_unless_others_need_the_records() ->
     assert_eq!(depth(&cluster, "jobs")?, 0);
     assert_eq!(stdout(&cluster, "receive jobs -o value")?, "");
     until("the bookies have deleted ledgers", || Ok(total(&cluster, "ledgers")? < before))?;
+
+    // A deletion asks whether a manifest manages the queue.
+    stdout(&cluster, "delete unused")?;
+    let refused = queue(&cluster, "delete declared", &[], b"")?;
+    ensure!(refused.stderr.contains("GROUP_CLAIMED"), "{}", refused.stderr);
 
     // The stored state of the queue still lists the messages.
     restart(&mut cluster, false)?;
