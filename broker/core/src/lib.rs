@@ -79,7 +79,7 @@ pub use control::Control;
 pub use deadline::{Deadline, Expired};
 pub use error::{ErrorDetails, RequestError, quoted};
 pub use exchanges::{Exchanges, PublishEvents, Publisher};
-pub use fetch::Reads;
+pub use fetch::{FetchSession, LogEnds, ReadPosition, Reads, SessionKey, SessionTopic};
 pub use fronts::{Front, FrontContext, Fronts};
 pub use groups::Groups;
 pub use groups::classic::GroupStatus;

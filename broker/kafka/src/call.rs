@@ -23,7 +23,7 @@ use tokio::sync::Mutex;
 
 use crate::{
     codes::{self, Refusal},
-    names,
+    fetch_sessions, names,
     refused_writes::RefusedWrites,
     share_sessions::Sessions,
     turn_away::Warnings,
@@ -61,6 +61,7 @@ pub(crate) struct Call {
     pub(crate) refused_writes: Arc<RefusedWrites>,
     /// The share sessions of its connection.
     pub(crate) share_sessions: Arc<Mutex<Sessions>>,
+    pub(crate) fetch_sessions: Arc<Mutex<fetch_sessions::Sessions>>,
     /// The refusals that have passed [`Self::abridge`].
     pub(crate) refusals: AtomicUsize,
 }

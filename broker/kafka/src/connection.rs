@@ -161,8 +161,8 @@ impl Connection {
         queue: mpsc::Sender<Queued>,
     ) -> Result<(), Closed> {
         let waiting_reads = Arc::new(Semaphore::new(MAX_WAITING_READS));
-        let (connection, refused_writes, share_sessions) =
-            (next_connection(), Arc::default(), Arc::default());
+        let (connection, refused_writes, share_sessions, fetch_sessions) =
+            (next_connection(), Arc::default(), Arc::default(), Arc::default());
         let max_elements = self.session.memory().max_decoded_bytes() / ELEMENT_BYTES;
         loop {
             let (api, len, start) = self.next_request(&login, &mut input).await?;
@@ -218,6 +218,7 @@ impl Connection {
                 connection,
                 refused_writes: Arc::clone(&refused_writes),
                 share_sessions: Arc::clone(&share_sessions),
+                fetch_sessions: Arc::clone(&fetch_sessions),
                 refusals: AtomicUsize::new(0),
             };
             if api == ApiKey::Produce {

@@ -6,8 +6,8 @@ use tidemill_broker_core::{ResponseCharge, listener::Meter};
 use tidemill_kafka_wire::{
     ApiKey, Code, Reader, Request, RequestHeader, Wire, encode_response,
     messages::{
-        ApiRange, ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse, FinalizedFeature,
-        ProduceRequest, SupportedFeature,
+        ApiRange, ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FinalizedFeature, ProduceRequest,
+        SupportedFeature,
     },
 };
 
@@ -109,19 +109,7 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
             let request = FetchRequest::read(body)?;
             Ok(Box::pin(async move {
                 let (header, meter) = (call.header.clone(), call.meter.clone());
-                let (response, charge) = match call.record_bytes() {
-                    Some(bytes) => {
-                        fetch::fetch(
-                            call,
-                            FetchRequest { max_bytes: request.max_bytes.min(bytes), ..request },
-                        )
-                        .await
-                    }
-                    // Clients accept a response without partitions only if it has a throttle time.
-                    None => {
-                        (FetchResponse { throttle_ms: 1, ..Default::default() }, ResponseCharge::default())
-                    }
-                };
+                let (response, charge) = fetch::fetch(call, request).await;
                 check_current(&meter)?;
                 Ok(Reply {
                     charge: Some(charge),

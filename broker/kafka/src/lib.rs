@@ -14,6 +14,7 @@ mod call;
 mod codes;
 mod connection;
 mod dispatch;
+mod fetch_sessions;
 mod handlers;
 mod login;
 mod metrics;

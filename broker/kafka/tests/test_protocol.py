@@ -171,13 +171,6 @@ def test_the_epoch_of_an_offset_never_looks_truncated(partition):
         assert struct.unpack(">hiiq", response[-18:]) == (0, 0, min(asked, epoch), 1)
 
 
-def test_fetch_sessions_are_declined(partition):
-    for session, epoch, error in [(0, 0, 0), (-1, -1, 0), (5, -1, 0), (5, 0, 0), (5, 1, 70)]:
-        limits = struct.pack(">iiiibii", -1, 0, 1, 1, 0, session, epoch)
-        body = limits + one_partition(partition.topic) + struct.pack(">qqii", 0, -1, 1, 0)
-        assert struct.unpack_from(">hi", partition.call(FETCH, 7, body), 4) == (error, 0)
-
-
 def test_metadata_creates_a_topic_only_if_the_request_allows_it(cluster, name):
     connection = Connection(cluster.kafka)
 

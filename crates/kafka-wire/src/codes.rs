@@ -59,6 +59,7 @@ impl Code {
     pub const NON_EMPTY_GROUP: Self = Self(68);
     pub const GROUP_ID_NOT_FOUND: Self = Self(69);
     pub const FETCH_SESSION_ID_NOT_FOUND: Self = Self(70);
+    pub const INVALID_FETCH_SESSION_EPOCH: Self = Self(71);
     pub const MEMBER_ID_REQUIRED: Self = Self(79);
     pub const PREFERRED_LEADER_NOT_AVAILABLE: Self = Self(80);
     pub const GROUP_MAX_SIZE_REACHED: Self = Self(81);

@@ -75,6 +75,12 @@ impl Item {
         found.batches.is_empty() && found.next_offset > self.request.offset
     }
 
+    /// Its log, if the latest read found the requested offset to be the end.
+    pub(super) fn log_at_its_end(&self) -> Option<&Arc<PartitionLog>> {
+        let Reading { log, found, .. } = self.state.as_ref().ok()?;
+        (self.is_waiting() && found.as_ref()?.high_watermark == self.request.offset).then_some(log)
+    }
+
     /// Stores the result of a read.
     pub(super) fn store(&mut self, reads: &Reads, read: Result<ReadResult, FetchError>) {
         let Ok(r) = &mut self.state else { return };

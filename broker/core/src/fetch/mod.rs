@@ -13,12 +13,14 @@ mod read;
 mod records;
 mod redriven;
 mod room;
+mod session;
 mod share;
 mod slow_reads;
 mod stream;
 
 use std::sync::Arc;
 
+pub use self::session::{FetchSession, LogEnds, ReadPosition, SessionKey, SessionTopic};
 use self::{known_ends::KnownEnds, slow_reads::SlowReads};
 use crate::{metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
 

@@ -9,13 +9,14 @@ use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use prometheus_client::metrics::gauge::Gauge;
 use tidemill_record::Limits;
 
-use super::{Reads, items::Item, read, records, room::Room};
+use super::{FetchSession, Reads, SessionKey, items::Item, read, records, room::Room};
 use crate::{
     access::{Patience, ReadTurn, RequestContext, Work},
-    api::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition},
+    api::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition, Isolation},
     deadline::Deadline,
     error::RequestError,
     limits,
+    memory::ResponseCharge,
     peers::Forwarded,
     routing::{Call, Remote, Serve},
 };
@@ -35,6 +36,13 @@ struct Until {
     wait: Deadline,
     /// Replaces `wait` while the fetch has nothing to return and one of its reads is waiting for the bucket.
     bucket_wait: Deadline,
+}
+
+/// The partitions of a fetch.
+struct Items<'a> {
+    all: Vec<Item>,
+    /// Adds the partitions that change while the fetch runs.
+    session: Option<(&'a mut FetchSession, Isolation)>,
 }
 
 impl Reads {
@@ -64,6 +72,65 @@ impl Reads {
         Box::pin(async move { self.fetch_with(ctx, request, Some(patience), !ctx.forwarded).await })
     }
 
+    /// As [`Self::fetch`], for the partitions of `session` instead of those of `request`, and without decoding. It returns only
+    /// the partitions that have records, an error, or other offsets than in their previous result.
+    ///
+    /// # Errors
+    /// As [`Self::fetch`].
+    pub fn fetch_in_session<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        session: &'a mut FetchSession,
+        request: FetchRequest,
+    ) -> BoxFuture<'a, Result<(Vec<(SessionKey, FetchedPartition)>, ResponseCharge), RequestError>> {
+        Box::pin(async move {
+            let (max_bytes, until) = self.bounds(ctx, &request, session.partition_count(), false)?;
+            session.begin(self, ctx);
+            let mut items = Items { all: Vec::new(), session: Some((&mut *session, request.isolation)) };
+            let mut room = Room::new(max_bytes, 0, self.node.pools().responses.empty(ctx.holder.as_ref()));
+            self.fill(ctx, &mut items, next_turn(), &mut room, until, None).await?;
+            let all = items.all;
+            Ok((session.finish(all), self.count_response(room)))
+        })
+    }
+
+    /// Validates a request for `count` partitions. Returns the largest size of its response, and when it ends.
+    fn bounds(
+        &self,
+        ctx: &RequestContext,
+        request: &FetchRequest,
+        count: usize,
+        is_paced: bool,
+    ) -> Result<(usize, Until), RequestError> {
+        let (mut max_bytes, min_bytes) = size_limits(request)?;
+        // A smaller limit on decoded records would make the next fetch read the same batch again.
+        if is_paced && !request.decode {
+            max_bytes = max_bytes.min(ctx.principal.read_limit(u32::MAX) as usize);
+        }
+        if !request.decode {
+            let fair = self.node.pools().responses.fair_room(ctx.holder.as_ref());
+            max_bytes = max_bytes.min(fair.max(MIN_RESPONSE_BYTES));
+        }
+        let max_wait = Duration::from_millis(request.max_wait_ms.into());
+        // A single read waits for its result. A consumer gets an empty response, because it may have other partitions to add.
+        let is_single = count == 1 && max_wait.is_zero();
+        let bucket_wait =
+            if is_single { ctx.deadline } else { ctx.deadline.at_most(max_wait.max(MIN_BUCKET_WAIT)) };
+        let wait = ctx.deadline.at_most(max_wait);
+        Ok((max_bytes, Until { min_bytes: min_bytes.min(max_bytes), wait, bucket_wait }))
+    }
+
+    /// Counts a finished fetch, and returns the charge for its response.
+    fn count_response(&self, mut room: Room) -> ResponseCharge {
+        self.node.metrics().fetch_calls.inc();
+        self.node.metrics().fetch_bytes.inc_by(room.used as u64);
+        if room.used == 0 {
+            room.release();
+        }
+        room.charge.watch();
+        room.charge
+    }
+
     /// Unless it is `for_client`, the batches include redriven messages. Decoded records are always for a client.
     async fn fetch_with(
         &self,
@@ -72,34 +139,21 @@ impl Reads {
         pacing: Option<Patience>,
         for_client: bool,
     ) -> Result<FetchResponse, RequestError> {
-        /// Each fetch starts at another partition, so that the size limit does not starve the last ones.
-        static TURN: AtomicUsize = AtomicUsize::new(0);
-        let (mut max_bytes, mut min_bytes) = size_limits(&request)?;
-        // A smaller limit on decoded records would make the next fetch read the same batch again.
-        if pacing.is_some() && !request.decode {
-            max_bytes = max_bytes.min(ctx.principal.read_limit(u32::MAX) as usize);
-            min_bytes = min_bytes.min(max_bytes);
-        }
+        let count = request.partitions.len();
+        RequestError::check_count("partitions", count, 1, limits::MAX_FETCH_PARTITIONS)?;
+        let (max_bytes, until) = self.bounds(ctx, &request, count, pacing.is_some())?;
         let (responses, holder) = (&self.node.pools().responses, ctx.holder.as_ref());
-        if !request.decode {
-            max_bytes = max_bytes.min(responses.fair_room(holder).max(MIN_RESPONSE_BYTES));
-            min_bytes = min_bytes.min(max_bytes);
-        }
-        let max_wait = Duration::from_millis(request.max_wait_ms.into());
-        // A single read waits for its result. A consumer gets an empty response, because it may have other partitions to add.
-        let is_single = request.partitions.len() == 1 && max_wait.is_zero();
-        let bucket_wait =
-            if is_single { ctx.deadline } else { ctx.deadline.at_most(max_wait.max(MIN_BUCKET_WAIT)) };
-        let until = Until { min_bytes, wait: ctx.deadline.at_most(max_wait), bucket_wait };
-        let start = TURN.fetch_add(1, Ordering::Relaxed) % request.partitions.len();
+        let start = next_turn() % count;
         let (isolation, for_client) = (request.isolation, for_client || request.decode);
         let item = move |partition: FetchPartition| Item::new(self, ctx, partition, isolation, for_client);
         let mut items: Vec<Item> = request.partitions.into_iter().map(item).collect();
         let mut inflate_limit = records::USUAL_INFLATE_LIMIT;
-        let (partitions, mut room) = loop {
+        let (partitions, room) = loop {
             let workspace = if request.decode { records::workspace(max_bytes, inflate_limit) } else { 0 };
             let mut room = Room::new(max_bytes, workspace, responses.empty(holder));
-            self.fill(ctx, &mut items, start, &mut room, until, pacing).await?;
+            let mut filled = Items { all: items, session: None };
+            self.fill(ctx, &mut filled, start, &mut room, until, pacing).await?;
+            items = filled.all;
             if !request.decode {
                 break (items.into_iter().map(Item::into_response).collect(), room);
             }
@@ -119,26 +173,24 @@ impl Reads {
             items = requests.into_iter().map(item).collect();
             inflate_limit = Limits::DEFAULT.inflated;
         };
-        self.node.metrics().fetch_calls.inc();
-        self.node.metrics().fetch_bytes.inc_by(room.used as u64);
-        if room.used == 0 {
-            room.release();
-        }
-        room.charge.watch();
-        Ok(FetchResponse { partitions, charge: room.charge })
+        Ok(FetchResponse { partitions, charge: self.count_response(room) })
     }
 
     /// Reads into `items` until they have `min_bytes` or `wait` passes.
     async fn fill(
         &self,
         ctx: &RequestContext,
-        items: &mut [Item],
-        start: usize,
+        Items { all: items, session }: &mut Items<'_>,
+        turn: usize,
         room: &mut Room,
         Until { min_bytes, wait, bucket_wait }: Until,
         pacing: Option<Patience>,
     ) -> Result<(), RequestError> {
         loop {
+            if let Some((session, isolation)) = session {
+                session.take_due(|due| items.push(Item::new(self, ctx, due, *isolation, !ctx.forwarded)));
+            }
+            let start = turn % items.len().max(1);
             let turn = match pacing {
                 // A fetch that holds memory does not wait.
                 Some(patience) if room.is_unused() => ReadTurn::wait(ctx, patience).await?,
@@ -181,7 +233,9 @@ impl Reads {
                 room.release();
             }
             let until = if room.used == 0 { wait } else { wait.at_most(PRESSURE_CHECK) };
-            if !self.wait_for_data(items, until).await || (wait.passed() && !needs_bucket) {
+            let idle =
+                session.as_mut().map(|(session, _)| &mut **session).filter(|session| session.has_idle());
+            if !self.wait_for_data(items, idle, until).await || (wait.passed() && !needs_bucket) {
                 return Ok(());
             }
         }
@@ -189,7 +243,7 @@ impl Reads {
 
     /// Waits until a partition changes, a read from the bucket finishes, or `wait` passes. Returns false if there is nothing to
     /// wait for, or the broker stops.
-    async fn wait_for_data(&self, items: &[Item], wait: Deadline) -> bool {
+    async fn wait_for_data(&self, items: &[Item], idle: Option<&mut FetchSession>, wait: Deadline) -> bool {
         let changes: FuturesUnordered<_> = items
             .iter()
             .filter(|i| i.is_waiting() && i.slow.is_none())
@@ -197,7 +251,7 @@ impl Reads {
             .collect();
         let mut slow: FuturesUnordered<_> =
             items.iter().filter_map(|i| Some(i.slow.as_ref()?.finished())).collect();
-        if changes.is_empty() && slow.is_empty() {
+        if changes.is_empty() && slow.is_empty() && idle.is_none() {
             // Every partition has returned data, and none is read twice.
             return false;
         }
@@ -205,10 +259,17 @@ impl Reads {
         tokio::select! {
             Some(()) = changes.next() => true,
             Some(()) = slow.next() => true,
+            Some(()) = async { idle?.changed().await } => true,
             () = wait.wait() => true,
             () = self.node.stopping().cancelled() => false,
         }
     }
+}
+
+/// Each fetch starts at another partition, so that the size limit does not starve the last ones.
+fn next_turn() -> usize {
+    static TURN: AtomicUsize = AtomicUsize::new(0);
+    TURN.fetch_add(1, Ordering::Relaxed)
 }
 
 /// Counts a fetch as waiting until it is dropped.
@@ -229,7 +290,6 @@ impl Drop for Waiting<'_> {
 
 /// Validates the request, and returns the largest and the smallest size of its response.
 fn size_limits(r: &FetchRequest) -> Result<(usize, usize), RequestError> {
-    RequestError::check_count("partitions", r.partitions.len(), 1, limits::MAX_FETCH_PARTITIONS)?;
     for (field, value, max) in [
         ("max_bytes", r.max_bytes, limits::MAX_FETCH_BYTES),
         ("max_wait_ms", r.max_wait_ms, limits::MAX_FETCH_WAIT_MS),

@@ -101,6 +101,8 @@ pools! {
     bucket_cache: Work, 0, 16, 16, 0;
     /// Finished reads from the bucket that a fetch has not collected.
     bucket_reads: Work, 0, 4, 4, 0;
+    /// The partitions that Kafka consumers read, kept between their fetches.
+    fetch_sessions: Work, 0, 16, 4, 0;
     /// The buffers of uploads to the bucket.
     uploads: Work, 0, 32, 32, 0;
     /// The keys of the partition that is being compacted.

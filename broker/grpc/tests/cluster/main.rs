@@ -6,6 +6,7 @@ mod bad_input;
 mod control;
 mod exchanges;
 mod failover;
+mod fetch_sessions;
 mod groups;
 mod harness;
 mod health;

@@ -1,27 +1,33 @@
-//! `Fetch`. Stored batches are sent as they are, behind a new offset and epoch. Fetch sessions are declined.
+//! `Fetch`. Stored batches are sent as they are, behind a new offset and epoch.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use tidemill_broker_core::{
-    Deadline, ResponseCharge,
+    Deadline, ResponseCharge, SessionKey, SessionTopic,
     api::{self, Isolation},
     limits,
 };
 use tidemill_kafka_wire::{
     Code, MIRROR_CLIENT_PREFIX, RecordBatch, Records,
-    messages::{FetchRequest, FetchResponse, FetchTopic, FetchedPartition, FetchedTopic, WithheldOffsets},
+    messages::{
+        FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, FetchedTopic,
+        WithheldOffsets,
+    },
 };
 use tidemill_partition_log::GapKind;
 use tidemill_record::{
     BatchHeader,
     control::{Marker, MarkerKind, marker_batch},
 };
-use tidemill_types::{Offset, TopicId};
+use tidemill_types::Offset;
 
-use crate::{call::Call, codes, names};
+use crate::{
+    call::Call,
+    codes,
+    fetch_sessions::{Resolved, Session, TOPIC_IDS, is_incremental, topic_key},
+    names,
+};
 
-/// The first version that names topics by id.
-const TOPIC_IDS: i16 = 13;
 /// Time for the reads themselves, after the wait for data.
 const READ_TIMEOUT: Duration = Duration::from_secs(25);
 /// The most ranges of redriven messages in one partition of a response to a mirror.
@@ -31,17 +37,150 @@ pub(super) fn isolation(level: i8) -> Isolation {
     if level == 0 { Isolation::ReadUncommitted } else { Isolation::ReadCommitted }
 }
 
-fn size(bytes: i32) -> u32 {
+pub(crate) fn size(bytes: i32) -> u32 {
     bytes.max(1).unsigned_abs().min(limits::MAX_FETCH_BYTES)
 }
 
-pub(crate) async fn fetch(mut call: Call, request: FetchRequest) -> (FetchResponse, ResponseCharge) {
-    // The epochs 0 and -1 ask for a full fetch, whatever the session id is.
-    if request.session_id != 0 && !matches!(request.session_epoch, -1 | 0) {
-        let response = FetchResponse { error: Code::FETCH_SESSION_ID_NOT_FOUND, ..Default::default() };
-        return (response, ResponseCharge::default());
+pub(crate) async fn fetch(mut call: Call, mut request: FetchRequest) -> (FetchResponse, ResponseCharge) {
+    let sessions = call.fetch_sessions.clone();
+    let mut sessions = sessions.lock().await;
+    let resolved: Vec<Resolved> = request.topics.iter().map(|topic| resolve(&call, topic)).collect();
+    let allowance = call.record_bytes();
+    let session = if is_incremental(&request) {
+        match sessions.advance(&call, &request, &resolved) {
+            Ok(session) => Some(session),
+            Err(error) => return (FetchResponse { error, ..Default::default() }, ResponseCharge::default()),
+        }
+    } else {
+        allowance.and_then(|_| sessions.open(&call, &request, &resolved))
+    };
+    let Some(allowance) = allowance else {
+        // Clients accept a response without partitions only if it has a throttle time.
+        let session_id = session.map_or(0, |session| session.id);
+        return (
+            FetchResponse { throttle_ms: 1, session_id, ..Default::default() },
+            ResponseCharge::default(),
+        );
+    };
+    request.max_bytes = request.max_bytes.min(allowance);
+    let waits = resolved.iter().all(Result::is_ok);
+    let max_wait_ms =
+        if waits { request.max_wait_ms.max(0).unsigned_abs().min(limits::MAX_FETCH_WAIT_MS) } else { 0 };
+    call.ctx.deadline = Deadline::within(Duration::from_millis(max_wait_ms.into()) + READ_TIMEOUT);
+    let read = api::FetchRequest {
+        min_bytes: size(request.min_bytes),
+        max_bytes: size(request.max_bytes),
+        max_wait_ms,
+        isolation: isolation(request.isolation_level),
+        ..Default::default()
+    };
+    let Some(session) = session else { return fetch_listed(&call, request, resolved, read).await };
+    let session_id = session.id;
+    match call.broker.reads().fetch_in_session(&call.ctx, &mut session.partitions, read).await {
+        Ok((found, charge)) => {
+            let topics = if is_incremental(&request) {
+                changed_topics(&call, session, found)
+            } else {
+                listed_topics(&call, request, session, found)
+            };
+            (FetchResponse { session_id, topics, ..Default::default() }, charge)
+        }
+        // An incremental response cannot list every partition. The client tries again with its next request.
+        Err(error) if is_incremental(&request) => {
+            tracing::debug!(%error, "a fetch in a session has read nothing");
+            (FetchResponse { session_id, ..Default::default() }, ResponseCharge::default())
+        }
+        Err(error) => {
+            let code = codes::read(&error);
+            let topics = request.topics.into_iter().map(|topic| respond(topic, |_| Err(code))).collect();
+            (FetchResponse { session_id, topics, ..Default::default() }, ResponseCharge::default())
+        }
     }
-    let resolved: Vec<_> = request.topics.iter().map(|topic| resolve(&call, topic)).collect();
+}
+
+/// A topic of a full response, with one result for each partition of the request.
+fn respond(
+    topic: FetchTopic,
+    mut result: impl FnMut(&FetchPartition) -> Result<FetchedPartition, Code>,
+) -> FetchedTopic {
+    let partitions = topic.partitions.iter().map(|p| with_index(p.index, result(p))).collect();
+    FetchedTopic { partitions, name: topic.name, id: topic.id }
+}
+
+fn with_index(index: i32, result: Result<FetchedPartition, Code>) -> FetchedPartition {
+    FetchedPartition {
+        index,
+        ..result.unwrap_or_else(|error| FetchedPartition { error, ..Default::default() })
+    }
+}
+
+fn convert(call: &Call, offset: i64, found: api::FetchedPartition) -> Result<FetchedPartition, Code> {
+    if call.header.client_id.starts_with(MIRROR_CLIENT_PREFIX) {
+        for_mirror(offset, found)
+    } else {
+        translate(offset, found)
+    }
+}
+
+/// The topics of an incremental response. `found` is in the order of its keys.
+fn changed_topics(
+    call: &Call,
+    session: &Session,
+    found: Vec<(SessionKey, api::FetchedPartition)>,
+) -> Vec<FetchedTopic> {
+    let (mut topics, mut last): (Vec<FetchedTopic>, Option<SessionTopic>) = (Vec::new(), None);
+    for (key, found) in found {
+        let offset = session.partitions.offset(&key).unwrap_or(found.next_offset);
+        let partition = with_index(key.1.cast_signed(), convert(call, offset.0, found));
+        if let Some(topic) = topics.last_mut().filter(|_| last.as_ref() == Some(&key.0)) {
+            topic.partitions.push(partition);
+            continue;
+        }
+        let mut topic = FetchedTopic { partitions: vec![partition], ..Default::default() };
+        match &key.0 {
+            SessionTopic::Name(name) => topic.name = name.to_string(),
+            SessionTopic::Id(id) => topic.id = names::topic_uuid(&call.broker, *id),
+        }
+        topics.push(topic);
+        last = Some(key.0);
+    }
+    topics
+}
+
+/// The topics of a full response. A partition that is not in `found` has the offsets of its previous result.
+fn listed_topics(
+    call: &Call,
+    request: FetchRequest,
+    session: &Session,
+    found: Vec<(SessionKey, api::FetchedPartition)>,
+) -> Vec<FetchedTopic> {
+    let mut found: BTreeMap<SessionKey, api::FetchedPartition> = found.into_iter().collect();
+    let topic = |topic: FetchTopic| {
+        let mut key = (topic_key(call, &topic.name, topic.id), 0);
+        respond(topic, |p| {
+            key.1 = names::index(p.index);
+            if let Some(found) = found.remove(&key) {
+                return convert(call, p.offset, found);
+            }
+            let ends = session.partitions.ends(&key).ok_or(Code::UNKNOWN_SERVER_ERROR)?;
+            Ok(FetchedPartition {
+                high_watermark: ends.high_watermark.0,
+                last_stable_offset: ends.last_stable_offset.0,
+                log_start: ends.log_start.0,
+                ..Default::default()
+            })
+        })
+    };
+    request.topics.into_iter().map(topic).collect()
+}
+
+/// Reads every partition of the request, without a session.
+async fn fetch_listed(
+    call: &Call,
+    request: FetchRequest,
+    resolved: Vec<Resolved>,
+    read: api::FetchRequest,
+) -> (FetchResponse, ResponseCharge) {
     let mut partitions = Vec::new();
     for (topic, (name, id)) in
         request.topics.iter().zip(&resolved).filter_map(|(t, r)| Some((t, r.as_ref().ok()?)))
@@ -55,41 +194,22 @@ pub(crate) async fn fetch(mut call: Call, request: FetchRequest) -> (FetchRespon
             max_bytes: size(p.max_bytes),
         }));
     }
-    let waits = resolved.iter().all(Result::is_ok);
-    let max_wait_ms =
-        if waits { request.max_wait_ms.max(0).unsigned_abs().min(limits::MAX_FETCH_WAIT_MS) } else { 0 };
-    call.ctx.deadline = Deadline::within(Duration::from_millis(max_wait_ms.into()) + READ_TIMEOUT);
-    let read = api::FetchRequest {
-        partitions,
-        min_bytes: size(request.min_bytes),
-        max_bytes: size(request.max_bytes),
-        max_wait_ms,
-        isolation: isolation(request.isolation_level),
-        ..Default::default()
-    };
+    let read = api::FetchRequest { partitions, ..read };
     let (found, failure) = match call.broker.reads().fetch(&call.ctx, read).await {
         Ok(found) => (found, Code::UNKNOWN_SERVER_ERROR),
         Err(e) => (api::FetchResponse::default(), codes::read(&e)),
     };
-    let convert =
-        if call.header.client_id.starts_with(MIRROR_CLIENT_PREFIX) { for_mirror } else { translate };
     let mut results = found.partitions.into_iter();
-    let mut topics = Vec::with_capacity(request.topics.len());
-    for (topic, resolved) in request.topics.into_iter().zip(resolved) {
-        let partitions = topic.partitions.iter().map(|p| {
-            let result = resolved.as_ref().map_err(|code| *code).and_then(|_| results.next().ok_or(failure));
-            let result = result.and_then(|found| convert(p.offset, found));
-            FetchedPartition {
-                index: p.index,
-                ..result.unwrap_or_else(|error| FetchedPartition { error, ..Default::default() })
-            }
-        });
-        topics.push(FetchedTopic { partitions: partitions.collect(), name: topic.name, id: topic.id });
-    }
-    (FetchResponse { topics, ..Default::default() }, found.charge)
+    let topics = request.topics.into_iter().zip(resolved).map(|(topic, resolved)| {
+        respond(topic, |p| {
+            resolved.as_ref().map_err(|code| *code)?;
+            convert(call, p.offset, results.next().ok_or(failure)?)
+        })
+    });
+    (FetchResponse { topics: topics.collect(), ..Default::default() }, found.charge)
 }
 
-fn resolve(call: &Call, topic: &FetchTopic) -> Result<(String, Option<TopicId>), Code> {
+fn resolve(call: &Call, topic: &FetchTopic) -> Resolved {
     if call.header.version >= TOPIC_IDS {
         let (name, id) = names::topic_of(call, topic.id).ok_or(Code::UNKNOWN_TOPIC_ID)?;
         return Ok((name, Some(id)));

@@ -128,6 +128,12 @@ impl PartitionLog {
         self.owner.id
     }
 
+    /// Whether the broker's session proves that it owns the partition at this moment.
+    #[must_use]
+    pub fn has_valid_session(&self) -> bool {
+        self.owner.ctx.session.is_valid(self.owner.session)
+    }
+
     /// The epoch that this log serves.
     #[must_use]
     pub fn epoch(&self) -> Epoch {

@@ -207,8 +207,9 @@ impl Tail {
         if n == 0 {
             return;
         }
-        waiters.into_iter().for_each(Waiter::written);
+        // Readers first, so that a fetch session that skips idle partitions sees every acknowledged record.
         self.progress.notify_waiters();
+        waiters.into_iter().for_each(Waiter::written);
         if let Some(cache) = &self.cache {
             let me: Weak<dyn Evict> = self.me.clone();
             cache.admit(&me, &sizes);

@@ -46,7 +46,7 @@ const RELEASE: Settlement = Settlement::Release { delay: None, error: None, not_
 static CONTEXTS: std::sync::OnceLock<[RequestContext; 2]> = std::sync::OnceLock::new();
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-fn ctx() -> RequestContext {
+pub(crate) fn ctx() -> RequestContext {
     CONTEXTS.get().unwrap()[0].with_deadline(Deadline::within(TIMEOUT))
 }
 
@@ -68,15 +68,15 @@ async fn admit(context: &FrontContext, is_forwarded: bool) -> RequestContext {
     request.admit(0, Deadline::NONE).await.unwrap().ctx
 }
 
-struct Node {
-    core: Arc<Broker>,
-    handle: BrokerHandle,
+pub(crate) struct Node {
+    pub(crate) core: Arc<Broker>,
+    pub(crate) handle: BrokerHandle,
     sup: Supervisor,
     metrics: Metrics,
 }
 
 impl Node {
-    async fn start(cluster: &Cluster, name: &str) -> Self {
+    pub(crate) async fn start(cluster: &Cluster, name: &str) -> Self {
         Self::start_with(cluster.config(name)).await
     }
 
