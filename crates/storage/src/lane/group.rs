@@ -35,6 +35,7 @@ pub(super) fn record_kind(kind: AddKind) -> u8 {
 impl Core {
     /// Writes what was taken from the queue.
     pub(super) fn commit(&mut self, shared: &Shared, mut ops: Vec<Op>) -> Result<(), Poison> {
+        self.refuse_excess_recovery_adds(shared, &mut ops);
         // The operations that may use the least room are refused first.
         while let Some(need) = ops.iter().filter_map(Self::need).min() {
             if self.find_room(shared, &ops, need)? {
@@ -67,6 +68,20 @@ impl Core {
             }
         }
         Ok(())
+    }
+
+    /// The lane's state stops recovery adds only when the space is next checked. A burst must not use up the reserve before that,
+    /// because a bookie that cannot write a deletion stays full.
+    fn refuse_excess_recovery_adds(&mut self, shared: &Shared, ops: &mut Vec<Op>) {
+        let is_recovery = |op: &Op| matches!(op, Op::Add { kind: AddKind::Recovery, .. });
+        let bytes: u64 = ops.iter().filter(|op| is_recovery(op)).map(|op| op.weight() as u64).sum();
+        let mut room = self.recovery_room(shared);
+        if bytes <= room || self.room_for_segment(shared, Need::Urgent) {
+            return;
+        }
+        let mut is_excess = |op: &Op| room.checked_sub(op.weight() as u64).map(|left| room = left).is_none();
+        let refused = ops.extract_if(.., |op| is_recovery(op) && is_excess(op)).collect();
+        self.refuse(shared, refused);
     }
 
     /// Whether there is a segment for the records of these operations.

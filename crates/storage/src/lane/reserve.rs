@@ -154,6 +154,14 @@ impl Core {
         self.open_bytes() + if self.reserve > STUB { self.reserve } else { 0 }
     }
 
+    /// Bytes that recovery adds can get without a new ordinary segment. They leave a quarter of the reserve. A group goes into one
+    /// segment, so the rest of the active one is lost if the group needs the reserve.
+    pub(super) fn recovery_room(&self, shared: &Shared) -> u64 {
+        let kept = shared.config.reserve_bytes.min(shared.config.segment_bytes) / 4;
+        let (open, all) = (self.open_bytes(), self.urgent_room());
+        open.min(all.saturating_sub(kept)).max((all - open).saturating_sub(kept))
+    }
+
     /// Bytes that are left in the active segment.
     pub(super) fn open_bytes(&self) -> u64 {
         self.active.as_ref().filter(|a| !a.must_seal).map_or(0, |a| {

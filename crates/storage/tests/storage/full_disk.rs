@@ -210,6 +210,19 @@ fn recovery_adds_leave_room_for_fences() {
     assert_eq!(read(&engine, 50, taken - 1), ReadOutcome::Entry(entry(50, taken - 1)));
 }
 
+/// The clock stands still, so the engine does not check its space during the burst.
+#[test]
+fn a_burst_of_recovery_adds_leaves_room_for_fences() {
+    let bench = bench(24);
+    let (engine, _) = bench.boot();
+    fill(&bench, &engine);
+    let taken = (0..100_000).find(|e| add(&engine, entry(50, *e), AddKind::Recovery) != Some(AddOutcome::Ok));
+    assert!(taken.is_some_and(|taken| taken > 20), "{taken:?}");
+    for l in 200..205 {
+        assert!(matches!(fence(&engine, l), Some(FenceOutcome::Fenced { .. })), "{l}");
+    }
+}
+
 /// A fence and plain adds in one group: the adds are refused, the fence is written.
 #[test]
 fn a_fence_among_plain_adds_takes_the_reserve_and_the_adds_do_not() {
