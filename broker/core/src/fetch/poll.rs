@@ -38,6 +38,9 @@ struct Until {
     bucket_wait: Deadline,
 }
 
+/// The partitions that a fetch in a session returns.
+type SessionResults = Vec<(SessionKey, FetchedPartition)>;
+
 /// The partitions of a fetch.
 struct Items<'a> {
     all: Vec<Item>,
@@ -82,7 +85,7 @@ impl Reads {
         ctx: &'a RequestContext,
         session: &'a mut FetchSession,
         request: FetchRequest,
-    ) -> BoxFuture<'a, Result<(Vec<(SessionKey, FetchedPartition)>, ResponseCharge), RequestError>> {
+    ) -> BoxFuture<'a, Result<(SessionResults, ResponseCharge), RequestError>> {
         Box::pin(async move {
             let (max_bytes, until) = self.bounds(ctx, &request, session.partition_count(), false)?;
             session.begin(self, ctx);
