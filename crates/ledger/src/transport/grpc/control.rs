@@ -84,6 +84,9 @@ impl Question for WriteLacRequest {
     /// Whether it is durable.
     type Answer = bool;
 
+    /// They are sent in rounds, and one call costs a bookie one sync for all of them.
+    const UNBATCHED: usize = 0;
+
     async fn alone(self, channel: Channel) -> bool {
         let answer = BookieControlClient::new(channel).write_lac(self).await;
         answer.is_ok_and(|r| codes::code(r.into_inner().code) == Code::Ok)

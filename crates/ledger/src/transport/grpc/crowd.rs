@@ -23,6 +23,9 @@ const LONGEST: Duration = Duration::from_secs(30);
 pub(super) trait Question: Clone + Send + Sync + 'static {
     type Answer: Send;
 
+    /// How many may be in flight before the next one waits to share a call.
+    const UNBATCHED: usize = FEW;
+
     fn alone(self, channel: Channel) -> impl Future<Output = Self::Answer> + Send;
 
     /// Answers each that it can in full. Who is left without an answer asks alone, and so learns the reason or reaches a bookie of an
@@ -59,7 +62,7 @@ impl<Q: Question> Crowd<Q> {
     pub(super) async fn ask(self: Arc<Self>, question: Q) -> Q::Answer {
         let others = self.under_way.fetch_add(1, Ordering::Relaxed);
         let _counted = UnderWay(&self.under_way);
-        if others >= FEW {
+        if others >= Q::UNBATCHED {
             let (tx, rx) = oneshot::channel();
             let channel = self.channel.clone();
             self.waiting.join((), (question.clone(), tx), move |list| send(channel, list));
@@ -91,10 +94,12 @@ mod tests {
 
     /// Answered with itself, and with how many shared its call. A shared call leaves out the odd ones.
     #[derive(Clone)]
-    struct Echo(usize);
+    struct Echo<const UNBATCHED: usize>(usize);
 
-    impl Question for Echo {
+    impl<const UNBATCHED: usize> Question for Echo<UNBATCHED> {
         type Answer = (usize, usize);
+
+        const UNBATCHED: usize = UNBATCHED;
 
         async fn alone(self, _: Channel) -> Self::Answer {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -114,7 +119,7 @@ mod tests {
         let crowd = Crowd::new(Channel::from_static("http://127.0.0.1:1").connect_lazy());
         for _ in 0..2 {
             let asked: Vec<_> =
-                (0..FEW + MAX_CALL + 10).map(|n| tokio::spawn(crowd.clone().ask(Echo(n)))).collect();
+                (0..FEW + MAX_CALL + 10).map(|n| tokio::spawn(crowd.clone().ask(Echo::<FEW>(n)))).collect();
             for (n, answer) in asked.into_iter().enumerate() {
                 let company = match n {
                     _ if n < FEW || n % 2 == 1 => 1,
@@ -124,5 +129,13 @@ mod tests {
                 assert_eq!(answer.await.unwrap(), (n, company));
             }
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_of_explicit_lacs_takes_one_call() {
+        const UNBATCHED: usize = <tidemill_proto::bookie::WriteLacRequest as Question>::UNBATCHED;
+        let crowd = Crowd::new(Channel::from_static("http://127.0.0.1:1").connect_lazy());
+        let answers = join_all([0, 2, 4].map(|n| crowd.clone().ask(Echo::<UNBATCHED>(n)))).await;
+        assert_eq!(answers, [(0, 3), (2, 3), (4, 3)]);
     }
 }
