@@ -123,7 +123,7 @@ impl LedgerState {
     /// The entry is read from the disk from now on.
     pub(crate) fn forget_bytes(&mut self, entry: i64) {
         if let Some(a) = &mut self.active
-            && let Ok(i) = a.rows.binary_search_by_key(&entry, |r| r.entry)
+            && let Some(i) = row_of(&a.rows, entry)
         {
             a.rows[i].bytes = None;
         }
@@ -140,7 +140,7 @@ impl LedgerState {
 
     pub(crate) fn locate(&self, entry: i64) -> Located {
         if let Some(a) = &self.active
-            && let Ok(i) = a.rows.binary_search_by_key(&entry, |r| r.entry)
+            && let Some(i) = row_of(&a.rows, entry)
         {
             let row = &a.rows[i];
             return row
@@ -221,6 +221,15 @@ impl LedgerState {
     }
 }
 
+/// The index of an entry's row. Rows are usually consecutive, which saves the cache misses of a search.
+fn row_of(rows: &[ActiveRow], entry: i64) -> Option<usize> {
+    let consecutive = usize::try_from(entry.checked_sub(rows.first()?.entry)?).ok()?;
+    if rows.get(consecutive).is_some_and(|row| row.entry == entry) {
+        return Some(consecutive);
+    }
+    rows.binary_search_by_key(&entry, |row| row.entry).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -232,6 +241,16 @@ mod tests {
         let extents = 2 * size_of::<Extent>() + 16;
         let map = 2 * (size_of::<LedgerId>() + size_of::<usize>());
         assert!(handle + extents + map <= 256, "{}", handle + extents + map);
+    }
+
+    #[test]
+    fn a_row_is_found_with_or_without_gaps_before_it() {
+        let row = |entry| ActiveRow { entry, place: Place { offset: 0, len: 1 }, lac: -1, bytes: None };
+        let rows = [5, 6, 8, 9, 20].map(row);
+        for entry in (0..25).chain([i64::MIN, i64::MAX]) {
+            assert_eq!(row_of(&rows, entry), rows.iter().position(|row| row.entry == entry), "{entry}");
+        }
+        assert_eq!(row_of(&[], 5), None);
     }
 
     #[test]

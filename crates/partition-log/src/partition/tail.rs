@@ -240,7 +240,7 @@ impl Tail {
     /// The cached batches from `offset` on: at least one entry, about `max_bytes`. `None` on a cache miss.
     pub(super) fn cached(&self, offset: Offset, max_bytes: usize) -> Option<Found> {
         let t = self.inner.lock();
-        let first = t.cached.partition_point(|c| c.end <= offset);
+        let first = first_ending_after(&t.cached, offset);
         if t.cached.get(first).is_none_or(|c| c.base > offset) {
             return None;
         }
@@ -276,6 +276,14 @@ impl Tail {
         t.pending.shrink_to_fit();
         t.cached.shrink_to_fit();
     }
+}
+
+/// The index of the first entry that ends after `offset`. Most readers want one of the newest, which a binary search would reach
+/// through a dozen cache misses.
+fn first_ending_after(cached: &VecDeque<CachedEntry>, offset: Offset) -> usize {
+    const NEWEST: usize = 8;
+    let newest = cached.iter().rev().take(NEWEST).position(|c| c.end <= offset);
+    newest.map_or_else(|| cached.partition_point(|c| c.end <= offset), |after| cached.len() - after)
 }
 
 /// Collects the batches of an entry that end after `offset`.
