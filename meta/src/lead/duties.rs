@@ -263,9 +263,11 @@ async fn sessions(node: &Arc<Node>, term: u64) {
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         every.tick().await;
-        let state = node.machine.state();
-        let due = node.duties.keeper.lock().poll(state.sessions(), node.duties.now());
-        drop(state);
+        let due = {
+            // The locks are taken in the same order as in a renewal.
+            let mut keeper = node.duties.keeper.lock();
+            node.machine.with(|state| keeper.poll(state.sessions(), node.duties.now()))
+        };
         for some in due.chunks(EXPIRE_AT_ONCE) {
             let proposals = some.iter().map(|&(session, member)| async move {
                 tracing::warn!(%session, %member, "the session was not renewed in time");

@@ -38,6 +38,9 @@ struct Series {
 impl Series {
     fn replace(&self, values: Values) {
         let mut shown = self.shown.lock();
+        if *shown == values {
+            return;
+        }
         for labels in shown.keys().filter(|labels| !values.contains_key(*labels)) {
             self.family.remove(labels);
         }
