@@ -1,6 +1,9 @@
 //! The section with the CPU use of clusters that have no load.
 
-use std::{thread, time::Instant};
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
 
 use tokio::runtime::Runtime;
 
@@ -15,8 +18,11 @@ use crate::{
 };
 
 pub(super) const METHOD: &str = "A cluster with one broker and no load is left alone for the usual time, and measured for six times that. \
-    The empty one holds a single record. Each queue has been used once. Each mirrored partition is a topic with one record, and the figures \
+    The empty one holds a single record. Each queue was used once, at least 35 s before. Each mirrored partition is a topic with one record, and the figures \
     are those of the target.";
+
+/// A queue keeps waiting for records for up to this long after a request.
+const QUEUE_LINGER: Duration = Duration::from_secs(35);
 
 pub(super) fn measure(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
     let (ours, runtime) = (Tidemill::new(args)?, Runtime::new()?);
@@ -24,6 +30,7 @@ pub(super) fn measure(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
         let running = ours.start(Owners::Usual)?;
         sheet.add("Empty cluster", OURS, cpu(args, &ours, &running))?;
         runtime.block_on(queues::create_idle(&running.address, 1_000))?;
+        thread::sleep(QUEUE_LINGER.saturating_sub(args.time()));
         sheet.add("1,000 queues", OURS, cpu(args, &ours, &running))?;
         drop(running);
         let (_source, target) = runtime.block_on(Box::pin(mirror::idle_topics(args)))?;
