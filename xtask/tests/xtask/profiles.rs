@@ -24,6 +24,15 @@ fn dist_optimises_every_package_that_release_does_not() {
 }
 
 #[test]
+fn release_gives_the_crates_of_the_log_their_own_generic_code() {
+    let release = levels("[profile.release.package]");
+    for name in ["ledger", "partition-log", "record", "storage"] {
+        let level = release.get(format!("tidemill-{name}").as_str());
+        assert!(matches!(level, Some(&("2" | "3"))), "tidemill-{name} has level {level:?}");
+    }
+}
+
+#[test]
 fn every_crate_with_debug_assertions_is_compiled_with_them() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let manifest = fs::read_to_string(root.join("Cargo.toml"))?;
