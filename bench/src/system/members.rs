@@ -158,15 +158,15 @@ impl Members {
         self.all[BROKERS].iter().map(|broker| metric(&broker.metrics()?, name)).collect()
     }
 
-    /// Restarts the brokers, which empties their caches. Returns when each serves as many partitions as before.
+    /// Restarts the brokers, which empties their caches. Returns when they share all partitions again.
     pub(crate) fn restart_brokers(&self, running: &mut Running) -> anyhow::Result<()> {
         let owned = || self.of_brokers("tidemill_broker_partitions_owned");
-        let before = owned()?;
+        let before: f64 = owned()?.iter().sum();
         running.servers.truncate(BROKERS.start);
         self.start_missing(&mut running.servers)?;
-        wait_until(&mut running.servers, &format!("the brokers to own {before:?} partitions again"), || {
+        wait_until(&mut running.servers, &format!("the brokers to share {before} partitions again"), || {
             let opening: f64 = self.of_brokers("tidemill_broker_partitions_opening")?.iter().sum();
-            Ok(opening < 1.0 && owned()? == before)
+            Ok(opening < 1.0 && are_shared(&owned()?, before))
         })
     }
 
@@ -209,6 +209,12 @@ impl Members {
             thread::sleep(Duration::from_secs(1));
         }
     }
+}
+
+/// Whether brokers that own these numbers of partitions have all `total`, and each has about as many as the others.
+fn are_shared(owned: &[f64], total: f64) -> bool {
+    let most = owned.iter().copied().fold(0.0, f64::max);
+    owned.iter().sum::<f64>() >= total && owned.iter().all(|count| *count >= 0.75 * most)
 }
 
 fn wait_until(
@@ -264,6 +270,12 @@ impl System for Members {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn restarted_brokers_need_not_get_the_same_partitions() {
+        assert!(are_shared(&[34.0, 33.0, 33.0], 100.0) && are_shared(&[31.0, 35.0, 34.0], 100.0));
+        assert!(!are_shared(&[33.0, 33.0, 33.0], 100.0) && !are_shared(&[50.0, 50.0, 0.0], 100.0));
+    }
 
     #[test]
     fn sorting_is_complete_when_only_a_small_remainder_is_left() {
