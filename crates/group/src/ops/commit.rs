@@ -4,7 +4,7 @@ use tidemill_types::PartitionId;
 
 use crate::{
     Commit, CommitDone, CommitOrder, Committed, Coordinator, Effects, Group, GroupError, Member, Now,
-    Outcome, Rules, log::Record, settle,
+    Outcome, Rules, Topics, log::Record, settle,
 };
 
 use super::heartbeat::check_epoch;
@@ -57,6 +57,11 @@ impl Coordinator {
                     .ok_or(GroupError::UnknownMember)
                     .and_then(|m| match grant(m, p, *epoch, rules) {
                         Err(_) if any_partition && is_current(m, *epoch) => Ok(0),
+                        // Kafka's commits name their topic, so the old topic's offsets arrive under the new one's id. A member
+                        // that is told that its epoch is stale would retry them instead of finishing the revocation.
+                        Err(_) if any_partition && revokes_deleted_topic(m, &self.topics) => {
+                            Err(GroupError::invalid("topic", "the member's topic was deleted"))
+                        }
                         granted => granted,
                     })
                     .map(|granted| order(g.state.offsets.get(&p), granted, commit.number, rules)),
@@ -102,6 +107,10 @@ impl Coordinator {
 /// Whether a request with this epoch was sent after the member last gave up a partition, which always changes its epoch.
 pub(super) fn is_current(m: &Member, epoch: u64) -> bool {
     epoch == m.epoch && m.revoking.is_empty() && !m.away
+}
+
+fn revokes_deleted_topic(m: &Member, topics: &Topics) -> bool {
+    m.revoking.keys().any(|p| topics.name(p.topic).is_none())
 }
 
 /// The epoch at which a member got the partition, if it may commit it.

@@ -1,9 +1,14 @@
 //! Kafka's consumer protocol, whose heartbeats name no revision.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use proptest::prelude::*;
-use tidemill_group::{Assignment, Coordinator, GroupError, Poll, PollAction, Settings, classic::Identity};
+use tidemill_group::{
+    Assignment, Coordinator, GroupError, Poll, PollAction, Settings, TopicEntry, Topics, classic::Identity,
+};
 use tidemill_types::{PartitionId, TopicId};
 
 use crate::harness::*;
@@ -54,6 +59,24 @@ fn a_member_commits_any_partition_at_its_current_epoch_and_unused_offsets_can_be
 
     let outcome = w.c.delete_offsets(&group(), &[p(0), other], w.now);
     assert_eq!((w.took(outcome), w.offset(other)), (Ok(vec![false, true]), None));
+}
+
+#[test]
+fn a_commit_for_a_re_created_topic_is_refused_without_calling_the_epoch_stale() {
+    let mut w = World::new(1);
+    let first = poll(&mut w, "a", 0, None);
+    let new = PartitionId { topic: TopicId(2), index: 0 };
+    w.topics(Arc::new(Topics::new([(name("orders"), TopicEntry { id: new.topic, partitions: 1 })], [])));
+    let revoking = poll(&mut w, "a", first.epoch, None);
+
+    let who = Identity { group: group(), member: id("a"), instance: None };
+    let outcome = w.c.classic_commit(who, revoking.epoch, vec![(new, committed(7))], w.now);
+    let refused = w.took(outcome).unwrap().remove(0);
+    assert!(matches!(refused, Err(GroupError::Invalid { field: "topic", .. })), "{refused:?}");
+    assert_eq!(w.offset(new), None);
+
+    let current = poll(&mut w, "a", revoking.epoch, Some(BTreeSet::new()));
+    assert_eq!(partitions(&current), BTreeSet::from([new]));
 }
 
 /// A client that reports its partitions only after they changed, or after a heartbeat failed.
