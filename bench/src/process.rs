@@ -208,8 +208,13 @@ pub(crate) fn get(port: u16, path: &str) -> anyhow::Result<(u16, String)> {
 
 /// The same from any host.
 pub(crate) fn get_at(at: SocketAddr, path: &str) -> anyhow::Result<(u16, String)> {
+    get_within(at, path, Duration::from_secs(10))
+}
+
+/// The same with another timeout.
+pub(crate) fn get_within(at: SocketAddr, path: &str, timeout: Duration) -> anyhow::Result<(u16, String)> {
     let mut to = TcpStream::connect(at)?;
-    to.set_read_timeout(Some(Duration::from_secs(10)))?;
+    to.set_read_timeout(Some(timeout))?;
     write!(to, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
     let answer = std::io::read_to_string(to)?;
     let status = answer.split(' ').nth(1).and_then(|s| s.parse().ok()).context("no status")?;

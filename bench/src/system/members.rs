@@ -55,7 +55,9 @@ struct Member {
 
 impl Member {
     fn metrics(&self) -> anyhow::Result<String> {
-        Ok(process::get_at(self.http, "/metrics").with_context(|| format!("no metrics of {}", self.name))?.1)
+        // A broker that takes over many partitions with small batches can be slow to respond.
+        let page = process::get_within(self.http, "/metrics", PATIENCE);
+        Ok(page.with_context(|| format!("no metrics of {}", self.name))?.1)
     }
 
     /// `None` if the binary cannot sort.
