@@ -139,6 +139,23 @@ async fn the_state_is_found_behind_empty_and_torn_ledgers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_takeover_reads_only_the_newest_of_many_small_entries() {
+    let c = Cluster::new();
+    let (a, b) = (c.broker(1), c.broker(2));
+    let old = c.serve(&a).await;
+    for sequence in 0..5_200 {
+        old.produce(vec![batch(&["v"], Some((7, 0, sequence)))]).await.unwrap();
+    }
+    let before = c.network.sent();
+    let new = c.serve(&b).await;
+    let read = c.network.sent() - before;
+    // Each entry has over 100 bytes.
+    assert!(read < 1_024 * 100, "{read} bytes");
+    let repeated = new.produce(vec![batch(&["v"], Some((7, 0, 5_199)))]).await.unwrap();
+    assert_eq!((repeated.base_offset, repeated.duplicate), (Offset(5_199), true));
+}
+
+#[tokio::test(start_paused = true)]
 async fn reads_start_before_the_producers_are_known() {
     let c = Cluster::new();
     let (a, b) = (c.broker(1), c.broker(2));

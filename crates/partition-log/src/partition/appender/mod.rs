@@ -11,6 +11,7 @@ mod producer_memory;
 mod read_only;
 mod recover;
 mod roll;
+mod since_snapshot;
 mod space;
 mod state;
 mod submit;

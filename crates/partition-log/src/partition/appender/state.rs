@@ -11,7 +11,7 @@ use tidemill_record::Batch;
 use tidemill_types::{EntryId, LedgerId, LedgerRecord, Offset, TopicConfig, meta::PartitionView};
 use tokio::sync::oneshot;
 
-use super::space::is_internal;
+use super::{since_snapshot::SinceSnapshot, space::is_internal};
 use crate::{
     LogCounters, LogState, ProduceError, ProduceOutcome,
     envelope::{Compaction, Envelope, Kind},
@@ -44,7 +44,7 @@ pub(super) struct OpenLedger {
     state_entry: EntryId,
     /// Its last piece.
     state_end: EntryId,
-    since_state: u64,
+    since_state: SinceSnapshot,
     /// Data entries submitted to it.
     pub(super) data_entries: u64,
     /// The last of them.
@@ -192,7 +192,7 @@ impl State {
         limits: Limits,
         mut entry: PendingEntry,
     ) -> Result<(), Box<PendingEntry>> {
-        if self.open.as_ref().is_some_and(|o| o.since_state >= limits.state_entry_every) {
+        if self.open.as_ref().is_some_and(|o| o.since_state.needs_another(limits.state_entry_every)) {
             self.append_state(entry.epoch_before);
         }
         let Some(open) = &mut self.open else { return Err(Box::new(entry)) };
@@ -203,7 +203,7 @@ impl State {
                 entry.id = id;
                 entry.share_body(&encoded);
                 let bytes = entry.bytes as u64;
-                open.since_state += bytes;
+                open.since_state.add(bytes);
                 open.data_entries += 1;
                 open.last_data = id;
                 if entry.base < self.essential_end {
@@ -246,6 +246,7 @@ impl State {
     /// Appends a snapshot of the producer state at the current position, which has this source epoch.
     pub(super) fn append_state(&mut self, source_epoch: Option<i32>) {
         let pieces = self.producers.snapshot_with(self.submitted.next_offset, source_epoch);
+        let size: usize = pieces.iter().map(Bytes::len).sum();
         let mut range: Option<(EntryId, EntryId)> = None;
         for piece in pieces {
             let Some(handle) = self.append_internal(Kind::State, &[piece]) else { return };
@@ -253,7 +254,7 @@ impl State {
         }
         if let (Some(open), Some((first, last))) = (&mut self.open, range) {
             (open.state_entry, open.state_end) = (first, last);
-            open.since_state = 0;
+            open.since_state = SinceSnapshot::after(size);
         }
     }
 
@@ -334,7 +335,7 @@ impl OpenLedger {
             replicas,
             state_entry: EntryId::NONE,
             state_end: EntryId::NONE,
-            since_state: 0,
+            since_state: SinceSnapshot::default(),
             data_entries: 0,
             last_data: EntryId::NONE,
             index: IndexBuilder::default(),
