@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_types::{BookieId, Entry, EntryHeader, EntryId, LedgerId, LedgerRecord};
 
-use super::{local_reads::LocalRequests, shared::Shared};
+use super::{local_reads::LocalRequests, read_times::SLOW_BYTES_PER_US, shared::Shared};
 use crate::{
     Locality, ReadError, Traffic,
     core::{
@@ -19,8 +19,6 @@ use crate::{
 
 /// Most bytes asked for in one call.
 const MAX_READ: usize = 32 << 20;
-/// A bookie that sends at 50 MB/s is not slow.
-const SLOW_BYTES_PER_US: u32 = 50;
 
 /// Reads one ledger up to a fixed bound. Cheap to clone.
 #[derive(Clone)]
@@ -225,6 +223,7 @@ impl LedgerReader {
         let bytes = if want.header_only { 0 } else { want.max_bytes.min(1 << 20) };
         let transfer = Duration::from_micros((bytes / SLOW_BYTES_PER_US).into());
         let slow = self.shared.read_times.slow(self.shared.config.speculative_read) + transfer;
+        let running = self.shared.read_times.start(bytes);
         loop {
             for o in std::mem::take(&mut out) {
                 match o {
@@ -247,8 +246,12 @@ impl LedgerReader {
             }
             let leaves_zone = local.would_leave_zone(&self.shared, core.next_replica());
             let wait = if leaves_zone { slow + self.shared.config.cross_zone_read_delay } else { slow };
-            let first = tokio::time::timeout(wait, answers.next()).await;
+            let mut first = tokio::time::timeout(wait, answers.next()).await;
             self.shared.read_times.answered(start.elapsed());
+            let queueing = running.queueing_time();
+            if first.is_err() && !queueing.is_zero() {
+                first = tokio::time::timeout(queueing, answers.next()).await;
+            }
             let response = match first {
                 Ok(response) => response,
                 Err(_) => {
