@@ -10,6 +10,8 @@ tidemill_types::safety_rules! {
         pub producers_skip_copies: bool = true,
         /// Records that the source has deleted before they were copied are counted as lost.
         pub losses_are_counted: bool = true,
+        /// A planned promotion begins only when all of its topics are ready.
+        pub topics_move_together: bool = true,
     }
 }
 

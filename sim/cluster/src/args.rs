@@ -21,6 +21,8 @@ enum Rule {
     ProducersSkipCopies,
     /// Records that the source has deleted are counted as lost
     LossesAreCounted,
+    /// A planned promotion waits for all of its topics
+    TopicsMoveTogether,
 }
 
 /// One simulated run of a whole cluster.
@@ -67,6 +69,7 @@ impl Args {
             takeover_reads_state: self.without != Some(Rule::TakeoverReadsState),
             producers_skip_copies: self.without != Some(Rule::ProducersSkipCopies),
             losses_are_counted: self.without != Some(Rule::LossesAreCounted),
+            topics_move_together: self.without != Some(Rule::TopicsMoveTogether),
         }
     }
 

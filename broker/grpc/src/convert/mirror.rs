@@ -146,7 +146,7 @@ pub(crate) fn summary(status: &MirrorStatus) -> v1::MirrorStatus {
         problems: status.problems.iter().map(problem).collect(),
         problem_count: count(status.problem_count),
         missing: missing.collect(),
-        topics: Vec::new(),
+        ..v1::MirrorStatus::default()
     }
 }
 

@@ -91,4 +91,12 @@ impl Coordinator {
         }
         Some(effects)
     }
+
+    /// The offsets that the group has committed here in topics that follow their source.
+    #[must_use]
+    pub fn own_mirror_offsets(&self, name: &GroupName) -> Vec<(PartitionId, i64)> {
+        let offsets = self.group(name).into_iter().flat_map(|g| &g.offsets);
+        let own = offsets.filter(|(p, c)| !c.copied && self.topics.is_mirroring(p.topic));
+        own.map(|(p, c)| (*p, c.offset)).collect()
+    }
 }

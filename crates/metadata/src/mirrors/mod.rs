@@ -149,6 +149,9 @@ impl State {
             MirrorChange::SetSourceCluster { version, cluster } => {
                 self.set_source_cluster(name, *version, cluster)
             }
+            MirrorChange::BeginPromotions { version, mode, topics } => {
+                self.begin_promotions(name, *version, *mode, topics, out)
+            }
             MirrorChange::Steps { version, steps } => self.mirror_steps(name, *version, steps, out),
         }
     }

@@ -1,11 +1,11 @@
 //! Requests promotions, begins them and finishes them.
 
 use tidemill_types::{
-    TopicRecord,
+    TopicId, TopicRecord, Version,
     meta::{Change, ControlReply, Rejection},
     mirror::{
-        self, MAX_DIGEST_BYTES, MirrorRecord, MirrorState, MirrorTopic, Promoted, PromotedEnd, PromotionMode,
-        READ_ONLY,
+        self, CUTOVER_LEVEL, MAX_DIGEST_BYTES, MirrorRecord, MirrorState, MirrorTopic, Promoted, PromotedEnd,
+        PromotionMode, READ_ONLY,
     },
     user::NamePattern,
 };
@@ -21,6 +21,26 @@ pub(super) fn checked_digest(digest: Option<&str>) -> Result<Option<String>, Rej
         return Err(invalid("digest", format_args!("at most {MAX_DIGEST_BYTES} bytes")));
     }
     Ok(digest.map(str::to_owned))
+}
+
+fn check_ready(
+    record: &MirrorRecord,
+    topic: &TopicRecord,
+    copy: &MirrorTopic,
+    mode: PromotionMode,
+) -> Result<(), Rejection> {
+    let is_ready = match mode {
+        PromotionMode::Planned => {
+            copy.state == MirrorState::Mirroring
+                && !copy.flags_offsets
+                && record.resync_of(topic.id).is_none()
+        }
+        PromotionMode::Forced => !copy.state.has_left_source(),
+    };
+    if is_ready {
+        return Ok(());
+    }
+    Err(conflict(format_args!("topic {} is not ready for this promotion", topic.name)))
 }
 
 impl State {
@@ -54,32 +74,64 @@ impl State {
         Ok(ControlReply::Done)
     }
 
+    /// The leader has checked `expected`. A request or a cancellation since then rejects the whole command.
+    pub(super) fn begin_promotions(
+        &mut self,
+        name: &str,
+        version: Version,
+        mode: PromotionMode,
+        expected: &[(TopicId, Version)],
+        out: &mut Vec<Change>,
+    ) -> Result<ControlReply, Rejection> {
+        let level = self.counters.feature_level;
+        if level < CUTOVER_LEVEL {
+            return Err(Rejection::FeatureLevel { needed: CUTOVER_LEVEL, level });
+        }
+        let record = self.mirrors.find(name)?;
+        if record.version != version {
+            return Err(Rejection::VersionMismatch { current: record.version });
+        }
+        let mut pending = Vec::new();
+        for copy in self.mirrors.topics_of(name).filter(|copy| self.check_no_tombstone(copy.topic).is_ok()) {
+            let Some(topic) = self.topic(copy.topic) else { continue };
+            if record.pending_promotion(&topic.name, copy) != Some(mode) {
+                continue;
+            }
+            // A topic that the source has deleted has nothing left to wait for.
+            if !copy.state.is_source_deleted() {
+                check_ready(record, topic, copy, mode)?;
+            }
+            pending.push(MirrorTopic::clone(copy));
+        }
+        if !pending.iter().map(|copy| (copy.topic, copy.version)).eq(expected.iter().copied()) {
+            return Err(conflict("the topics of the promotion have changed"));
+        }
+        for copy in pending {
+            self.store_promoting(copy, mode, out);
+        }
+        Ok(ControlReply::Done)
+    }
+
     pub(super) fn begin_promotion(
         &mut self,
         record: &MirrorRecord,
-        (topic, mut copy): (&TopicRecord, MirrorTopic),
+        (topic, copy): (&TopicRecord, MirrorTopic),
         mode: PromotionMode,
         out: &mut Vec<Change>,
     ) -> Result<(), Rejection> {
         if record.promotion_of(&topic.name, &copy) != Some(mode) {
             return Err(conflict("this promotion is not requested"));
         }
-        let is_ready = match mode {
-            PromotionMode::Planned => {
-                copy.state == MirrorState::Mirroring
-                    && !copy.flags_offsets
-                    && record.resync_of(topic.id).is_none()
-            }
-            PromotionMode::Forced => !copy.state.has_left_source(),
-        };
-        if !is_ready {
-            return Err(conflict(format_args!("topic {} is not ready for this promotion", topic.name)));
-        }
-        self.mirrors.cancel_resync(topic.id);
+        check_ready(record, topic, &copy, mode)?;
+        self.store_promoting(copy, mode, out);
+        Ok(())
+    }
+
+    fn store_promoting(&mut self, mut copy: MirrorTopic, mode: PromotionMode, out: &mut Vec<Change>) {
+        self.mirrors.cancel_resync(copy.topic);
         copy.backlogs.clear();
         let state = MirrorState::Promoting(mode);
         self.put_mirror_topic(MirrorTopic { state, requested: None, flags_offsets: false, ..copy }, out);
-        Ok(())
     }
 
     pub(super) fn finish_promotion(

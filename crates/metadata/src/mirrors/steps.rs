@@ -223,6 +223,10 @@ impl State {
         let copy = new_copy(record, &old.name, wanted.source_topic, wanted.source_digest.as_deref())?;
         let claim = self.topic_control(old.id).and_then(|control| control.claim.clone());
         let config = if claim.is_some() { &old.config } else { &wanted.config };
+        // Otherwise the other topics of a waiting promotion would go without this one.
+        let requested = self.mirror_topic(old.id).and_then(|old| old.requested).filter(|mode| {
+            *mode == PromotionMode::Planned && self.counters.feature_level >= mirror::CUTOVER_LEVEL
+        });
         // The creation can fail on a limit, and then the old topic must stay.
         let (mut next, mut changes) = (self.clone(), Vec::new());
         next.remove_partitions(old, &mut changes);
@@ -233,7 +237,7 @@ impl State {
             control.claim = claim;
             next.put_control(control, &mut changes);
         }
-        next.put_mirror_topic(MirrorTopic { topic, resync, ..copy }, &mut changes);
+        next.put_mirror_topic(MirrorTopic { topic, requested, resync, ..copy }, &mut changes);
         *self = next;
         out.append(&mut changes);
         Ok(())

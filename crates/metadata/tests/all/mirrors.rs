@@ -163,7 +163,7 @@ fn backlog(samples: usize) -> Backlog {
 }
 
 /// One change of each kind, and one step of each kind.
-pub(crate) fn samples() -> [(&'static str, ControlAction); 7] {
+pub(crate) fn samples() -> [(&'static str, ControlAction); 8] {
     let (topic, version, source_topic) = (TopicId(2), Version(3), SOURCE_TOPIC);
     let full = MirrorSpec {
         bytes_per_second: Some(1 << 20),
@@ -205,6 +205,14 @@ pub(crate) fn samples() -> [(&'static str, ControlAction); 7] {
         ("/resync", MirrorChange::Resync(resync("2", "a"))),
         ("/promote", MirrorChange::Promote { topics: vec![NamePattern::parse("a*")], mode: None }),
         ("/cluster", MirrorChange::SetSourceCluster { version, cluster: "east".to_owned() }),
+        (
+            "/begin",
+            MirrorChange::BeginPromotions {
+                version,
+                mode: PromotionMode::Planned,
+                topics: vec![(topic, version)],
+            },
+        ),
         ("/steps", MirrorChange::Steps { version: Some(version), steps }),
     ]
     .map(|(name, change)| (name, action(change)))
@@ -487,4 +495,64 @@ fn a_snapshot_keeps_everything_and_a_restore_that_loses_records_withdraws_the_di
     assert_eq!(state.check(), Ok(()));
     assert!(state.topic(TopicId(2)).unwrap().config.settings.is_empty());
     assert!(is_mirroring(&state.topic(TopicId(3)).unwrap().config));
+}
+
+fn ask_for(c: &mut Cluster, pattern: &str, mode: Option<PromotionMode>) {
+    request(c, MirrorChange::Promote { topics: vec![NamePattern::parse(pattern)], mode }).unwrap();
+}
+
+/// The command that a leader would plan now.
+fn beginning(c: &Cluster) -> MirrorChange {
+    let requested = page(&c.state, None).topics.into_iter().filter(|copy| copy.requested.is_some());
+    let topics = requested.map(|copy| (copy.topic, copy.version)).collect();
+    MirrorChange::BeginPromotions { version: record(c).version, mode: PromotionMode::Planned, topics }
+}
+
+fn begun(c: &Cluster) -> usize {
+    page(&c.state, None).topics.iter().filter(|copy| copy.state.has_left_source()).count()
+}
+
+#[test]
+fn more_topics_than_a_batch_begin_their_promotion_together_or_not_at_all() {
+    let (mut c, planned) = (mirrored(), Some(PromotionMode::Planned));
+    let steps = (0..1_000).map(|n| MirrorStep::Create(wanted(&format!("b{n}"), 1))).collect();
+    request(&mut c, MirrorChange::Steps { version: None, steps }).unwrap();
+    ask_for(&mut c, "b*", planned);
+    let some = beginning(&c);
+    assert!(matches!(request(&mut c, some.clone()), Err(Rejection::FeatureLevel { .. })));
+    c.control(ControlAction::RaiseFeatureLevel { level: CUTOVER_LEVEL });
+
+    ask_for(&mut c, "a", planned);
+    let all = beginning(&c);
+    request(&mut c, some).unwrap_err();
+    ask_for(&mut c, "b999", None);
+    request(&mut c, all.clone()).unwrap_err();
+    assert_eq!(begun(&c), 0);
+    ask_for(&mut c, "b999", planned);
+    request(&mut c, all).unwrap();
+    ask_for(&mut c, "*", None);
+    assert_eq!(begun(&c), 1_001);
+}
+
+#[test]
+fn a_stopped_topic_holds_up_a_planned_promotion_unless_the_source_deleted_it() {
+    for (reason, expected) in [(StopReason::Diverged, 0), (StopReason::SourceDeleted, 2)] {
+        let mut c = mirrored();
+        c.control(ControlAction::RaiseFeatureLevel { level: CUTOVER_LEVEL });
+        step(&mut c, MirrorStep::Create(wanted("b", 1))).unwrap();
+        stop(&mut c, reason);
+        ask_for(&mut c, "*", Some(PromotionMode::Planned));
+        let change = beginning(&c);
+        assert_eq!((request(&mut c, change).is_ok(), begun(&c)), (expected > 0, expected));
+    }
+}
+
+#[test]
+fn a_topic_stays_in_its_planned_promotion_through_a_resync() {
+    let mut c = mirrored();
+    c.control(ControlAction::RaiseFeatureLevel { level: CUTOVER_LEVEL });
+    ask_for(&mut c, "a", Some(PromotionMode::Planned));
+    request(&mut c, MirrorChange::Resync(resync("1", "a"))).unwrap();
+    recreate(&mut c, "a", 2).unwrap();
+    assert_eq!(copy(&c, "a").requested, Some(PromotionMode::Planned));
 }

@@ -54,6 +54,15 @@ pub enum MirrorChange {
         /// The steps.
         steps: Vec<MirrorStep>,
     },
+    /// Moves all topics whose promotion is requested in this mode to `Promoting`, or none. Requires feature level 16.
+    BeginPromotions {
+        /// The expected version of the mirror.
+        version: Version,
+        /// How they are promoted.
+        mode: PromotionMode,
+        /// Exactly those topics in order of ID, each with the expected version of its `MirrorTopic`.
+        topics: Vec<(TopicId, Version)>,
+    },
 }
 
 /// A topic that is to be copied from its start.

@@ -18,6 +18,8 @@ use crate::{Claim, TopicConfig, TopicId, TopicName, Version};
 
 /// The feature level from which the quorum stores mirrors, and topics can be read-only.
 pub const MIRRORS_LEVEL: u32 = 15;
+/// The feature level from which a promotion begins in one command, and brokers report a mirror's groups.
+pub const CUTOVER_LEVEL: u32 = 16;
 /// Maximum number of mirrors in a cluster.
 pub const MAX_MIRRORS: usize = 64;
 /// The number of resync IDs that a mirror remembers.
@@ -97,6 +99,12 @@ impl MirrorRecord {
     #[must_use]
     pub fn promotion_of(&self, name: &TopicName, topic: &MirrorTopic) -> Option<PromotionMode> {
         self.spec.promotion_of(name).max(topic.requested)
+    }
+
+    /// The promotion that is requested for one of its topics, unless it has begun.
+    #[must_use]
+    pub fn pending_promotion(&self, name: &TopicName, topic: &MirrorTopic) -> Option<PromotionMode> {
+        self.promotion_of(name, topic).filter(|_| !topic.state.has_left_source())
     }
 
     /// Whether `cluster` may become the source, given the mirror's topics. A resync accepts a replaced source.

@@ -99,6 +99,12 @@ impl MirrorState {
     pub fn has_left_source(&self) -> bool {
         matches!(self, Self::Promoting(_) | Self::Promoted(_))
     }
+
+    /// Whether it has stopped because the source deleted the topic.
+    #[must_use]
+    pub fn is_source_deleted(&self) -> bool {
+        matches!(self, Self::Stopped { reason: StopReason::SourceDeleted, .. })
+    }
 }
 
 /// The offsets of a partition whose records the source deleted, lost or redrove, so that they were not copied.
