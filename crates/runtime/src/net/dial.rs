@@ -28,6 +28,15 @@ impl Dialer {
         Ok(Self(Some(Connector::new(tls)?)))
     }
 
+    /// A dialer that accepts only servers with one of the certificates in `pins`, whatever their issuer, names and X.509 version.
+    ///
+    /// # Errors
+    /// A certificate or key cannot be used.
+    #[cfg(feature = "server")]
+    pub fn with_pinned_tls(tls: &ClientTls, pins: &super::tls::Pem) -> Result<Self, TlsError> {
+        Ok(Self(Some(Connector::pinned(tls, pins)?)))
+    }
+
     /// The dialer with which this process reaches servers of `role`: mutual TLS after [`RoleTls::install`], or else plain text.
     #[must_use]
     pub fn to(role: Role) -> Self {

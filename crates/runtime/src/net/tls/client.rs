@@ -2,7 +2,9 @@
 
 use std::{io, sync::Arc};
 
-use rustls::{ClientConfig, RootCertStore, pki_types::ServerName};
+use rustls::{
+    ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier, client::WantsClientCert, pki_types::ServerName,
+};
 use tokio::io::BufReader;
 use tokio_rustls::TlsConnector;
 
@@ -35,8 +37,25 @@ pub(in crate::net) struct Connector {
 
 impl Connector {
     pub(in crate::net) fn new(tls: &ClientTls) -> Result<Self, TlsError> {
+        Self::trusting(tls.ca.as_ref(), tls, build)
+    }
+
+    /// Accepts only the certificates in `pins`, and ignores `tls.ca`.
+    #[cfg(feature = "server")]
+    pub(in crate::net) fn pinned(tls: &ClientTls, pins: &Pem) -> Result<Self, TlsError> {
+        Self::trusting(Some(pins), tls, |files| {
+            let verifier = Arc::new(super::pinned::Pinned::new(&files[0])?);
+            finish(builder()?.dangerous().with_custom_certificate_verifier(verifier), &files[1..])
+        })
+    }
+
+    fn trusting(
+        trusted: Option<&Pem>,
+        tls: &ClientTls,
+        build: fn(&[Contents]) -> Result<ClientConfig, TlsError>,
+    ) -> Result<Self, TlsError> {
         let own = tls.certificate.iter().flat_map(|(certificate, key)| [certificate, key]);
-        let sources = tls.ca.iter().chain(own).cloned().collect();
+        let sources = trusted.into_iter().chain(own).cloned().collect();
         let config = Arc::new(Reloading::new(sources, build)?);
         let server_name = tls.server_name.as_deref().map(server_name).transpose()?;
         Ok(Self { config, server_name, allows_plaintext: false })
@@ -76,7 +95,10 @@ fn explain(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(rustls::Error::InvalidMessage(_)) => io::Error::new(Unsupported, Rejection::NoTls),
         Some(rustls::Error::InvalidCertificate(why)) => {
-            use rustls::CertificateError::{BadSignature, NotValidForNameContext, Other, UnknownIssuer};
+            use rustls::CertificateError::{
+                BadSignature, ExpiredContext, NotValidForNameContext, NotValidYetContext, Other,
+                UnknownIssuer,
+            };
             let why = match why {
                 UnknownIssuer | BadSignature => "it is not signed by a trusted CA".to_owned(),
                 NotValidForNameContext { presented, .. } if presented.is_empty() => {
@@ -86,6 +108,13 @@ fn explain(error: io::Error) -> io::Error {
                 Other(error) if error.to_string() == "UnsupportedCertVersion" => {
                     format!("it has an outdated X.509 version: {REISSUE}")
                 }
+                Other(error) if error.to_string() == "CaUsedAsEndEntity" => {
+                    "it is a CA certificate: reissue it with CA:FALSE".to_owned()
+                }
+                Other(error) => error.to_string(),
+                // The text of rustls has the current time, and would change a status at every attempt.
+                ExpiredContext { .. } => "it has expired".to_owned(),
+                NotValidYetContext { .. } => "it is not valid yet; check the clocks".to_owned(),
                 other => other.to_string(),
             };
             io::Error::new(io::ErrorKind::InvalidData, Rejection::ServerCertificate(why))
@@ -105,10 +134,20 @@ fn server_name(name: &str) -> Result<ServerName<'static>, TlsError> {
 /// `files` has the CAs, then the certificate and the key. Both parts are optional.
 fn build(files: &[Contents]) -> Result<ClientConfig, TlsError> {
     let (ca, own) = files.split_at(files.len() % 2);
-    let builder = ClientConfig::builder_with_provider(provider())
+    finish(builder()?.with_root_certificates(ca.first().map_or_else(system_roots, Contents::roots)?), own)
+}
+
+fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, TlsError> {
+    ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
-        .map_err(|e| TlsError(e.to_string()))?
-        .with_root_certificates(ca.first().map_or_else(system_roots, Contents::roots)?);
+        .map_err(|e| TlsError(e.to_string()))
+}
+
+/// `own` has the certificate and the key, or nothing.
+fn finish(
+    builder: ConfigBuilder<ClientConfig, WantsClientCert>,
+    own: &[Contents],
+) -> Result<ClientConfig, TlsError> {
     let mut config = match own {
         [certificate, key] => builder
             .with_client_auth_cert(certificate.certificates()?, key.key()?)

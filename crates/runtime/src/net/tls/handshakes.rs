@@ -82,5 +82,16 @@ async fn accept(acceptor: &Acceptor, stream: TcpStream) -> io::Result<Socket> {
         return acceptor.plaintext(stream).await;
     }
     let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
-    timeout(TIMEOUT, Box::pin(acceptor.handshake(stream))).await.map_err(timed_out)?
+    timeout(TIMEOUT, Box::pin(acceptor.handshake(stream))).await.map_err(timed_out)?.map_err(explain)
+}
+
+/// The client gets only an alert, so the log has to say what to do.
+fn explain(error: io::Error) -> io::Error {
+    // rustls has no variant for this error of its verifier.
+    if !error.to_string().contains("UnsupportedCertVersion") {
+        return error;
+    }
+    let why = "the client's certificate has an outdated X.509 version: reissue it as version 3, for example by signing it with the \
+               extension extendedKeyUsage=clientAuth";
+    io::Error::new(error.kind(), why)
 }

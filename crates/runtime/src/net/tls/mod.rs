@@ -11,10 +11,13 @@ mod handshakes;
 #[cfg(feature = "server")]
 mod peer;
 mod pem;
+#[cfg(feature = "server")]
+mod pinned;
 mod rejection;
 mod role;
 #[cfg(feature = "server")]
 mod small_records;
+mod subject;
 #[cfg(test)]
 #[cfg(feature = "server")]
 mod tests;
