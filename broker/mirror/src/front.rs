@@ -90,11 +90,11 @@ impl Loops {
     fn prepare(&self, work: &MirrorWork) -> Running {
         let name = &work.record.spec.source;
         let config = self.sources.iter().find(|source| source.name == *name).cloned();
-        let source = Source {
-            config: config.unwrap_or_else(|| SourceConfig { name: name.clone(), ..SourceConfig::default() }),
-            client_id: format!("{MIRROR_CLIENT_PREFIX}{}", work.record.name),
-            memory: self.broker.memory().clone(),
-        };
+        let source = Source::new(
+            config.unwrap_or_else(|| SourceConfig { name: name.clone(), ..SourceConfig::default() }),
+            format!("{MIRROR_CLIENT_PREFIX}{}", work.record.name),
+            self.broker.memory().clone(),
+        );
         Running {
             source: Arc::new(source),
             work: watch::Sender::new(work.clone()),

@@ -27,3 +27,9 @@ pub(crate) struct Source {
     pub(crate) client_id: String,
     pub(crate) memory: Arc<Memory>,
 }
+
+impl Source {
+    pub(crate) fn new(config: SourceConfig, client_id: String, memory: Arc<Memory>) -> Self {
+        Self { config, client_id, memory }
+    }
+}
