@@ -70,7 +70,7 @@ fn permission(kind: ResourceKind, operation: i8) -> Option<Permission> {
 /// The operations as which a grant is listed. A grant on exchanges has none, so ACLs neither show nor delete it.
 pub(crate) fn operations(grant: &Grant) -> &'static [i8] {
     match (grant.permission, grant.kind) {
-        (_, ResourceKind::Exchange) => &[],
+        (_, ResourceKind::Exchange) | (Permission::Replicate | Permission::Deny(_), _) => &[],
         (Permission::Describe, _) => &[DESCRIBE],
         (Permission::Read, _) => &[READ],
         (Permission::Write, ResourceKind::Cluster) => &[IDEMPOTENT_WRITE],

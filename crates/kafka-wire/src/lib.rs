@@ -6,6 +6,7 @@
 //! Decoding checks every length against the bytes that are left, and every element count against [`MAX_ELEMENTS`] as well,
 //! before it allocates. Record batches are slices of the frame when decoded, and are not copied when encoded.
 
+pub mod acl;
 mod api;
 mod codes;
 mod declare;

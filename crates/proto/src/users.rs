@@ -70,6 +70,9 @@ impl From<TenantStatus> for v1::TenantStatus {
     }
 }
 
+/// Marks a whole subject in `UserIdentity.certificate`. An older client would drop a field of its own when it writes a user back.
+const SUBJECT: &str = "subject:";
+
 impl From<Identity> for v1::UserIdentity {
     fn from(identity: Identity) -> Self {
         let kind = match identity {
@@ -78,6 +81,7 @@ impl From<Identity> for v1::UserIdentity {
             }
             Identity::Oidc { issuer, subject } => Kind::Oidc(v1::OidcSubject { issuer, subject }),
             Identity::Certificate { common_name } => Kind::Certificate(common_name),
+            Identity::CertificateSubject { subject } => Kind::Certificate(format!("{SUBJECT}{subject}")),
         };
         Self { kind: Some(kind) }
     }
@@ -92,6 +96,9 @@ pub fn identity(message: v1::UserIdentity) -> Option<Identity> {
             Identity::ServiceAccount { namespace: namespace.to_owned(), name: name.to_owned() }
         }
         Kind::Oidc(v1::OidcSubject { issuer, subject }) => Identity::Oidc { issuer, subject },
-        Kind::Certificate(common_name) => Identity::Certificate { common_name },
+        Kind::Certificate(text) => match text.strip_prefix(SUBJECT).filter(|rest| rest.contains('=')) {
+            Some(subject) => Identity::CertificateSubject { subject: subject.to_owned() },
+            None => Identity::Certificate { common_name: text },
+        },
     })
 }

@@ -38,11 +38,22 @@ impl<'a> Resource<'a> {
     }
 
     pub(super) fn is_granted(self, user: &UserRecord, permission: Permission) -> bool {
-        let (kind, name) = match self {
-            Self::Transaction(id) if id.starts_with(PUBLISH_TRANSACTIONS) => Self::Cluster.in_grants(),
-            _ => self.in_grants(),
-        };
+        let (permission, kind, name) = self.needed(permission);
         user.allows(permission, kind, name)
+    }
+
+    /// The grant that `permission` on this resource needs.
+    fn needed(self, permission: Permission) -> (Permission, ResourceKind, &'a str) {
+        let (kind, name) = self.in_grants();
+        if kind == ResourceKind::Transaction && name.starts_with(PUBLISH_TRANSACTIONS) {
+            let describes = permission.basic() == Permission::Describe;
+            return (
+                if describes { Permission::Describe } else { Permission::Manage },
+                ResourceKind::Cluster,
+                "",
+            );
+        }
+        (permission, kind, name)
     }
 
     /// Whoever knows the random name of such a queue may use it. Lists do not count that as a grant, so they keep it secret.

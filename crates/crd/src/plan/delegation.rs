@@ -5,7 +5,7 @@
 
 use tidemill_types::{
     TopicName,
-    user::{Grant, Permission, ResourceKind},
+    user::{Permission, ResourceKind, is_allowed},
 };
 
 use super::ClusterGate;
@@ -87,13 +87,12 @@ impl ClusterGate {
             cluster.filter(|c| self == Self::Open && c.metadata.namespace.as_deref() != Some(namespace));
         let Some(security) = foreign.and_then(|cluster| cluster.spec.security.as_ref()) else { return self };
         let delegation = security.delegations.iter().find(|d| d.namespace == namespace);
-        let texts = delegation.into_iter().flat_map(|delegation| &delegation.grants);
-        let grants: Vec<Grant> = texts.filter_map(|text| Grant::parse(text).ok()).flatten().collect();
+        let grants = delegation.map(crate::cluster::Delegation::parsed_grants).unwrap_or_default();
         let is_delegated = |&(permission, kind, name): &Need<'_>| {
             // A prefix must not match a list of names.
             let is_one_name =
                 kind != ResourceKind::Topic || name == EVERY_NAME || TopicName::new(name).is_ok();
-            is_one_name && grants.iter().any(|grant| grant.allows(permission, kind, name))
+            is_one_name && is_allowed(&grants, permission, kind, name)
         };
         match needs.iter().find(|need| !is_delegated(need)) {
             None => self,

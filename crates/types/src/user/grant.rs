@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{InvalidUser, MAX_TEXT};
+use super::{DENY, Denied, InvalidUser, MAX_TEXT};
 
 /// Internal topics start with this.
 const INTERNAL_PREFIX: &str = "__";
@@ -12,6 +12,12 @@ const INTERNAL_PREFIX: &str = "__";
 const CLUSTER_ITSELF: &str = "self";
 const SYNTAX: &str =
     "PERMISSION:KIND:NAME, such as write:topic:orders or read:group:billing-*, or manage:cluster";
+
+/// The permissions on the cluster itself, which `full` stands for.
+const CLUSTER_OPERATIONS: [Permission; 7] = {
+    use Permission::{Alter, Configure, Create, Describe, Inspect, Replicate, Write};
+    [Describe, Write, Create, Alter, Configure, Inspect, Replicate]
+};
 
 /// What a request does to a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -36,11 +42,15 @@ pub enum Permission {
     Inspect,
     /// Every permission, in one grant.
     Full,
+    /// Act as a Kafka broker. No request needs it. This permission and denials require feature level 16.
+    Replicate,
+    /// Makes a grant a denial, which wins over every grant.
+    Deny(Denied),
 }
 
 impl Permission {
-    /// All permissions.
-    pub const ALL: [Self; 10] = [
+    /// All permissions, without their denials.
+    pub const ALL: [Self; 11] = [
         Self::Describe,
         Self::Read,
         Self::Write,
@@ -51,6 +61,7 @@ impl Permission {
         Self::Configure,
         Self::Inspect,
         Self::Full,
+        Self::Replicate,
     ];
 
     /// Its name in a grant.
@@ -67,6 +78,8 @@ impl Permission {
             Self::Configure => "configure",
             Self::Inspect => "inspect",
             Self::Full => "full",
+            Self::Replicate => "replicate",
+            Self::Deny(_) => "deny",
         }
     }
 
@@ -76,14 +89,21 @@ impl Permission {
         match self {
             Self::Create | Self::Delete | Self::Alter | Self::Configure => Self::Manage,
             Self::Inspect => Self::Describe,
-            Self::Describe | Self::Read | Self::Write | Self::Manage | Self::Full => self,
+            Self::Describe
+            | Self::Read
+            | Self::Write
+            | Self::Manage
+            | Self::Full
+            | Self::Replicate
+            | Self::Deny(_) => self,
         }
     }
 
     /// Whether this permission allows everything that `other` allows on the same resource.
     #[must_use]
     pub fn includes(self, other: Self) -> bool {
-        [other, other.basic(), Self::Full].contains(&self) || other.basic() == Self::Describe
+        !matches!(self, Self::Deny(_))
+            && ([other, other.basic(), Self::Full].contains(&self) || other.basic() == Self::Describe)
     }
 }
 
@@ -165,7 +185,7 @@ pub struct Grant {
     pub kind: ResourceKind,
     /// Which ones. For the cluster it is the empty prefix, or from feature level 12 the name `self`.
     pub pattern: NamePattern,
-    /// What is allowed.
+    /// What is allowed or denied.
     pub permission: Permission,
 }
 
@@ -183,7 +203,7 @@ impl Grant {
         Self { kind: ResourceKind::Cluster, pattern, permission }
     }
 
-    fn is_on_cluster_itself(&self) -> bool {
+    pub(super) fn is_on_cluster_itself(&self) -> bool {
         self.kind == ResourceKind::Cluster && matches!(self.pattern, NamePattern::Exact(_))
     }
 
@@ -196,12 +216,13 @@ impl Grant {
     /// Reads `PERMISSION:KIND:NAME` or `PERMISSION:cluster`. A name that ends in `*` is a prefix.
     ///
     /// One text can stand for several grants: permissions may be separated by commas, `all` means read, write and manage, and
-    /// the kind `queue` means the group and the topic of that name.
+    /// the kind `queue` means the group and the topic of that name. With `deny:` in front they are denials, and `all` is `full`.
     ///
     /// # Errors
     /// The part that is not allowed.
     pub fn parse(text: &str) -> Result<Vec<Self>, InvalidUser> {
-        let mut parts = text.splitn(3, ':');
+        let denied = text.strip_prefix(DENY);
+        let mut parts = denied.unwrap_or(text).splitn(3, ':');
         let (Some(permissions), Some(kind), name) = (parts.next(), parts.next(), parts.next()) else {
             return Err(InvalidUser::new("grant", text, SYNTAX));
         };
@@ -223,6 +244,7 @@ impl Grant {
         for word in permissions.split(',') {
             let permissions = match (word, Permission::ALL.into_iter().find(|p| p.as_str() == word)) {
                 (_, Some(permission)) => vec![permission],
+                ("all", None) if denied.is_some() => vec![Permission::Full],
                 ("all", None) if is_cluster => vec![Permission::Manage],
                 ("all", None) => vec![Permission::Read, Permission::Write, Permission::Manage],
                 _ => {
@@ -232,6 +254,7 @@ impl Grant {
                 }
             };
             for permission in permissions {
+                let permission = if denied.is_some() { permission.denial() } else { permission };
                 grants.extend(kinds.iter().map(|&kind| Self { kind, pattern: pattern.clone(), permission }));
             }
         }
@@ -246,16 +269,20 @@ impl Grant {
     /// # Errors
     /// What is allowed instead.
     pub fn check(&self) -> Result<(), InvalidUser> {
-        let name = self.pattern.text();
+        let (name, permission) = (self.pattern.text(), self.permission.without_denial());
         let allowed = if self.kind == ResourceKind::Cluster {
-            use Permission::{Alter, Create, Describe, Full, Manage, Write};
-            if [Describe, Manage].map(Self::cluster).contains(self)
-                || [Describe, Write, Create, Alter, Full].map(Self::cluster_itself).contains(self)
+            let is_operation = permission == Permission::Full || CLUSTER_OPERATIONS.contains(&permission);
+            if [Permission::Describe, Permission::Manage].map(Self::cluster).contains(self)
+                || (is_operation && *self == Self::cluster_itself(self.permission))
             {
                 return Ok(());
             }
-            "describe:cluster or manage:cluster, or describe, write, create, alter or full on cluster:self"
-                .to_owned()
+            let wide = if self.is_denial() { "" } else { "describe:cluster or manage:cluster, or " };
+            format!(
+                "{wide}describe, write, create, alter, configure, inspect, replicate or full on cluster:self"
+            )
+        } else if permission == Permission::Replicate {
+            "replicate only on cluster:self".to_owned()
         } else if name.len() > MAX_TEXT || self.pattern == NamePattern::Exact(String::new()) {
             format!("a name of 1 to {MAX_TEXT} bytes")
         } else if name.chars().any(|c| c == '*' || c.is_control()) {
@@ -263,11 +290,12 @@ impl Grant {
         } else {
             return Ok(());
         };
-        let text = format!("{}:{}:{}", self.permission.as_str(), self.kind.as_str(), self.pattern);
+        let effect = if self.is_denial() { DENY } else { "" };
+        let text = format!("{effect}{}:{}:{}", permission.as_str(), self.kind.as_str(), self.pattern);
         Err(InvalidUser::new("grant", &text, allowed))
     }
 
-    /// Whether this grant allows `permission` on the named resource.
+    /// Whether this grant allows `permission` on the named resource. [`is_allowed`](super::is_allowed) also applies denials.
     ///
     /// Internal topics hold the state of all users, so only a pattern that itself starts with `__` matches them.
     #[must_use]
@@ -300,19 +328,21 @@ impl Grant {
 
 /// `Manage` on the cluster stands for access to everything, so no grant on the cluster itself includes it.
 fn allows_on_cluster_itself(granted: Permission, wanted: Permission, kind: ResourceKind) -> bool {
-    use Permission::{Alter, Configure, Create, Describe, Full};
+    use Permission::{Alter, Configure, Create, Describe, Full, Inspect};
     matches!(
         (kind, wanted, granted),
         (ResourceKind::Topic, Create, Create | Full)
-            | (ResourceKind::Cluster, Describe, Describe | Alter | Full)
-            | (ResourceKind::Cluster, Alter, Alter | Full)
-            | (ResourceKind::Cluster, Configure, Full)
-    )
+            | (ResourceKind::Cluster, Describe, Alter)
+            | (ResourceKind::Cluster, Inspect, Describe | Alter | Configure)
+    ) || (kind == ResourceKind::Cluster
+        && CLUSTER_OPERATIONS.contains(&wanted)
+        && [wanted, Full].contains(&granted))
 }
 
 impl fmt::Display for Grant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.permission.as_str(), self.kind.as_str())?;
+        let effect = if self.is_denial() { DENY } else { "" };
+        write!(f, "{effect}{}:{}", self.permission.without_denial().as_str(), self.kind.as_str())?;
         let is_named = self.kind != ResourceKind::Cluster || self.is_on_cluster_itself();
         if is_named { write!(f, ":{}", self.pattern) } else { Ok(()) }
     }

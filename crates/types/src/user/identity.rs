@@ -6,6 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{InvalidUser, MAX_TEXT};
 
+/// Maximum length of a certificate's subject, in bytes.
+const MAX_SUBJECT: usize = 500;
+/// The attributes that a subject names by a keyword. It names all others by their OID.
+const KEYWORDS: [&str; 9] = ["CN", "OU", "O", "L", "ST", "C", "STREET", "DC", "UID"];
+
 /// An identity that authenticates as a user.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Identity {
@@ -28,9 +33,35 @@ pub enum Identity {
         /// The common name of its subject.
         common_name: String,
     },
+    /// Such a certificate with exactly this subject. It takes precedence over a common name. Requires feature level 16.
+    CertificateSubject {
+        /// The subject as Kafka writes it (RFC 2253), such as `CN=app,O=shop`.
+        subject: String,
+    },
 }
 
 impl Identity {
+    /// The subject, if it is that of a certificate.
+    #[must_use]
+    pub fn certificate_subject(&self) -> Option<&str> {
+        if let Self::CertificateSubject { subject } = self { Some(subject) } else { None }
+    }
+
+    /// Each `KEY=VALUE` of a certificate's subject, without escapes.
+    #[must_use]
+    pub fn subject_parts(subject: &str) -> Vec<String> {
+        let (mut parts, mut part, mut chars) = (Vec::new(), String::new(), subject.chars());
+        while let Some(c) = chars.next() {
+            match c {
+                '\\' => part.extend(chars.next()),
+                ',' | '+' => parts.push(std::mem::take(&mut part)),
+                _ => part.push(c),
+            }
+        }
+        parts.push(part);
+        parts
+    }
+
     /// Checks that every part has 1 to 253 bytes and no control characters.
     ///
     /// # Errors
@@ -42,6 +73,7 @@ impl Identity {
             }
             Self::Oidc { issuer, subject } => vec![("OIDC issuer", issuer), ("OIDC subject", subject)],
             Self::Certificate { common_name } => vec![("certificate common name", common_name)],
+            Self::CertificateSubject { subject } => return check_subject(subject),
         };
         for (field, text) in parts {
             if !(1..=MAX_TEXT).contains(&text.len()) || text.chars().any(char::is_control) {
@@ -53,6 +85,24 @@ impl Identity {
     }
 }
 
+/// Subjects are compared as text, so any other spelling would match no certificate.
+fn check_subject(subject: &str) -> Result<(), InvalidUser> {
+    let is_oid = |key: &str| key.contains('.') && key.bytes().all(|b| b == b'.' || b.is_ascii_digit());
+    let is_part =
+        |part: &String| part.split_once('=').is_some_and(|(key, _)| KEYWORDS.contains(&key) || is_oid(key));
+    if subject.len() <= MAX_SUBJECT
+        && !subject.chars().any(char::is_control)
+        && Identity::subject_parts(subject).iter().all(is_part)
+    {
+        return Ok(());
+    }
+    let allowed = format!(
+        "at most {MAX_SUBJECT} bytes such as CN=app,O=shop, without spaces after commas, and with the keys {} or OIDs",
+        KEYWORDS.join(", ")
+    );
+    Err(InvalidUser::new("certificate subject", subject, allowed))
+}
+
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -61,6 +111,7 @@ impl fmt::Display for Identity {
             }
             Self::Oidc { issuer, subject } => write!(f, "subject {subject:?} of {}", issuer.escape_debug()),
             Self::Certificate { common_name } => write!(f, "certificate CN={}", common_name.escape_debug()),
+            Self::CertificateSubject { subject } => write!(f, "certificate subject {subject:?}"),
         }
     }
 }

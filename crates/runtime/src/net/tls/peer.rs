@@ -31,6 +31,8 @@ impl Peer {
 pub struct ClientCertificate {
     /// The common name of its subject. Empty unless it has exactly one.
     pub common_name: String,
+    /// Its whole subject, such as `CN=app,O=shop`.
+    pub subject: String,
     /// When it expires.
     pub expires: SystemTime,
 }
@@ -42,7 +44,8 @@ impl ClientCertificate {
             [name] => name.as_str().unwrap_or_default().to_owned(),
             _ => String::new(),
         };
-        Some(Self { common_name, expires: certificate.validity().not_after.to_datetime().into() })
+        let subject = super::subject::text(certificate.subject())?;
+        Some(Self { common_name, subject, expires: certificate.validity().not_after.to_datetime().into() })
     }
 }
 
