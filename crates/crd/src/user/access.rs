@@ -3,7 +3,7 @@
 //! A problem in a spec never leaves the stored user as it was, because that could keep grants that were withdrawn. The parts that
 //! are valid and delegated take effect, the others are left out, and the verdict names them.
 
-use tidemill_types::user::{Grant, Identity, MAX_GRANTS, Quotas, UserName};
+use tidemill_types::user::{EVERYONE, Grant, Identity, MAX_GRANTS, Quotas, UserName};
 
 use super::User;
 use crate::{
@@ -51,8 +51,8 @@ pub fn decide(user: &User, security: Option<&Security>) -> Access {
         let why = format!("{cluster} does not authenticate its clients: set its spec.security");
         return denied("SecurityDisabled", why);
     };
-    if let Err(error) = UserName::new(&user.username()) {
-        return denied("InvalidSpec", format!("metadata.name: {error}"));
+    if let Err(why) = check_name(user) {
+        return denied("InvalidSpec", why);
     }
     let namespace = user.own_namespace();
     let delegation = match security.delegations.iter().find(|d| d.namespace == namespace) {
@@ -66,15 +66,35 @@ pub fn decide(user: &User, security: Option<&Security>) -> Access {
         }
     };
     let mut problems = Problems::default();
-    let identities = identities(user, &mut problems);
+    let mut identities = identities(user, &mut problems);
     let mut grants = grants(user, delegation, &mut problems);
-    let quotas = quotas(user, delegation, &mut problems).unwrap_or_else(|why| {
+    let mut quotas = quotas(user, delegation, &mut problems).unwrap_or_else(|why| {
         // A limit that cannot be read must not become no limit.
         problems.invalid.push(format!("{why}; the user has no grants until this is fixed"));
-        grants.clear();
+        grants.retain(Grant::is_denial);
         Quotas::default()
     });
+    let has_more = !identities.is_empty() || user.spec.quotas.is_some() || user.spec.secret_name.is_some();
+    if has_more && user.username() == EVERYONE {
+        problems.invalid.push("spec.username: * stands for all users, and can have only grants".to_owned());
+        (identities, quotas) = Default::default();
+    }
     Access::Allowed(Allowed { identities, grants, quotas, problem: problems.verdict(delegation) })
+}
+
+/// Checks the name that a User has in its Cluster.
+///
+/// # Errors
+/// The field, and what is wrong with it.
+pub fn check_name(user: &User) -> Result<(), String> {
+    let field = match user.spec.username {
+        Some(_) if user.needs_delegation() => {
+            return Err("spec.username is allowed only in the Cluster's namespace".to_owned());
+        }
+        Some(_) => "spec.username",
+        None => "metadata.name",
+    };
+    UserName::new(&user.username()).map(drop).map_err(|error| format!("{field}: {error}"))
 }
 
 fn identities(user: &User, problems: &mut Problems) -> Vec<Identity> {
@@ -84,10 +104,14 @@ fn identities(user: &User, problems: &mut Problems) -> Vec<Identity> {
     let oidc = spec.oidc.clone().map(|o| Identity::Oidc { issuer: o.issuer, subject: o.subject });
     let certificate =
         spec.certificate_common_name.clone().map(|common_name| Identity::Certificate { common_name });
+    let subject = spec.certificate_subject.clone().map(|subject| Identity::CertificateSubject { subject });
     let mut identities = Vec::new();
-    for (field, identity) in
-        [("serviceAccountName", account), ("oidc", oidc), ("certificateCommonName", certificate)]
-    {
+    for (field, identity) in [
+        ("serviceAccountName", account),
+        ("oidc", oidc),
+        ("certificateCommonName", certificate),
+        ("certificateSubject", subject),
+    ] {
         let Some(identity) = identity else { continue };
         // These identities belong to no namespace, so a tenant could take somebody else's.
         if user.needs_delegation() && !matches!(identity, Identity::ServiceAccount { .. }) {
@@ -104,11 +128,14 @@ fn identities(user: &User, problems: &mut Problems) -> Vec<Identity> {
 }
 
 fn grants(user: &User, delegation: Option<&Delegation>, problems: &mut Problems) -> Vec<Grant> {
-    // An invalid grant in a delegation covers nothing.
-    let delegated: Option<Vec<Grant>> =
-        delegation.map(|d| d.grants.iter().filter_map(|text| Grant::parse(text).ok()).flatten().collect());
-    let is_covered = |grant: &Grant| delegated.as_ref().is_none_or(|all| all.iter().any(|d| d.covers(grant)));
-    let mut grants = Vec::new();
+    let delegated = delegation.map(Delegation::parsed_grants);
+    let is_covered = |grant: &Grant| {
+        grant.is_denial() || delegated.as_ref().is_none_or(|all| all.iter().any(|d| d.covers(grant)))
+    };
+    // The denials of a delegation apply to each of its users.
+    let mut grants: Vec<Grant> =
+        delegated.iter().flatten().filter(|grant| grant.is_denial()).cloned().collect();
+    let mut lacks_denial = false;
     for (index, text) in user.spec.grants.iter().enumerate() {
         match Grant::parse(text) {
             Ok(parsed) => {
@@ -118,9 +145,16 @@ fn grants(user: &User, delegation: Option<&Delegation>, problems: &mut Problems)
                     others.iter().map(|grant| format!("spec.grants[{index}]: {grant} is not delegated"));
                 problems.excessive.extend(others);
             }
+            Err(error) if Grant::resembles_denial(text) => {
+                lacks_denial = true;
+                problems.invalid.push(format!(
+                    "spec.grants[{index}]: {error}; the user has no grants until this is fixed"
+                ));
+            }
             Err(error) => problems.invalid.push(format!("spec.grants[{index}]: {error}")),
         }
     }
+    grants.retain(|grant| grant.is_denial() || !lacks_denial);
     grants.sort();
     grants.dedup();
     if grants.len() > MAX_GRANTS {
@@ -128,9 +162,20 @@ fn grants(user: &User, delegation: Option<&Delegation>, problems: &mut Problems)
         let why =
             format!("spec.grants expands to {count} grants and the maximum is {MAX_GRANTS}: use prefixes");
         problems.invalid.push(format!("{why}; the user has no grants until this is fixed"));
-        grants.clear();
+        grants.retain(Grant::is_denial);
+        grants.truncate(MAX_GRANTS);
     }
     grants
+}
+
+impl Delegation {
+    /// Its grants and denials. An invalid grant covers nothing, and with an invalid denial no grant does.
+    pub(crate) fn parsed_grants(&self) -> Vec<Grant> {
+        let lacks_denial =
+            self.grants.iter().any(|text| Grant::resembles_denial(text) && Grant::parse(text).is_err());
+        let parsed = self.grants.iter().filter_map(|text| Grant::parse(text).ok()).flatten();
+        parsed.filter(|grant| grant.is_denial() || !lacks_denial).collect()
+    }
 }
 
 const QUOTAS: [&str; 4] = ["bytesInPerSecond", "bytesOutPerSecond", "requestsPerSecond", "connections"];

@@ -8,7 +8,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-pub use access::{Access, Allowed, decide};
+pub use access::{Access, Allowed, check_name, decide};
 pub use spec::{OidcSubject, User, UserSpec};
 pub use status::{CredentialStatus, UserStatus};
 

@@ -44,11 +44,18 @@ crate::object::kind!("A user of a Tidemill cluster, with its grants and quotas."
         priority = 1
     )
 ))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("has(self.username) == has(oldSelf.username)").message("username is immutable: create a new User instead")))]
 #[serde(rename_all = "camelCase")]
 pub struct UserSpec {
     /// The Cluster that the user belongs to. Immutable.
     #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new User instead")))]
     pub cluster_ref: ClusterRef,
+    /// The name in the Cluster, if it is not that of this object. The grants of `*` apply to all users. Allowed only in the
+    /// Cluster's namespace. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("username is immutable: create a new User instead")))]
+    pub username: Option<String>,
     /// A ServiceAccount in this namespace whose tokens authenticate as this user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
@@ -77,7 +84,13 @@ pub struct UserSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub certificate_common_name: Option<String>,
+    /// Whole subject of the client certificates that authenticate as this user, such as `CN=app,O=shop`. Allowed only in the
+    /// Cluster's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 500)))]
+    pub certificate_subject: Option<String>,
     /// What the user may do, as PERMISSION:KIND:NAME, such as `write:topic:orders` or `read:group:billing-*`. Everything else is denied.
+    /// A denial, such as `deny:read:topic:payroll`, wins over every grant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 256), inner(length(min = 1, max = 300))))]
     pub grants: Vec<String>,
@@ -122,7 +135,11 @@ impl User {
     #[must_use]
     pub fn username(&self) -> String {
         let name = self.object_name();
-        if self.needs_delegation() { format!("{}.{name}", self.own_namespace()) } else { name.to_owned() }
+        if self.needs_delegation() {
+            format!("{}.{name}", self.own_namespace())
+        } else {
+            self.spec.username.as_deref().unwrap_or(name).to_owned()
+        }
     }
 
     /// The owner in the stored user's claim.
@@ -135,8 +152,12 @@ impl User {
     #[must_use]
     pub fn secret_name(&self) -> Option<&str> {
         let spec = &self.spec;
+        if self.username() == tidemill_types::user::EVERYONE {
+            return None;
+        }
         let has_identity = spec.service_account_name.is_some()
             || spec.oidc.is_some()
+            || spec.certificate_subject.is_some()
             || spec.certificate_common_name.is_some();
         spec.secret_name.as_deref().or((!has_identity).then_some(self.object_name()))
     }
