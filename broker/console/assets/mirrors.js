@@ -34,6 +34,16 @@ function problems(m) {
     m.problemCount > m.problems.length && muted(`Only ${m.problems.length} of ${count(m.problemCount)} are shown.`));
 }
 
+function groups(m) {
+  const row = (g) => [link(g.queue ? "queues" : "groups", g.name), g.queue ? "Queue" : "Group",
+    g.state === "Copied" ? g.state : marked(false, g.state), g.active ? "yes" : "no", g.topics.join(", ")];
+  return m.mirroring > 0 && section("Groups",
+    m.groupRows.length > 0
+      ? table(["Name", "Kind", "Offsets", "Active at the source", "Topics"], m.groupRows.map(row))
+      : muted("The mirror copies no groups that you may see."),
+    m.groupCount > m.groupRows.length && muted(`Only ${count(m.groupRows.length)} of ${count(m.groupCount)} are shown.`));
+}
+
 /** @param {string} name */
 export function mirror(name) {
   const state = { page: 0 };
@@ -61,6 +71,7 @@ export function mirror(name) {
         : muted("The mirror has no topics that you may see."),
       pager(state, m.total, details.refresh),
       m.mirroring + m.stopped > 0 && muted("Topics are read-only until ", code(`tidemill mirror promote ${name}`), " or a manifest promotes them.")),
+    groups(m),
   ], { everyMs: MIRRORS_MS });
   return details;
 }

@@ -785,9 +785,11 @@ test("a mirror shows its topics, its lag, and a source that is gone", async () =
   cluster = source;
   cli(["topic", "create", "orders", "--partitions=1"]);
   cli(["produce", "orders"], "first\n");
+  cli(["consume", "orders", "--group=billing", "--until-end"]);
   cluster = await up("standby", ...small, `--mirror-from=${source.kafka}`);
   await page.goto(`${cluster.url}mirrors`);
   await click("link", "default");
+  await page.getByRole("row").filter({ hasText: "billing" }).filter({ hasText: "Copied" }).waitFor();
   await click("link", "orders");
   await see("It refuses writes until it is promoted.");
   cli(["consume", "orders", "--max=1"]);

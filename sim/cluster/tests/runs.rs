@@ -64,6 +64,11 @@ fn a_mirror_that_skips_deleted_records_silently_is_caught() {
     fails_without("losses-are-counted", "has skipped 2 offsets, and counted 0");
 }
 
+#[test]
+fn a_promotion_that_leaves_a_blocked_topic_behind_is_caught() {
+    fails_without("topics-move-together", "a promotion has split its topics");
+}
+
 /// The scenario fails above a median of 1.2 round trips for a `Publish`, or 2.2 for a delivery.
 #[test]
 fn a_publish_takes_one_round_trip_and_a_delivery_two() {

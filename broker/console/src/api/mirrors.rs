@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidemill_broker_core::api::{MirrorProblem, MirrorStatus, MirrorTopicStatus};
+use tidemill_broker_core::api::{MirrorGroupStatus, MirrorProblem, MirrorStatus, MirrorTopicStatus};
 use tidemill_types::{
     mirror::{MirrorState, NameFilter, PromotionMode},
     user::NamePattern,
@@ -64,6 +64,16 @@ fn topic(topic: &MirrorTopicStatus) -> Value {
     })
 }
 
+fn group(group: &MirrorGroupStatus) -> Value {
+    json!({
+        "name": group.name.as_str(),
+        "queue": group.is_queue,
+        "state": group.state.name(),
+        "active": group.is_active_at_source,
+        "topics": group.topics.iter().map(ToString::to_string).collect::<Vec<_>>(),
+    })
+}
+
 pub(super) async fn list(call: &Call<'_>) -> Reply {
     let all = call.broker.mirrors().list_mirrors(&call.ctx).await?;
     // All mirrors are reported by the same brokers.
@@ -86,6 +96,8 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
         ("complete", json!(status.complete)),
         ("missing", lists::missing(&status.missing)),
         ("problems", Value::Array(status.problems.iter().map(problem).collect())),
+        ("groupRows", Value::Array(status.groups.iter().map(group).collect())),
+        ("groupCount", json!(status.group_count)),
         ("problemCount", json!(status.problem_count)),
         ("rows", Value::Array(topics.iter().map(topic).collect())),
         ("total", json!(total)),

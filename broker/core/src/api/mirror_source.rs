@@ -1,6 +1,10 @@
 //! What the loops that read a mirror's source exchange with [`Mirrors`](crate::Mirrors).
 
-use std::{fmt, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
 
 use tidemill_partition_log::PartitionLog;
 use tidemill_types::{
@@ -114,6 +118,20 @@ pub struct SourcePositions {
     pub errors: Vec<String>,
     /// For each topic that needs them, the high watermarks of all the source's partitions in order, or why they are unknown.
     pub ends: Vec<(TopicName, Result<Vec<Offset>, String>)>,
+    /// For each group, the topics in which it has offsets that are not copied.
+    pub other_topics: BTreeMap<GroupName, BTreeSet<TopicName>>,
+    /// The sets of topics that one producer has written. They are read only for a promotion that leaves topics out.
+    pub producers: BTreeSet<BTreeSet<TopicName>>,
+    /// Why some of those may be missing.
+    pub producers_error: Option<String>,
+}
+
+impl SourcePositions {
+    /// All topics in which one of its groups has offsets.
+    pub(crate) fn topics_of<'a>(&'a self, group: &'a SourceGroup) -> BTreeSet<&'a TopicName> {
+        let others = self.other_topics.get(&group.name).into_iter().flatten();
+        group.offsets.iter().map(|offset| &offset.topic).chain(others).collect()
+    }
 }
 
 /// A consumer group or a queue of the source.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidemill_types::{
-    Claim, Offset, TopicName,
+    Claim, GroupName, Offset, TopicName,
     meta::Adoption,
     mirror::{MirrorRecord, MirrorSpec, MirrorState, MirrorTopic, PromotionMode, StopReason},
 };
@@ -13,6 +13,8 @@ use super::MissingBroker;
 
 /// The number of problems that a [`MirrorStatus`] lists.
 pub const MAX_MIRROR_PROBLEMS: usize = 20;
+/// The number of groups, and of topics without a copy, that it lists.
+pub const MAX_MIRROR_NAMES: usize = 2_000;
 
 /// Creates or replaces a mirror.
 #[derive(Clone, Debug)]
@@ -57,6 +59,12 @@ pub enum MirrorProblemKind {
     NoTopicIds,
     /// The mirror names a topic exactly, and the source does not list it.
     TopicNotFound,
+    /// A group has read further here than at the source. If that was a trial, it skips records after the promotion.
+    GroupAhead,
+    /// The mirror names a group, and the source does not list it.
+    GroupNotFound,
+    /// A group or a transaction uses topics inside and outside a requested promotion.
+    PromotionSplits,
 }
 
 impl MirrorProblemKind {
@@ -76,6 +84,9 @@ impl MirrorProblemKind {
             Self::SettingsSkipped => "SettingsSkipped",
             Self::NoTopicIds => "NoTopicIds",
             Self::TopicNotFound => "TopicNotFound",
+            Self::GroupAhead => "GroupAhead",
+            Self::GroupNotFound => "GroupNotFound",
+            Self::PromotionSplits => "PromotionSplits",
         }
     }
 
@@ -90,6 +101,9 @@ impl MirrorProblemKind {
                 | Self::SettingsSkipped
                 | Self::NoTopicIds
                 | Self::TopicNotFound
+                | Self::GroupAhead
+                | Self::GroupNotFound
+                | Self::PromotionSplits
         )
     }
 
@@ -222,6 +236,45 @@ impl MirrorTopicStatus {
     }
 }
 
+/// How a group's offsets here relate to the source's. The order of the variants is part of the format between brokers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum MirrorGroupState {
+    /// They follow the source's.
+    Copied,
+    /// It has read further here.
+    Ahead,
+    /// They cannot be copied, which blocks a planned promotion.
+    NotCopied,
+}
+
+impl MirrorGroupState {
+    /// Its name in a status.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Copied => "Copied",
+            Self::Ahead => "Ahead",
+            Self::NotCopied => "NotCopied",
+        }
+    }
+}
+
+/// A group or a queue of the source that has offsets in topics that are being copied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorGroupStatus {
+    /// Its name.
+    pub name: GroupName,
+    /// Whether it is a queue or a share group.
+    pub is_queue: bool,
+    /// Whether its offsets are copied.
+    pub state: MirrorGroupState,
+    /// Whether it has members at the source.
+    pub is_active_at_source: bool,
+    /// The topics in which it has offsets at the source, including those that are not copied.
+    pub topics: Vec<TopicName>,
+}
+
 /// A mirror with what all brokers know about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirrorStatus {
@@ -231,11 +284,17 @@ pub struct MirrorStatus {
     pub topics: Vec<MirrorTopicStatus>,
     /// Their number in each state.
     pub counts: MirrorTopicCounts,
+    /// Up to [`MAX_MIRROR_NAMES`] selected topics that were never copied. Empty in a list.
+    pub uncopied_topics: Vec<TopicName>,
+    /// Up to [`MAX_MIRROR_NAMES`] groups, those that are copied last. Empty in a list.
+    pub groups: Vec<MirrorGroupStatus>,
+    /// The number of all groups.
+    pub group_count: usize,
     /// The largest lag of a topic.
     pub lag: Duration,
     /// The sum of the topics' lags in offsets.
     pub lag_offsets: u64,
-    /// The first [`MAX_MIRROR_PROBLEMS`] problems, the most serious first.
+    /// Up to [`MAX_MIRROR_PROBLEMS`] problems, some of each kind, the most serious first.
     pub problems: Vec<MirrorProblem>,
     /// The number of all problems.
     pub problem_count: usize,

@@ -11,6 +11,8 @@ use crate::{deadline::Deadline, error::RequestError};
 
 /// For each group, the partitions in which it stays behind the source.
 type Behind = Vec<Vec<(PartitionId, NotCopied)>>;
+/// For each group, its offsets.
+type Offsets = Vec<Vec<(PartitionId, i64)>>;
 
 impl Groups {
     /// The partition of the offsets topic that a name hashes to, unless that topic does not exist yet.
@@ -47,6 +49,24 @@ impl Groups {
                 (all, results)
             });
             copied.await
+        })
+    }
+
+    /// The offsets that groups of `coordinator` have committed here in topics that follow their source.
+    pub(crate) fn own_mirror_offsets(
+        &self,
+        deadline: Deadline,
+        coordinator: PartitionId,
+        groups: Vec<GroupName>,
+    ) -> BoxFuture<'_, Result<Offsets, RequestError>> {
+        Box::pin(async move {
+            let topic = self.metadata.topic(OFFSETS_TOPIC)?;
+            let handle = self.local_coordinator(&topic, coordinator, deadline).await?;
+            handle
+                .query(deadline, move |m| {
+                    groups.iter().map(|group| m.groups.own_mirror_offsets(group)).collect()
+                })
+                .await
         })
     }
 

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use tidemill_types::{
-    ErrorCode, Subcode,
+    ErrorCode, Subcode, TopicName,
     meta::{ControlAction, ControlReply, TopicDone},
     mirror::{
         MIRRORS_LEVEL, MirrorApplied, MirrorChange, MirrorResync, PromotionMode, check_mirror_name,
@@ -11,9 +11,9 @@ use tidemill_types::{
     user::NamePattern,
 };
 
-use super::Mirrors;
+use super::{Mirrors, cutover::NEVER_COPIED};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize, may_describe},
     api::ApplyMirror,
     error::{RequestError, quoted},
 };
@@ -26,6 +26,10 @@ pub(super) fn unknown_mirror(name: &str) -> RequestError {
 fn admit(ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
     authorize(ctx, Permission::Manage, Resource::Cluster)?;
     Ok(check_mirror_name(name)?)
+}
+
+fn is_named(patterns: &[NamePattern], topic: &TopicName) -> bool {
+    patterns.iter().any(|pattern| pattern.matches(topic.as_str()))
 }
 
 impl Mirrors {
@@ -79,22 +83,54 @@ impl Mirrors {
 
     /// Requests the promotion of the mirror's present topics that match `topics`, or with `None` cancels such a request. It also
     /// works for a claimed mirror, and applying the mirror again does not cancel it. The status shows the progress.
+    /// A cancellation covers all topics that wait, because the others would be promoted without the named ones.
     ///
     /// # Errors
-    /// `UNKNOWN_MIRROR`, or `INVALID_ARGUMENT` if a pattern matches no topic of the mirror.
+    /// `UNKNOWN_MIRROR`, or `INVALID_ARGUMENT` if a pattern matches no topic of the mirror. `WRONG_STATE` if the promotion is
+    /// planned and a pattern matches a selected topic that was never copied.
     pub fn promote<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a str,
-        topics: Vec<NamePattern>,
+        mut topics: Vec<NamePattern>,
         mode: Option<PromotionMode>,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             admit(ctx, name)?;
             check_patterns("topics", &topics, 1)?;
+            match mode {
+                Some(PromotionMode::Planned) => Box::pin(self.check_copied(ctx, name, &topics)).await?,
+                Some(PromotionMode::Forced) => {}
+                None => {
+                    let check = MirrorChange::Promote { topics: topics.clone(), mode };
+                    self.change(ctx, ("promote topics of", name), check, true).await?;
+                    let table = self.read_table(ctx).await?;
+                    let own = self.topics_of(&table, name);
+                    if !own.iter().any(|t| t.copy.requested.is_some() && is_named(&topics, &t.record.name)) {
+                        return Ok(());
+                    }
+                    topics = vec![NamePattern::parse("*")];
+                }
+            }
             let change = MirrorChange::Promote { topics, mode };
             self.change(ctx, ("promote topics of", name), change, false).await.map(drop)
         })
+    }
+
+    async fn check_copied(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        topics: &[NamePattern],
+    ) -> Result<(), RequestError> {
+        self.metadata.check_level(ctx, "mirrors", MIRRORS_LEVEL).await?;
+        // It also counts the topics that the caller may not describe.
+        let system = RequestContext::system(ctx.deadline);
+        let uncopied = self.describe_mirror(&system, name).await?.uncopied_topics;
+        let Some(topic) = uncopied.iter().find(|topic| is_named(topics, topic)) else { return Ok(()) };
+        let is_visible = may_describe(ctx, Resource::Topic(topic.as_str()));
+        let topic = if is_visible { format!("topic {topic}") } else { "one of the topics".to_owned() };
+        Err(RequestError::new(ErrorCode::WrongState, format!("cannot promote {topic}: {NEVER_COPIED}")))
     }
 
     /// Purges topics and copies them again, as soon as the source is known to have them. It also works for a claimed mirror.

@@ -1,13 +1,19 @@
 //! The requests between brokers about mirrors.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use tidemill_group::{Committed, NotCopied};
-use tidemill_types::{Epoch, ErrorCode, GroupName, PartitionId, TopicId, mirror::MIRRORS_LEVEL};
+use tidemill_types::{
+    Epoch, ErrorCode, GroupName, PartitionId, TopicId,
+    mirror::{CUTOVER_LEVEL, MIRRORS_LEVEL},
+};
 
-use super::{Mirrors, ends::OwnerEnd, status::Report};
+use super::{Mirrors, details::Details, ends::OwnerEnd, status::Report};
 use crate::{
     access::{RequestContext, require_broker},
     error::RequestError,
@@ -25,7 +31,7 @@ declare_requests! {
     /// Asks what a broker knows about one mirror, or about all.
     Status(name: Option<String>) -> Report
     where tag = [0], response_tag = [0], target = AnyBroker, level = MIRRORS_LEVEL, repeatable = true
-    { Box::pin(mirrors.report(ctx, name.as_deref())).await }
+    { Box::pin(mirrors.report(ctx, name.as_deref())).await.map(Report::for_level_15) }
 
     /// Asks where the partitions that one broker owns end. An item is `None` if the broker cannot tell now.
     Ends(ids: Vec<PartitionId>) -> Vec<Option<OwnerEnd>>
@@ -54,6 +60,16 @@ declare_requests! {
     FlagOffsets { coordinator: PartitionId, topics: BTreeSet<TopicId> } -> ()
     where tag = [3], response_tag = [3], target = Owner(coordinator), level = MIRRORS_LEVEL, repeatable = true
     { mirrors.groups.flag_offsets(ctx.deadline, coordinator, topics).await }
+
+    /// As `Status`, with all kinds of problems, and the details of the mirrors that the broker leads.
+    FullStatus(name: Option<String>) -> (Report, BTreeMap<String, Details>)
+    where tag = [4], response_tag = [4], target = AnyBroker, level = CUTOVER_LEVEL, repeatable = true
+    { Ok((Box::pin(mirrors.report(ctx, name.as_deref())).await?, mirrors.details(name.as_deref()))) }
+
+    /// Asks for the offsets that each group has committed here in topics that follow their source.
+    OwnOffsets { coordinator: PartitionId, groups: Vec<GroupName> } -> Vec<Vec<(PartitionId, i64)>>
+    where tag = [5], response_tag = [5], target = Owner(coordinator), level = CUTOVER_LEVEL, repeatable = true
+    { mirrors.groups.own_mirror_offsets(ctx.deadline, coordinator, groups).await }
 }
 
 impl Mirrors {
@@ -119,6 +135,9 @@ mod tests {
         let copy = CopyOffsets { term: (id, Epoch(5)), coordinator: id, groups };
         assert_eq!(bytes(copy), [1, 2, 2, 3, 5, 2, 3, 1, 1, b'g', 1, 2, 3, 8, 0, 0, 0]);
         assert_eq!(bytes(FlagOffsets { coordinator: id, topics: [TopicId(7)].into() }), [1, 3, 2, 3, 1, 7]);
+        assert_eq!(bytes(FullStatus(None)), [1, 4, 0]);
+        let groups = vec![GroupName::new("g").unwrap()];
+        assert_eq!(bytes(OwnOffsets { coordinator: id, groups }), [1, 5, 2, 3, 1, 1, b'g']);
     }
 
     #[test]
@@ -136,6 +155,9 @@ mod tests {
         let behind = [[(PartitionId { topic: TopicId(2), index: 3 }, NotCopied::InUse)]];
         assert_eq!(response::<CopyOffsets>(&[1, 2, 1, 1, 2, 3, 1]), behind);
         response::<FlagOffsets>(&[1, 3]);
+        let details: &[u8] = &[1, 1, b'm', 1, 1, b'g', 0, 2, 1, 1, 1, b't', 9, 1, 1, b'u'];
+        response::<FullStatus>(&[&[1, 4], partitions, leads, details].concat());
+        response::<OwnOffsets>(&[1, 5, 1, 1, 2, 3, 8]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What the leader of a mirror remembers between rounds. A new leader finds all of it out again.
+//! What the leader of a mirror remembers between rounds. A new leader finds it out again.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,10 +11,12 @@ use tidemill_types::{
 };
 use tokio::time::Instant;
 
-use super::{Mirrors, admin::unknown_mirror, shortened, table::Table};
+use super::{
+    Mirrors, admin::unknown_mirror, cutover::Selection, shortened, table::Table, trials::GroupsAhead,
+};
 use crate::{
     access::RequestContext,
-    api::{MirrorProblem, MirrorProblemKind},
+    api::{MirrorGroupStatus, MirrorProblem, MirrorProblemKind},
     error::RequestError,
 };
 
@@ -33,6 +35,15 @@ pub(super) struct Lead {
     /// none of the latter.
     suspected: BTreeSet<MirrorProblem>,
     pub(super) group_problems: Vec<MirrorProblem>,
+    pub(super) selection: Option<Selection>,
+    /// The groups that have read further here than at the source. A new leader does not know which of them were conflicts.
+    pub(super) ahead: GroupsAhead,
+    pub(super) ahead_problems: Vec<MirrorProblem>,
+    /// The groups that a status lists, and the number of all.
+    pub(super) groups: Vec<MirrorGroupStatus>,
+    pub(super) group_count: usize,
+    /// They apply only while a planned promotion waits.
+    pub(super) promotion_problems: Vec<MirrorProblem>,
     /// Why each planned promotion has not begun.
     pub(super) blockers: BTreeMap<TopicId, String>,
     /// The source's ends of each topic that waits for a planned promotion, and when they were first seen.

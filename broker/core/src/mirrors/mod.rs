@@ -13,8 +13,11 @@
 
 mod admin;
 mod calls;
+mod cutover;
+mod details;
 mod ends;
 mod failures;
+mod group_review;
 mod lead;
 mod owner;
 mod plan;
@@ -24,6 +27,7 @@ mod settings;
 mod status;
 mod table;
 mod topics;
+mod trials;
 mod work;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

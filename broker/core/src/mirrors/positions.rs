@@ -10,16 +10,18 @@ use tidemill_group::{Committed, NotCopied};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{
     ErrorCode, GroupName, Offset, PartitionId, TopicId, TopicName,
-    mirror::{MirrorRecord, MirrorState, MirrorStep, PromotionMode},
+    mirror::{MirrorRecord, MirrorState, PromotionMode},
 };
 use tokio::time::Instant;
 
 use super::{
     Mirrors,
     calls::CopyOffsets,
+    cutover::Cutover,
     ends::partitions,
+    group_review::GroupReview,
     lead::{Term, problem},
-    promotion::{Readiness, source_has_grown},
+    promotion::source_has_grown,
     round_context,
     table::{OwnTopic, Table},
 };
@@ -33,7 +35,7 @@ use crate::{
 /// A request to a coordinator takes no further offset once it has about this many bytes.
 const REQUEST_BYTES: usize = 256 << 10;
 /// Requests to coordinators that are in flight at once.
-const CONCURRENCY: usize = 32;
+pub(super) const CONCURRENCY: usize = 32;
 /// Metadata is cut just beyond what a coordinator accepts, so that it is refused there and cannot overflow a request.
 const MAX_METADATA_BYTES: usize = 4_100;
 
@@ -41,15 +43,17 @@ type Positions = Vec<(GroupName, Vec<(PartitionId, Committed)>)>;
 
 /// What keeps the offsets of a round from being complete.
 #[derive(Default)]
-struct Findings {
+pub(super) struct Findings {
     /// The first reason for each topic.
     blockers: BTreeMap<TopicId, String>,
     /// The reasons that are problems whether or not a promotion is requested.
     failures: BTreeSet<(TopicId, String)>,
+    /// The groups and queues that have such a problem.
+    pub(super) not_copied: BTreeSet<GroupName>,
 }
 
 impl Findings {
-    fn block(&mut self, topic: TopicId, why: &str) {
+    pub(super) fn block(&mut self, topic: TopicId, why: &str) {
         self.blockers.entry(topic).or_insert_with(|| why.to_owned());
     }
 
@@ -93,8 +97,8 @@ fn requests(groups: Positions) -> Vec<Positions> {
 }
 
 impl Mirrors {
-    /// Copies the positions of the source's groups and queues, on the mirror's leader, and begins the planned promotions that
-    /// nothing blocks. `mirror` is the record for which the source was read at `read_at`. A planned promotion waits until the
+    /// Copies the positions of the source's groups and queues, on the mirror's leader, and begins the planned promotion if
+    /// nothing blocks it. `mirror` is the record for which the source was read at `read_at`. A planned promotion waits until the
     /// source's high watermarks have stood still for `quiet_period`. Unchanged positions cause no write.
     ///
     /// # Errors
@@ -113,7 +117,8 @@ impl Mirrors {
             if record.spec.groups != mirror.spec.groups {
                 return Err(RequestError::new(ErrorCode::Conflict, "the mirror selects other groups now"));
             }
-            let mut own = self.topics_of(&table, &record.name);
+            let all = self.topics_of(&table, &record.name);
+            let mut own = all.clone();
             own.retain(|topic| topic.copy.source_cluster == source.cluster);
             // A topic is left alone until its earlier offsets are flagged, or if it is about to be purged.
             let is_copied = |topic: &&OwnTopic| {
@@ -126,6 +131,8 @@ impl Mirrors {
             let mut planned: Vec<&OwnTopic> = copied.values().copied().collect();
             planned.retain(|t| record.promotion_of(&t.record.name, &t.copy) == Some(PromotionMode::Planned));
 
+            // Before the copy, so that a group that is deleted to end a conflict has its offsets again when the promotion begins.
+            let local = Box::pin(self.local_commits(ctx, &source)).await?;
             let mut found = Findings::default();
             let (mut groups, mut queues) = select(&record, &source, &copied, &mut found);
             let ends = Box::pin(self.local_ends(ctx, &planned, [&groups, &queues])).await;
@@ -140,32 +147,32 @@ impl Mirrors {
             Box::pin(self.copy_queues(ctx, &queues, &mut found)).await;
 
             let source_ends: BTreeMap<_, _> = source.ends.iter().map(|(name, ends)| (name, ends)).collect();
-            let (mut steps, problems) = (Vec::new(), failures(&own, &source, &found));
+            let review = GroupReview {
+                mirror: &record,
+                topics: &own,
+                copied: &copied,
+                source: &source,
+                local: &local,
+            };
+            let (mut ready, mut problems) = (Vec::new(), failures(&own, &source, &found));
+            problems.extend(review.missing());
             self.with_lead(&record.name, |lead| {
-                let mut quiet = std::mem::take(&mut lead.quiet);
-                lead.blockers.clear();
-                for topic in &planned {
-                    let (id, local) =
-                        (topic.record.id, partitions(&topic.record).map(|id| ends.get(&id).copied()));
-                    let mut since = quiet.remove(&id);
-                    let readiness = Readiness {
-                        source: source_ends.get(&topic.record.name).copied(),
-                        local: local.collect(),
-                        groups: found.blockers.get(&id).or(source.errors.first()).map(String::as_str),
-                        quiet_period,
-                    };
-                    match readiness.check(&mut since, read_at) {
-                        Ok(()) => steps.push(MirrorStep::BeginPromotion {
-                            topic: id,
-                            version: topic.copy.version,
-                            mode: PromotionMode::Planned,
-                        }),
-                        Err(why) => {
-                            lead.blockers.insert(id, why);
-                        }
-                    }
-                    lead.quiet.extend(since.map(|since| (id, since)));
+                review.apply(lead, &mut found);
+                let cutover = Cutover {
+                    mirror: &record,
+                    topics: &all,
+                    copied: &copied,
+                    source: &source,
+                    local_ends: &ends,
+                    offset_blockers: &found.blockers,
+                    read_at,
+                    quiet_period,
+                };
+                let topics = cutover.decide(lead);
+                if topics.iter().any(|topic| topic.copy.state == MirrorState::Mirroring) {
+                    lead.log_warnings(&record.name);
                 }
+                ready.extend(topics.into_iter().cloned());
                 let before = std::mem::take(&mut lead.written);
                 for topic in &own {
                     let (id, ends) = (topic.record.id, source_ends.get(&topic.record.name).copied());
@@ -179,8 +186,7 @@ impl Mirrors {
                 lead.contact = Some(Ok(()));
                 lead.note_group_problems(problems);
             });
-            // A rejected step is planned again in the next round.
-            self.take_steps(ctx, (&record.name, Some(record.version)), steps).await.map(drop)
+            Box::pin(self.begin_promotions(ctx, &record, PromotionMode::Planned, &ready)).await
         })
     }
 
@@ -255,6 +261,7 @@ impl Mirrors {
                         for ((group, _), behind) in groups.iter().zip(each) {
                             for (id, why) in behind {
                                 found.fail(id.topic, explain(group, why));
+                                found.not_copied.insert(group.clone());
                             }
                         }
                         continue;
@@ -263,6 +270,7 @@ impl Mirrors {
                     Err(error) => error,
                 };
                 for (group, offsets) in groups {
+                    found.not_copied.insert(group.clone());
                     for (id, _) in offsets {
                         found.fail(
                             id.topic,
@@ -293,6 +301,7 @@ impl Mirrors {
                         }
                         Err(e) => format!("it cannot be stored ({})", e.code()),
                     };
+                    found.not_copied.insert(queue.clone());
                     found.fail(id.topic, format!("the start of queue {queue} is not copied: {why}"));
                 }
             }

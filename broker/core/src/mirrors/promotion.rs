@@ -141,14 +141,10 @@ impl Mirrors {
         let ctx = &round_context();
         let (mut table, record, _) = self.begin_round(ctx, mirror).await?;
         let mut topics = self.topics_of(&table, &record.name);
-        let begin = |topic: &OwnTopic| MirrorStep::BeginPromotion {
-            topic: topic.copy.topic,
-            version: topic.copy.version,
-            mode: PromotionMode::Forced,
-        };
-        let steps: Vec<_> = topics.iter().filter(|topic| is_forced(&record, topic)).map(begin).collect();
-        if !steps.is_empty() {
-            self.take_steps(ctx, (&record.name, Some(record.version)), steps).await?;
+        let forced: Vec<OwnTopic> =
+            topics.iter().filter(|topic| is_forced(&record, topic)).cloned().collect();
+        if !forced.is_empty() {
+            Box::pin(self.begin_promotions(ctx, &record, PromotionMode::Forced, &forced)).await?;
             table = self.read_table(ctx).await?;
             topics = self.topics_of(&table, &record.name);
         }
@@ -161,7 +157,7 @@ impl Mirrors {
         Ok(())
     }
 
-    /// A topic whose owners have not all responded holds up no other.
+    /// The topics of a planned promotion wait for all their owners. In a failover, an unavailable topic holds up no other.
     async fn finish_promotions(
         &self,
         ctx: &RequestContext,
@@ -173,8 +169,13 @@ impl Mirrors {
         }
         let records: Vec<Arc<TopicRecord>> = topics.iter().map(|topic| topic.record.clone()).collect();
         let all = self.owner_ends(ctx, &records).await;
+        let is_planned =
+            |topic: &OwnTopic| topic.copy.state == MirrorState::Promoting(PromotionMode::Planned);
+        let must_wait =
+            topics.iter().zip(&all).any(|(topic, ends)| is_planned(topic) && settled(ends).is_err());
         let finish = |(topic, ends): (&OwnTopic, Vec<Option<OwnerEnd>>)| {
-            Some(finishing(&topic.copy, &settled(&ends).ok()?))
+            let ends = settled(&ends).ok().filter(|_| !(must_wait && is_planned(topic)))?;
+            Some(finishing(&topic.copy, &ends))
         };
         let steps: Vec<MirrorStep> = topics.iter().zip(all).filter_map(finish).collect();
         let results = self.take_steps(ctx, (&mirror.name, None), steps).await?;

@@ -13,15 +13,17 @@ use tidemill_types::{
 use super::{
     Mirrors,
     admin::unknown_mirror,
-    calls::Status,
+    calls::{FullStatus, Status},
+    cutover::WAITS_FOR_OTHERS,
+    details::{Details, keep_some_of_each_kind},
     lead::problem,
     table::{OwnTopic, Table},
 };
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize, may_describe},
     api::{
-        MAX_MIRROR_PROBLEMS, MirrorPartitionStatus, MirrorProblem, MirrorProblemKind as Kind, MirrorStatus,
-        MirrorTopicCounts, MirrorTopicStatus, MissingBroker,
+        MirrorPartitionStatus, MirrorProblem, MirrorProblemKind as Kind, MirrorStatus, MirrorTopicCounts,
+        MirrorTopicStatus, MissingBroker,
     },
     error::RequestError,
     names::address,
@@ -39,6 +41,16 @@ pub(super) struct Report {
     leads: Vec<LeadReport>,
 }
 
+impl Report {
+    /// Without the kinds of problems that an older broker cannot decode.
+    pub(super) fn for_level_15(mut self) -> Self {
+        for lead in &mut self.leads {
+            lead.problems.retain(|problem| problem.kind <= Kind::TopicNotFound);
+        }
+        self
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 struct LeadReport {
     mirror: String,
@@ -54,6 +66,7 @@ struct LeadReport {
 struct Gathered {
     partitions: BTreeMap<TopicId, BTreeMap<u32, (MirrorPartitionStatus, Option<String>)>>,
     leads: BTreeMap<String, LeadReport>,
+    details: BTreeMap<String, Details>,
     missing: Vec<MissingBroker>,
 }
 
@@ -97,17 +110,18 @@ impl Mirrors {
             return Ok(all);
         }
         ctx.principal.charge_work(Work::Items(table.topics.len()));
-        let gathered = Box::pin(self.gather(ctx, name)).await;
+        let has_details = self.metadata.feature_level(ctx).await? >= mirror::CUTOVER_LEVEL;
+        let gathered = Box::pin(self.gather(ctx, name, has_details)).await;
         for mirror in wanted {
             let mut status = self.status(&table, &mirror, &gathered);
             redact(ctx, &mut status);
-            status.problems.truncate(MAX_MIRROR_PROBLEMS);
+            keep_some_of_each_kind(&mut status.problems);
             all.push(status);
         }
         Ok(all)
     }
 
-    async fn gather(&self, ctx: &RequestContext, mirror: Option<&str>) -> Gathered {
+    async fn gather(&self, ctx: &RequestContext, mirror: Option<&str>, has_details: bool) -> Gathered {
         let mut brokers = vec![(self.node.config().name.clone(), Target::Local)];
         {
             let metadata = self.metadata.mirror().table();
@@ -119,12 +133,20 @@ impl Mirrors {
         }
         let mut requests = Vec::new();
         for (_, target) in &brokers {
-            requests.push(self.ask(ctx, target.clone(), Status(mirror.map(str::to_owned))));
+            let (target, name) = (target.clone(), mirror.map(str::to_owned));
+            requests.push(async move {
+                if has_details {
+                    self.ask(ctx, target, FullStatus(name)).await
+                } else {
+                    Ok((self.ask(ctx, target, Status(name)).await?, BTreeMap::new()))
+                }
+            });
         }
         let (responses, mut gathered) = (join_all(requests).await, Gathered::default());
         for ((name, _), response) in brokers.into_iter().zip(responses) {
             match response {
-                Ok(report) => {
+                Ok((report, details)) => {
+                    gathered.details.extend(details);
                     for (topic, status, error) in report.partitions {
                         gathered
                             .partitions
@@ -163,12 +185,20 @@ impl Mirrors {
                 report.partitions.extend(status.map(|(status, error)| (partition.topic.id, status, error)));
             }
             let contact = self.contact(&work.record);
+            let is_waiting = self.has_planned_promotion(&work.record);
             self.with_lead(&work.record.name, |lead| {
+                let of_promotion = if is_waiting { &lead.promotion_problems[..] } else { &[] };
                 report.leads.push(LeadReport {
                     mirror: work.record.name.clone(),
                     contact,
                     followed: lead.followed,
-                    problems: [&lead.topic_problems[..], &lead.group_problems[..]].concat(),
+                    problems: [
+                        &lead.topic_problems[..],
+                        &lead.group_problems[..],
+                        &lead.ahead_problems[..],
+                        of_promotion,
+                    ]
+                    .concat(),
                     blockers: lead.blockers.clone(),
                     written: lead
                         .written
@@ -255,7 +285,11 @@ impl Mirrors {
             kind.is_warning()
                 || (is_finished && matches!(kind, Kind::SourceUnreachable | Kind::OffsetsNotCopied))
         };
+        let details = gathered.details.get(&mirror.name).cloned().unwrap_or_default();
         MirrorStatus {
+            groups: details.groups,
+            group_count: details.group_count,
+            uncopied_topics: details.uncopied,
             record: mirror.clone(),
             counts,
             lag: topics.iter().map(|topic| topic.lag).max().unwrap_or_default(),
@@ -289,7 +323,9 @@ fn add_topic_problems(
     }
     let blocker = match (&copy.state, mirror.promotion_of(&topic.record.name, copy)) {
         (MirrorState::Promoted(_), _) => {
-            if lead.is_some_and(|lead| lead.written.contains(&id)) {
+            if lead.is_some_and(|lead| lead.written.contains(&id))
+                && !mirror::is_set_read_only(&topic.record.config)
+            {
                 add(
                     Kind::SourceWritten,
                     "the source has records beyond the promoted ends, and they are not copied; check for clients that still write there",
@@ -300,7 +336,9 @@ fn add_topic_problems(
         (MirrorState::Promoting(_), _) => "it waits for the owners of its partitions to confirm their ends",
         (_, None) => return,
         (_, Some(PromotionMode::Forced)) => "it waits for the mirror's leader",
-        (MirrorState::Stopped { .. }, _) => "a stopped topic can only be promoted by force",
+        (state @ MirrorState::Stopped { .. }, _) if !state.is_source_deleted() => {
+            "it has stopped; resync it, exclude it, or promote it by force"
+        }
         _ if mirror.resync_of(id).is_some() => "it waits for its resync",
         _ => match lead {
             Some(LeadReport { contact: Some(Err(_)), .. }) => "the source is unreachable",
@@ -309,17 +347,35 @@ fn add_topic_problems(
                 .map_or("it waits for the next round", String::as_str),
         },
     };
-    add(Kind::PromotionBlocked, blocker);
+    // The topics that are ready share one problem, so that they do not crowd out those that are not.
+    let topic = (blocker != WAITS_FOR_OTHERS).then_some(&topic.record.name);
+    problems.push(problem(Kind::PromotionBlocked, topic, blocker));
 }
 
 /// Removes the names that the caller may not describe. A grant on the cluster need not extend to its topics and groups.
 fn redact(ctx: &RequestContext, status: &mut MirrorStatus) {
     let shows = |topic: &TopicName| may_describe(ctx, Resource::Topic(topic.as_str()));
     status.topics.retain(|topic| shows(&topic.name));
+    status.uncopied_topics.retain(shows);
+    status.groups.retain_mut(|group| {
+        group.topics.retain(shows);
+        may_describe(ctx, Resource::Group(group.name.as_str()))
+    });
     // Only a grant on all groups matches the empty name.
     let shows_groups = may_describe(ctx, Resource::Group(""));
     status.problems.retain(|problem| {
-        let may_name_group = matches!(problem.kind, Kind::OffsetsNotCopied | Kind::PromotionBlocked);
+        let may_name_group = matches!(
+            problem.kind,
+            Kind::OffsetsNotCopied
+                | Kind::PromotionBlocked
+                | Kind::GroupAhead
+                | Kind::GroupNotFound
+                | Kind::PromotionSplits
+        );
+        // Its message names a second topic.
+        if problem.kind == Kind::PromotionSplits && !may_describe(ctx, Resource::Topic("")) {
+            return false;
+        }
         problem.topic.as_ref().is_none_or(shows) && (shows_groups || !may_name_group)
     });
 }

@@ -235,6 +235,9 @@ impl Mirrors {
         source: &SourceTopics,
         problems: Vec<MirrorProblem>,
     ) {
+        if is_current {
+            self.note_selection(mirror, source);
+        }
         let own_cluster = self.node.cluster_id();
         let independent = source.topics.iter().filter(|topic| !plan::copies_from(topic, own_cluster));
         let independent: BTreeSet<_> =

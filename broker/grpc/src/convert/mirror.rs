@@ -146,12 +146,25 @@ pub(crate) fn summary(status: &MirrorStatus) -> v1::MirrorStatus {
         problems: status.problems.iter().map(problem).collect(),
         problem_count: count(status.problem_count),
         missing: missing.collect(),
+        group_count: count(status.group_count),
         ..v1::MirrorStatus::default()
     }
 }
 
 pub(crate) fn status(status: &MirrorStatus) -> v1::MirrorStatus {
-    v1::MirrorStatus { topics: status.topics.iter().map(topic).collect(), ..summary(status) }
+    let groups = status.groups.iter().map(|group| v1::MirrorGroup {
+        name: group.name.to_string(),
+        queue: group.is_queue,
+        state: group.state.name().to_owned(),
+        active_at_source: group.is_active_at_source,
+        topics: group.topics.iter().map(ToString::to_string).collect(),
+    });
+    v1::MirrorStatus {
+        topics: status.topics.iter().map(topic).collect(),
+        groups: groups.collect(),
+        uncopied_topics: status.uncopied_topics.iter().map(ToString::to_string).collect(),
+        ..summary(status)
+    }
 }
 
 pub(crate) fn read_only_result(result: Result<Option<String>, RequestError>) -> v1::ReadOnlyResult {

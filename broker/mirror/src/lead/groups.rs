@@ -1,6 +1,6 @@
 //! Finds the source's groups. Each broker lists those that it coordinates, and is then asked about them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use tidemill_broker_core::{api::SourceGroup, quoted};
@@ -8,7 +8,7 @@ use tidemill_kafka_wire::{
     ApiKey, Code, escape_group_id,
     messages::{DescribeGroupsRequest, ListGroupsRequest, ListedGroup},
 };
-use tidemill_types::{GroupName, mirror::NameFilter};
+use tidemill_types::{GroupName, TopicName, mirror::NameFilter};
 
 use super::offsets::{self, Wanted};
 use crate::client::{Pool, SourceError};
@@ -25,6 +25,8 @@ pub(super) struct Found {
     /// By their ids in the source.
     pub(super) groups: BTreeMap<String, SourceGroup>,
     pub(super) errors: Vec<String>,
+    /// For each group, the topics in which it has offsets that are not wanted.
+    pub(super) other_topics: BTreeMap<GroupName, BTreeSet<TopicName>>,
 }
 
 /// The groups that `filter` selects, with their offsets. Their members are read before their offsets.
@@ -43,6 +45,7 @@ pub(super) async fn read(pool: &Pool, filter: &NameFilter, wanted: &Wanted<'_>) 
             ..Found::default()
         });
         all.errors.extend(found.errors);
+        all.other_topics.extend(found.other_topics);
         for (id, group) in found.groups {
             if let Some(other) = all.groups.insert(id, group) {
                 all.errors.push(format!("two source brokers coordinate group {}", other.name));

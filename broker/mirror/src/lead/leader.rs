@@ -21,6 +21,7 @@ use super::{
     ends,
     groups::{self, Found},
     offsets::Wanted,
+    producers::{self, Producers},
     topics,
 };
 use crate::{
@@ -36,6 +37,8 @@ struct Leader {
     next_topics: Instant,
     unknown_topics: UnknownTopics,
     known_groups: KnownGroups,
+    /// They are read once for each set of topics that wait for a planned promotion.
+    producers: Option<(Vec<LedTopic>, Producers)>,
     /// The latest failure that was logged.
     failure: Option<String>,
 }
@@ -56,6 +59,7 @@ pub(crate) fn run(
         next_topics: Instant::now(),
         unknown_topics: UnknownTopics::default(),
         known_groups: KnownGroups::default(),
+        producers: None,
         failure: None,
     };
     Box::pin(async move {
@@ -105,7 +109,8 @@ impl Leader {
 
     /// What the core cannot store now is read again in the next turn.
     async fn follow(&mut self, record: &MirrorRecord, led: &[LedTopic]) -> Result<(), SourceError> {
-        if Instant::now() >= self.next_topics {
+        // A promotion must not miss a topic that the source has just created.
+        if Instant::now() >= self.next_topics || self.mirrors.has_planned_promotion(record) {
             let patience = self.timing.patience;
             let found =
                 topics::read(&self.pool, &record.spec, led, &mut self.unknown_topics, patience).await?;
@@ -137,6 +142,11 @@ impl Leader {
             topics: led.iter().filter(|t| t.is_mirroring).map(|t| (t.name.as_str(), &t.name)).collect(),
             is_final: led.iter().any(|t| t.is_mirroring && t.needs_ends),
         };
+        self.producers.take_if(|(read_for, _)| read_for != led);
+        if wanted.is_final && self.producers.is_none() {
+            self.producers = Some((led.to_vec(), Box::pin(producers::read(&self.pool, led)).await));
+        }
+        let producers = self.producers.as_ref().map(|(_, found)| found.clone()).unwrap_or_default();
         let mut found = Found::default();
         if !wanted.topics.is_empty() && !record.spec.groups.include.is_empty() {
             found = groups::read(&self.pool, &record.spec.groups, &wanted).await;
@@ -147,6 +157,9 @@ impl Leader {
             ends: ends::read(&self.pool, &metadata, with_ends).await,
             groups: found.groups.into_values().collect(),
             errors: found.errors,
+            other_topics: found.other_topics,
+            producers: producers.topics,
+            producers_error: producers.error,
         })
     }
 

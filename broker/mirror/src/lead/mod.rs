@@ -5,6 +5,7 @@ mod ends;
 mod groups;
 mod leader;
 mod offsets;
+mod producers;
 mod topics;
 
 pub(crate) use self::leader::run;

@@ -127,6 +127,12 @@ impl Collector<'_> {
         (offset, metadata): (i64, &str),
         error: Code,
     ) -> Option<Code> {
+        if offset >= 0 && !self.wanted.topics.contains_key(topic) {
+            let others = self.found.other_topics.entry(self.found.groups.get(id)?.name.clone()).or_default();
+            if others.insert(TopicName::new(topic).ok()?) {
+                self.bytes += size_of::<TopicName>() + topic.len();
+            }
+        }
         let topic = TopicName::clone(self.wanted.topics.get(topic)?);
         if error != Code::NONE {
             return Some(error);
@@ -184,7 +190,7 @@ mod tests {
                 has_members: false,
                 offsets: Vec::new(),
             };
-            let mut found = Found { groups: BTreeMap::from([("g".to_owned(), group)]), errors: Vec::new() };
+            let mut found = Found { groups: BTreeMap::from([("g".to_owned(), group)]), ..Found::default() };
             let topic = |name: &str, index, offset, error| CommittedTopic {
                 name: name.to_owned(),
                 partitions: vec![CommittedPartition {

@@ -87,6 +87,11 @@ impl Kafka {
         check(self.call(5, &request).topics[0].error).unwrap();
     }
 
+    pub(crate) fn delete_group(&mut self, name: &str) {
+        let request = DeleteGroupsRequest { groups: vec![name.to_owned()] };
+        eventually(|| check(self.call(1, &request).groups[0].error));
+    }
+
     pub(crate) fn grow(&mut self, name: &str, count: i32) {
         let topics = vec![TopicGrowth { name: name.to_owned(), count, assignments: None }];
         let request = CreatePartitionsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false };

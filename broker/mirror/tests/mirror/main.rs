@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test")]
 
 mod copying;
+mod cutover;
 mod faults;
 mod harness;
 mod kafka;

@@ -1,21 +1,23 @@
 //! `tidemill mirror promote`.
 
+mod scope;
+
 use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
 use tidemill_cli_common::{connect::failed, error::CliError, output, patterns::Names};
 use tidemill_client::{Client, ClientError, ErrorCode, Mirrors, v1};
 use tidemill_crd::plan::problem_text;
-use tidemill_types::{mirror::READ_ONLY, units::parse_duration, user::NamePattern};
+use tidemill_types::{mirror::READ_ONLY, units::parse_duration};
 use tokio::time::Instant;
 
+use self::scope::Scope;
 use super::{confirm_unless, look_up};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 const PROMOTED: &str = "Promoted";
 const FORCED: &str = "Forced";
 const PROMOTION_BLOCKED: &str = "PromotionBlocked";
-const SETTINGS_OVERRIDDEN: &str = "SettingsOverridden";
 /// The topics that a message names.
 const NAMED_TOPICS: usize = 10;
 /// The most names that `ListTopics` accepts.
@@ -32,7 +34,7 @@ pub struct PromoteArgs {
     /// Promote at once, without contacting the source. Records that were not copied stay there.
     #[arg(long)]
     force: bool,
-    /// Cancel an earlier request whose promotion has not begun.
+    /// Cancel an earlier request whose promotion has not begun, for all of its topics.
     #[arg(long, conflicts_with_all = ["force", "no_wait"])]
     cancel: bool,
     /// How long to wait for the promotion. The request stays in place afterwards.
@@ -46,7 +48,7 @@ pub struct PromoteArgs {
     yes: bool,
 }
 
-fn named(topics: &[&str]) -> String {
+pub(super) fn named(topics: &[&str]) -> String {
     let shown = topics.iter().take(NAMED_TOPICS).copied().collect::<Vec<_>>().join(", ");
     match topics.len().saturating_sub(NAMED_TOPICS) {
         0 => shown,
@@ -59,18 +61,13 @@ pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliErr
     let PromoteArgs { name, topics, force, cancel, wait, no_wait, yes } = args;
     let topics = if topics.is_empty() { vec!["*".to_owned()] } else { topics };
     Names::Topics.warn(&topics);
-    let patterns: Vec<NamePattern> = topics.iter().map(|text| NamePattern::parse(text)).collect();
-    let is_named = |topic: &str| patterns.iter().any(|pattern| pattern.matches(topic));
+    let mut scope = Scope::new(&topics, force);
     let before = look_up(mirrors, &name).await?;
-    let chosen: Vec<&v1::MirrorTopic> = before.topics.iter().filter(|topic| is_named(&topic.name)).collect();
+    let chosen: Vec<&v1::MirrorTopic> =
+        before.topics.iter().filter(|topic| scope.names(&topic.name)).collect();
     let open: Vec<&str> = chosen.iter().filter(|t| t.state != PROMOTED).map(|t| t.name.as_str()).collect();
     if !cancel && !open.is_empty() {
-        // The topic's own retention starts with the promotion, so a warning afterwards would be too late.
-        for problem in
-            before.problems.iter().filter(|p| p.reason == SETTINGS_OVERRIDDEN && is_named(&p.topic))
-        {
-            warn(problem);
-        }
+        scope.warn_early(&before);
         let loss = if force { "; records that were not copied stay at the source" } else { "" };
         confirm_unless(yes, format!("this stops copying {} for good{loss}", named(&open))).await?;
         // A failover must not depend on this step.
@@ -95,12 +92,8 @@ pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliErr
     if chosen.is_empty() || no_wait {
         return output::print("promotion requested\n");
     }
-    let after = wait_for(mirrors, &name, &chosen, wait).await?;
-    // A topic that the mirror could not create or adopt matches the pattern too, but is not promoted.
-    let concerns = |problem: &&v1::MirrorProblem| problem.topic.is_empty() || is_named(&problem.topic);
-    for problem in after.problems.iter().filter(concerns) {
-        warn(problem);
-    }
+    let after = Box::pin(wait_for(mirrors, &name, &chosen, &mut scope, wait)).await?;
+    scope.warn_of_all(&after);
     let promoted = after.topics.iter().filter(|topic| chosen.contains(topic.name.as_str()));
     output::print(&promoted.map(outcome).collect::<String>())
 }
@@ -121,10 +114,6 @@ async fn warn_of_read_only(client: &Client, topics: &[&str]) -> Result<(), Clien
         }
     }
     Ok(())
-}
-
-fn warn(problem: &v1::MirrorProblem) {
-    output::note(&format!("warning: {}: {}", problem.reason, problem_text(problem)));
 }
 
 fn outcome(topic: &v1::MirrorTopic) -> String {
@@ -152,10 +141,12 @@ fn report_cancellation(
     let requested: BTreeSet<&str> =
         before.topics.iter().filter(|t| !t.promotion.is_empty()).map(|t| t.name.as_str()).collect();
     let (mut cancelled, mut kept) = (String::new(), Vec::new());
-    for topic in after.topics.iter().filter(|topic| chosen.contains(topic.name.as_str())) {
-        if topic.promotion.is_empty() {
-            cancelled.push_str(&cancellation(&topic.name, requested.contains(topic.name.as_str())));
-        } else {
+    for topic in &after.topics {
+        let (is_chosen, was_requested) =
+            (chosen.contains(topic.name.as_str()), requested.contains(topic.name.as_str()));
+        if topic.promotion.is_empty() && (is_chosen || was_requested) {
+            cancelled.push_str(&cancellation(&topic.name, was_requested));
+        } else if is_chosen {
             kept.push(topic.name.as_str());
         }
     }
@@ -191,7 +182,12 @@ fn blockers(status: &v1::MirrorStatus, chosen: &BTreeSet<&str>) -> Result<Option
     let blocks = |p: &&v1::MirrorProblem| {
         // A forced promotion waits neither for the source nor for a stopped topic.
         let affected = if p.reason == PROMOTION_BLOCKED { &pending } else { &planned };
-        !p.warning && (affected.contains(p.topic.as_str()) || (p.topic.is_empty() && !affected.is_empty()))
+        // A planned promotion also waits for the topics of other requests.
+        let is_shared = p.reason == PROMOTION_BLOCKED && !planned.is_empty();
+        !p.warning
+            && (is_shared
+                || affected.contains(p.topic.as_str())
+                || (p.topic.is_empty() && !affected.is_empty()))
     };
     let text = |p: &v1::MirrorProblem| match p.reason.as_str() {
         PROMOTION_BLOCKED => problem_text(p),
@@ -202,16 +198,47 @@ fn blockers(status: &v1::MirrorStatus, chosen: &BTreeSet<&str>) -> Result<Option
     Ok(Some(all))
 }
 
+/// Cancels a promotion that has turned out to lack some of the named topics, and returns the error to report.
+async fn withdraw(
+    mirrors: &Mirrors,
+    name: &str,
+    chosen: &BTreeSet<&str>,
+    left_out: &[&str],
+) -> Result<CliError, ClientError> {
+    let topics = vec!["*".to_owned()];
+    mirrors
+        .promote(v1::PromoteTopicsRequest { name: name.to_owned(), topics, forced: false, cancel: true })
+        .await?;
+    let status = mirrors.describe(name).await?;
+    let is_cancelled =
+        status.topics.iter().any(|t| chosen.contains(t.name.as_str()) && t.promotion.is_empty());
+    let outcome = if is_cancelled {
+        "the request is cancelled"
+    } else {
+        "the promotion of the others cannot be cancelled"
+    };
+    let why =
+        format!("the mirror had not copied {} when the promotion was requested; {outcome}", named(left_out));
+    Ok(CliError::new("promote", why, ErrorCode::WrongState)
+        .help(format!("check `tidemill mirror describe {name}`, and run this command again")))
+}
+
 async fn wait_for(
     mirrors: &Mirrors,
     name: &str,
     chosen: &BTreeSet<&str>,
+    scope: &mut Scope,
     limit: Duration,
 ) -> Result<v1::MirrorStatus, CliError> {
     let (started, mut printed) = (Instant::now(), Vec::new());
     loop {
         let status = mirrors.describe(name).await.map_err(|e| failed(&e))?;
-        let Some(waiting) = blockers(&status, chosen)? else { return Ok(status) };
+        scope.warn_early(&status);
+        let (waiting, left_out) = (blockers(&status, chosen)?, scope.left_out(&status));
+        if !scope.is_forced && !left_out.is_empty() {
+            return Err(withdraw(mirrors, name, chosen, &left_out).await.unwrap_or_else(|e| failed(&e)));
+        }
+        let Some(waiting) = waiting else { return Ok(status) };
         for text in waiting.iter().filter(|text| !printed.contains(*text)) {
             output::note(&format!("waiting: {text}"));
         }
@@ -253,7 +280,10 @@ mod tests {
             problems: vec![blocked("a"), blocked("b")],
             ..Default::default()
         };
-        assert_eq!(blockers(&status, &chosen).unwrap().unwrap(), ["topic a: group g has members"]);
+        assert_eq!(
+            blockers(&status, &chosen).unwrap().unwrap(),
+            ["topic a: group g has members", "topic b: group g has members"]
+        );
         status.topics[0] = topic("a", PROMOTED, "Planned");
         status.missing.push(v1::MissingBroker { name: "x".into(), reason: String::new() });
         assert_eq!(blockers(&status, &chosen).unwrap().unwrap(), ["broker x has not responded"]);

@@ -20,6 +20,7 @@ pub(crate) const HEADS: [&str; 9] =
     ["NAME", "SOURCE", "READY", "REASON", "MIRRORING", "STOPPED", "PROMOTED", "LAG", "LAG-OFFSETS"];
 pub(crate) const WIDE_HEADS: [&str; 4] = ["PROMOTING", "PROBLEMS", "SOURCE-CLUSTER", "CLAIMED-BY"];
 const TOPIC_HEADS: [&str; 7] = ["TOPIC", "STATE", "PARTITIONS", "LAG", "LAG-OFFSETS", "LOST", "PROMOTION"];
+const GROUP_HEADS: [&str; 5] = ["GROUP", "KIND", "OFFSETS", "ACTIVE-AT-SOURCE", "TOPICS"];
 const PARTITION_HEADS: [&str; 5] = ["TOPIC", "PARTITION", "END", "LAG", "LAG-OFFSETS"];
 
 fn present(text: &str) -> Option<&str> {
@@ -105,6 +106,7 @@ fn summary_json(mirror: &v1::Mirror, status: &v1::MirrorStatus) -> Value {
         ("lagWithinLimit", json!(status.lag_within_limit)),
         ("lostOffsets", json!(status.lost_offsets)),
         ("problems", status.problems.iter().map(problem).collect()),
+        ("groupCount", json!(status.group_count)),
         ("problemCount", json!(status.problem_count)),
         ("missingBrokers", status.missing.iter().map(|broker| json!(broker.name)).collect()),
     ] {
@@ -201,6 +203,31 @@ fn topic_json(topic: &v1::MirrorTopic) -> Value {
     })
 }
 
+fn kind(group: &v1::MirrorGroup) -> &'static str {
+    if group.queue { "queue" } else { "group" }
+}
+
+fn group_columns(group: &v1::MirrorGroup) -> Vec<String> {
+    let topics: Vec<&str> = group.topics.iter().map(String::as_str).collect();
+    vec![
+        group.name.clone(),
+        kind(group).to_owned(),
+        group.state.clone(),
+        group.active_at_source.to_string(),
+        super::promote::named(&topics),
+    ]
+}
+
+fn group_json(group: &v1::MirrorGroup) -> Value {
+    json!({
+        "name": group.name,
+        "kind": kind(group),
+        "state": group.state,
+        "activeAtSource": group.active_at_source,
+        "topics": group.topics,
+    })
+}
+
 fn header(mirror: &v1::Mirror, status: &v1::MirrorStatus) -> String {
     let (config, verdict) = (mirror.config.clone().unwrap_or_default(), mirror_verdict(status));
     let lag = status.counts.is_some_and(|counts| counts.mirroring > 0).then(|| {
@@ -223,7 +250,7 @@ fn header(mirror: &v1::Mirror, status: &v1::MirrorStatus) -> String {
     lines.iter().map(|(label, value)| format!("{label}: {}\n", escape(value))).collect()
 }
 
-/// Prints a mirror with its topics and problems.
+/// Prints a mirror with its topics, groups and problems.
 pub(crate) fn describe(form: Output, status: &v1::MirrorStatus) -> Result<(), CliError> {
     let mirror = status.mirror.clone().unwrap_or_default();
     let mut partitions = Vec::new();
@@ -235,9 +262,10 @@ pub(crate) fn describe(form: Output, status: &v1::MirrorStatus) -> Result<(), Cl
     }
     let problem =
         |p: &v1::MirrorProblem| vec![p.reason.clone(), or_dash(present(&p.topic)), p.message.clone()];
-    let tables: [(&[&str], Vec<Vec<String>>); 3] = [
+    let tables: [(&[&str], Vec<Vec<String>>); 4] = [
         (&TOPIC_HEADS, status.topics.iter().map(topic_columns).collect()),
         (&PARTITION_HEADS, partitions),
+        (&GROUP_HEADS, status.groups.iter().map(group_columns).collect()),
         (&["PROBLEM", "TOPIC", "MESSAGE"], status.problems.iter().map(problem).collect()),
     ];
     let mut text = header(&mirror, status);
@@ -248,7 +276,12 @@ pub(crate) fn describe(form: Output, status: &v1::MirrorStatus) -> Result<(), Cl
     if more > 0 {
         text.push_str(&format!("and {more} more problems\n"));
     }
+    if status.group_count as usize > status.groups.len() {
+        text.push_str(&format!("only {} of {} groups are shown\n", status.groups.len(), status.group_count));
+    }
     let mut value = summary_json(&mirror, status);
+    value["groups"] = status.groups.iter().map(group_json).collect();
+    value["uncopiedTopics"] = json!(status.uncopied_topics);
     value["topics"] = status.topics.iter().map(topic_json).collect();
     note_incomplete(status);
     table::object(form, &mirror.name, &text, &value)

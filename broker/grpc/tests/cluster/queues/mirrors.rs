@@ -87,7 +87,7 @@ impl<'a> Mirror<'a> {
     async fn follow_positions(&self, groups: &[SourceGroup], end: i64, read_at: Instant) {
         let ends = vec![(topic_name("q"), Ok(vec![Offset(end)]))];
         let source =
-            SourcePositions { cluster: "east".into(), groups: groups.to_vec(), errors: Vec::new(), ends };
+            SourcePositions { cluster: "east".into(), groups: groups.to_vec(), ends, ..Default::default() };
         eventually("a round for positions", async || {
             let (node, work) = self.leader()?;
             let quiet = Duration::from_secs(10);

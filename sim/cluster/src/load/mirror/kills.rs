@@ -43,6 +43,14 @@ impl Kills {
         vec![(at, end), (at + down, Fault::Start(host.to_owned()))]
     }
 
+    /// A random time up to `within`, or none in a run without faults.
+    pub(super) fn moment(&self, within: Duration) -> Duration {
+        self.rng
+            .lock()
+            .as_mut()
+            .map_or(Duration::ZERO, |rng| within * rng.random_range(0..=1_000_u32) / 1_000)
+    }
+
     /// One outage in each cluster within this time.
     pub(super) fn spread(&self, within: Duration) {
         let faults = [EAST, WEST].map(|names| self.outage(names, within)).concat();

@@ -9,6 +9,7 @@ mod journal;
 mod kills;
 mod region;
 mod source_changes;
+mod together;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -72,6 +73,7 @@ pub(crate) async fn run(
     let s = Scenario { east, west, journals, kills: Kills::new(seed, has_kills, requests), trace };
     Box::pin(s.begin()).await?;
     Box::pin(source_changes::check(&s)).await.context("when the source changes")?;
+    Box::pin(together::check_blocked(&s)).await.context("while a promotion is blocked")?;
 
     let mode = if seed.is_multiple_of(3) { PromotionMode::Forced } else { PromotionMode::Planned };
     let promoted = Box::pin(s.fail_over(mode, seed.is_multiple_of(2))).await.context("in the failover")?;
@@ -180,7 +182,14 @@ impl Scenario {
     async fn promote(&self, region: &Region, mode: PromotionMode) -> Result<()> {
         self.trace.line(format_args!("mirror: {mode:?} promotion"));
         self.kills.during_promotion(region.names, mode);
+        if mode == PromotionMode::Planned {
+            Box::pin(together::check_cancellation(self, region)).await?;
+        }
         region.apply_mirror(Some(mode), &[]).await?;
+        let end = Instant::now() + PATIENCE;
+        while !Box::pin(together::has_left(region)).await? && Instant::now() < end {
+            sleep(POLL).await;
+        }
         eventually("the promotion", async || {
             let status = region.status().await?;
             let is_promoted = |topic: &Topic| status.state(topic) == Some("Promoted");

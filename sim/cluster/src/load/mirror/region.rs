@@ -69,6 +69,15 @@ impl Status {
         self.topic(topic).map(|found| found.state.as_str())
     }
 
+    pub(super) fn has_left_source(&self, topic: &Topic) -> bool {
+        matches!(self.state(topic), Some("Promoting" | "Promoted"))
+    }
+
+    /// Whether its promotion is requested, has begun or is finished.
+    pub(super) fn has_promotion(&self, topic: &Topic) -> bool {
+        self.topic(topic).is_some_and(|found| !found.promotion.is_empty())
+    }
+
     pub(super) fn lost(&self, topic: &Topic) -> u64 {
         self.topic(topic).map_or(0, |found| found.lost_offsets)
     }
@@ -154,6 +163,16 @@ impl Region {
         Box::pin(async move {
             let mirrors = self.admin.mirrors();
             eventually("the mirror", async || Ok(mirrors.apply(request.clone()).await?)).await.map(drop)
+        })
+    }
+
+    /// Requests or cancels a planned promotion, as the command does.
+    pub(super) fn request_promotion(&self, topics: &[&str], cancel: bool) -> LocalBoxFuture<'_, Result<()>> {
+        let topics = topics.iter().copied().map(str::to_owned).collect();
+        let request = v1::PromoteTopicsRequest { name: MIRROR.to_owned(), topics, forced: false, cancel };
+        Box::pin(async move {
+            let mirrors = self.admin.mirrors();
+            eventually("the request", async || Ok(mirrors.promote(request.clone()).await?)).await.map(drop)
         })
     }
 

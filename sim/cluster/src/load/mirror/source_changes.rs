@@ -9,7 +9,7 @@ use super::{Journal, ORDERS, PAYMENTS, Scenario, eventually};
 use crate::{fault::Fault, load::Topic};
 
 const TRIMMED: Topic = Topic { name: "trimmed", ..PAYMENTS };
-const REPLACED: Topic = Topic { name: "replaced", ..PAYMENTS };
+pub(super) const REPLACED: Topic = Topic { name: "replaced", ..PAYMENTS };
 /// The fetches that were waiting at the source have returned by then.
 const LONG_POLL: Duration = Duration::from_secs(2);
 
