@@ -111,6 +111,15 @@ impl Mirrors {
         })
     }
 
+    /// Continues a topic that has stopped at a batch that cannot be copied, without that batch. Its offsets count as lost.
+    pub fn skip_batch(&self, request: v1::SkipBatchRequest) -> BoxFuture<'_, Result<bool, ClientError>> {
+        Box::pin(async move {
+            let what = format!("skip a batch of mirror {}", request.name);
+            let done = self.call(&what, request, |mut stub, r| async move { stub.skip_batch(r).await });
+            Ok(done.await?.changed)
+        })
+    }
+
     /// Deletes a mirror, if it exists. Its topics stay, and are read-only unless they were promoted.
     pub fn delete(&self, request: v1::DeleteMirrorRequest) -> BoxFuture<'_, Result<bool, ClientError>> {
         Box::pin(async move {

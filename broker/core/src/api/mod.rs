@@ -12,6 +12,7 @@ mod group_overview;
 mod groups;
 mod health;
 mod messages;
+mod mirror_omissions;
 mod mirror_source;
 mod mirrors;
 mod offload;
@@ -27,6 +28,6 @@ pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
     admin::*, application_name::*, browse_queue::*, consumer::*, control::*, declare::*, fetch::*,
-    group_overview::*, groups::*, health::*, messages::*, mirror_source::*, mirrors::*, offload::*,
-    produce::*, queue::*, redrive::*, share::*, statistics::*, transactions::*, users::*,
+    group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*, mirror_source::*, mirrors::*,
+    offload::*, produce::*, queue::*, redrive::*, share::*, statistics::*, transactions::*, users::*,
 };

@@ -24,6 +24,7 @@ mod plan;
 mod positions;
 mod promotion;
 mod settings;
+mod skip;
 mod status;
 mod table;
 mod topics;

@@ -1,7 +1,8 @@
 //! `Mirrors`: managing mirrors through any broker.
 
-use tidemill_broker_core::{BrokerSlot, RequestError};
+use tidemill_broker_core::{BrokerSlot, RequestError, api::StoppedBatch};
 use tidemill_proto::v1::{self, mirrors_server::Mirrors};
+use tidemill_types::Offset;
 use tonic::Request;
 
 use super::dispatch::{Reply, call_admin};
@@ -59,6 +60,15 @@ impl Mirrors for MirrorsService {
             let resync = r.resync.ok_or_else(|| RequestError::missing("resync", "an id and topics"))?;
             let resync = mirror::resync(resync)?;
             Ok(v1::MirrorChangeResponse { changed: broker.mirrors().resync(&ctx, &r.name, resync).await? })
+        })
+        .await
+    }
+
+    async fn skip_batch(&self, request: Request<v1::SkipBatchRequest>) -> Reply<v1::MirrorChangeResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let batch = StoppedBatch { partition: r.partition, offset: Offset(r.offset) };
+            let changed = broker.mirrors().skip_batch(&ctx, &r.name, &r.topic, batch).await?;
+            Ok(v1::MirrorChangeResponse { changed })
         })
         .await
     }

@@ -180,10 +180,12 @@ impl State {
                 self.mirrors.annotate_topic(MirrorTopic { flags_offsets: false, ..copy });
             }
             MirrorStep::CountLost { topic, partition, from, to } => {
-                let (topic, copy) = self.own_topic(record, *topic, None)?;
+                let (topic, mut copy) = self.own_topic(record, *topic, None)?;
                 check_state(&topic, &copy, copy.state == MirrorState::Mirroring)?;
                 self.find_partition(PartitionId { topic: topic.id, index: *partition })?;
-                self.count_lost(copy, *partition, *from, *to);
+                if count_lost(&mut copy, *partition, *from, *to) {
+                    self.mirrors.annotate_topic(copy);
+                }
             }
             MirrorStep::BeginPromotion { topic, version, mode } => {
                 let (topic, copy) = self.own_topic(record, *topic, Some(*version))?;
@@ -203,6 +205,9 @@ impl State {
                 self.note_backlog(copy, *partition, backlog.as_ref())?;
             }
             MirrorStep::NoteStarted { topic, partitions } => self.note_started(record, *topic, partitions)?,
+            MirrorStep::SkipBatch { topic, version, partition, offset } => {
+                self.skip_batch(self.own_topic(record, *topic, Some(*version))?, *partition, *offset, out)?;
+            }
         }
         Ok(())
     }
@@ -281,6 +286,30 @@ impl State {
         Ok(())
     }
 
+    fn skip_batch(
+        &mut self,
+        (topic, copy): (TopicRecord, MirrorTopic),
+        partition: u32,
+        offset: Offset,
+        out: &mut Vec<Change>,
+    ) -> Result<(), Rejection> {
+        let level = self.counters.feature_level;
+        if level < MirrorStep::SKIP_LEVEL {
+            return Err(Rejection::FeatureLevel { needed: MirrorStep::SKIP_LEVEL, level });
+        }
+        let may_skip =
+            matches!(copy.state, MirrorState::Stopped { reason: StopReason::UnsupportedBatch, .. });
+        check_state(&topic, &copy, may_skip)?;
+        self.find_partition(PartitionId { topic: topic.id, index: partition })?;
+        if !(0..i64::MAX).contains(&offset.0) {
+            return Err(invalid("offset", format_args!("0 to {}", i64::MAX - 1)));
+        }
+        let mut copy = MirrorTopic { state: MirrorState::Mirroring, ..copy };
+        count_lost(&mut copy, partition, offset, Offset(offset.0 + 1));
+        self.put_mirror_topic(copy, out);
+        Ok(())
+    }
+
     fn note_started(
         &mut self,
         record: &MirrorRecord,
@@ -318,17 +347,18 @@ impl State {
         }
         Ok(())
     }
+}
 
-    fn count_lost(&mut self, mut copy: MirrorTopic, partition: u32, from: Offset, to: Offset) {
-        let index = copy.lost.partition_point(|lost| lost.partition < partition);
-        if copy.lost.get(index).is_none_or(|lost| lost.partition != partition) {
-            copy.lost.insert(index, LostOffsets { partition, end: Offset(0), count: 0 });
-        }
-        let lost = &mut copy.lost[index];
-        let from = from.max(lost.end);
-        if from < to {
-            (lost.end, lost.count) = (to, lost.count.saturating_add(to.0.abs_diff(from.0)));
-            self.mirrors.annotate_topic(copy);
-        }
+/// Returns whether some of the offsets were not counted before.
+fn count_lost(copy: &mut MirrorTopic, partition: u32, from: Offset, to: Offset) -> bool {
+    let index = copy.lost.partition_point(|lost| lost.partition < partition);
+    if copy.lost.get(index).is_none_or(|lost| lost.partition != partition) {
+        copy.lost.insert(index, LostOffsets { partition, end: Offset(0), count: 0 });
     }
+    let lost = &mut copy.lost[index];
+    let from = from.max(lost.end);
+    if from < to {
+        (lost.end, lost.count) = (to, lost.count.saturating_add(to.0.abs_diff(from.0)));
+    }
+    from < to
 }

@@ -196,9 +196,24 @@ pub enum MirrorStep {
         /// The partitions' indexes.
         partitions: Vec<u32>,
     },
+    /// From `Stopped` with `UnsupportedBatch` back to `Mirroring`. It counts `offset` as lost, which lets the partition's owner
+    /// leave out the batch there. Needs feature level 16.
+    SkipBatch {
+        /// The topic.
+        topic: TopicId,
+        /// The expected version of its `MirrorTopic`.
+        version: Version,
+        /// The partition's index.
+        partition: u32,
+        /// The batch's first offset that is not copied.
+        offset: Offset,
+    },
 }
 
 impl MirrorStep {
+    /// The feature level of [`Self::SkipBatch`].
+    pub const SKIP_LEVEL: u32 = 16;
+
     /// The number of partitions that it may create or list. It limits the size of a command.
     #[must_use]
     pub fn partitions(&self) -> u64 {
