@@ -81,6 +81,8 @@ pub struct SourceTopics {
     pub topics: Vec<SourceTopic>,
     /// The led topics of which the source has confirmed that they do not exist. Being absent from `topics` stops none.
     pub deleted: Vec<TopicName>,
+    /// The topics that match the mirror's patterns, and are missing from `topics`.
+    pub skipped: Vec<super::SkippedTopic>,
 }
 
 /// A topic of the source.

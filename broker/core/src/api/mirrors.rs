@@ -65,6 +65,10 @@ pub enum MirrorProblemKind {
     GroupNotFound,
     /// A group or a transaction uses topics inside and outside a requested promotion.
     PromotionSplits,
+    /// Some of the source's settings are copied with other values.
+    SettingsChanged,
+    /// A topic that matches the mirror's patterns is not copied.
+    TopicSkipped,
 }
 
 impl MirrorProblemKind {
@@ -82,6 +86,8 @@ impl MirrorProblemKind {
             Self::SourceWritten => "SourceWritten",
             Self::RecordsLost => "RecordsLost",
             Self::SettingsSkipped => "SettingsSkipped",
+            Self::SettingsChanged => "SettingsChanged",
+            Self::TopicSkipped => "TopicSkipped",
             Self::NoTopicIds => "NoTopicIds",
             Self::TopicNotFound => "TopicNotFound",
             Self::GroupAhead => "GroupAhead",
@@ -99,6 +105,8 @@ impl MirrorProblemKind {
                 | Self::SourceWritten
                 | Self::RecordsLost
                 | Self::SettingsSkipped
+                | Self::SettingsChanged
+                | Self::TopicSkipped
                 | Self::NoTopicIds
                 | Self::TopicNotFound
                 | Self::GroupAhead

@@ -19,6 +19,7 @@ mod ends;
 mod failures;
 mod group_review;
 mod lead;
+mod omissions;
 mod owner;
 mod plan;
 mod positions;
@@ -37,6 +38,7 @@ use parking_lot::Mutex;
 use tidemill_types::{Epoch, PartitionId};
 use tokio::sync::{Notify, watch};
 
+pub use self::settings::setting_differences;
 pub(crate) use self::work::run;
 use self::{lead::Lead, table::Table};
 use crate::{

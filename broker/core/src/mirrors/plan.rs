@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::settings;
 use crate::{
-    api::{MirrorProblemKind, SourceTopic},
+    api::{MirrorProblemKind, SettingDifferences, SourceTopic},
     config::BrokerConfig,
     error::quoted,
 };
@@ -104,8 +104,8 @@ pub(super) struct Planner<'a> {
     pub(super) source_cluster: &'a str,
     pub(super) own_cluster: ClusterId,
     pub(super) broker: &'a BrokerConfig,
-    /// The keys that were not copied.
-    pub(super) skipped: BTreeSet<String>,
+    /// The settings that were skipped or changed.
+    pub(super) differences: SettingDifferences,
 }
 
 impl Planner<'_> {
@@ -161,7 +161,7 @@ impl Planner<'_> {
         let base = local.map_or_else(TopicConfig::default, |local| local.record.config.clone());
         let config = match &source.settings {
             _ if local.is_some_and(|local| local.is_claimed) => base,
-            Ok(given) => settings::copy(&base, given, self.broker, &mut self.skipped)
+            Ok(given) => settings::copy(&base, given, self.broker, &mut self.differences)
                 .map_err(|error| format!("the source's settings cannot be copied: {error}"))?,
             Err(why) => return Err(format!("the source's settings cannot be read: {why}")),
         };
@@ -354,8 +354,8 @@ mod tests {
 
     /// The decision in a word.
     fn decide(mirror: &MirrorRecord, source: &SourceTopic, local: Option<&LocalTopic>) -> &'static str {
-        let (broker, skipped) = (&BrokerConfig::default(), BTreeSet::new());
-        match (Planner { mirror, source_cluster: "east", own_cluster: HERE, broker, skipped })
+        let (broker, differences) = (&BrokerConfig::default(), SettingDifferences::default());
+        match (Planner { mirror, source_cluster: "east", own_cluster: HERE, broker, differences })
             .decide(source, local)
         {
             Decision::Keep => "keep",

@@ -1,6 +1,6 @@
 //! Turns the settings of a source's topic into the configuration of its copy. Pure.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 use tidemill_metadata::limits::MAX_HORIZON_MS;
 use tidemill_partition_log::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, RETENTION_OVERFLOW};
@@ -10,7 +10,7 @@ use tidemill_types::{
 };
 
 use crate::{
-    api::SourceSetting,
+    api::{ChangedSetting, SettingDifferences, SourceSetting},
     config::BrokerConfig,
     error::RequestError,
     limits, topic_config,
@@ -60,7 +60,34 @@ fn convert(key: &str, value: &str) -> String {
     }
 }
 
-/// `base` with the source's values for the copied keys. It adds the keys that are set at the source and not copied to `skipped`.
+/// The change from `given` to `converted`, unless they are two spellings of one value.
+fn change(key: &str, given: &str, converted: &str) -> Option<ChangedSetting> {
+    let number = |text: &str| text.parse::<f64>().ok().map(f64::to_bits);
+    let here = match converted {
+        "" if key == POLICY => "delete",
+        "" => return None,
+        _ if given == converted || number(given).is_some_and(|n| Some(n) == number(converted)) => {
+            return None;
+        }
+        _ => converted,
+    };
+    Some(ChangedSetting { key: key.to_owned(), source: given.to_owned(), here: here.to_owned() })
+}
+
+/// What a mirror skips and changes when it copies a topic with these settings.
+///
+/// # Errors
+/// The mirror would not create the topic, because its cleanup policy or its retention is missing or not understood.
+pub fn setting_differences(
+    settings: &[SourceSetting],
+    broker: &BrokerConfig,
+) -> Result<SettingDifferences, RequestError> {
+    let mut differences = SettingDifferences::default();
+    copy(&TopicConfig::default(), settings, broker, &mut differences)?;
+    Ok(differences)
+}
+
+/// `base` with the source's values for the copied keys. It adds what it skips or changes to `differences`.
 ///
 /// # Errors
 /// A value that decides when records are deleted is missing or not understood. A default could then delete too much.
@@ -68,8 +95,9 @@ pub(super) fn copy(
     base: &TopicConfig,
     settings: &[SourceSetting],
     broker: &BrokerConfig,
-    skipped: &mut BTreeSet<String>,
+    differences: &mut SettingDifferences,
 ) -> Result<TopicConfig, RequestError> {
+    let SettingDifferences { skipped, changed } = differences;
     let set = |config: TopicConfig, key: &str, value: String| {
         topic_config::apply(config, &HashMap::from([(key.to_owned(), value)]), broker)
     };
@@ -89,8 +117,12 @@ pub(super) fn copy(
             }
             None => continue,
         };
+        let change = given.and_then(|given| change(key, given, &value));
         match set(config.clone(), key, value) {
-            Ok(changed) => config = changed,
+            Ok(next) => {
+                config = next;
+                changed.extend(change);
+            }
             Err(error) if is_retention || key == POLICY => return Err(error),
             Err(_) => {
                 skipped.insert(key.to_owned());
@@ -108,7 +140,9 @@ pub(super) fn overridden(
     settings: &[SourceSetting],
     broker: &BrokerConfig,
 ) -> Vec<String> {
-    let Ok(theirs) = copy(own, settings, broker, &mut BTreeSet::new()) else { return Vec::new() };
+    let Ok(theirs) = copy(own, settings, broker, &mut SettingDifferences::default()) else {
+        return Vec::new();
+    };
     let (here, there) = (topic_config::effective(own, broker), topic_config::effective(&theirs, broker));
     let shown = |all: &HashMap<String, String>, key: &str| {
         all.get(key).filter(|value| !value.is_empty()).map_or("unset", String::as_str).to_owned()
@@ -147,9 +181,9 @@ pub(super) mod tests {
     }
 
     fn copied(base: &TopicConfig, explicit: &[(&str, &str)]) -> (HashMap<String, String>, Vec<String>) {
-        let (broker, mut skipped) = (BrokerConfig::default(), BTreeSet::new());
-        let config = copy(base, &settings(explicit), &broker, &mut skipped).unwrap();
-        (topic_config::effective(&config, &broker), skipped.into_iter().collect())
+        let (broker, mut found) = (BrokerConfig::default(), SettingDifferences::default());
+        let config = copy(base, &settings(explicit), &broker, &mut found).unwrap();
+        (topic_config::effective(&config, &broker), found.skipped.into_iter().collect())
     }
 
     #[test]
@@ -191,7 +225,9 @@ pub(super) mod tests {
     fn own_settings_are_named_if_they_can_delete_what_the_source_keeps() {
         let broker = BrokerConfig::default();
         let named = |own: &[(&str, &str)], source: &[(&str, &str)]| {
-            let own = copy(&TopicConfig::default(), &settings(own), &broker, &mut BTreeSet::new()).unwrap();
+            let own =
+                copy(&TopicConfig::default(), &settings(own), &broker, &mut SettingDifferences::default())
+                    .unwrap();
             overridden(&own, &settings(source), &broker).join("; ")
         };
         let (compact, size) = ((POLICY, "compact"), ("retention.bytes", "1048576"));
@@ -214,9 +250,35 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn every_changed_value_is_reported_and_another_spelling_is_not() {
+        for (key, given, expected) in [
+            ("delete.retention.ms", "-1", "delete.retention.ms=316224000000"),
+            ("retention.ms", "0", "retention.ms=1"),
+            ("retention.ms", "9223372036854775807", "retention.ms=-1"),
+            ("max.message.bytes", "10", "max.message.bytes=1024"),
+            ("min.cleanable.dirty.ratio", "0.12345", "min.cleanable.dirty.ratio=0.123"),
+            (POLICY, "", "cleanup.policy=delete retention.ms=-1"),
+            ("min.cleanable.dirty.ratio", "1.0E-2", ""),
+            ("retention.bytes", "-1", ""),
+            (MAX_COMPACTION_LAG, "9223372036854775807", ""),
+            (TIMESTAMP_TYPE, "CreateTime", ""),
+        ] {
+            let found = setting_differences(&settings(&[(key, given)]), &BrokerConfig::default()).unwrap();
+            let changed: Vec<_> = found.changed.iter().map(|c| format!("{}={}", c.key, c.here)).collect();
+            assert_eq!(changed.join(" "), expected, "{key}={given}");
+        }
+    }
+
+    #[test]
     fn an_unknown_cleanup_is_an_error() {
         let fails = |settings: &[SourceSetting]| {
-            copy(&TopicConfig::default(), settings, &BrokerConfig::default(), &mut BTreeSet::new()).is_err()
+            copy(
+                &TopicConfig::default(),
+                settings,
+                &BrokerConfig::default(),
+                &mut SettingDifferences::default(),
+            )
+            .is_err()
         };
         assert!(
             fails(&[]) && fails(&settings(&[(POLICY, "burn")])) && fails(&settings(&[("retention.ms", "x")]))

@@ -1,9 +1,6 @@
 //! The leader's round for topics: it creates, adopts, grows, configures, resyncs and stops them.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use futures::future::BoxFuture;
 use tidemill_types::{
@@ -17,20 +14,19 @@ use super::{
     Mirrors,
     ends::{digest, settled},
     lead::problem,
+    omissions::{SettingWarnings, skipped_topic},
     plan::{self, Decision, LocalTopic, Planner},
     round_context,
     table::Table,
 };
 use crate::{
     access::RequestContext,
-    api::{MirrorProblem, MirrorProblemKind as Kind, SourceTopics},
+    api::{MirrorProblem, MirrorProblemKind as Kind, SettingDifferences, SourceTopics},
     error::{RequestError, quoted},
 };
 
 /// An adopted or resumed topic may need another step at once, such as more partitions.
 const PASSES: usize = 3;
-/// Skipped keys that a status names.
-const MAX_SKIPPED: usize = 12;
 
 /// A read-only topic that may be able to fail back.
 struct Candidate {
@@ -44,15 +40,6 @@ struct Plan {
     steps: Vec<(TopicName, MirrorStep)>,
     candidates: Vec<Candidate>,
     problems: Vec<MirrorProblem>,
-}
-
-/// One warning for all the topics that have the same skipped keys. It names the first.
-fn skipped_settings(keys: &BTreeSet<String>, topics: &[&TopicName]) -> MirrorProblem {
-    let named: Vec<String> = keys.iter().take(MAX_SKIPPED).map(|key| quoted(key)).collect();
-    let more = if keys.len() > MAX_SKIPPED { " and others" } else { "" };
-    let others = if topics.len() > 1 { "; the same applies to other topics" } else { "" };
-    let why = format!("these keys are set at the source and not copied: {}{more}{others}", named.join(", "));
-    problem(Kind::SettingsSkipped, topics.first().copied(), &why)
 }
 
 impl Mirrors {
@@ -141,9 +128,9 @@ impl Mirrors {
             source_cluster: &source.cluster,
             own_cluster: self.node.cluster_id(),
             broker: self.node.config(),
-            skipped: BTreeSet::new(),
+            differences: SettingDifferences::default(),
         };
-        let mut skipped: BTreeMap<BTreeSet<String>, Vec<&TopicName>> = BTreeMap::new();
+        let mut warnings = SettingWarnings::default();
         for topic in source.topics.iter().filter(|topic| mirror.spec.selects(&topic.name)) {
             let local = self.local_topic(table, &topic.name);
             match (planner.decide(topic, local.as_ref()), local) {
@@ -156,9 +143,7 @@ impl Mirrors {
                 }
                 (Decision::Keep | Decision::Compare(_), _) => {}
             }
-            if !planner.skipped.is_empty() {
-                skipped.entry(std::mem::take(&mut planner.skipped)).or_default().push(&topic.name);
-            }
+            warnings.add(&topic.name, std::mem::take(&mut planner.differences));
         }
         // A topic that the mirror has already gets a problem of its own, or is promoted.
         let listed = source.topics.iter().map(|topic| &topic.name);
@@ -185,7 +170,8 @@ impl Mirrors {
             let why = "it was first copied without a topic ID, so deleting and creating it again may go unnoticed until a resync";
             plan.problems.push(problem(Kind::NoTopicIds, Some(&topic.record.name), why));
         }
-        plan.problems.extend(skipped.iter().map(|(keys, topics)| skipped_settings(keys, topics)));
+        plan.problems.extend(warnings.problems());
+        plan.problems.extend(source.skipped.iter().filter_map(|topic| skipped_topic(topic, &known)));
         plan
     }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use tidemill_broker_core::api::{LedTopic, SourceSetting, SourceTopic, SourceTopics};
+use tidemill_broker_core::api::{LedTopic, SkippedTopic, SourceSetting, SourceTopic, SourceTopics};
 use tidemill_kafka_wire::{
     Code,
     messages::{DescribedConfig, MetadataResponse},
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::absences::UnknownTopics;
-use crate::client::{Pool, SourceError, cluster_id, read_configs};
+use crate::client::{Pool, SourceError, cluster_id, code_name, read_configs};
 
 /// Kafka's number for a value that the topic itself sets.
 const TOPIC_SOURCE: i8 = 1;
@@ -20,6 +20,8 @@ const TOPIC_SOURCE: i8 = 1;
 const MAX_SETTINGS: usize = 200;
 /// A key or a value is cut off here. Only lists of replicas are longer, and they are not copied.
 const MAX_SETTING_BYTES: usize = 256;
+/// The most skipped topics that are reported.
+const MAX_SKIPPED: usize = 1_000;
 
 pub(super) async fn read(
     pool: &Pool,
@@ -30,6 +32,7 @@ pub(super) async fn read(
 ) -> Result<SourceTopics, SourceError> {
     let all = pool.metadata(None).await?;
     let (cluster, mut topics, unlisted) = (cluster_id(&all), selected(&all, spec), unlisted(&all, led));
+    let skipped = skipped(&all, spec);
     drop(all);
     let mut absent = Vec::new();
     if !unlisted.is_empty() {
@@ -48,7 +51,7 @@ pub(super) async fn read(
     if deleted.len() < doubted {
         pool.change_seed();
     }
-    Ok(SourceTopics { cluster, topics, deleted })
+    Ok(SourceTopics { cluster, topics, deleted, skipped })
 }
 
 /// The topics that `spec` selects, without their settings.
@@ -67,6 +70,27 @@ fn selected(metadata: &MetadataResponse, spec: &MirrorSpec) -> Vec<SourceTopic> 
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     topics.dedup_by(|a, b| a.name == b.name);
     topics
+}
+
+/// The topics that match the patterns of `spec` and are not [`selected`], except those that the source marks as internal.
+pub(crate) fn skipped(metadata: &MetadataResponse, spec: &MirrorSpec) -> Vec<SkippedTopic> {
+    let skipped = metadata.topics.iter().filter(|topic| !topic.internal).filter_map(|topic| {
+        let name = topic.name.as_deref().filter(|name| spec.topics.matches(name))?;
+        let why = match TopicName::new(name) {
+            Err(_) => "its name is not valid here".to_owned(),
+            Ok(name) if name.is_internal() => {
+                "names that begin with two underscores are reserved here".to_owned()
+            }
+            Ok(_) if topic.error != Code::NONE => format!("the source returns {}", code_name(topic.error)),
+            Ok(_) if topic.partitions.is_empty() => "the source lists no partitions".to_owned(),
+            Ok(_) => return None,
+        };
+        Some(SkippedTopic { name: name.to_owned(), why })
+    });
+    let mut skipped: Vec<_> = skipped.collect();
+    skipped.sort_by(|a, b| a.name.cmp(&b.name));
+    skipped.truncate(MAX_SKIPPED);
+    skipped
 }
 
 fn unlisted(metadata: &MetadataResponse, led: &[LedTopic]) -> Vec<String> {
@@ -127,6 +151,18 @@ mod tests {
         let found = selected(&all, &MirrorSpec::of_everything("old"));
         let found: Vec<_> = found.iter().map(|t| (t.name.as_str(), t.id, t.partitions)).collect();
         assert_eq!(found, [("new", Some(Uuid::from_u128(7)), 2), ("old", None, 2)]);
+    }
+
+    #[test]
+    fn a_topic_that_is_left_out_is_listed_unless_it_is_excluded_or_internal_at_the_source() {
+        let mut all = ["copied", "internal", "__connect", "__excluded", "a b"]
+            .map(|name| (name, 1, Code::NONE))
+            .to_vec();
+        all.push(("electing", 0, Code::LEADER_NOT_AVAILABLE));
+        let mut spec = MirrorSpec::of_everything("old");
+        spec.topics.exclude = vec![tidemill_types::user::NamePattern::parse("__ex*")];
+        let names: Vec<_> = skipped(&metadata(&all), &spec).into_iter().map(|topic| topic.name).collect();
+        assert_eq!(names, ["__connect", "a b", "electing"]);
     }
 
     #[test]

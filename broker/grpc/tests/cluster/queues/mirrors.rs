@@ -75,7 +75,7 @@ impl<'a> Mirror<'a> {
     }
 
     async fn follow_topics(&self, cluster: &str, topics: &[SourceTopic]) {
-        let source = SourceTopics { cluster: cluster.into(), topics: topics.to_vec(), deleted: Vec::new() };
+        let source = SourceTopics { cluster: cluster.into(), topics: topics.to_vec(), ..Default::default() };
         eventually("a round for topics", async || {
             let (node, work) = self.leader()?;
             node.core.mirrors().follow_topics(&work.record, source.clone()).await.ok()
