@@ -90,6 +90,11 @@ impl Connection {
         self.versions.choose(api, at_most)
     }
 
+    /// The oldest and the newest version that the source offers.
+    pub(super) fn offered(&self, api: ApiKey) -> Option<(i16, i16)> {
+        self.versions.0.iter().find(|range| range.key == api as i16).map(|range| (range.min, range.max))
+    }
+
     /// Sends a request in the newest common version.
     pub(crate) async fn call<R: Request>(&mut self, request: &R) -> Result<R::Response, SourceError> {
         let version = self.version(R::API, i16::MAX)?;

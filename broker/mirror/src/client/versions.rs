@@ -4,11 +4,11 @@ use tidemill_kafka_wire::{ApiKey, messages::ApiRange};
 
 use super::SourceError;
 
-/// Every API that a mirror sends, with the oldest version that it accepts. Kafka has them since 2.1, except for share groups.
+/// Every API that a mirror sends, with the oldest version that it accepts. Kafka 2.1 has those that copying needs.
 ///
 /// None of them changes the source. `FindCoordinator` is missing because it creates the offsets topic, and `Metadata` before
 /// version 4 would create the topics that it names.
-const READS: [(ApiKey, i16); 12] = [
+const READS: [(ApiKey, i16); 16] = [
     (ApiKey::ApiVersions, 0),
     (ApiKey::SaslHandshake, 1),
     (ApiKey::SaslAuthenticate, 0),
@@ -21,6 +21,10 @@ const READS: [(ApiKey, i16); 12] = [
     (ApiKey::DescribeGroups, 0),
     (ApiKey::OffsetFetch, 2),
     (ApiKey::DescribeShareGroupOffsets, 0),
+    (ApiKey::DescribeProducers, 0),
+    (ApiKey::DescribeAcls, 1),
+    (ApiKey::DescribeClientQuotas, 0),
+    (ApiKey::DescribeUserScramCredentials, 0),
 ];
 
 /// The versions that one broker of the source offers.
