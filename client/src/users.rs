@@ -51,7 +51,7 @@ impl Users {
                     async move { call.users().apply_user(request).await }
                 })
                 .await;
-            result.map_err(|error| {
+            let response = result.map_err(|error| {
                 if error.code != Some(ErrorCode::UserExists) || !repeated.into_inner() {
                     return error;
                 }
@@ -59,7 +59,36 @@ impl Users {
                     "the user exists, and this request may have created it before its response was lost";
                 let error = ClientError::new(ErrorCode::OutcomeUnknown, format!("{what}: {why}"));
                 ClientError { retryable: false, ..error }
-            })
+            })?;
+            // An older broker ignores the field.
+            if request.password.is_some()
+                && response.user.as_ref().is_none_or(|user| user.password_id.is_empty())
+            {
+                let why = "the user is stored without the password, because the broker is too old for it";
+                return Err(ClientError::new(ErrorCode::Unsupported, format!("{what}: {why}")));
+            }
+            Ok(response)
+        })
+    }
+
+    /// Sets the password of an existing user for Kafka and AMQP. Replacing a password ends the user's connections.
+    ///
+    /// # Errors
+    /// As [`Self::apply`], or `WRONG_STATE` if another request changes the user at the same time.
+    pub fn set_password<'a>(
+        &'a self,
+        name: &'a str,
+        password: &'a str,
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            let current = self.describe(name).await?;
+            let request = v1::ApplyUserRequest {
+                user: Some(v1::User { claim: None, ..current.clone() }),
+                expected: Some(current),
+                password: Some(password.to_owned()),
+                ..Default::default()
+            };
+            self.apply(request).await.map(drop)
         })
     }
 

@@ -20,7 +20,7 @@ export function users() {
     heads: ["Name", "Identities", "Grants", "Quotas per broker", "Owner"],
     row: (u) => [
       u.name,
-      lines([u.hasToken && "generated token", ...u.identities]),
+      lines([u.hasToken && "generated token", u.hasPassword && "password", ...u.identities]),
       lines(u.grants.map(code)),
       lines([
         u.bytesIn > 0 && `${bytes(u.bytesIn)}/s in`,

@@ -6,20 +6,20 @@ mod edit;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_auth::credential;
+use tidemill_auth::{credential, password};
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::{
     ErrorCode,
     meta::{ControlAction, ControlAnswer, ControlCommand, ControlQuery, Rejection},
     user::{
-        InvalidUser, PASSWORDS_LEVEL, ScramHash, Secret, USERS_LEVEL, UserCredentials, UserName, UserPage,
-        UserRecord,
+        InvalidUser, PASSWORDS_LEVEL, Password, ScramHash, Secret, USERS_LEVEL, UserCredentials, UserName,
+        UserPage, UserRecord,
     },
 };
 
 use crate::{
     access::{Access, Permission, RequestContext, Resource, ScramExchange, authorize},
-    api::{AppliedUser, CredentialAction, Precondition, UserInfo, UserSpec},
+    api::{AppliedUser, CredentialAction, PasswordAction, Precondition, UserInfo, UserSpec},
     config::AuthMode,
     error::{RequestError, quoted},
     metadata::Metadata,
@@ -49,6 +49,11 @@ fn check_owner(user: &UserRecord, owner: Option<&str>) -> Result<(), RequestErro
     Err(RequestError::new(ErrorCode::UserClaimed, format!("user \"{}\" {why}", user.name)))
 }
 
+fn is_unchanged(user: &UserRecord, expected: &UserInfo) -> bool {
+    let UserInfo { spec, credential_id, password_id: _ } = user.clone().into();
+    spec == expected.spec && credential_id == expected.credential_id
+}
+
 fn sorted<T: Ord>(mut items: Vec<T>) -> Vec<T> {
     items.sort();
     items.dedup();
@@ -76,10 +81,14 @@ impl Users {
         ctx: &'a RequestContext,
         spec: &'a UserSpec,
         action: CredentialAction,
+        password: &'a PasswordAction,
         precondition: Precondition<'a>,
     ) -> BoxFuture<'a, Result<AppliedUser, RequestError>> {
         Box::pin(async move {
             self.admit_user_change(ctx, &spec.name)?;
+            if matches!(password, PasswordAction::Set(_)) {
+                self.metadata.check_level(ctx, "chosen passwords", Password::LEVEL).await?;
+            }
             let token =
                 (action == CredentialAction::Generate).then(credential::generate_token).transpose()?;
             let generated = match &token {
@@ -95,9 +104,7 @@ impl Users {
                     (None, Precondition::Present | Precondition::Unchanged(_)) => {
                         return Err(unknown_user(&spec.name));
                     }
-                    (Some(user), Precondition::Unchanged(expected))
-                        if UserInfo::from(user.clone()) != *expected =>
-                    {
+                    (Some(user), Precondition::Unchanged(expected)) if !is_unchanged(user, expected) => {
                         let why = format!("user \"{}\" has changed since it was read: try again", spec.name);
                         return Err(RequestError::new(ErrorCode::WrongState, why));
                     }
@@ -109,13 +116,19 @@ impl Users {
                     (None, _) => {}
                 }
                 let kept = current.filter(|_| action == CredentialAction::Keep);
+                let mut credential = kept.map_or(&generated, |user| &user.credential).clone();
+                match password {
+                    PasswordAction::Keep => {}
+                    PasswordAction::Set(new) => password::set(&mut credential, new)?,
+                    PasswordAction::Remove => credential.remove_chosen(),
+                }
                 Ok(UserRecord {
                     name: spec.name.clone(),
                     version: current.map_or(0, |user| user.version),
                     identities: sorted(spec.identities.clone()),
                     grants: sorted(spec.grants.clone()),
                     quotas: spec.quotas,
-                    credential: kept.map_or(&generated, |user| &user.credential).clone(),
+                    credential,
                     signing_key: current.map_or(&new_key, |user| &user.signing_key).clone(),
                     claim: spec.claim.clone(),
                 })
@@ -275,14 +288,15 @@ impl Users {
     /// Reads a client's first message, and returns the challenge. Pass errors to [`Access::refuse`].
     ///
     /// # Errors
-    /// `UNAUTHENTICATED` for a malformed message or a connection in plain text, or a retryable error.
+    /// `UNAUTHENTICATED` for a malformed message or a connection that needs TLS, or a retryable error.
     pub fn start_scram<'a>(
         &'a self,
+        ctx: &'a RequestContext,
         peer: &'a Peer,
         hash: ScramHash,
         message: &'a [u8],
     ) -> BoxFuture<'a, Result<(ScramExchange, Vec<u8>), RequestError>> {
-        Box::pin(self.access.start_scram(self.node.cluster_id(), peer, hash, message))
+        Box::pin(self.access.start_scram(self.node.cluster_id(), ctx, peer, hash, message))
     }
 }
 
@@ -320,7 +334,11 @@ mod tests {
     /// The errors of applying, editing and deleting a user.
     async fn change_errors(users: &Users, ctx: &RequestContext, spec: &UserSpec) -> [ErrorCode; 3] {
         [
-            users.apply_user(ctx, spec, CredentialAction::Keep, Precondition::None).await.unwrap_err().code(),
+            users
+                .apply_user(ctx, spec, CredentialAction::Keep, &PasswordAction::Keep, Precondition::None)
+                .await
+                .unwrap_err()
+                .code(),
             users.edit_grants(ctx, &spec.name, &Vec::<Grant>::clear).await.unwrap_err().code(),
             users.delete_user(ctx, &spec.name, None).await.unwrap_err().code(),
         ]

@@ -59,7 +59,7 @@ impl<'a> Login<'a> {
         let (error, why) = match Exchange::start(mechanism) {
             _ if self.session.is_open() => (
                 Code::UNSUPPORTED_SASL_MECHANISM,
-                "SASL needs TLS, and a broker whose auth is optional or required".to_owned(),
+                "SASL needs TLS or auth-passwords-without-tls, and a broker whose auth is optional or required".to_owned(),
             ),
             _ if self.is_exchanging() => {
                 (Code::ILLEGAL_SASL_STATE, "the SASL exchange is not complete".to_owned())

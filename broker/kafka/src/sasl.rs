@@ -74,12 +74,17 @@ impl Verifier<'_> {
             }
             Exchange::BearerRefused(error) => Err(error),
             Exchange::ScramFirst(hash) => {
-                let (exchange, challenge) =
-                    self.broker.users().start_scram(self.peer, hash, message).await.map_err(audited)?;
+                let (exchange, challenge) = self
+                    .broker
+                    .users()
+                    .start_scram(self.ctx, self.peer, hash, message)
+                    .await
+                    .map_err(audited)?;
                 Ok(Step::Continue(Exchange::ScramProof(Box::new(exchange)), challenge))
             }
             Exchange::ScramProof(exchange) => {
-                let (principal, signature) = exchange.finish(message).map_err(audited)?;
+                let (principal, signature) =
+                    exchange.finish(self.access, self.ctx, message).await.map_err(audited)?;
                 Ok(Step::Done(principal, signature))
             }
         }

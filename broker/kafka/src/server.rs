@@ -37,8 +37,9 @@ pub fn external_front(socket: net::Listener, config: &BrokerConfig) -> Front {
 fn named(socket: net::Listener, name: ListenerName, config: &BrokerConfig) -> Front {
     let (member, auto_create_topics) = (config.name.clone(), config.kafka_auto_create_topics);
     let auth = config.auth;
+    let takes_passwords = config.auth_passwords_without_tls.iter().any(|listener| listener == name.0);
     let transport = Transport {
-        tls: Protocol::Kafka { plaintext: auth != AuthMode::Required },
+        tls: Protocol::Kafka { plaintext: auth != AuthMode::Required || takes_passwords },
         unauthenticated_bytes: MAX_LOGIN_BYTES,
         await_advertised: Some(STARTUP_TIMEOUT),
         max_unsent_bytes: None,

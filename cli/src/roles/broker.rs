@@ -46,6 +46,10 @@ impl Role for Broker {
         ("amqp-management-listen", "Listen address of RabbitMQ's management API [default: disabled]"),
         ("amqp-management-optional", "Start without that API if its address is in use, instead of failing"),
         ("auth", "Who must authenticate: off (nobody), optional (clients with TLS) or required (everybody)"),
+        (
+            "auth-passwords-without-tls",
+            "Listeners that accept passwords without TLS, comma-separated: kafka, kafka-external, amqp, amqp-management",
+        ),
         ("auth-admin-token-file", "File with the token of the built-in user admin, who may do everything"),
         ("auth-audience", "Audience that ServiceAccount and OIDC tokens must have"),
         ("auth-kubernetes-url", "Kubernetes API server whose ServiceAccount tokens are accepted"),

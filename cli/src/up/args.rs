@@ -37,6 +37,10 @@ pub(crate) struct UpArgs {
     /// Serve TLS only and require credentials. Writes tls/ca.crt and admin.token into the data directory.
     #[arg(long)]
     pub(crate) secure: bool,
+    /// With --secure, also accept passwords without TLS on these listeners, comma-separated. Their traffic is then readable on the network. [default: none]
+    #[arg(long, value_name = "LISTENERS", requires = "secure", value_delimiter = ',')]
+    #[arg(value_parser = tidemill_broker::BrokerConfig::PASSWORD_LISTENERS)]
+    pub(crate) passwords_without_tls: Vec<String>,
     /// File with the bearer tokens that /metrics requires, one on each line. Changes apply at once. [default: none]
     #[arg(long, value_name = "FILE")]
     pub(crate) metrics_token_file: Option<PathBuf>,

@@ -70,6 +70,10 @@ impl Plan {
             if args.secure {
                 keys.extend(super::secure_files::Files::of(layout.root()).broker_keys());
             }
+            if !args.passwords_without_tls.is_empty() {
+                let listeners = args.passwords_without_tls.join(",");
+                keys.push(("auth-passwords-without-tls".to_owned(), listeners));
+            }
             if args.http.ip().is_loopback() {
                 keys.push(("console".to_owned(), "actions".to_owned()));
             }

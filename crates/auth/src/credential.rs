@@ -13,7 +13,7 @@ use crate::AuthError;
 /// Every generated token starts with this, so that secret scanners can find it.
 const PREFIX: &str = "tm_";
 /// The minimum that Kafka clients accept.
-const SCRAM_ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("it is not zero");
+pub(crate) const SCRAM_ITERATIONS: NonZeroU32 = NonZeroU32::new(4_096).expect("it is not zero");
 
 /// Random bytes from the operating system.
 ///
@@ -41,7 +41,7 @@ pub fn derive(token: &str) -> Result<StoredCredential, AuthError> {
     Ok(StoredCredential {
         id: random::<8>()?.iter().map(|byte| format!("{byte:02x}")).collect(),
         digest: Secret(digest(token)),
-        scram: Secret(scram_keys(ScramHash::Sha512, token, &random::<24>()?)),
+        scram: Secret(scram_keys(ScramHash::Sha512, SCRAM_ITERATIONS, token, &random::<24>()?)),
         sqs_secret_key: sqs_secret_key(token),
     })
 }
@@ -53,7 +53,7 @@ pub fn derive(token: &str) -> Result<StoredCredential, AuthError> {
 pub fn derive_with_passwords(token: &str) -> Result<UserCredentials, AuthError> {
     let stored = derive(token)?;
     // The same salt for both, as the decoys of an unknown user have.
-    let keys = scram_keys(ScramHash::Sha256, token, &stored.scram.0.salt);
+    let keys = scram_keys(ScramHash::Sha256, SCRAM_ITERATIONS, token, &stored.scram.0.salt);
     let mut credentials = UserCredentials::Token(stored);
     credentials.set_scram(ScramHash::Sha256, Some(keys));
     Ok(credentials)
@@ -85,14 +85,14 @@ pub fn equal(a: &[u8], b: &[u8]) -> bool {
     subtle::ConstantTimeEq::ct_eq(a, b).into()
 }
 
-fn scram_keys(hash: ScramHash, password: &str, salt: &[u8]) -> ScramKeys {
+pub(crate) fn scram_keys(hash: ScramHash, iterations: NonZeroU32, password: &str, salt: &[u8]) -> ScramKeys {
     let algorithm = match hash {
         ScramHash::Sha256 => pbkdf2::PBKDF2_HMAC_SHA256,
         ScramHash::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
     };
     let mut salted = vec![0; hash.output_bytes()];
-    pbkdf2::derive(algorithm, SCRAM_ITERATIONS, salt, password.as_bytes(), &mut salted);
-    salted_scram_keys(hash, SCRAM_ITERATIONS.get(), salt, &salted)
+    pbkdf2::derive(algorithm, iterations, salt, password.as_bytes(), &mut salted);
+    salted_scram_keys(hash, iterations.get(), salt, &salted)
 }
 
 /// What to store of a password that a client has already salted and hashed (`SaltedPassword` in RFC 5802).

@@ -1,9 +1,10 @@
-//! Verifies credentials: generated tokens, JWTs, SCRAM exchanges and SigV4 signatures.
+//! Verifies credentials: generated tokens, passwords, JWTs, SCRAM exchanges and SigV4 signatures.
 //!
 //! The cryptography comes from libraries. This crate does not know which users exist or what they may do; the broker's core does.
 
 pub mod credential;
 pub mod jwt;
+pub mod password;
 pub mod scram;
 pub mod scram_client;
 pub mod sigv4;

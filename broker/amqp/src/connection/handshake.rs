@@ -56,15 +56,6 @@ pub(super) struct Handshake<'a> {
     pub(super) sink: &'a mut Sink,
 }
 
-/// A password is a JWT, which has dots, or a generated token. Without a user name, any user's token is accepted.
-pub(crate) fn credentials<'a>(user: &'a str, password: &'a str) -> Credentials<'a> {
-    if user.is_empty() || password.contains('.') {
-        Credentials::Bearer(password)
-    } else {
-        Credentials::Password { user, password }
-    }
-}
-
 fn unexpected(method: &Method, expected: MethodId) -> End {
     let text = format!("expected '{expected}', got '{}'", method.name());
     Exception::new(ReplyCode::CommandInvalid, text).caused_by(method.id()).into()
@@ -193,7 +184,9 @@ impl Handshake<'_> {
             _ => None,
         };
         let authenticated = match &given {
-            Some(given) => request.authenticate(credentials(&given.user, &given.password)).await,
+            Some(given) => {
+                request.authenticate(Credentials::password_or_token(&given.user, &given.password)).await
+            }
             None if start.mechanism == "EXTERNAL" || session.is_open() => {
                 request.authenticate(Credentials::None).await
             }

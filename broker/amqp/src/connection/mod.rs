@@ -22,7 +22,7 @@ use tidemill_broker_core::{Broker, RequestContext, api, listener::Session};
 use tokio_util::sync::CancellationToken;
 
 use self::{backlog::Backlog, handshake::Client, output::Output};
-pub(crate) use self::{backlog::Share, handshake::credentials, lifetime::serve, output::Receipt};
+pub(crate) use self::{backlog::Share, lifetime::serve, output::Receipt};
 use crate::{Topology, server::Shared};
 
 /// A publisher that waits for less time than this is only slowed down, and its client is not told.

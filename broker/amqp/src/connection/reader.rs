@@ -13,10 +13,10 @@ use tidemill_amqp_wire::{
     Assembler, Command, DecodeError, Exception, Frame, FrameKind, Method, ReplyCode,
     methods::{BasicPublish, ChannelClose, ConnectionUpdateSecret},
 };
-use tidemill_broker_core::{Charge, Deadline, RequestError, limits::MAX_MESSAGE_CEILING};
+use tidemill_broker_core::{Charge, Credentials, Deadline, RequestError, limits::MAX_MESSAGE_CEILING};
 use tokio::sync::mpsc::{self, UnboundedSender};
 
-use super::{BLOCKED_AFTER, Connection, End, Share, handshake::credentials, input::Input};
+use super::{BLOCKED_AFTER, Connection, End, Share, input::Input};
 use crate::{
     channel::{Incoming, Mailbox, Received},
     exceptions::{exception, is_transient},
@@ -242,7 +242,7 @@ async fn update_secret(connection: &Connection, update: &ConnectionUpdateSecret)
     let mut request = connection.session.request(connection.shared.operation(ConnectionUpdateSecret::ID));
     let secret = String::from_utf8_lossy(&update.new_secret.0);
     let result = match request.admit(secret.len(), Deadline::NONE).await {
-        Ok(_) => request.authenticate(credentials(&connection.client.user, &secret)).await,
+        Ok(_) => request.authenticate(Credentials::password_or_token(&connection.client.user, &secret)).await,
         Err(error) => Err(error),
     };
     let Err(error) = result else {

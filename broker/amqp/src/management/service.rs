@@ -22,7 +22,6 @@ use super::{
     rates::Rates,
     route::Route,
 };
-use crate::connection;
 
 /// Lists that are built at once. A response is charged to the memory budget only when it is complete.
 const MAX_LISTS: u16 = 16;
@@ -122,7 +121,7 @@ async fn authenticate(pending: &mut listener::Request<'_>, head: &Parts) -> Resu
     let decoded = BASE64_STANDARD.decode(rest.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"));
     let decoded = decoded.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
     let credentials = match decoded.split_once(':') {
-        Some((user, password)) => connection::credentials(user, password),
+        Some((user, password)) => Credentials::password_or_token(user, password),
         None => {
             let why = "the Authorization header must have Basic credentials or a Bearer token";
             let error = RequestError::new(ErrorCode::Unauthenticated, why);

@@ -16,11 +16,12 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
         }
     }
     let (users, total) = call.page(all, |user| user.spec.name.as_str())?;
-    let row = |UserInfo { spec, credential_id }: &UserInfo| {
+    let row = |UserInfo { spec, credential_id, password_id }: &UserInfo| {
         json!({
             "name": spec.name.as_str(),
             "identities": spec.identities.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "hasToken": credential_id.is_some(),
+            "hasPassword": password_id.is_some(),
             "grants": spec.grants.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "bytesIn": spec.quotas.bytes_in_per_second,
             "bytesOut": spec.quotas.bytes_out_per_second,

@@ -190,7 +190,7 @@ impl Accounts {
         (*current == *id).then_some(Found { record, account, revoked })
     }
 
-    fn cached(&self, key: Key<'_>) -> Option<Found> {
+    pub(super) fn cached(&self, key: Key<'_>) -> Option<Found> {
         let table = self.table.read();
         let account = match key {
             Key::Name(name) => table.by_name.get(name),

@@ -13,11 +13,12 @@ use tidemill_types::{
 };
 
 use super::{
-    RequestContext,
+    ListenerName, RequestContext,
     accounts::{Accounts, Key},
     audit::Auditor,
     clients::Clients,
     config,
+    logins::Logins,
     metrics::AccessMetrics,
     principal::{Kind, Method, Principal, SYSTEM, Trusted},
 };
@@ -36,11 +37,11 @@ pub enum Credentials<'a> {
     None,
     /// A generated token or a JWT.
     Bearer(&'a str),
-    /// A user's name and its generated token.
+    /// A user's name and its password.
     Password {
         /// The name.
         user: &'a str,
-        /// The token.
+        /// The chosen password or the generated token.
         password: &'a str,
     },
 }
@@ -57,6 +58,9 @@ pub struct Access {
     /// For callers that fail to authenticate.
     auditor: Auditor,
     clients: Clients,
+    pub(super) logins: Logins,
+    /// The names of the listeners that accept passwords in plain text.
+    pub(super) passwords_without_tls: Vec<String>,
 }
 
 pub(super) fn unauthenticated(why: impl Into<String>) -> RequestError {
@@ -94,6 +98,8 @@ impl Access {
             operator: trusted(Role::Operator.as_str(), Method::Role, true),
             auditor: Auditor::new(metrics),
             clients: Clients::default(),
+            logins: Logins::default(),
+            passwords_without_tls: config.auth_passwords_without_tls.clone(),
         })
     }
 
@@ -131,10 +137,11 @@ impl Access {
     /// The principal of a connection that needs no credentials: an open listener, a broker or the operator. Any credentials
     /// that it sends are ignored.
     #[must_use]
-    pub fn without_credentials(&self, peer: &Peer) -> Option<Principal> {
+    pub fn without_credentials(&self, listener: ListenerName, peer: &Peer) -> Option<Principal> {
         let principal = match (peer, self.mode) {
             _ if peer.is(Role::Operator) => &self.operator,
             _ if peer.is(Role::Broker) => &self.broker,
+            _ if self.takes_only_passwords(listener, peer) => return None,
             (_, AuthMode::Off) | (Peer::Plaintext, AuthMode::Optional) => &self.anonymous,
             _ => return None,
         };
@@ -183,10 +190,10 @@ impl Access {
         credentials: Credentials<'a>,
     ) -> BoxFuture<'a, Result<Principal, RequestError>> {
         Box::pin(async move {
-            if let Some(principal) = self.without_credentials(peer) {
+            if let Some(principal) = self.without_credentials(ctx.listener, peer) {
                 return Ok(principal);
             }
-            self.verify(peer, credentials).await.map_err(|error| self.refuse(ctx, error))
+            self.verify(ctx, peer, credentials).await.map_err(|error| self.refuse(ctx, error))
         })
     }
 
@@ -206,8 +213,22 @@ impl Access {
         }
     }
 
-    async fn verify(&self, peer: &Peer, credentials: Credentials<'_>) -> Result<Principal, RequestError> {
-        let (identity, expires) = match (credentials, Self::client(peer)?) {
+    async fn verify(
+        &self,
+        ctx: &RequestContext,
+        peer: &Peer,
+        credentials: Credentials<'_>,
+    ) -> Result<Principal, RequestError> {
+        let certificate = match credentials {
+            _ if !self.takes_only_passwords(ctx.listener, peer) => Self::client(peer)?,
+            Credentials::Password { .. } => None,
+            _ => {
+                return Err(unauthenticated(
+                    "without TLS, this listener requires a user name and a password",
+                ));
+            }
+        };
+        let (identity, expires) = match (credentials, certificate) {
             (Credentials::None, None) => {
                 return Err(unauthenticated("this listener requires a token or a client certificate"));
             }
@@ -225,16 +246,13 @@ impl Access {
                 return Ok(found.principal(Method::Token, None));
             }
             (Credentials::Password { user, password }, _) => {
-                let found = self.accounts.find(Key::TokenDigest(&credential::digest(password))).await?;
-                let found = found.filter(|found| found.record.name.as_str() == user);
-                let found = found.ok_or_else(|| unauthenticated("the user name or the password is wrong"))?;
-                return Ok(found.principal(Method::Password, None));
+                return Box::pin(self.verify_password(ctx, user, password)).await;
             }
         };
         let method = match identity {
             Identity::ServiceAccount { .. } => Method::ServiceAccount,
             Identity::Oidc { .. } => Method::Oidc,
-            Identity::Certificate { .. } => Method::Certificate,
+            Identity::Certificate { .. } | Identity::CertificateSubject { .. } => Method::Certificate,
         };
         let unbound =
             || RequestError::new(ErrorCode::PermissionDenied, format!("no user has the identity {identity}"));

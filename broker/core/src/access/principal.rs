@@ -59,7 +59,7 @@ pub enum Method {
     None,
     /// A generated bearer token.
     Token,
-    /// A name and a generated token, through SASL PLAIN.
+    /// A name with a password or a generated token.
     Password,
     /// SASL SCRAM-SHA-256 or SCRAM-SHA-512.
     Scram,

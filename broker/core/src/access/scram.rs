@@ -1,13 +1,15 @@
 //! Authenticates users by SCRAM. An unknown user looks like a wrong password.
 
+use futures::future::BoxFuture;
 use tidemill_auth::scram::{self, ClientFirst, Exchange};
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::{ClusterId, user::ScramHash};
+use tokio::time::Instant;
 
 use super::{
-    Access, Method, Principal,
+    Access, Method, Principal, RequestContext,
     accounts::{Found, Key},
-    authenticate::unauthenticated,
+    password::{source, wrong_password},
 };
 use crate::error::RequestError;
 
@@ -23,11 +25,14 @@ impl Access {
     pub(crate) async fn start_scram(
         &self,
         cluster: ClusterId,
+        ctx: &RequestContext,
         peer: &Peer,
         hash: ScramHash,
         message: &[u8],
     ) -> Result<(ScramExchange, Vec<u8>), RequestError> {
-        Self::client(peer)?;
+        if !self.takes_only_passwords(ctx.listener, peer) {
+            Self::client(peer)?;
+        }
         let (first, accounts) = (ClientFirst::parse(message)?, &self.accounts);
         let mut user = accounts.find(Key::Name(first.user)).await?;
         // An unknown name has waited for the quorum. A known one waits as long, and gets the salt of a token that is brand new.
@@ -51,11 +56,24 @@ impl ScramExchange {
     /// Checks the client's proof. Returns the user and the last message for the client. Pass errors to [`Access::refuse`].
     ///
     /// # Errors
-    /// `UNAUTHENTICATED`.
-    pub fn finish(self, message: &[u8]) -> Result<(Principal, Vec<u8>), RequestError> {
-        let proven = self.user.zip(self.exchange.finish(message)?);
-        let (user, signature) =
-            proven.ok_or_else(|| unauthenticated("the user name or the password is wrong"))?;
-        Ok((user.principal(Method::Scram, None), signature))
+    /// `UNAUTHENTICATED`, or `OVERLOADED` if too many logins of this user have failed at the client's address.
+    pub fn finish<'a>(
+        self,
+        access: &'a Access,
+        ctx: &'a RequestContext,
+        message: &'a [u8],
+    ) -> BoxFuture<'a, Result<(Principal, Vec<u8>), RequestError>> {
+        Box::pin(async move {
+            let (began, signature) = (Instant::now(), self.exchange.finish(message)?);
+            if let Some(user) =
+                self.user.as_ref().filter(|user| user.record.credential.chosen().next().is_some())
+            {
+                access.logins.pace_proof(source(ctx, user), signature.is_some()).await?;
+            }
+            match self.user.zip(signature) {
+                Some((user, signature)) => Ok((user.principal(Method::Scram, None), signature)),
+                None => Err(wrong_password(began).await),
+            }
+        })
     }
 }

@@ -2,7 +2,7 @@
 
 use tidemill_types::{
     Claim,
-    user::{Grant, Identity, Quotas, ScramHash, Secret, UserName, UserRecord},
+    user::{Grant, Identity, Password, Quotas, ScramHash, Secret, UserName, UserRecord},
 };
 
 /// The desired state of a user.
@@ -27,6 +27,8 @@ pub struct UserInfo {
     pub spec: UserSpec,
     /// The public name of its generated credential.
     pub credential_id: Option<String>,
+    /// The public name of its chosen password.
+    pub password_id: Option<String>,
 }
 
 /// What to do with a user's generated credential.
@@ -37,6 +39,17 @@ pub enum CredentialAction {
     /// Generate one, and revoke the previous one and all passwords.
     Generate,
     /// Revoke it and all passwords.
+    Remove,
+}
+
+/// What to do with a user's chosen password, after its [`CredentialAction`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PasswordAction {
+    /// Nothing.
+    Keep,
+    /// Set it for every mechanism.
+    Set(Password),
+    /// Remove it.
     Remove,
 }
 
@@ -69,7 +82,7 @@ pub enum Precondition<'a> {
     Absent,
     /// It must.
     Present,
-    /// It must, and be in this state.
+    /// It must, and be in this state. The password is not compared, because older clients do not return its ID.
     Unchanged(&'a UserInfo),
 }
 
@@ -92,6 +105,7 @@ impl From<UserRecord> for UserInfo {
         Self {
             spec: UserSpec { name, identities, grants, quotas, claim },
             credential_id: credential.token().map(|c| c.id.clone()),
+            password_id: tidemill_auth::password::id(&credential),
         }
     }
 }

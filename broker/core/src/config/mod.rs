@@ -3,6 +3,7 @@
 mod auth_mode;
 mod bucket;
 mod console;
+mod passwords;
 mod sources;
 
 use std::{net::SocketAddr, time::Duration};
@@ -73,6 +74,8 @@ pub struct BrokerConfig {
     pub amqp_management_optional: bool,
     /// Who has to authenticate.
     pub auth: AuthMode,
+    /// The listeners on which clients without TLS log in with a password.
+    pub auth_passwords_without_tls: Vec<String>,
     /// A file with the token of the built-in user `admin`.
     pub auth_admin_token_file: Option<String>,
     /// The audience that ServiceAccount and OIDC tokens must have.
@@ -201,6 +204,7 @@ impl Default for BrokerConfig {
             amqp_management_listen: None,
             amqp_management_optional: false,
             auth: AuthMode::Off,
+            auth_passwords_without_tls: Vec::new(),
             auth_admin_token_file: None,
             auth_audience: "tidemill".to_owned(),
             auth_kubernetes_url: None,
@@ -290,6 +294,7 @@ impl BrokerConfig {
             );
         }
         self.listener_addresses()?;
+        passwords::check(self)?;
         bucket::check(self)?;
         sources::check(&self.mirror_sources)?;
         let largest = limits::MAX_PRODUCE_BYTES as u64;

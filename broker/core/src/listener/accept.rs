@@ -116,6 +116,12 @@ impl Listener {
         transport: Transport,
         handler: impl Fn(Arc<Session>, ClientSocket) -> BoxFuture<'static, ()> + Send + Sync + 'static,
     ) -> BoxFuture<'static, ()> {
+        if self.slot.access().takes_only_passwords(self.name, &Peer::Plaintext) {
+            tracing::warn!(
+                listener = self.name.0,
+                "this listener accepts passwords without TLS: whoever can read its traffic can read passwords and data"
+            );
+        }
         let incoming =
             socket.with_tls(transport.tls).incoming().counting_refusals(self.refused_connections.clone());
         self.serve_incoming(incoming.boxed(), transport, Arc::new(handler))

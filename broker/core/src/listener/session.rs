@@ -48,7 +48,7 @@ impl Session {
     ) -> Self {
         listener.connections().inc();
         let (open, admission) =
-            (listener.slot.access().without_credentials(&info.peer), Admission::default());
+            (listener.slot.access().without_credentials(listener.name, &info.peer), Admission::default());
         let client = listener.slot.access().clients().open(listener.name, &info);
         if let Some(principal) = &open {
             client.add_user(principal.name());

@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use tidemill_broker_core::{
     BrokerSlot, RequestError,
-    api::{CredentialAction, Precondition, UserInfo, UserSpec},
+    api::{CredentialAction, PasswordAction, Precondition, UserInfo, UserSpec},
 };
 use tidemill_proto::{
     users,
@@ -12,7 +12,7 @@ use tidemill_proto::{
 };
 use tidemill_types::{
     Claim,
-    user::{Grant, MAX_GRANTS, MAX_IDENTITIES, UserName},
+    user::{Grant, MAX_GRANTS, MAX_IDENTITIES, Password, UserName},
 };
 use tonic::{Request, Response};
 
@@ -34,6 +34,14 @@ impl Users for UsersService {
                     return Err(RequestError::invalid("credential", r.credential, "a CredentialAction"));
                 }
             };
+            let password = match (&r.password, r.remove_password) {
+                (None, false) => PasswordAction::Keep,
+                (None, true) => PasswordAction::Remove,
+                (Some(text), false) => PasswordAction::Set(Password::new(text)?),
+                (Some(_), true) => {
+                    return Err(RequestError::invalid("remove_password", true, "false with a password"));
+                }
+            };
             let expected = r.expected.map(info).transpose()?;
             let precondition = match (r.create_only, r.update_only, &expected) {
                 (false, false, None) => Precondition::None,
@@ -49,7 +57,7 @@ impl Users for UsersService {
                 }
             };
             let spec = spec(r.user.ok_or_else(|| RequestError::missing("user", "a user"))?)?;
-            let applied = broker.users().apply_user(&ctx, &spec, action, precondition).await?;
+            let applied = broker.users().apply_user(&ctx, &spec, action, &password, precondition).await?;
             let (token, sqs_secret_key) =
                 applied.secrets.map(|(token, key)| (token.0, key.0)).unwrap_or_default();
             let (created, changed) = (applied.created, applied.changed);
@@ -149,10 +157,14 @@ fn spec(user: v1::User) -> Result<UserSpec, RequestError> {
 }
 
 fn info(user: v1::User) -> Result<UserInfo, RequestError> {
-    Ok(UserInfo { credential_id: optional(user.credential_id.clone()), spec: spec(user)? })
+    Ok(UserInfo {
+        credential_id: optional(user.credential_id.clone()),
+        password_id: optional(user.password_id.clone()),
+        spec: spec(user)?,
+    })
 }
 
-fn user(UserInfo { spec, credential_id }: UserInfo) -> v1::User {
+fn user(UserInfo { spec, credential_id, password_id }: UserInfo) -> v1::User {
     v1::User {
         name: spec.name.to_string(),
         identities: spec.identities.into_iter().map(Into::into).collect(),
@@ -160,5 +172,6 @@ fn user(UserInfo { spec, credential_id }: UserInfo) -> v1::User {
         quotas: Some(spec.quotas.into()),
         claim: spec.claim.map(|claim| v1::UserClaim { uid: claim.uid, owner: claim.owner }),
         credential_id: credential_id.unwrap_or_default(),
+        password_id: password_id.unwrap_or_default(),
     }
 }

@@ -1,5 +1,6 @@
 //! `tidemill user` and `tidemill auth`.
 
+mod password;
 mod routes;
 mod settings;
 pub(crate) mod show;
@@ -13,9 +14,11 @@ use tidemill_cli_common::{
     table::Output,
 };
 use tidemill_client::{Client, ErrorCode, v1};
+use tidemill_types::user::Password;
 
 pub(crate) use self::settings::plain_grant;
 use self::{
+    password::PasswordFile,
     settings::{Additions, Removals},
     show::SecretOutput,
 };
@@ -24,18 +27,21 @@ use crate::confirm::{self, Confirm};
 /// Below `tidemill user`.
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
-    /// Create a user. It gets a generated token, which is shown only once, unless it has another identity.
+    /// Create a user. It gets a generated token, which is shown only once, unless it has a password or another identity.
     Create {
         /// User name: 1 to 253 letters, digits and '.', '_', '-' or '@'.
         name: String,
         /// Grants, identities and quotas to add.
         #[command(flatten)]
         additions: Additions,
+        /// The password to set.
+        #[command(flatten)]
+        password: PasswordFile,
         /// Output format. "token" prints only the token, and always generates one.
         #[arg(long, short, value_enum, default_value = "table")]
         output: SecretOutput,
     },
-    /// Add or remove a user's grants and identities, or change its quotas.
+    /// Add or remove a user's grants and identities, or change its password or quotas.
     #[command(name = "alter", alias = "update")]
     Update {
         /// User name.
@@ -46,6 +52,12 @@ pub enum UserCommand {
         /// Grants and identities to remove.
         #[command(flatten)]
         removals: Removals,
+        /// The password to set.
+        #[command(flatten)]
+        password: PasswordFile,
+        /// Remove the password.
+        #[arg(long, conflicts_with = "password_file")]
+        remove_password: bool,
         /// Confirmation.
         #[command(flatten)]
         confirm: Confirm,
@@ -53,7 +65,7 @@ pub enum UserCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Generate a new token and SQS secret key for a user. The previous ones stop working at once. On a terminal, this asks for confirmation.
+    /// Generate a new token and SQS secret key for a user. The previous ones and its password stop working at once. On a terminal, this asks for confirmation.
     Rotate {
         /// User name.
         name: String,
@@ -115,15 +127,20 @@ pub enum AuthCommand {
 
 /// Runs `tidemill user`.
 pub fn run(global: &Global, command: UserCommand) -> Result<(), CliError> {
-    if let UserCommand::Update { additions, removals, .. } = &command
+    let password = match &command {
+        UserCommand::Create { password, .. } | UserCommand::Update { password, .. } => password.read()?,
+        _ => None,
+    };
+    if let UserCommand::Update { additions, removals, remove_password: false, .. } = &command
+        && password.is_none()
         && *additions == Additions::default()
         && *removals == Removals::default()
     {
         return Err(CliError::usage("update user", "nothing to change").help(
-            "give --allow, --revoke, an identity or a quota; `tidemill user alter --help` lists them",
+            "give --allow, --revoke, --password-file, an identity or a quota; `tidemill user alter --help` lists them",
         ));
     }
-    connect::run(global, |client| execute(client, command, global.quiet))
+    connect::run(global, |client| execute(client, command, password, global.quiet))
 }
 
 /// Runs `tidemill auth`.
@@ -139,37 +156,60 @@ fn is_manifest(claim: &v1::UserClaim) -> bool {
     tidemill_crd::plan::is_manifest_uid(&claim.uid)
 }
 
-async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<(), CliError> {
+/// What a user loses when its token is replaced or removed.
+fn secrets(user: &v1::User) -> &'static str {
+    match (user.credential_id.is_empty(), user.password_id.is_empty()) {
+        (_, true) => "token and SQS secret key",
+        (true, false) => "password",
+        (false, false) => "password, token and SQS secret key",
+    }
+}
+
+async fn execute(
+    client: Client,
+    command: UserCommand,
+    password: Option<Password>,
+    quiet: bool,
+) -> Result<(), CliError> {
     let users = client.users();
+    let remove_password = matches!(command, UserCommand::Update { remove_password: true, .. });
     let apply = async |user: v1::User, credential: v1::CredentialAction, expected: Option<v1::User>| {
-        // Without its claim, the broker refuses to change a user that an object manages. A manifest's user gets its token here.
-        let claim =
-            user.claim.filter(|claim| credential == v1::CredentialAction::Generate && is_manifest(claim));
+        // Without its claim, the broker refuses to change a user that an object manages. A manifest's user gets its secrets here.
+        let only_sets_secret = credential == v1::CredentialAction::Generate
+            || ((password.is_some() || remove_password) && expected.as_ref() == Some(&user));
+        let claim = user.claim.filter(|claim| only_sets_secret && is_manifest(claim));
         let user = Some(v1::User { claim, ..user });
         let credential = credential.into();
         let create_only = expected.is_none();
-        let request =
-            v1::ApplyUserRequest { user, credential, create_only, update_only: !create_only, expected };
+        let request = v1::ApplyUserRequest {
+            user,
+            credential,
+            create_only,
+            update_only: !create_only,
+            expected,
+            password: password.as_ref().map(|password| password.expose().to_owned()),
+            remove_password,
+        };
         users.apply(request).await.map_err(|e| failed(&e))
     };
     let describe = async |name: &str| {
         users.describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))
     };
     match command {
-        UserCommand::Create { name, additions, output } => {
+        UserCommand::Create { name, additions, output, .. } => {
             let mut user = v1::User { name, ..v1::User::default() };
             additions.add_to(&mut user);
-            let generates = user.identities.is_empty() || output == SecretOutput::Token;
+            let generates = password.is_none() && user.identities.is_empty() || output == SecretOutput::Token;
             let action = if generates { v1::CredentialAction::Generate } else { Default::default() };
             show::with_secrets(apply(user, action, None).await?, output, quiet)
         }
-        UserCommand::Update { name, additions, removals, confirm, output } => {
+        UserCommand::Update { name, additions, removals, confirm, output, .. } => {
             let before = describe(&name).await?;
             let mut user = before.clone();
             removals.remove_from(&mut user)?;
             additions.add_to(&mut user);
             if removals.credential() == v1::CredentialAction::Remove {
-                confirm.ask(format!("this revokes the token and SQS secret key of user {name}")).await?;
+                confirm.ask(format!("this revokes the {} of user {name}", secrets(&before))).await?;
             }
             let loses_grant = before.grants.iter().any(|grant| !user.grants.contains(grant));
             let user = apply(user, removals.credential(), Some(before)).await?.user.unwrap_or_default();
@@ -181,10 +221,8 @@ async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<()
         }
         UserCommand::Rotate { name, confirm, output } => {
             let user = describe(&name).await?;
-            if !user.credential_id.is_empty() {
-                confirm
-                    .ask(format!("this revokes the current token and SQS secret key of user {name}"))
-                    .await?;
+            if !user.credential_id.is_empty() || !user.password_id.is_empty() {
+                confirm.ask(format!("this revokes the current {} of user {name}", secrets(&user))).await?;
             }
             let applied = apply(user.clone(), v1::CredentialAction::Generate, Some(user)).await?;
             show::with_secrets(applied, output, quiet)

@@ -53,7 +53,7 @@ pub struct Removals {
     /// Remove a certificate's common name. Repeatable. [default: none]
     #[arg(long, value_name = "COMMON_NAME", value_parser = certificate)]
     remove_certificate: Vec<Kind>,
-    /// Revoke the generated token and SQS secret key.
+    /// Revoke the generated token, the SQS secret key and the password.
     #[arg(long)]
     remove_token: bool,
 }

@@ -119,7 +119,8 @@ fn owner(user: &v1::User) -> Vec<String> {
 
 fn identities(user: &v1::User) -> Vec<String> {
     let token = (!user.credential_id.is_empty()).then(|| format!("token:{}", user.credential_id));
-    token.into_iter().chain(user.identities.iter().map(identity)).collect()
+    let password = (!user.password_id.is_empty()).then(|| format!("password:{}", user.password_id));
+    token.into_iter().chain(password).chain(user.identities.iter().map(identity)).collect()
 }
 
 pub(crate) fn identity(identity: &v1::UserIdentity) -> String {
@@ -164,6 +165,7 @@ fn document(user: &v1::User) -> Value {
         "name": user.name,
         "identities": user.identities.iter().map(identity).collect::<Vec<_>>(),
         "credentialId": Some(&user.credential_id).filter(|id| !id.is_empty()),
+        "passwordId": Some(&user.password_id).filter(|id| !id.is_empty()),
         "grants": user.grants,
         "quotas": quotas_document(user.quotas),
         "owner": user.claim.as_ref().map(|claim| &claim.owner),

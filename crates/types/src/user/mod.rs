@@ -1,8 +1,10 @@
 //! Users as the metadata quorum stores them: who they are, what they may do, and how much.
 
 mod credentials;
+mod denial;
 mod grant;
 mod identity;
+mod password;
 #[cfg(test)]
 mod tests;
 
@@ -12,8 +14,10 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     credentials::{ScramHash, UserCredentials},
+    denial::{DENY, Denied, is_allowed},
     grant::{Grant, NamePattern, Permission, ResourceKind},
     identity::Identity,
+    password::Password,
 };
 use crate::Claim;
 
@@ -21,6 +25,10 @@ use crate::Claim;
 pub const USERS_LEVEL: u32 = 10;
 /// The feature level from which a user can have SCRAM passwords, the parts of `manage`, and grants on `cluster:self`.
 pub const PASSWORDS_LEVEL: u32 = 12;
+/// The feature level from which there are denials, the user `*`, certificate subjects and all operations on `cluster:self`.
+pub const DENIALS_LEVEL: u32 = 16;
+/// The name of the user whose grants and denials apply to all users.
+pub const EVERYONE: &str = "*";
 /// Maximum number of users in a cluster.
 pub const MAX_USERS: usize = 10_000;
 /// Maximum number of grants of one user.
@@ -55,18 +63,24 @@ impl InvalidUser {
 pub struct UserName(String);
 
 impl UserName {
-    /// Validates a name.
+    /// Validates a name, which may be [`EVERYONE`].
     ///
     /// # Errors
     /// The name is empty, too long, or has other characters than letters, digits and `. _ - @`.
     pub fn new(name: &str) -> Result<Self, InvalidUser> {
         let starts_well = name.starts_with(|c: char| c.is_ascii_alphanumeric());
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".-_@".contains(c);
-        if starts_well && name.len() <= MAX_TEXT && name.chars().all(is_allowed) {
+        if name == EVERYONE || (starts_well && name.len() <= MAX_TEXT && name.chars().all(is_allowed)) {
             return Ok(Self(name.to_owned()));
         }
         let allowed = format!("1 to {MAX_TEXT} letters, digits and . _ - @, starting with a letter or digit");
         Err(InvalidUser::new("user name", name, allowed))
+    }
+
+    /// Whether it is [`EVERYONE`].
+    #[must_use]
+    pub fn is_everyone(&self) -> bool {
+        self.0 == EVERYONE
     }
 
     /// The name as text.
@@ -167,15 +181,18 @@ pub struct UserRecord {
 }
 
 impl UserRecord {
-    /// Whether a grant allows `permission` on the named resource. The name of the cluster is ignored.
+    /// Whether a grant allows `permission` on the named resource, and no denial refuses it. The name of the cluster is ignored.
     #[must_use]
     pub fn allows(&self, permission: Permission, kind: ResourceKind, name: &str) -> bool {
-        self.grants.iter().any(|grant| grant.allows(permission, kind, name))
+        is_allowed(&self.grants, permission, kind, name)
     }
 
     /// The feature level from which the quorum can store this record.
     #[must_use]
     pub fn needed_level(&self) -> u32 {
+        if self.needs_denials_level() {
+            return DENIALS_LEVEL;
+        }
         if self.grants.iter().any(|grant| grant.kind == ResourceKind::Exchange) {
             return crate::exchange::EXCHANGES_LEVEL;
         }
@@ -201,6 +218,7 @@ impl UserRecord {
         }
         self.grants.iter().try_for_each(Grant::check)?;
         self.identities.iter().try_for_each(Identity::check)?;
+        self.check_everyone()?;
         self.credential.check()?;
         let texts = self.claim.iter().flat_map(|claim| [&claim.uid, &claim.owner]);
         texts.into_iter().find(|text| !(1..=2 * MAX_TEXT).contains(&text.len())).map_or(Ok(()), |text| {

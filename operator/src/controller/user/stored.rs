@@ -39,6 +39,7 @@ impl<'a> StoredUser<'a> {
                 owner: self.user.claim_owner(),
             }),
             credential_id: String::new(),
+            password_id: String::new(),
         };
         let action = match (&current, self.user.secret_name()) {
             (Some(current), Some(_)) => {

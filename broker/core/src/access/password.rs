@@ -1,0 +1,85 @@
+//! Authenticates a user by its name and a password that is sent as it is, for every front.
+
+use tidemill_auth::{credential, password};
+use tidemill_runtime::net::tls::Peer;
+use tokio::time::Instant;
+
+use super::{
+    Access, Credentials, ListenerName, Method, Principal, RequestContext,
+    accounts::{Found, Key},
+    authenticate::unauthenticated,
+    logins::{REFUSAL_DELAY, Source},
+};
+use crate::error::RequestError;
+
+impl<'a> Credentials<'a> {
+    /// For a protocol that has no field for tokens. The password is one if it is a JWT, or if there is no user name.
+    #[must_use]
+    pub fn password_or_token(user: &'a str, password: &'a str) -> Self {
+        if user.is_empty() || password::is_jwt(password) {
+            Self::Bearer(password)
+        } else {
+            Self::Password { user, password }
+        }
+    }
+}
+
+pub(super) fn source(ctx: &RequestContext, user: &Found) -> Source {
+    (ctx.remote.map(|address| address.ip().to_canonical()), user.record.name.clone())
+}
+
+/// The delayed error of an attempt that started at `began`.
+pub(super) async fn wrong_password(began: Instant) -> RequestError {
+    tokio::time::sleep_until(began + REFUSAL_DELAY).await;
+    unauthenticated("the user name or the password is wrong")
+}
+
+impl Access {
+    /// Whether `peer` has no TLS, on a listener where such a client logs in with a password.
+    pub(crate) fn takes_only_passwords(&self, listener: ListenerName, peer: &Peer) -> bool {
+        *peer == Peer::Plaintext && self.passwords_without_tls.iter().any(|name| name == listener.0)
+    }
+
+    /// Accepts the user's generated token or its chosen password.
+    pub(super) async fn verify_password(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        given: &str,
+    ) -> Result<Principal, RequestError> {
+        let began = Instant::now();
+        let mut user = self.user_with_password(ctx, name, given).await?;
+        if user.is_none() {
+            // A new password works on every broker at once.
+            self.accounts.refresh().await?;
+            user = self.user_with_password(ctx, name, given).await?;
+        }
+        match user {
+            Some(user) => Ok(user.principal(Method::Password, None)),
+            None => Err(wrong_password(began).await),
+        }
+    }
+
+    async fn user_with_password(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        given: &str,
+    ) -> Result<Option<Found>, RequestError> {
+        let Some(user) = self.accounts.cached(Key::Name(name)) else { return Ok(None) };
+        let stored = &user.record.credential;
+        // Nobody can guess a token, so it needs no limit.
+        if stored.token().is_some_and(|token| credential::equal(&token.digest.0, &credential::digest(given)))
+        {
+            return Ok(Some(user));
+        }
+        if stored.chosen().next().is_none() {
+            return Ok(None);
+        }
+        let (fingerprint, record, given) =
+            (password::fingerprint(stored, given), user.record.clone(), given.to_owned());
+        let verify = move || password::verify(&record.credential, &given);
+        let is_right = self.logins.check_password(source(ctx, &user), fingerprint, verify).await?;
+        Ok(is_right.then_some(user))
+    }
+}

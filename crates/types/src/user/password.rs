@@ -1,0 +1,67 @@
+//! A password that somebody has chosen, unlike a generated token.
+
+use super::{InvalidUser, ScramHash, ScramKeys, Secret, UserCredentials};
+use crate::text;
+
+/// A valid password. Its errors and its `Debug` form do not contain it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Password(Secret<String>);
+
+impl Password {
+    /// The feature level from which every broker accepts a chosen password with every mechanism.
+    pub const LEVEL: u32 = 16;
+    /// Maximum length in bytes.
+    pub const MAX_BYTES: usize = 1_024;
+
+    /// Validates a password. It is not normalised, as on Kafka.
+    ///
+    /// # Errors
+    /// It is empty or too long, or has a control character.
+    pub fn new(text: &str) -> Result<Self, InvalidUser> {
+        match text.len() {
+            0 => Err(Self::invalid("empty")),
+            bytes if bytes > Self::MAX_BYTES => Err(Self::invalid("too long")),
+            _ if text.contains(char::is_control) => {
+                Err(Self::invalid("several lines or a control character"))
+            }
+            _ => Ok(Self(Secret(text.to_owned()))),
+        }
+    }
+
+    /// The password in a file or a Secret, without a byte order mark and final line endings. Spaces are part of it.
+    ///
+    /// # Errors
+    /// As [`Self::new`], or the bytes are not text.
+    pub fn from_file(bytes: &[u8]) -> Result<Self, InvalidUser> {
+        let text = text::decode(bytes).map_err(|_| Self::invalid("not UTF-8"))?;
+        Self::new(text.trim_end_matches(['\r', '\n']))
+    }
+
+    /// The password itself.
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        &self.0.0
+    }
+
+    fn invalid(why: &str) -> InvalidUser {
+        let allowed = format!("one line of text with 1 to {} bytes", Self::MAX_BYTES);
+        InvalidUser { field: "password", found: format!("({why})"), allowed }
+    }
+}
+
+impl UserCredentials {
+    /// The keys of the chosen passwords. Keys with the token's salt were derived from the token.
+    pub fn chosen(&self) -> impl Iterator<Item = (ScramHash, &ScramKeys)> {
+        let all = ScramHash::ALL.into_iter().filter_map(|hash| Some((hash, self.scram(hash)?)));
+        all.filter(|(_, keys)| self.token().is_none_or(|token| token.scram.0.salt != keys.salt))
+    }
+
+    /// Removes the chosen passwords. A token is the password for SCRAM-SHA-512 again; no other keys are stored with it.
+    pub fn remove_chosen(&mut self) {
+        let chosen: Vec<_> = self.chosen().map(|(hash, _)| hash).collect();
+        for hash in chosen {
+            let token = self.token().filter(|_| hash == ScramHash::Sha512);
+            self.set_scram(hash, token.map(|token| token.scram.0.clone()));
+        }
+    }
+}
