@@ -60,6 +60,7 @@ fn pods_reach_only_their_own_topics_while_certificates_rotate() -> Result<()> {
         own.check_access(other.topic)?;
         other.check_access(own.topic)?;
         check_generated_secret(&home, &own)?;
+        check_password(&home)?;
         let load = rotate_under_load(home.name(), &other)?;
         check_limits(home.name(), &other)?;
         check_revocation(home.name(), &other)?;
@@ -133,6 +134,8 @@ fn manifests(home: &str, tenant: &str) -> Value {
     ]);
     let settings = json!({ "spec": { "listeners": listeners, "tls": { "rotationDelay": "1h" } } });
     let settings = merged(&settings, &json!({ "spec": { "access": { "topicNamespaces": [tenant] } } }));
+    let settings =
+        merged(&settings, &json!({ "spec": { "security": { "passwordsWithoutTls": ["kafka"] } } }));
     let cluster_ref = json!({ "name": CLUSTER, "namespace": home });
     let outside = json!({ "metadata": { "namespace": tenant }, "spec": { "clusterRef": cluster_ref } });
     let queue = json!({
@@ -275,6 +278,39 @@ fn check_generated_secret(home: &Namespace, app: &App<'_>) -> Result<()> {
 
     delete(ns, "tmu", "reports", LIMIT)?;
     until("the deleted User to be refused", LIMIT, || refused(&read(&third)?, "UNAUTHENTICATED").map(Some))
+}
+
+/// The operator reads a password only with a Role, follows its Secret, and revokes it when the User no longer names it.
+fn check_password(home: &Namespace) -> Result<()> {
+    const NAME: &str = "legacy";
+    let ns = home.name();
+    let cluster = get(ns, "cluster", CLUSTER)?.context("the Cluster is gone")?;
+    let (status, _, message) = condition(&cluster, "PasswordsWithoutTLS").context("no condition")?;
+    ensure!(status == "True" && message.ends_with("on kafka"), "{message}");
+
+    let create = |args: &[&str]| kubectl(&[&["create", "-n", ns], args].concat())?.ok();
+    let stored_id = || -> Result<Value> {
+        let describe = ["tidemill", "user", "describe", NAME, "-o", "json"];
+        let user = exec(ns, &format!("{CLUSTER}-broker-0"), &describe, b"")?.ok()?.stdout;
+        Ok(serde_json::from_str::<Value>(&user)?["passwordId"].take())
+    };
+    create(&["secret", "generic", NAME, "--from-literal=password=first"])?;
+    apply(ns, &user(ns, NAME, ns, &json!({ "password": { "secretName": NAME } })).to_string())?;
+    let message = wait_refused(ns, NAME, "PasswordUnavailable")?;
+    ensure!(message.contains("bind a Role"), "{message}");
+    let operator =
+        message.split('"').find(|part| part.starts_with("system:serviceaccount:")).context("no account")?;
+    create(&["role", NAME, "--verb=get", "--resource=secrets", "--resource-name", NAME])?;
+    create(&["rolebinding", NAME, "--role", NAME, "--user", operator])?;
+    let first = home.wait_ready("tmu", NAME, LIMIT)?["status"]["password"]["id"].take();
+    ensure!(first.is_string() && stored_id()? == first, "the Cluster lacks the password {first}");
+
+    patch(ns, "secret", NAME, &json!({ "stringData": { "password": "second" } }))?;
+    // Any change of the User saves the wait for a resync.
+    annotate(ns, "tmu", NAME, "tidemill.dev/e2e-round", "1")?;
+    until("a new password", LIMIT, || Ok(Some(stored_id()?).filter(|id| id.is_string() && *id != first)))?;
+    patch(ns, "tmu", NAME, &json!({ "spec": { "password": null, "serviceAccountName": NAME } }))?;
+    until("the password to be revoked", LIMIT, || Ok(stored_id()?.is_null().then_some(())))
 }
 
 /// Rotates the CA while `app` produces over Kafka and gRPC. Returns what was produced.

@@ -199,6 +199,10 @@ fn pod(p: &Pod) -> PodView {
     let own = p.spec.iter().flat_map(|s| &s.containers).find(|c| Role::parse(&c.name).is_some());
     PodView {
         protection: own.map(protection_of).unwrap_or_default(),
+        passwords_without_tls: own
+            .into_iter()
+            .flat_map(|c| c.args.iter().flatten())
+            .any(|arg| arg.starts_with("--auth-passwords-without-tls=")),
         name: p.name_any(),
         uid: p.uid().unwrap_or_default(),
         version: p.resource_version().unwrap_or_default(),

@@ -236,6 +236,8 @@ pub struct PodView {
     pub foreign: bool,
     /// The TLS and authentication with which it was started.
     pub protection: Protection,
+    /// Whether it was started with a listener that accepts passwords without TLS.
+    pub passwords_without_tls: bool,
 }
 
 /// A volume claim.

@@ -5,7 +5,7 @@
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use tidemill_crd::{
     ClusterSpec, ConditionChange, Duration,
-    cluster::{SecurityStatus, Tls},
+    cluster::{Security, SecurityStatus, Tls},
 };
 use tidemill_types::user::Grant;
 
@@ -165,12 +165,7 @@ pub(super) fn report(input: &Input<'_>, now: Protection, draft: &mut Draft) {
     let mut brokers = input.observed.pods.values().filter(|pod| pod.role == Some(Role::Broker));
     let closed = now.auth == Stage::Required && brokers.all(|pod| pod.protection.auth == Stage::Required);
     draft.conditions.push(if closed {
-        ConditionChange::new(
-            "ClientsAuthenticated",
-            true,
-            "CredentialsRequired",
-            "clients need TLS and credentials",
-        )
+        ConditionChange::new("ClientsAuthenticated", true, "CredentialsRequired", "clients need credentials")
     } else {
         let why = match goal(input).auth {
             Stage::Off => "set spec.security to require credentials",
@@ -180,6 +175,7 @@ pub(super) fn report(input: &Input<'_>, now: Protection, draft: &mut Draft) {
         let message = format!("everybody who can reach a listener has full access: {why}");
         ConditionChange::new("ClientsAuthenticated", false, "ListenersOpen", message)
     });
+    draft.conditions.push(passwords_without_tls(input));
 
     let Some(view) = &input.observed.certificates else {
         if !needs_certificates(now.internal, input.observed) {
@@ -193,6 +189,21 @@ pub(super) fn report(input: &Input<'_>, now: Protection, draft: &mut Draft) {
         draft.open.insert(0, (reason.to_owned(), message.clone()));
     }
     draft.conditions.push(ConditionChange::new("CertificatesReady", ready, reason, message));
+}
+
+/// The condition stays until the last broker with the setting is gone.
+fn passwords_without_tls(input: &Input<'_>) -> ConditionChange {
+    const TYPE: &str = "PasswordsWithoutTLS";
+    let message = match input.cluster.spec.security.as_ref().and_then(Security::listeners_without_tls) {
+        Some(names) => {
+            format!("spec.security.passwordsWithoutTls allows unencrypted passwords and data on {names}")
+        }
+        None if input.observed.pods.values().any(|pod| pod.passwords_without_tls) => {
+            "brokers accept passwords without TLS until the rolling update ends".to_owned()
+        }
+        None => return ConditionChange::absent(TYPE),
+    };
+    ConditionChange::new(TYPE, true, "PlaintextAllowed", message)
 }
 
 fn certificates_ready(view: &CertificatesView) -> (bool, &'static str, String) {

@@ -14,7 +14,7 @@ use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-const RESERVED: [&str; 38] = [
+const RESERVED: [&str; 39] = [
     "listen",
     "advertise",
     "name",
@@ -47,6 +47,7 @@ const RESERVED: [&str; 38] = [
     "tls-client-ca-file",
     "http-tls",
     "auth",
+    "auth-passwords-without-tls",
     "auth-audience",
     "auth-kubernetes-url",
     "auth-kubernetes-dir",

@@ -88,6 +88,8 @@ impl Additions {
             ("auth-kubernetes-url", "https://kubernetes.default.svc".to_owned()),
             ("auth-kubernetes-dir", api),
         ]);
+        self.flags
+            .extend(security.listeners_without_tls().map(|names| ("auth-passwords-without-tls", names)));
         if let Some(oidc) = &security.oidc {
             self.flags.push(("auth-oidc-issuers", oidc.issuers.join(",")));
             if !oidc.audiences.is_empty() {

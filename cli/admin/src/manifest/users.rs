@@ -31,6 +31,8 @@ pub(crate) struct Desired {
     user: v1::User,
     /// Whether it may have a generated token.
     uses_token: bool,
+    /// Whether it names a Secret with a password. Only the operator reads that.
+    uses_password: bool,
     /// The problems of the patterns in its grants.
     pub(super) warnings: Vec<String>,
 }
@@ -61,7 +63,12 @@ impl Desired {
             claim: Some(v1::UserClaim { uid: plan::manifest_uid(namespace, name), owner }),
             ..v1::User::default()
         };
-        Ok(Self { user, uses_token: object.secret_name().is_some(), warnings })
+        Ok(Self {
+            user,
+            uses_token: object.secret_name().is_some(),
+            uses_password: object.password().is_some(),
+            warnings,
+        })
     }
 
     /// What applying it would change in `stored`.
@@ -80,7 +87,15 @@ impl Desired {
         if !self.uses_token && !stored.credential_id.is_empty() {
             changes.push(format!("token: {} -> none", stored.credential_id));
         }
+        if !self.keeps_secrets(stored) && !stored.password_id.is_empty() {
+            changes.push(format!("password: {} -> none", stored.password_id));
+        }
         changes
+    }
+
+    /// Whether `stored` keeps its token and its password. Revoking a token also revokes the password.
+    fn keeps_secrets(&self, stored: &v1::User) -> bool {
+        self.uses_token || (self.uses_password && stored.credential_id.is_empty())
     }
 
     /// The refusal, if `stored` does not belong to this manifest.
@@ -135,7 +150,9 @@ pub(super) async fn apply<'a>(
 }
 
 async fn apply_one(users: &Users, desired: &Desired, dry_run: bool) -> Result<Done, ClientError> {
-    let done = match stored(users, desired).await? {
+    let current = stored(users, desired).await?;
+    let keeps_secrets = current.as_ref().is_none_or(|stored| desired.keeps_secrets(stored));
+    let done = match current {
         None => Done::Created,
         Some(stored) => match (desired.conflict(&stored), desired.differences(&stored)) {
             (Some(conflict), _) => return Ok(conflict),
@@ -147,15 +164,21 @@ async fn apply_one(users: &Users, desired: &Desired, dry_run: bool) -> Result<Do
         return Ok(done);
     }
     // No token is generated here, because the output of `apply` often ends up in logs.
-    let action =
-        if desired.uses_token { v1::CredentialAction::Unspecified } else { v1::CredentialAction::Remove };
+    let action = if keeps_secrets { v1::CredentialAction::Unspecified } else { v1::CredentialAction::Remove };
     let request = v1::ApplyUserRequest {
         user: Some(desired.user.clone()),
         credential: action.into(),
         ..Default::default()
     };
     let user = users.apply(request).await?.user.unwrap_or_default();
-    if desired.uses_token && user.credential_id.is_empty() {
+    if desired.uses_password && user.password_id.is_empty() {
+        let name = &user.name;
+        output::note(&format!(
+            "note: user {name} has no password yet, because only the operator reads Secrets; \
+             `tidemill user alter {name} --password-file FILE` sets it"
+        ));
+    }
+    if desired.uses_token && user.credential_id.is_empty() && user.password_id.is_empty() {
         let name = &user.name;
         output::note(&format!(
             "note: user {name} has no token yet; `tidemill user rotate {name}` generates one"

@@ -23,7 +23,9 @@ pub use mirror_source::{
 pub use offload::{
     Offload, OffloadChecksums, OffloadCredentials, OffloadEgress, OffloadProvider, WorkloadIdentity,
 };
-pub use security::{CaRef, Delegation, DelegationLimits, Oidc, OidcAudience, Security, TokenRef, UserQuotas};
+pub use security::{
+    CaRef, Delegation, DelegationLimits, Oidc, OidcAudience, PasswordListener, Security, TokenRef, UserQuotas,
+};
 pub use spec::{Access, BookiePool, Brokers, Cluster, ClusterSpec, Meta, Placement, Spread, TopicDefaults};
 pub use status::{ClusterStatus, Endpoint, MemberStatus, PlanStatus, PlanStep, PoolStatus};
 pub use storage::{AutoGrow, Storage, StoragePolicy, WhenDeleted};

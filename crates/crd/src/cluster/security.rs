@@ -12,6 +12,11 @@ pub struct Security {
     /// If true, clients may also connect in plain text, without credentials and with full access. Use it while clients migrate.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub open_listeners: bool,
+    /// Listeners on which clients without TLS log in with a password, even with `openListeners`. Their passwords and data are
+    /// readable on the network.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "kube", schemars(length(max = 4)))]
+    pub passwords_without_tls: Vec<PasswordListener>,
     /// Audience that ServiceAccount and OIDC tokens must name. Defaults to NAME.NAMESPACE.tidemill.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[!-~]+$"), length(min = 1, max = 256)))]
@@ -37,11 +42,39 @@ pub struct Security {
 }
 
 impl Security {
+    /// `passwordsWithoutTls` as brokers take it, unless it is empty.
+    #[must_use]
+    pub fn listeners_without_tls(&self) -> Option<String> {
+        let name = |listener: &PasswordListener| match listener {
+            PasswordListener::Kafka => "kafka",
+            PasswordListener::KafkaExternal => "kafka-external",
+            PasswordListener::Amqp => "amqp",
+            PasswordListener::AmqpManagement => "amqp-management",
+        };
+        let names: Vec<_> = self.passwords_without_tls.iter().map(name).collect();
+        (!names.is_empty()).then(|| names.join(","))
+    }
+
     /// The audience of the Cluster `name` in `namespace`, with its default.
     #[must_use]
     pub fn audience_of(&self, name: &str, namespace: &str) -> String {
         self.audience.clone().unwrap_or_else(|| format!("{name}.{namespace}.tidemill"))
     }
+}
+
+/// A listener that can accept passwords without TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum PasswordListener {
+    /// Kafka, inside Kubernetes.
+    Kafka,
+    /// Kafka, for outside clients.
+    KafkaExternal,
+    /// AMQP.
+    Amqp,
+    /// RabbitMQ's management API.
+    AmqpManagement,
 }
 
 /// OpenID Connect providers.

@@ -66,6 +66,9 @@ pub fn decide(user: &User, security: Option<&Security>) -> Access {
         }
     };
     let mut problems = Problems::default();
+    if user.spec.password.is_some() && user.password().is_none() {
+        problems.invalid.push("spec.password cannot be combined with spec.secretName: remove one".to_owned());
+    }
     let mut identities = identities(user, &mut problems);
     let mut grants = grants(user, delegation, &mut problems);
     let mut quotas = quotas(user, delegation, &mut problems).unwrap_or_else(|why| {
@@ -74,7 +77,10 @@ pub fn decide(user: &User, security: Option<&Security>) -> Access {
         grants.retain(Grant::is_denial);
         Quotas::default()
     });
-    let has_more = !identities.is_empty() || user.spec.quotas.is_some() || user.spec.secret_name.is_some();
+    let has_more = !identities.is_empty()
+        || user.spec.quotas.is_some()
+        || user.spec.secret_name.is_some()
+        || user.spec.password.is_some();
     if has_more && user.username() == EVERYONE {
         problems.invalid.push("spec.username: * stands for all users, and can have only grants".to_owned());
         (identities, quotas) = Default::default();

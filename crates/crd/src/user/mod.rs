@@ -3,12 +3,14 @@
 #![allow(clippy::duplicated_attributes, reason = "columns of one type")]
 
 mod access;
+mod password;
 mod spec;
 mod status;
 #[cfg(test)]
 mod tests;
 
 pub use access::{Access, Allowed, check_name, decide};
+pub use password::{PasswordRef, PasswordStatus};
 pub use spec::{OidcSubject, User, UserSpec};
 pub use status::{CredentialStatus, UserStatus};
 

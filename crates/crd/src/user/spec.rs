@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::UserStatus;
+use super::{PasswordRef, UserStatus};
 use crate::{ClusterRef, cluster::UserQuotas};
 
 #[cfg(not(feature = "kube"))]
@@ -67,7 +67,7 @@ pub struct UserSpec {
     )]
     pub service_account_name: Option<String>,
     /// A Secret in this namespace that the operator creates with a generated credential. Defaults to the name of this object if the
-    /// User has no other identity.
+    /// User has no password and no other identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "kube",
@@ -77,6 +77,9 @@ pub struct UserSpec {
         )
     )]
     pub secret_name: Option<String>,
+    /// An existing Secret with the user's password for Kafka and AMQP. It cannot be combined with `secretName`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub password: Option<PasswordRef>,
     /// An OpenID Connect subject whose tokens authenticate as this user. Allowed only in the Cluster's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oidc: Option<OidcSubject>,
@@ -157,9 +160,16 @@ impl User {
         }
         let has_identity = spec.service_account_name.is_some()
             || spec.oidc.is_some()
+            || spec.password.is_some()
             || spec.certificate_subject.is_some()
             || spec.certificate_common_name.is_some();
         spec.secret_name.as_deref().or((!has_identity).then_some(self.object_name()))
+    }
+
+    /// The Secret with its chosen password. A generated credential takes precedence, because SCRAM can use only one of them.
+    #[must_use]
+    pub fn password(&self) -> Option<&PasswordRef> {
+        self.spec.password.as_ref().filter(|_| self.spec.secret_name.is_none())
     }
 
     /// The ConfigMap with the Cluster's CA certificates.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::PasswordStatus;
 use crate::Condition;
 
 /// Observed state of a User.
@@ -25,6 +26,9 @@ pub struct UserStatus {
     /// The generated credential.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credential: Option<CredentialStatus>,
+    /// The password that is in effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password: Option<PasswordStatus>,
     /// The ConfigMap in this namespace that has the Cluster's CA certificates under the key ca.crt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_config_map_name: Option<String>,

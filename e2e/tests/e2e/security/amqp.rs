@@ -135,6 +135,26 @@ fn assert_refusal(response: &str, code: u16, why: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_chosen_password_works_with_and_without_tls_until_it_is_replaced() -> Result<()> {
+    let (secure, address) = start(vec!["broker.auth-passwords-without-tls=amqp".to_owned()])?;
+    let plain = || tcp(address).map(Client::new);
+    let create = ["user", "create", "app", "--allow=all:queue:*", "--password-file=-"];
+    secure.cli(&secure.admin, &create, b"eye.of.newt\n")?.ok()?;
+    let mut client = plain()?;
+    assert_eq!(client.log_in("app", Some("eye.of.newt"), "/")?, OPEN);
+    assert_refusal(&plain()?.log_in("", Some(&secure.admin), "/")?, 403, "a user name and a password");
+
+    secure.cli(&secure.admin, &["user", "alter", "app", "--password-file=-"], b"second")?.ok()?;
+    assert_refusal(&client.receive()?, 320, "access has changed");
+    assert_refusal(&plain()?.log_in("app", Some("eye.of.newt"), "/")?, 403, "password is wrong");
+    assert_eq!(
+        Client::new(tls_stream(address, &secure.ca_file())?).log_in("app", Some("second"), "/")?,
+        OPEN
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_login_needs_tls_credentials_and_a_grant_in_its_virtual_host() -> Result<()> {
     let issuer = Issuer::oidc()?;
     let (secure, address) = start(issuer.settings())?;

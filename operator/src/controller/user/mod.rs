@@ -4,11 +4,13 @@
 //! reconcile   the order of the steps, the finalizer and the status
 //! stored      the user in the Cluster
 //! credential  the generated credential and its Secret
+//! password    the chosen password and its Secret
 //! trust       the ConfigMap with the Cluster's CA certificates
 //! sweep       stored users whose User is gone
 //! ```
 
 mod credential;
+mod password;
 mod reconcile;
 mod stored;
 mod sweep;

@@ -10,14 +10,14 @@ use tidemill_crd::{
 };
 use tokio::time::Instant;
 
-use super::{Failure, KIND, Shared, credential, stored::StoredUser, trust};
+use super::{Failure, KIND, Shared, credential, password, stored::StoredUser, trust};
 use crate::{
     controller::{PassError, finalizer, jittered, limits, parent, status},
     metrics::KindLabel,
 };
 
 const FINALIZER: &str = "tidemill.dev/user";
-/// Shortest time between two resyncs. Secrets cannot be watched, so a deleted one is noticed only then.
+/// Shortest time between two resyncs. Secrets cannot be watched, so a deleted or changed one is noticed only then.
 const RESYNC: Duration = Duration::from_secs(30);
 /// With many Users the interval grows, so that this many are resynced each second.
 const RESYNCS_PER_SECOND: u64 = 10;
@@ -94,6 +94,7 @@ async fn converge(user: &User, shared: &Shared, status: &mut UserStatus) -> Resu
             })?;
             status.grants.clear();
             status.credential = None;
+            status.password = None;
             return Err(verdict.into());
         }
     };
@@ -106,7 +107,9 @@ async fn converge(user: &User, shared: &Shared, status: &mut UserStatus) -> Resu
     let trust = trust::converge(&shared.context, user, &mut status.ca_config_map_name).await;
     let (current, refusal) = applied?;
     status.grants.clone_from(&current.grants);
+    let password = password::converge(&shared.context, user, &stored, &current, &mut status.password).await;
     credential::converge(&shared.context, user, &stored, current, &mut status.credential).await?;
+    password?;
     trust?;
     refusal.or(allowed.problem).map_or(Ok(()), |verdict| Err(verdict.into()))
 }

@@ -6,7 +6,7 @@ use tidemill_client::{
     v1::{self, CredentialAction},
 };
 use tidemill_crd::{Cluster, Outcome, Reason, User, Verdict, plan::refused, user::Allowed};
-use tidemill_types::user::USERS_LEVEL;
+use tidemill_types::user::{Password, USERS_LEVEL};
 
 use crate::{
     context::{Connection, Context},
@@ -42,8 +42,12 @@ impl<'a> StoredUser<'a> {
             password_id: String::new(),
         };
         let action = match (&current, self.user.secret_name()) {
-            (Some(current), Some(_)) => {
+            (Some(current), Some(_)) if current.password_id.is_empty() => {
                 wanted.credential_id.clone_from(&current.credential_id);
+                CredentialAction::Unspecified
+            }
+            (Some(current), None) if self.user.password().is_some() && current.credential_id.is_empty() => {
+                wanted.password_id.clone_from(&current.password_id);
                 CredentialAction::Unspecified
             }
             _ => CredentialAction::Remove,
@@ -73,6 +77,25 @@ impl<'a> StoredUser<'a> {
     ) -> Result<v1::ApplyUserResponse, Verdict> {
         let request =
             v1::ApplyUserRequest { user: Some(user), credential: action.into(), ..Default::default() };
+        self.send(request).await
+    }
+
+    /// Stores `user` with a password, and returns the password's ID.
+    pub(super) async fn set_password(&self, user: v1::User, password: &Password) -> Result<String, Verdict> {
+        let password = Some(password.expose().to_owned());
+        match self.send(v1::ApplyUserRequest { user: Some(user), password, ..Default::default() }).await {
+            Ok(response) => Ok(response.user.unwrap_or_default().password_id),
+            Err(verdict) if verdict.is(Reason::WaitingForUpgrade) => {
+                let level = Password::LEVEL;
+                let message =
+                    format!("spec.password needs feature level {level}: finish the upgrade of the Cluster");
+                Err(Verdict { message, ..verdict })
+            }
+            Err(verdict) => Err(verdict),
+        }
+    }
+
+    async fn send(&self, request: v1::ApplyUserRequest) -> Result<v1::ApplyUserResponse, Verdict> {
         let response = self.request(|users| async move { users.apply(request).await }).await?;
         if response.changed {
             self.count("ApplyUser");

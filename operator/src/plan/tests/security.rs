@@ -107,6 +107,26 @@ fn a_mesh_passes_ports_through_from_the_first_stage_of_tls() {
 }
 
 #[test]
+fn passwords_without_tls_are_reported_until_no_broker_accepts_them() {
+    let mut world = World::new(1, 3, 1);
+    let is_reported = |world: &World| {
+        !world.plan().conditions.contains(&tidemill_crd::ConditionChange::absent("PasswordsWithoutTLS"))
+    };
+    world.change(&json!({"security": {"passwordsWithoutTls": ["kafka", "amqp-management"]}}));
+    assert_eq!(
+        world.broker_flags("--auth-passwords"),
+        ["--auth-passwords-without-tls=kafka,amqp-management"]
+    );
+    assert_eq!(reason(&world, "PasswordsWithoutTLS"), "PlaintextAllowed");
+
+    let mut world = World::settled(1, 3, 1);
+    world.change(&json!({"security": {}}));
+    assert!(!is_reported(&world));
+    world.pod("c-broker-0").passwords_without_tls = true;
+    assert!(is_reported(&world));
+}
+
+#[test]
 fn an_issuer_can_have_its_own_audiences() {
     let with = |audiences: Value| {
         let mut world = World::new(1, 3, 1);

@@ -168,6 +168,7 @@ impl World {
                     trouble: None,
                     foreign: false,
                     protection: Default::default(),
+                    passwords_without_tls: false,
                 },
             );
             if role != Role::Broker {
