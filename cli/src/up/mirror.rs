@@ -1,16 +1,8 @@
 //! `up --mirror-from`: a source for the brokers, and a mirror of it.
 
-use std::path::{Path, PathBuf};
-
 use clap::Args;
-use serde_json::{Value, json};
-use tidemill_broker::BrokerConfig;
-use tidemill_cli_common::{
-    connect::failed,
-    error::{CliError, unreadable},
-    output,
-    patterns::Names,
-};
+use tidemill_cli_admin::mirror::SourceLoginArgs;
+use tidemill_cli_common::{connect::failed, error::CliError, output, patterns::Names};
 use tidemill_client::{Client, v1};
 use tidemill_types::{mirror::check_patterns, user::NamePattern};
 
@@ -18,7 +10,6 @@ use super::args::Setting;
 
 /// The broker key that lists the sources.
 const SOURCES: &str = "mirror-sources";
-const OAUTH: &str = "OAUTHBEARER";
 
 /// The flags of mirroring.
 #[derive(Clone, Debug, Args)]
@@ -37,40 +28,8 @@ pub(crate) struct MirrorArgs {
     /// Consumer groups and queues whose positions are copied. An empty value selects none. [default: all for a new mirror]
     #[arg(long, value_name = "PATTERN", value_delimiter = ',', requires = "mirror_from")]
     mirror_groups: Vec<String>,
-    /// Connect to the source with TLS. The next four options imply it.
-    #[arg(long, requires = "mirror_from")]
-    mirror_tls: bool,
-    /// CA certificates of the source. [default: those of the system]
-    #[arg(long, value_name = "FILE", requires = "mirror_from")]
-    mirror_ca_file: Option<PathBuf>,
-    /// Client certificate to show to the source. [default: none]
-    #[arg(long, value_name = "FILE", requires_all = ["mirror_from", "mirror_key_file"])]
-    mirror_cert_file: Option<PathBuf>,
-    /// Private key of that certificate. [default: none]
-    #[arg(long, value_name = "FILE", requires_all = ["mirror_from", "mirror_cert_file"])]
-    mirror_key_file: Option<PathBuf>,
-    /// The name that the certificates of the source's brokers must have. [default: each broker's own address]
-    #[arg(long, value_name = "NAME", requires = "mirror_from")]
-    mirror_tls_server_name: Option<String>,
-    /// SASL mechanism. PLAIN and OAUTHBEARER need TLS. [default: SCRAM-SHA-512 with a password, OAUTHBEARER with a token]
-    #[arg(long, value_name = "MECHANISM", value_parser = ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAUTH], requires = "mirror_from")]
-    mirror_sasl: Option<String>,
-    /// User name at the source. [default: none]
-    #[arg(long, value_name = "NAME", requires_all = ["mirror_from", "mirror_password_file"])]
-    mirror_username: Option<String>,
-    /// File with that user's password. Changes apply to the next connection. [default: none]
-    #[arg(long, value_name = "FILE", requires_all = ["mirror_from", "mirror_username"])]
-    mirror_password_file: Option<PathBuf>,
-    /// File with a token for OAUTHBEARER. Changes apply to the next connection. [default: none]
-    #[arg(long, value_name = "FILE", requires = "mirror_from", conflicts_with_all = ["mirror_username", "mirror_password_file"])]
-    mirror_token_file: Option<PathBuf>,
-}
-
-/// A broker starts without these files, but here a missing one is most likely a typing mistake.
-fn existing(path: Option<&Path>) -> Result<Option<String>, CliError> {
-    let Some(path) = path else { return Ok(None) };
-    let absolute = std::fs::metadata(path).and_then(|_| std::path::absolute(path));
-    Ok(Some(absolute.map_err(|e| unreadable(path, &e))?.display().to_string()))
+    #[command(flatten)]
+    login: SourceLoginArgs,
 }
 
 /// A list without the empty value that stands for none.
@@ -78,56 +37,9 @@ fn patterns(given: &[String]) -> Vec<String> {
     given.iter().filter(|pattern| !pattern.is_empty()).cloned().collect()
 }
 
-/// Runs the brokers' check of a source, and names the flag that it refuses.
-fn check_source(source: &Value) -> Result<(), CliError> {
-    let mut config = BrokerConfig::default();
-    let parsed = serde_json::from_value(source.clone());
-    config.mirror_sources.push(parsed.map_err(|e| CliError::usage("invalid --mirror-from", e.to_string()))?);
-    let error = config.check().err().map(|error| error.to_string()).unwrap_or_default();
-    for (key, flag) in [(": name: ", "--mirror-name"), (": bootstrap-servers: ", "--mirror-from")] {
-        if let Some((_, why)) = error.rsplit_once(key) {
-            return Err(CliError::usage(format!("invalid {flag}"), why.to_owned()));
-        }
-    }
-    Ok(())
-}
-
 impl MirrorArgs {
     pub(super) fn is_set(&self) -> bool {
         !self.mirror_from.is_empty()
-    }
-
-    fn tls(&self) -> Result<Option<Value>, CliError> {
-        let keys = [
-            ("ca-file", existing(self.mirror_ca_file.as_deref())?),
-            ("certificate-file", existing(self.mirror_cert_file.as_deref())?),
-            ("key-file", existing(self.mirror_key_file.as_deref())?),
-            ("server-name", self.mirror_tls_server_name.clone()),
-        ];
-        let is_on = self.mirror_tls || keys.iter().any(|(_, value)| value.is_some());
-        Ok(is_on.then(|| keys.into_iter().collect()))
-    }
-
-    fn sasl(&self, has_tls: bool) -> Result<Option<Value>, CliError> {
-        let password = existing(self.mirror_password_file.as_deref())?;
-        let token = existing(self.mirror_token_file.as_deref())?;
-        let implied = password.as_ref().map(|_| "SCRAM-SHA-512").or(token.as_ref().map(|_| OAUTH));
-        let Some(mechanism) = self.mirror_sasl.as_deref().or(implied) else { return Ok(None) };
-        let (has_secret, flags) = match mechanism {
-            OAUTH => (token.is_some(), "--mirror-token-file"),
-            _ => (password.is_some(), "--mirror-username and --mirror-password-file"),
-        };
-        if !has_secret {
-            return Err(CliError::usage("invalid --mirror-sasl", format!("{mechanism} needs {flags}")));
-        }
-        if !has_tls && !mechanism.starts_with("SCRAM") {
-            let why = format!("{mechanism} sends its secret to the source, and needs --mirror-tls");
-            return Err(CliError::usage("invalid --mirror-sasl", why));
-        }
-        let user = &self.mirror_username;
-        Ok(Some(
-            json!({"mechanism": mechanism, "username": user, "password-file": password, "token-file": token}),
-        ))
     }
 
     /// The brokers' key that describes the source. The brokers' own check of it follows.
@@ -155,11 +67,10 @@ impl MirrorArgs {
         }
         Names::Topics.warn(&self.mirror_topics);
         Names::Groups.warn(&self.mirror_groups);
-        let tls = self.tls()?;
-        let sasl = self.sasl(tls.is_some())?;
-        let source = json!({"name": self.mirror_name, "bootstrap-servers": self.mirror_from, "tls": tls, "sasl": sasl});
-        check_source(&source)?;
-        Ok(Some((SOURCES.to_owned(), json!([source]).to_string())))
+        let source = self.login.config(&self.mirror_name, &self.mirror_from, "--mirror-from")?;
+        let text =
+            serde_json::to_string(&[source]).map_err(|e| CliError::usage("invalid source", e.to_string()))?;
+        Ok(Some((SOURCES.to_owned(), text)))
     }
 
     /// Creates the mirror, unless manifests have one for this source. An existing mirror keeps what the flags do not name.
@@ -213,6 +124,8 @@ impl MirrorArgs {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
+    use serde_json::{Value, json};
+    use tidemill_broker::BrokerConfig;
     use tidemill_runtime::config::Layers;
 
     use super::*;

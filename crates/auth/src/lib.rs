@@ -3,7 +3,9 @@
 //! The cryptography comes from libraries. This crate does not know which users exist or what they may do; the broker's core does.
 
 pub mod credential;
+mod http;
 pub mod jwt;
+pub mod login;
 pub mod password;
 pub mod scram;
 pub mod scram_client;

@@ -69,14 +69,25 @@ pub enum MirrorProblemKind {
     SettingsChanged,
     /// A topic that matches the mirror's patterns is not copied.
     TopicSkipped,
+    /// The source responds, but lacks the protocol of Kafka 2.1.
+    SourceTooOld,
 }
 
 impl MirrorProblemKind {
+    /// Starts the message of [`Self::SourceTooOld`]. Between brokers, a failed contact is only its message.
+    pub const TOO_OLD: &str = "the source is too old";
+
+    /// The kind of a failed contact with this message.
+    pub(crate) fn of_failed_contact(why: &str) -> Self {
+        if why.starts_with(Self::TOO_OLD) { Self::SourceTooOld } else { Self::SourceUnreachable }
+    }
+
     /// Its name in a status.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::SourceUnreachable => "SourceUnreachable",
+            Self::SourceTooOld => "SourceTooOld",
             Self::Stopped(reason) => reason.name(),
             Self::TopicExists => "TopicExists",
             Self::CopyFailed => "CopyFailed",

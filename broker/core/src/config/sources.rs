@@ -1,11 +1,14 @@
 //! The clusters that mirrors may copy from. An address and its credentials belong together, so a mirror only names a source.
 
+mod sasl;
+
 use std::{collections::BTreeSet, path::PathBuf};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use serde_json::Value;
 use tidemill_types::Endpoint;
 
+pub use self::sasl::{SaslMechanism, SourceSasl};
 use super::{ConfigError, parse_endpoint};
 
 const MAX_SOURCES: usize = 32;
@@ -35,58 +38,15 @@ pub struct SourceConfig {
 pub struct SourceTls {
     /// The CAs to trust. Defaults to those of the system.
     pub ca_file: Option<PathBuf>,
+    /// The certificates of the source's brokers, which are trusted instead of CAs and under any name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pinned_file: Option<PathBuf>,
     /// The client certificate.
     pub certificate_file: Option<PathBuf>,
     /// Its key.
     pub key_file: Option<PathBuf>,
     /// The name that the certificate of every source broker must have. Defaults to the host that is dialled.
     pub server_name: Option<String>,
-}
-
-/// How brokers log in to a source.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct SourceSasl {
-    /// The mechanism.
-    pub mechanism: SaslMechanism,
-    /// The user's name.
-    pub username: Option<String>,
-    /// A file with the user's name, instead of `username`.
-    pub username_file: Option<PathBuf>,
-    /// A file with the password.
-    pub password_file: Option<PathBuf>,
-    /// A file with the token, for `OAUTHBEARER`.
-    pub token_file: Option<PathBuf>,
-}
-
-/// A SASL mechanism.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SaslMechanism {
-    /// RFC 7677.
-    #[serde(rename = "SCRAM-SHA-256")]
-    ScramSha256,
-    /// The same with SHA-512.
-    #[serde(rename = "SCRAM-SHA-512")]
-    ScramSha512,
-    /// It sends the password, and therefore needs TLS.
-    #[serde(rename = "PLAIN")]
-    Plain,
-    /// It sends a token, and therefore needs TLS.
-    #[serde(rename = "OAUTHBEARER")]
-    OauthBearer,
-}
-
-impl SaslMechanism {
-    /// Its registered name.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::ScramSha256 => "SCRAM-SHA-256",
-            Self::ScramSha512 => "SCRAM-SHA-512",
-            Self::Plain => "PLAIN",
-            Self::OauthBearer => "OAUTHBEARER",
-        }
-    }
 }
 
 impl SourceConfig {
@@ -96,7 +56,11 @@ impl SourceConfig {
         self.bootstrap_servers.iter().filter_map(|text| parse_endpoint(text)).collect()
     }
 
-    fn check(&self) -> Result<(), String> {
+    /// Validates it, and reads no file.
+    ///
+    /// # Errors
+    /// The text starts with the invalid key.
+    pub fn check(&self) -> Result<(), String> {
         let is_allowed = |b: u8| b.is_ascii_alphanumeric() || b".-_".contains(&b);
         if !(1..=MAX_NAME_BYTES).contains(&self.name.len()) || !self.name.bytes().all(is_allowed) {
             return Err(format!("name: expected 1 to {MAX_NAME_BYTES} letters, digits, '.', '-' or '_'"));
@@ -110,23 +74,10 @@ impl SourceConfig {
         if self.tls.as_ref().is_some_and(|tls| tls.certificate_file.is_some() != tls.key_file.is_some()) {
             return Err("tls: expected both certificate-file and key-file, or neither".to_owned());
         }
-        self.sasl.as_ref().map_or(Ok(()), |sasl| sasl.check(self.tls.is_some()))
-    }
-}
-
-impl SourceSasl {
-    fn check(&self, has_tls: bool) -> Result<(), String> {
-        let name = self.mechanism.name();
-        if !has_tls && matches!(self.mechanism, SaslMechanism::Plain | SaslMechanism::OauthBearer) {
-            return Err(format!("sasl: {name} sends its secret to the source, and needs tls"));
+        if self.tls.as_ref().is_some_and(|tls| tls.ca_file.is_some() && tls.pinned_file.is_some()) {
+            return Err("tls: expected ca-file or pinned-file, not both".to_owned());
         }
-        let users = usize::from(self.username.is_some()) + usize::from(self.username_file.is_some());
-        let given = (users, self.password_file.is_some(), self.token_file.is_some());
-        let (expected, keys) = match self.mechanism {
-            SaslMechanism::OauthBearer => ((0, false, true), "token-file"),
-            _ => ((1, true, false), "password-file and either username or username-file"),
-        };
-        if given == expected { Ok(()) } else { Err(format!("sasl: {name} takes {keys}, and no other key")) }
+        self.sasl.as_ref().map_or(Ok(()), |sasl| sasl.check(self.tls.is_some()))
     }
 }
 
@@ -197,7 +148,20 @@ mod tests {
     #[test]
     fn an_invalid_source_is_named_with_what_is_allowed() {
         let source = |rest: &str| format!(r#"{{"name":"old","bootstrap-servers":["a:1"]{rest}}}"#);
+        let sasl = |mechanism: &str, rest: &str| {
+            source(&format!(r#","tls":{{}},"sasl":{{"mechanism":"{mechanism}",{rest}}}"#))
+        };
+        let oauth = r#""oauth":{"token-url":"http://issuer","client-id":"c","client-secret-file":"/s"}"#;
         for (item, expected) in [
+            (source(r#","tls":{"ca-file":"/c","pinned-file":"/p"}"#), "not both"),
+            (sasl("OAUTHBEARER", oauth), "must use https"),
+            (sasl("OAUTHBEARER", &format!(r#"{oauth},"token-file":"/t""#)), "either token-file or oauth"),
+            (sasl("OAUTHBEARER", r#""token-file":"/t","extensions":{"auth":"x"}"#), "invalid name"),
+            (sasl("OAUTHBEARER", r#""token-file":"/t","extensions":{"a":"\u0001"}"#), "invalid value"),
+            (sasl("AWS_MSK_IAM", r#""aws":{"region":"r"},"extensions":{"a":"b"}"#), "only OAUTHBEARER"),
+            (sasl("AWS_MSK_IAM", r#""token-file":"/t""#), "takes aws"),
+            (sasl("AWS_MSK_IAM", r#""aws":{"region":"r","access-key-id-file":"/k"}"#), "or both"),
+            (source(r#","sasl":{"mechanism":"AWS_MSK_IAM","allow-plaintext":true}"#), "needs tls"),
             ("a:1".to_owned(), "expected JSON"),
             (r#"{"name":"a b","bootstrap-servers":["a:1"]}"#.to_owned(), "name: expected"),
             (r#"{"name":"old","bootstrap-servers":["a"]}"#.to_owned(), "is not host:port"),

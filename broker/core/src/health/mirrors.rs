@@ -4,14 +4,19 @@ use super::{
     Diagnostics,
     finding::{Finding, Subject},
 };
+use crate::api::MirrorProblemKind;
 
 impl Diagnostics {
     /// A source that restarts or moves a partition causes these for a moment.
     pub(super) fn mirror_suspects(&self) -> Vec<Finding> {
         let mut suspects = Vec::new();
         for (mirror, why) in self.mirrors.unreachable_sources() {
-            let text = format!("cannot reach its source: {why}");
-            suspects.push(Finding::new("MirrorSourceUnreachable", Subject::Mirror(mirror), text));
+            let subject = Subject::Mirror(mirror);
+            suspects.push(if MirrorProblemKind::of_failed_contact(&why) == MirrorProblemKind::SourceTooOld {
+                Finding::new("MirrorSourceTooOld", subject, format!("cannot copy: {why}"))
+            } else {
+                Finding::new("MirrorSourceUnreachable", subject, format!("cannot reach its source: {why}"))
+            });
         }
         for (mirror, reason) in self.mirrors.refused_topics() {
             let text = format!(

@@ -272,7 +272,7 @@ impl Mirrors {
         }
         let contact = lead.and_then(|lead| lead.contact.as_ref());
         if let Some(Err(why)) = contact {
-            problems.push(problem(Kind::SourceUnreachable, None, why));
+            problems.push(problem(Kind::of_failed_contact(why), None, why));
         }
         problems.sort();
         problems.dedup();
@@ -283,7 +283,8 @@ impl Mirrors {
         let complete = gathered.missing.is_empty() && has_all_partitions && (has_round || is_finished);
         let is_harmless = |kind: Kind| {
             kind.is_warning()
-                || (is_finished && matches!(kind, Kind::SourceUnreachable | Kind::OffsetsNotCopied))
+                || (is_finished
+                    && matches!(kind, Kind::SourceUnreachable | Kind::SourceTooOld | Kind::OffsetsNotCopied))
         };
         let details = gathered.details.get(&mirror.name).cloned().unwrap_or_default();
         MirrorStatus {

@@ -8,7 +8,10 @@ use tidemill_kafka_wire::{
     ApiKey, Code, Request, RequestHeader, Wire, decode_response, encode_request_with,
     messages::ApiVersionsRequest,
 };
-use tidemill_runtime::{net::host_port, work, world::BoxIo};
+use tidemill_runtime::{
+    net::{host_port, tls::Rejection},
+    world::BoxIo,
+};
 use tidemill_types::Endpoint;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -48,13 +51,13 @@ pub(crate) struct Connection {
 impl Connection {
     /// Connects, agrees on versions and logs in. It reads the source's files again.
     pub(super) async fn open(source: &Source, endpoint: &Endpoint) -> Result<Self, SourceError> {
-        let config = source.config.clone();
-        let read = work::blocking(move || login::read_files(&config)).await;
-        let (dialer, secret) = read.map_err(|e| SourceError::Credentials(e.to_string()))??;
+        let (dialer, secret) = login::prepare(source).await?;
         let dialled = within(CONNECT_TIMEOUT, dialer.stream(&endpoint.host, endpoint.port)).await;
         let mut connection = Self {
-            io: dialled
-                .map_err(|e| SourceError::Connect { address: address(endpoint), why: e.to_string() })?,
+            io: dialled.map_err(|e| SourceError::Connect {
+                address: address(endpoint),
+                why: explain_dial(source, &e),
+            })?,
             endpoint: endpoint.clone(),
             client_id: source.client_id.clone(),
             memory: source.memory.clone(),
@@ -69,9 +72,10 @@ impl Connection {
             return Err(SourceError::Rejected { api: ApiKey::ApiVersions, code: offered.error });
         }
         connection.versions = Versions(offered.apis);
+        connection.versions.check_age()?;
         if let Some(secret) = secret {
             let start = Instant::now();
-            let lifetime = login::log_in(&mut connection, secret).await?;
+            let lifetime = login::log_in(&mut connection, source, secret).await?;
             connection.expires = lifetime.and_then(|lifetime| start.checked_add(lifetime / 5 * 4));
         }
         Ok(connection)
@@ -159,11 +163,21 @@ pub(super) fn address(endpoint: &Endpoint) -> String {
     host_port(&endpoint.host, endpoint.port)
 }
 
+fn explain_dial(source: &Source, error: &io::Error) -> String {
+    let is_pinned = source.config.tls.as_ref().is_some_and(|tls| tls.pinned_file.is_some());
+    match Rejection::find(error) {
+        Some(Rejection::ServerCertificate(_)) if !is_pinned => format!(
+            "{error}; any unexpired certificate can be pinned with --mirror-pinned-file, tls.pinned-file, or tls.pinned in a Cluster"
+        ),
+        _ => explain(error),
+    }
+}
+
 fn explain(error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::UnexpectedEof {
         return "the source closed it; if that continues, check the source's tls and sasl".to_owned();
     }
-    error.to_string()
+    Rejection::find(error).map_or_else(|| error.to_string(), |rejection| rejection.to_string())
 }
 
 async fn within<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {

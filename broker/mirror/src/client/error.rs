@@ -1,5 +1,6 @@
 //! Why a request to a source failed.
 
+use tidemill_broker_core::api::MirrorProblemKind;
 use tidemill_kafka_wire::{ApiKey, Code, DecodeError};
 
 /// Except after `Unsupported`, the connection must not be used again. The text never contains a secret.
@@ -16,8 +17,14 @@ pub(crate) enum SourceError {
     Credentials(String),
     #[error("cannot log in to the source: {0}")]
     Login(String),
-    #[error("the source does not support {api:?} in versions {min} to {max}{}", version_advice(*.api))]
+    #[error("the source does not support {api:?} in versions {min} to {max}")]
     Unsupported { api: ApiKey, min: i16, max: i16 },
+    #[error(
+        "{}: it has {api:?} up to version {newest}, and a mirror needs {needed}, as in Kafka 2.1; copy an older Kafka, or Azure Event \
+         Hubs, with MirrorMaker",
+        MirrorProblemKind::TOO_OLD
+    )]
+    TooOld { api: ApiKey, newest: i16, needed: i16 },
     #[error("the source's {api:?} response has {bytes} bytes; the limit is {max}")]
     TooLarge { api: ApiKey, bytes: usize, max: usize },
     #[error("the source's {api:?} response is malformed: {why}")]
@@ -33,14 +40,6 @@ impl SourceError {
     pub(super) fn is_network(&self) -> bool {
         matches!(self, Self::Connect { .. } | Self::Broken { .. })
     }
-}
-
-/// Only queues need an API that Kafka 2.1 lacks.
-fn version_advice(api: ApiKey) -> &'static str {
-    if api == ApiKey::DescribeShareGroupOffsets {
-        return "";
-    }
-    ": a mirror needs the protocol of Kafka 2.1; copy an older source, or Azure Event Hubs, with MirrorMaker"
 }
 
 /// The name of an error code that a mirror is likely to get, or else its number.

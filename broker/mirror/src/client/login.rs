@@ -1,8 +1,8 @@
 //! Reads a source's certificates and secrets, and logs in with SASL.
 
-use std::{fs::File, io::Read, path::Path, time::Duration};
+use std::{collections::BTreeMap, path::Path, time::Duration};
 
-use tidemill_auth::{AuthError, scram_client};
+use tidemill_auth::{AuthError, login::read_secret, scram_client};
 use tidemill_broker_core::{SaslMechanism, SourceConfig, SourceSasl, SourceTls};
 use tidemill_kafka_wire::{
     ApiKey, Code,
@@ -15,72 +15,81 @@ use tidemill_runtime::{
     },
     work,
 };
-use tidemill_types::{text, user::ScramHash};
+use tidemill_types::user::ScramHash;
 
-use super::{Connection, SourceError, code_name};
+use super::{Connection, Source, SourceError, code_name};
 
-/// The largest file with a name, a password or a token.
-const MAX_SECRET_BYTES: u64 = 16 << 10;
 /// How much of the source's own explanation is shown.
 const MAX_QUOTED_CHARS: usize = 200;
 
-/// What the files of a [`SourceSasl`] contain.
+/// The current credentials of a [`SourceSasl`].
 pub(super) struct Secret {
     mechanism: SaslMechanism,
     user: String,
     /// The password or the token.
     text: String,
+    extensions: BTreeMap<String, String>,
+}
+
+/// Reads the source's files again, and renews its token if that is due.
+pub(super) async fn prepare(source: &Source) -> Result<(Dialer, Option<Secret>), SourceError> {
+    let config = source.config.clone();
+    let read = work::blocking(move || read_files(&config)).await;
+    let (dialer, mut secret) = read.map_err(|e| SourceError::Credentials(e.to_string()))??;
+    let request = match &source.config.sasl {
+        Some(SourceSasl { oauth: Some(oauth), .. }) => Some(oauth.token()),
+        Some(SourceSasl { aws: Some(aws), .. }) => Some(aws.token()),
+        _ => None,
+    };
+    if let Some((secret, request)) = secret.as_mut().zip(request) {
+        secret.text = source.tokens.get(request).await.map_err(SourceError::Credentials)?;
+    }
+    Ok((dialer, secret))
 }
 
 /// It blocks.
-pub(super) fn read_files(config: &SourceConfig) -> Result<(Dialer, Option<Secret>), SourceError> {
+fn read_files(config: &SourceConfig) -> Result<(Dialer, Option<Secret>), SourceError> {
     let dialer = config.tls.as_ref().map(dialer).transpose()?;
     let secret = config.sasl.as_ref().map(secret).transpose()?;
-    let is_exposed = |s: &Secret| matches!(s.mechanism, SaslMechanism::Plain | SaslMechanism::OauthBearer);
-    if dialer.is_none() && secret.as_ref().is_some_and(is_exposed) {
-        return Err(SourceError::Credentials("PLAIN and OAUTHBEARER need TLS".to_owned()));
+    let needs_tls = |sasl: &&SourceSasl| sasl.mechanism.sends_secret() && !sasl.allow_plaintext;
+    if let (None, Some(sasl)) = (&dialer, config.sasl.as_ref().filter(needs_tls)) {
+        return Err(SourceError::Credentials(format!("{} needs TLS", sasl.mechanism.name())));
     }
     Ok((dialer.unwrap_or_default(), secret))
 }
 
 fn dialer(tls: &SourceTls) -> Result<Dialer, SourceError> {
-    let [ca, certificate, key] =
-        [&tls.ca_file, &tls.certificate_file, &tls.key_file].map(|path| path.clone().map(Pem::File));
+    let [ca, pins, certificate, key] = [&tls.ca_file, &tls.pinned_file, &tls.certificate_file, &tls.key_file]
+        .map(|path| path.clone().map(Pem::File));
     let tls = ClientTls { ca, certificate: certificate.zip(key), server_name: tls.server_name.clone() };
-    Dialer::with_tls(&tls).map_err(|e| SourceError::Credentials(e.to_string()))
+    pins.map_or_else(|| Dialer::with_tls(&tls), |pins| Dialer::with_pinned_tls(&tls, &pins))
+        .map_err(|e| SourceError::Credentials(e.to_string()))
 }
 
 fn secret(sasl: &SourceSasl) -> Result<Secret, SourceError> {
     let user = sasl.username_file.as_deref().map(read_line).transpose()?.or_else(|| sasl.username.clone());
     let text = sasl.password_file.as_deref().or(sasl.token_file.as_deref()).map(read_line).transpose()?;
-    Ok(Secret { mechanism: sasl.mechanism, user: user.unwrap_or_default(), text: text.unwrap_or_default() })
+    Ok(Secret {
+        mechanism: sasl.mechanism,
+        user: user.unwrap_or_default(),
+        text: text.unwrap_or_default(),
+        extensions: sasl.extensions.clone(),
+    })
 }
 
-/// A file's only line, without the line break that editors add.
 fn read_line(path: &Path) -> Result<String, SourceError> {
-    let invalid = |why: String| SourceError::Credentials(format!("cannot read {path:?}: {why}"));
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(MAX_SECRET_BYTES + 1).read_to_end(&mut bytes))
-        .map_err(|e| invalid(e.to_string()))?;
-    if bytes.len() as u64 > MAX_SECRET_BYTES {
-        return Err(invalid(format!("expected at most {MAX_SECRET_BYTES} bytes")));
-    }
-    let content = text::decode(&bytes).map_err(|e| invalid(e.to_string()))?;
-    let line = content.trim_end_matches(['\r', '\n']);
-    if line.is_empty() || line.contains(char::is_control) {
-        return Err(invalid("expected one line of text".to_owned()));
-    }
-    Ok(line.to_owned())
+    read_secret(path).map_err(SourceError::Credentials)
 }
 
 /// Returns how long the source accepts the login, if that is limited.
 pub(super) async fn log_in(
     connection: &mut Connection,
+    source: &Source,
     secret: Secret,
 ) -> Result<Option<Duration>, SourceError> {
-    let Secret { mechanism, user, text } = secret;
-    let name = mechanism.name();
+    let Secret { mechanism, user, text, extensions } = secret;
+    let name =
+        if mechanism == SaslMechanism::AwsMskIam { SaslMechanism::OauthBearer } else { mechanism }.name();
     if connection.version(ApiKey::SaslHandshake, i16::MAX).is_err() {
         return Err(SourceError::Login("this listener does not offer SASL".to_owned()));
     }
@@ -93,17 +102,30 @@ pub(super) async fn log_in(
         SaslMechanism::ScramSha256 => scram(connection, ScramHash::Sha256, &user, &text).await?,
         SaslMechanism::ScramSha512 => scram(connection, ScramHash::Sha512, &user, &text).await?,
         SaslMechanism::Plain => step(connection, format!("\0{user}\0{text}").into_bytes()).await?,
-        SaslMechanism::OauthBearer => {
-            let last = step(connection, format!("n,,\x01auth=Bearer {text}\x01\x01").into_bytes()).await?;
-            // A challenge is a refusal, and the reason follows its acknowledgement (RFC 7628).
-            if !last.token.is_empty() {
-                step(connection, vec![1]).await?;
-                return Err(SourceError::Login("it rejected the token".to_owned()));
+        SaslMechanism::OauthBearer | SaslMechanism::AwsMskIam => {
+            let result = bearer(connection, &text, &extensions).await;
+            if matches!(result, Err(SourceError::Login(_))) {
+                source.tokens.reject(&text).await;
             }
-            last
+            result?
         }
     };
     Ok(u64::try_from(last.session_lifetime_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis))
+}
+
+async fn bearer(
+    connection: &mut Connection,
+    token: &str,
+    extensions: &BTreeMap<String, String>,
+) -> Result<SaslAuthenticateResponse, SourceError> {
+    let pairs: String = extensions.iter().flat_map(|(name, value)| [name, "=", value, "\x01"]).collect();
+    let last = step(connection, format!("n,,\x01auth=Bearer {token}\x01{pairs}\x01").into_bytes()).await?;
+    // A challenge is a refusal, and the reason follows its acknowledgement (RFC 7628).
+    if !last.token.is_empty() {
+        step(connection, vec![1]).await?;
+        return Err(SourceError::Login("it rejected the token".to_owned()));
+    }
+    Ok(last)
 }
 
 async fn scram(
@@ -130,7 +152,7 @@ async fn step(
     if response.error == Code::NONE {
         return Ok(response);
     }
-    let why = abridged(response.message.as_deref().unwrap_or("no reason was given"));
+    let why = abridged(response.message.as_deref().map_or("no reason was given", without_request_id));
     Err(SourceError::Login(format!("{why} ({})", code_name(response.error))))
 }
 
@@ -138,22 +160,8 @@ fn abridged(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(MAX_QUOTED_CHARS).collect()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_secret_is_one_line_and_an_error_does_not_quote_it() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("password");
-        let read = |content: &str| {
-            std::fs::write(&path, content).unwrap();
-            read_line(&path).map_err(|e| e.to_string())
-        };
-        assert_eq!(read(" s3cret \r\n"), Ok(" s3cret ".to_owned()));
-        for content in ["", "s3cret\nmore", "s3cret\x01", "s3cret".repeat(3_000).as_str()] {
-            let error = read(content).unwrap_err();
-            assert!(error.contains("password") && !error.contains("s3cret"), "{error}");
-        }
-    }
+/// MSK starts its messages with the ID of the request, which would change the mirror's status at every attempt.
+fn without_request_id(message: &str) -> &str {
+    let parts = message.strip_prefix('[').and_then(|rest| rest.split_once("]: "));
+    parts.filter(|(id, _)| uuid::Uuid::try_parse(id).is_ok()).map_or(message, |(_, rest)| rest)
 }

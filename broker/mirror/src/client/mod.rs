@@ -10,6 +10,7 @@ mod versions;
 
 use std::sync::Arc;
 
+use tidemill_auth::login::TokenCache;
 use tidemill_broker_core::{Memory, SourceConfig};
 
 pub(crate) use self::{
@@ -26,10 +27,14 @@ pub(crate) struct Source {
     /// The source's quotas and logs know the mirror by it.
     pub(crate) client_id: String,
     pub(crate) memory: Arc<Memory>,
+    tokens: TokenCache,
 }
 
 impl Source {
     pub(crate) fn new(config: SourceConfig, client_id: String, memory: Arc<Memory>) -> Self {
-        Self { config, client_id, memory }
+        if config.tls.is_none() && config.sasl.as_ref().is_some_and(|sasl| sasl.mechanism.sends_secret()) {
+            tracing::warn!(source = %config.name, "the password or token for a mirror's source is sent without TLS");
+        }
+        Self { config, client_id, memory, tokens: TokenCache::default() }
     }
 }

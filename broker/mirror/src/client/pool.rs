@@ -225,7 +225,7 @@ impl Pool {
 
     /// Sends one request to the broker that last returned metadata.
     pub(crate) async fn call_any<R: Request>(&self, request: &R) -> Result<R::Response, SourceError> {
-        let seed = self.state.lock().seed.take();
+        let seed = self.state.lock().seed.take().filter(|(connection, _)| !connection.is_expired());
         let Some((mut connection, since)) = seed else {
             let first = self.brokers().first().copied().unwrap_or(-1);
             return self.call(first, request).await;

@@ -32,6 +32,18 @@ const READS: [(ApiKey, i16); 16] = [
 pub(super) struct Versions(pub(super) Vec<ApiRange>);
 
 impl Versions {
+    /// Refuses a source from which no record can be copied.
+    pub(super) fn check_age(&self) -> Result<(), SourceError> {
+        for (api, needed) in READS {
+            if matches!(api, ApiKey::Metadata | ApiKey::Fetch | ApiKey::ListOffsets)
+                && let Some(range) = self.0.iter().find(|range| range.key == api as i16 && range.max < needed)
+            {
+                return Err(SourceError::TooOld { api, newest: range.max, needed });
+            }
+        }
+        Ok(())
+    }
+
     /// The newest version up to `at_most` that both sides have.
     pub(super) fn choose(&self, api: ApiKey, at_most: i16) -> Result<i16, SourceError> {
         let min = READS.iter().find(|(read, _)| *read == api).map_or(i16::MAX, |(_, min)| *min);
@@ -62,9 +74,10 @@ mod tests {
 
     #[test]
     fn the_error_for_an_old_source_names_what_is_needed() {
-        let old = Versions(vec![ApiRange { key: ApiKey::Metadata as i16, min: 0, max: 5 }]);
-        let is_too_old = |api| old.choose(api, i16::MAX).unwrap_err().to_string().contains("Kafka 2.1");
-        assert!(is_too_old(ApiKey::Metadata) && !is_too_old(ApiKey::DescribeShareGroupOffsets));
+        let check = |api: ApiKey, max| Versions(vec![ApiRange { key: api as i16, min: 0, max }]).check_age();
+        let error = check(ApiKey::Fetch, 6).unwrap_err().to_string();
+        assert!(error.contains("Fetch up to version 6, and a mirror needs 10"), "{error}");
+        assert!(check(ApiKey::Fetch, 10).is_ok() && check(ApiKey::DescribeAcls, 0).is_ok());
     }
 
     #[test]

@@ -55,7 +55,7 @@ fn mutual_tls(dir: &Path) -> (TlsAcceptor, SourceTls) {
         );
     (
         TlsAcceptor::from(Arc::new(config)),
-        SourceTls { ca_file, certificate_file, key_file, server_name: None },
+        SourceTls { ca_file, certificate_file, key_file, ..SourceTls::default() },
     )
 }
 
@@ -71,11 +71,10 @@ fn every_mechanism_logs_in_with_what_its_file_contains_now() {
     let sources = mechanisms.map(|mechanism| {
         let has_user = mechanism != OauthBearer;
         let sasl = SourceSasl {
-            mechanism,
             username: has_user.then(|| USER.to_owned()),
-            username_file: None,
             password_file: has_user.then(|| file.clone()),
             token_file: (!has_user).then(|| file.clone()),
+            ..SourceSasl::new(mechanism)
         };
         SourceConfig { tls: Some(tls.clone()), sasl: Some(sasl), ..source(mechanism.name(), kafka.address) }
     });

@@ -3,6 +3,8 @@
 mod promote;
 mod settings;
 pub(crate) mod show;
+pub mod source;
+mod source_login;
 
 use clap::Subcommand;
 use tidemill_cli_common::{
@@ -15,6 +17,7 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, ClientError, ErrorCode, Mirrors, Subcode, v1};
 
 pub(crate) use self::settings::pattern_problems;
+pub use self::source_login::SourceLoginArgs;
 use self::{promote::PromoteArgs, settings::Settings};
 use crate::confirm;
 

@@ -20,7 +20,10 @@ use quick_cache::sync::Cache;
 use tidemill_types::user::Identity;
 
 use self::{issuer::Issuer, keys::KeySet, source::Source, token::Token};
-use crate::{AuthError, credential};
+use crate::{
+    AuthError, credential,
+    http::{quoted, read_authorities},
+};
 
 /// How many verified tokens are remembered.
 const CACHED_TOKENS: usize = 10_000;
@@ -92,7 +95,7 @@ impl Verifier {
             return Err("the token audience must not be empty".to_owned());
         }
         if let Some(file) = &config.oidc_ca_file {
-            source::read_authorities(file)?;
+            read_authorities(file)?;
         }
         let issuer = |source| Arc::new(Issuer::new(source, cooldown));
         let oidc = config.oidc_issuers.iter().map(|name| {
@@ -155,14 +158,5 @@ impl Verifier {
     pub fn issuers_without_keys(&self) -> Vec<String> {
         let issuers = self.kubernetes.iter().chain(self.oidc.iter().map(|(_, issuer)| issuer));
         issuers.filter_map(|issuer| issuer.without_keys()).collect()
-    }
-}
-
-/// Text from outside as it may appear in a message: shortened, escaped and in quotes.
-fn quoted(text: &str) -> String {
-    const MAX_CHARS: usize = 100;
-    match text.char_indices().nth(MAX_CHARS) {
-        Some((end, _)) => format!("{:?}...", &text[..end]),
-        None => format!("{text:?}"),
     }
 }

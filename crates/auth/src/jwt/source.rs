@@ -1,26 +1,14 @@
 //! Fetches an issuer's discovery document and keys.
 
-use std::{
-    error::Error,
-    fs::File,
-    io::Read,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::path::PathBuf;
 
-use reqwest::{Certificate, Client, RequestBuilder, redirect::Policy};
-use rustls::{
-    RootCertStore,
-    pki_types::{CertificateDer, pem::PemObject},
-};
+use reqwest::RequestBuilder;
 use serde::{Deserialize, de::DeserializeOwned};
-use url::{Host, Url};
+use url::Url;
 
 use super::{KubernetesIssuer, keys::KeySet, quoted};
+use crate::http::{allowed_url, builder, download, explain, is_plain, read, read_authorities};
 
-const TIMEOUT: Duration = Duration::from_secs(5);
-/// The limit for a response or a file.
-const MAX_BYTES: usize = 1 << 20;
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 const KUBERNETES_KEYS_PATH: &str = "/openid/v1/jwks";
 
@@ -106,11 +94,8 @@ impl Source {
 
     /// Reads the token and the CA certificates from disk, because both are rotated.
     fn request(&self, url: Url) -> Result<RequestBuilder, String> {
-        let mut client = Client::builder().redirect(Policy::none()).timeout(TIMEOUT).user_agent("tidemill");
-        if matches!(self.kind, Kind::Kubernetes { .. })
-            || is_loopback(&url)
-            || url.domain() == Some("localhost")
-        {
+        let mut client = builder(&url);
+        if matches!(self.kind, Kind::Kubernetes { .. }) {
             client = client.no_proxy();
         }
         client = match &self.kind {
@@ -127,79 +112,4 @@ impl Source {
             Kind::Oidc { .. } => request,
         })
     }
-}
-
-async fn download(request: RequestBuilder) -> Result<Vec<u8>, String> {
-    let mut response = request.send().await.map_err(explain)?;
-    if !response.status().is_success() {
-        return Err(format!("the status is {}", response.status()));
-    }
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(explain)? {
-        if body.len() + chunk.len() > MAX_BYTES {
-            return Err(format!("the response is larger than {MAX_BYTES} bytes"));
-        }
-        body.extend_from_slice(&chunk);
-    }
-    Ok(body)
-}
-
-/// The error with its causes.
-fn explain(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let causes = std::iter::successors(error.source(), |&cause| cause.source());
-    causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
-}
-
-fn allowed_url(field: &str, text: &str) -> Result<Url, String> {
-    // Text with an @ may contain a password.
-    let shown = if text.contains('@') { String::new() } else { format!(" {}", quoted(text)) };
-    let invalid = |why: &str| format!("invalid {field}{shown}: {why}");
-    let url = Url::parse(text).map_err(|error| invalid(&format!("expected an https URL ({error})")))?;
-    if !url.username().is_empty() || url.password().is_some() {
-        return Err(invalid("it must not contain a user name or a password"));
-    }
-    if url.scheme() == "https" || (is_plain(&url) && is_loopback(&url)) {
-        Ok(url)
-    } else {
-        Err(invalid("it must use https, or http with a loopback IP address"))
-    }
-}
-
-fn is_plain(url: &Url) -> bool {
-    url.scheme() == "http"
-}
-
-fn is_loopback(url: &Url) -> bool {
-    match url.host() {
-        Some(Host::Ipv4(address)) => address.is_loopback(),
-        Some(Host::Ipv6(address)) => address.is_loopback(),
-        Some(Host::Domain(_)) | None => false,
-    }
-}
-
-/// The CA certificates in a PEM file.
-pub(super) fn read_authorities(path: &Path) -> Result<Vec<Certificate>, String> {
-    let invalid = |why: String| format!("invalid CA file {}: {why}", path.display());
-    let mut certificates = Vec::new();
-    for der in CertificateDer::pem_slice_iter(&read(path)?) {
-        let der = der.map_err(|_| invalid("it is not valid PEM".to_owned()))?;
-        certificates.push(Certificate::from_der(&der).map_err(|error| invalid(explain(error)))?);
-        RootCertStore::empty().add(der).map_err(|error| invalid(error.to_string()))?;
-    }
-    if certificates.is_empty() {
-        return Err(invalid("it contains no PEM certificate".to_owned()));
-    }
-    Ok(certificates)
-}
-
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    if bytes.len() > MAX_BYTES {
-        return Err(format!("{} is larger than {MAX_BYTES} bytes", path.display()));
-    }
-    Ok(bytes)
 }
