@@ -106,6 +106,8 @@ pub(crate) enum Change {
     },
     /// Only in a record for [`CONSUMERS`](crate::CONSUMERS).
     Consumers(RosterChange),
+    /// The queue of a mirror's source has settled these unread offsets, so they are no messages here. Needs feature level 16.
+    Settled(Runs),
 }
 
 impl Change {
@@ -244,6 +246,8 @@ pub(crate) enum Part {
     Sizes(Vec<(u64, u32)>),
     /// The messages that a length limit has dropped, unless there are none. Needs feature level 13.
     Overflowed(u64),
+    /// The unread offsets that the queue of a mirror's source has settled. Needs feature level 16.
+    Settled(Runs),
 }
 
 /// A record cannot be encoded or decoded.
@@ -309,8 +313,13 @@ impl Event {
             Change::Opened(header) | Change::Snapshot(Part::Begin(header)) => {
                 64 + header.current_move.as_ref().map_or(0, |m| 10 * m.offsets.len())
             }
-            Change::Snapshot(
-                Part::Live(runs) | Part::Priority(_, runs) | Part::Marked(_, runs) | Part::Group(_, runs),
+            Change::Settled(runs)
+            | Change::Snapshot(
+                Part::Settled(runs)
+                | Part::Live(runs)
+                | Part::Priority(_, runs)
+                | Part::Marked(_, runs)
+                | Part::Group(_, runs),
             ) => 20 * runs.len(),
             Change::Snapshot(Part::Delayed(timers) | Part::Expiring(timers)) => 20 * timers.len(),
             Change::Snapshot(Part::Ages(ages)) => 30 * ages.len(),

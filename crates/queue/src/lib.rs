@@ -42,8 +42,8 @@ pub use options::{
     MAX_PRIORITY, OptionError, Options, keys, visible_settings,
 };
 pub use partition::{
-    Admission, Copied, CopyTarget, Footprint, INSPECTION_LEVEL, Length, Listed, MessageState, Moving,
-    Overflow, PartitionQueue, SkipReason, Unread,
+    Admission, Copied, CopyTarget, Footprint, INSPECTION_LEVEL, Length, Listed, MAX_SETTLED_RUNS,
+    MessageState, Moving, Overflow, PartitionQueue, SETTLED_LEVEL, SkipReason, Unread,
 };
 pub use runs::Runs;
 pub use state::QueueActivity;

@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use crate::FormatError;
+
 /// Ascending offsets. Each pair is the distance from the end of the previous run, or from 0, and a length.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Runs(Vec<(u64, u64)>);
@@ -22,6 +24,40 @@ impl Runs {
             end = offset + 1;
         }
         Self(runs)
+    }
+
+    /// From ranges in order of their starts. Those that touch or overlap are merged.
+    pub fn from_ranges(ranges: impl IntoIterator<Item = Range<u64>>) -> Self {
+        let (mut runs, mut end) = (Vec::<(u64, u64)>::new(), 0);
+        for range in ranges.into_iter().filter(|range| !range.is_empty()) {
+            match runs.last_mut() {
+                Some((_, len)) if range.start <= end => *len += range.end.saturating_sub(end),
+                _ => runs.push((range.start - end, range.end - range.start)),
+            }
+            end = end.max(range.end);
+        }
+        Self(runs)
+    }
+
+    /// The offsets within `bounds`.
+    #[must_use]
+    pub fn within(&self, bounds: Range<u64>) -> Self {
+        Self::from_ranges(self.ranges().map(|run| run.start.max(bounds.start)..run.end.min(bounds.end)))
+    }
+
+    /// The number of runs and each pair, as unsigned varints.
+    ///
+    /// # Errors
+    /// None in practice.
+    pub fn encode(&self) -> Result<Vec<u8>, FormatError> {
+        Ok(postcard::to_extend(self, Vec::new())?)
+    }
+
+    /// The inverse of [`Self::encode`]. `None` if the bytes are malformed, or have more than `max_runs` runs.
+    #[must_use]
+    pub fn decode(bytes: &[u8], max_runs: usize) -> Option<Self> {
+        let (count, _) = postcard::take_from_bytes::<usize>(bytes).ok()?;
+        (count <= max_runs).then(|| postcard::from_bytes(bytes).ok()).flatten()
     }
 
     /// All of `ascending`, in parts of at most `max_runs` runs.

@@ -160,4 +160,6 @@ pub struct SourceOffset {
     pub offset: Offset,
     /// The consumer's metadata.
     pub metadata: String,
+    /// The later offsets that a queue has settled. Only a Tidemill source reports them.
+    pub settled: super::Runs,
 }

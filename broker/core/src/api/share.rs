@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 pub use tidemill_queue::{Action as ShareAction, SettleError as ShareSettleError};
+pub use tidemill_queue::{MAX_SETTLED_RUNS, Runs};
 use tidemill_types::{Offset, PartitionId, Settings, StartAt, TopicName};
 
 use super::queue::QueueTopic;
@@ -90,6 +91,17 @@ pub struct AcquiredBatch {
 
 /// What a member does with the records of one partition, by ascending ranges of offsets that do not overlap.
 pub type ShareSettlements = (PartitionId, Vec<(RangeInclusive<u64>, ShareAction)>);
+
+/// The offsets after a queue's first message in one partition that it will not deliver.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SettledOffsets {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The offsets.
+    pub runs: Runs,
+    /// False if there are more than were asked for.
+    pub is_complete: bool,
+}
 
 /// A share group's progress in one partition.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

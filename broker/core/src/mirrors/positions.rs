@@ -144,7 +144,7 @@ impl Mirrors {
                 self.check_queues(&latest, &queues, &mut found);
             }
             Box::pin(self.copy_groups(ctx, term, groups, &mut found)).await;
-            Box::pin(self.copy_queues(ctx, &queues, &mut found)).await;
+            Box::pin(self.copy_queues(ctx, &source, &queues, &mut found)).await;
 
             let source_ends: BTreeMap<_, _> = source.ends.iter().map(|(name, ends)| (name, ends)).collect();
             let review = GroupReview {
@@ -282,11 +282,27 @@ impl Mirrors {
         }
     }
 
-    async fn copy_queues(&self, ctx: &RequestContext, queues: &Positions, found: &mut Findings) {
+    async fn copy_queues(
+        &self,
+        ctx: &RequestContext,
+        source: &SourcePositions,
+        queues: &Positions,
+        found: &mut Findings,
+    ) {
+        let mut settled = BTreeMap::new();
+        for group in &source.groups {
+            for offset in group.offsets.iter().filter(|offset| !offset.settled.is_empty()) {
+                let Some(topic) = self.metadata.topic_id_of(offset.topic.as_str()) else { continue };
+                settled
+                    .insert((&group.name, PartitionId { topic, index: offset.partition }), &offset.settled);
+            }
+        }
         for chunk in queues.chunks(CONCURRENCY) {
             let mut calls = Vec::new();
             for (queue, offsets) in chunk {
-                let starts = offsets.iter().map(|(id, start)| (*id, Offset(start.offset))).collect();
+                let mut runs = |id| settled.remove(&(queue, id)).cloned().unwrap_or_default();
+                let starts =
+                    offsets.iter().map(|(id, start)| (*id, Offset(start.offset), runs(*id))).collect();
                 calls.push(self.queues.copy_starts(ctx, queue, starts));
             }
             let results = join_all(calls).await;

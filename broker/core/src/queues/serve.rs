@@ -1,13 +1,15 @@
 //! Passes each request about queues to the part that runs it on this broker.
 
+use tidemill_queue::Runs;
+
 use super::{
     abandoned::discard_if_abandoned,
     calls::requests::{
-        Account, AcquireShare, Admit, Append, Browse, CatchUp, CloseMove, CopyStarts, CountRefused,
-        DeleteChosen, DeleteTemporary, Describe, Forget, GroupUsage, Inspect, LocalHandler, Measure, Needed,
-        OpenShare, OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put, QueueHandlers, ReadShare,
-        Receive, Redrive, RedriveChosen, ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord,
-        UpdateLink, WriteMove,
+        Account, AcquireShare, Admit, Append, Browse, CatchUp, CloseMove, CopyProgress, CopyStarts,
+        CountRefused, DeleteChosen, DeleteTemporary, Describe, Forget, GroupUsage, Inspect, LocalHandler,
+        Measure, Needed, OpenShare, OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put, QueueHandlers,
+        ReadSettled, ReadShare, Receive, Redrive, RedriveChosen, ReleaseShare, ResetShare, Settle,
+        SettleShare, StoreRecord, UpdateLink, WriteMove,
     },
     coordinator::maintain::PurgeScope,
     parts::Queues,
@@ -145,7 +147,18 @@ handle_requests! {
 
     CopyStarts => |CopyStarts(starts)| {
         let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().store_starts(ctx, &activity, starts).await
+        let progress = starts.into_iter().map(|(id, start)| (id, start, Runs::default())).collect();
+        queues.coordinator().store_progress(ctx, &activity, progress).await
+    }
+
+    CopyProgress => |CopyProgress(progress)| {
+        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
+        queues.coordinator().store_progress(ctx, &activity, progress).await
+    }
+
+    ReadSettled => |ReadSettled(max_runs)| {
+        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
+        activity.settled(ctx, max_runs).await
     }
 
     CountRefused => |CountRefused(count)| { queues.coordinator().count_refused(ctx, &queue, count).await }

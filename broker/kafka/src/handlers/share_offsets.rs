@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use tidemill_broker_core::api::ShareOffset;
-use tidemill_kafka_wire::{Code, Uuid, messages::*};
-use tidemill_types::{Offset, user::Permission};
+use tidemill_kafka_wire::{Code, MIRROR_CLIENT_PREFIX, Uuid, messages::*};
+use tidemill_types::{Offset, PartitionId, user::Permission};
 
 use super::share_groups::{group, refusal};
 use crate::{
@@ -12,6 +13,9 @@ use crate::{
     codes::{self, Refusal},
     names,
 };
+
+/// The most runs of settled offsets in one response to a mirror. Each takes a few bytes.
+const MAX_RESPONSE_RUNS: usize = 1_000_000;
 
 /// The id of a topic, or 0 if there is none that the caller may see.
 fn topic_uuid(call: &Call, name: &str) -> Uuid {
@@ -28,9 +32,10 @@ pub(crate) async fn describe(
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
     let (mut seen, mut groups) = (BTreeSet::new(), Vec::new());
+    let mut room = MAX_RESPONSE_RUNS;
     for ShareOffsetsQuery { group, topics } in request.groups {
         if seen.insert(group.clone()) {
-            groups.push(match describe_one(&call, &group, topics).await {
+            groups.push(match describe_one(&call, &group, topics, &mut room).await {
                 Ok(topics) => ShareOffsetsOfGroup { group, topics, ..Default::default() },
                 Err(Refusal(error, why)) => {
                     ShareOffsetsOfGroup { group, topics: Vec::new(), error, message: Some(why) }
@@ -41,11 +46,31 @@ pub(crate) async fn describe(
     DescribeShareGroupOffsetsResponse { throttle_ms: 0, groups }
 }
 
+/// For a mirror, each partition's settled offsets, and whether it has more than `room` allows.
+async fn settled(
+    call: &Call,
+    id: &str,
+    room: &mut usize,
+) -> Result<BTreeMap<PartitionId, (Bytes, bool)>, Refusal> {
+    let mut all = BTreeMap::new();
+    if !call.header.client_id.starts_with(MIRROR_CLIENT_PREFIX) {
+        return Ok(all);
+    }
+    let found = call.broker.queues().share_groups().settled_offsets(&call.ctx, &group(id)?, *room).await;
+    for settled in found.map_err(|e| refusal(&e))? {
+        *room = room.saturating_sub(settled.runs.len());
+        let bytes = settled.runs.encode().map_err(|e| Refusal(Code::UNKNOWN_SERVER_ERROR, e.to_string()))?;
+        all.insert(settled.partition, (bytes.into(), !settled.is_complete));
+    }
+    Ok(all)
+}
+
 /// The offsets in `wanted`, or all of them. A partition that the group has not opened has the offset -1.
 async fn describe_one(
     call: &Call,
     id: &str,
     wanted: Option<Vec<TopicPartitions>>,
+    room: &mut usize,
 ) -> Result<Vec<ShareOffsetsOfTopic>, Refusal> {
     let offsets = call
         .broker
@@ -54,6 +79,7 @@ async fn describe_one(
         .share_offsets(&call.ctx, &group(id)?)
         .await
         .map_err(|e| refusal(&e))?;
+    let mut settled = settled(call, id, room).await?;
     let named = |o: ShareOffset| {
         Some((
             (
@@ -73,8 +99,13 @@ async fn describe_one(
         let partition = |index| {
             let found = offsets.get(&(name.clone(), index));
             let (start_offset, lag) = (found.map_or(-1, |o| o.start.0), found.and_then(|o| o.lag));
+            // A partition that the request repeats must not multiply the response.
+            let (settled, has_more_settled) =
+                found.and_then(|o| settled.remove(&o.partition)).unwrap_or_default();
             ShareOffsetOfPartition {
                 index,
+                settled,
+                has_more_settled,
                 start_offset,
                 error,
                 lag: lag.map_or(-1, u64::cast_signed),

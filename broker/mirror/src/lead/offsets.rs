@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_broker_core::api::SourceOffset;
+use tidemill_broker_core::api::{MAX_SETTLED_RUNS, Runs, SourceOffset};
 use tidemill_kafka_wire::{ApiKey, Code, messages::*};
 use tidemill_types::{Offset, TopicName};
 
@@ -13,6 +13,8 @@ use crate::client::{Pool, SourceError, code_name};
 const MANY_GROUPS: i16 = 8;
 /// The most memory that the offsets from one source broker may take.
 const MAX_BYTES: usize = 64 << 20;
+/// The memory of one run of settled offsets.
+const RUN_BYTES: usize = 16;
 
 /// Which offsets are read.
 pub(super) struct Wanted<'a> {
@@ -96,7 +98,7 @@ impl Collector<'_> {
             for topic in group.iter().flat_map(|group| &group.topics) {
                 for p in &topic.partitions {
                     error = self
-                        .add(id, (&topic.name, p.index), (p.offset, &p.metadata), p.error)
+                        .add(id, (&topic.name, p.index), (p.offset, &p.metadata, Runs::default()), p.error)
                         .unwrap_or(error);
                 }
             }
@@ -109,11 +111,29 @@ impl Collector<'_> {
         for id in ids {
             let group = groups.iter().find(|group| group.group == *id);
             let mut error = group.map_or(Code::UNKNOWN_SERVER_ERROR, |group| group.error);
+            // Settled offsets must leave room for the starts of the other queues.
+            let mut room = MAX_SETTLED_RUNS.min((MAX_BYTES / 2).saturating_sub(self.bytes) / RUN_BYTES);
+            let mut is_partial = false;
             for topic in group.iter().flat_map(|group| &group.topics) {
+                let is_wanted = self.wanted.topics.contains_key(topic.name.as_str());
                 for p in &topic.partitions {
-                    error =
-                        self.add(id, (&topic.name, p.index), (p.start_offset, ""), p.error).unwrap_or(error);
+                    let mut settled = Runs::default();
+                    if is_wanted && !p.settled.is_empty() {
+                        let decoded = Runs::decode(&p.settled, room);
+                        is_partial |= decoded.is_none() || p.has_more_settled;
+                        settled = decoded.unwrap_or_default();
+                        room -= settled.len();
+                    }
+                    error = self
+                        .add(id, (&topic.name, p.index), (p.start_offset, "", settled), p.error)
+                        .unwrap_or(error);
                 }
+            }
+            if let Some(queue) = self.found.groups.get(id).filter(|_| is_partial && self.wanted.is_final) {
+                self.found.errors.push(format!(
+"the messages of queue {} are too scattered to copy all its acknowledgements; let its consumers reduce the backlog, or promote by force",
+queue.name
+));
             }
             self.note(id, error);
         }
@@ -124,7 +144,7 @@ impl Collector<'_> {
         &mut self,
         id: &str,
         (topic, index): (&str, i32),
-        (offset, metadata): (i64, &str),
+        (offset, metadata, settled): (i64, &str, Runs),
         error: Code,
     ) -> Option<Code> {
         if offset >= 0 && !self.wanted.topics.contains_key(topic) {
@@ -139,12 +159,14 @@ impl Collector<'_> {
         }
         let (group, partition) = (self.found.groups.get_mut(id)?, u32::try_from(index).ok()?);
         if offset >= 0 {
-            self.bytes += size_of::<SourceOffset>() + topic.as_str().len() + metadata.len();
+            self.bytes +=
+                size_of::<SourceOffset>() + topic.as_str().len() + metadata.len() + RUN_BYTES * settled.len();
             group.offsets.push(SourceOffset {
                 topic,
                 partition,
                 offset: Offset(offset),
                 metadata: metadata.to_owned(),
+                settled,
             });
         }
         None
@@ -180,6 +202,41 @@ mod tests {
     use super::*;
 
     #[test]
+    fn settled_offsets_that_are_incomplete_or_malformed_hold_up_only_a_promotion() {
+        let (name, ids) = (TopicName::new("t").unwrap(), ["q".to_owned()]);
+        for (settled, has_more_settled, is_final, expected) in [
+            (&[1_u8, 6, 2][..], false, true, (1, 0)),
+            (&[1, 6, 2], true, true, (1, 1)),
+            (&[1, 6, 2], true, false, (1, 0)),
+            (&[2, 6, 2], false, true, (0, 1)),
+        ] {
+            let wanted = Wanted { topics: BTreeMap::from([("t", &name)]), is_final };
+            let queue = SourceGroup {
+                name: GroupName::new("q").unwrap(),
+                is_queue: true,
+                has_members: false,
+                offsets: Vec::new(),
+            };
+            let mut found = Found { groups: BTreeMap::from([("q".to_owned(), queue)]), ..Found::default() };
+            let partition = ShareOffsetOfPartition {
+                start_offset: 5,
+                settled: settled.into(),
+                has_more_settled,
+                ..Default::default()
+            };
+            let topics = vec![ShareOffsetsOfTopic {
+                name: "t".to_owned(),
+                partitions: vec![partition],
+                ..Default::default()
+            }];
+            let groups = vec![ShareOffsetsOfGroup { group: "q".to_owned(), topics, ..Default::default() }];
+            Collector { wanted: &wanted, found: &mut found, bytes: 0 }
+                .add_starts(&ids, DescribeShareGroupOffsetsResponse { throttle_ms: 0, groups });
+            assert_eq!((found.groups["q"].offsets[0].settled.len(), found.errors.len()), expected);
+        }
+    }
+
+    #[test]
     fn an_offset_that_cannot_be_read_is_an_error_only_in_a_mirrored_topic() {
         let (name, ids) = (TopicName::new("t").unwrap(), ["g".to_owned()]);
         let wanted = Wanted { topics: BTreeMap::from([("t", &name)]), is_final: true };
@@ -213,6 +270,7 @@ mod tests {
                 topic: name.clone(),
                 partition: 0,
                 offset: Offset(5),
+                settled: Runs::default(),
                 metadata: "m".to_owned(),
             };
             assert_eq!(found.groups["g"].offsets, [copied]);

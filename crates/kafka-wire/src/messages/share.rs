@@ -1,5 +1,7 @@
 //! Share groups (KIP-932).
 
+use bytes::Bytes;
+
 use super::{AssignmentById, NamedAssignment, PartitionsById, TopicPartitions};
 use crate::{Code, Nullable, Records, Uuid, declare::messages};
 
@@ -115,6 +117,11 @@ messages! {
         error: Code,
         message: Option<String>,
     }
+    // Tidemill's own fields, which only a mirror gets.
+    [tagged
+        10_000 settled: Bytes = Bytes::new(),
+        10_001 has_more_settled: bool = bool::default()
+    ]
 
     AlterShareGroupOffsetsRequest { group: String, topics: Vec<ShareStartsOfTopic> }
     ShareStartsOfTopic { name: String, partitions: Vec<ShareStart> }

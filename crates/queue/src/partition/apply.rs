@@ -63,6 +63,7 @@ impl PartitionQueue {
                 self.count(*cause, removed);
             }
             Change::Expired { before, dead_letter } => self.expire_before(*before, *dead_letter),
+            Change::Settled(runs) => self.settled_ahead.add(runs),
             Change::Sized(sizes) => self.backlog.sizes.add(sizes),
             Change::Cleared { before } => self.remove_waiting(*before, Cause::Purged),
             Change::Truncated { before, purged } => self.remove_before(*before, *purged),
@@ -80,6 +81,7 @@ impl PartitionQueue {
                 }
             }
         }
+        self.settled_ahead.forget_before(self.header.cursor);
     }
 
     fn add(&mut self, runs: &[Indexed], time_ms: i64, to: u64) {

@@ -40,6 +40,7 @@ impl PartitionQueue {
         let is_recent = now.wall_ms.saturating_sub(time_ms) <= INSTANT_MS;
         let mut runs: Vec<Indexed> = Vec::new();
         let new = &messages[messages.partition_point(|m| m.offset < self.header.cursor)..];
+        let new = &*self.settled_ahead.unsettled(new);
         for m in new {
             let delay_ms = m.delay_ms.unwrap_or(options.delay_ms);
             let due_ms = time_ms.saturating_add_unsigned(delay_ms);
@@ -82,8 +83,8 @@ impl PartitionQueue {
 
     /// Continues after offsets whose records are lost or malformed, and counts each as a dropped message.
     pub fn skip_unreadable(&mut self, offsets: Range<u64>, now: Now) {
-        let count = offsets.end.saturating_sub(offsets.start.max(self.header.cursor));
-        if count > 0 {
+        let count = self.unread_before(offsets.end).saturating_sub(self.unread_before(offsets.start));
+        if offsets.end > offsets.start.max(self.header.cursor) {
             self.record(Change::Skipped { to: offsets.end, cause: Cause::Unreadable, count }, now);
         }
     }
@@ -91,18 +92,18 @@ impl PartitionQueue {
     /// Removes all messages before `before`, leased or not, and returns their number. Records that were not read yet count
     /// as messages. Those of the current move are left to [`Self::purge_moving`].
     pub fn purge(&mut self, before: u64, now: Now) -> u64 {
-        let (had, unread) = (self.backlog.live.len(), before.saturating_sub(self.header.cursor));
+        let (had, unread) = (self.backlog.live.len(), self.unread_before(before));
         self.truncate(before, true, now);
         had - self.backlog.live.len() + unread
     }
 
     /// As [`Self::purge`], but it spares the messages that are leased or wait to be moved. Needs feature level 13.
     pub fn purge_waiting(&mut self, before: u64, now: Now) -> u64 {
-        let (had, unread) = (self.backlog.live.len(), before.saturating_sub(self.header.cursor));
+        let (had, unread) = (self.backlog.live.len(), self.unread_before(before));
         if self.backlog.live.range_cardinality(..before) > self.backlog.held.range_cardinality(..before) {
             self.record(Change::Cleared { before }, now);
         }
-        if unread > 0 {
+        if before > self.header.cursor {
             self.record(Change::Skipped { to: before, cause: Cause::Purged, count: unread }, now);
         }
         had - self.backlog.live.len() + unread
@@ -128,7 +129,7 @@ impl PartitionQueue {
             return;
         }
         let cause = if purged { Cause::Purged } else { Cause::Deleted };
-        let count = if self.backlog.rules.count_unread { before - cursor } else { 0 };
+        let count = if self.backlog.rules.count_unread { self.unread_before(before) } else { 0 };
         self.record(Change::Skipped { to: before, cause, count }, now);
         if !purged && !self.stores_tally {
             // No event of feature level 10 holds the count. A snapshot does, and it is small because no message waits.

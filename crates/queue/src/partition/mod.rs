@@ -11,6 +11,7 @@ mod index;
 mod inspect;
 mod length;
 mod memory;
+mod mirrored;
 mod moves;
 mod refusals;
 mod settle;
@@ -24,14 +25,15 @@ use std::{
 
 use roaring::RoaringTreemap;
 
-use self::refusals::MoveAttempts;
 pub use self::{
     abandon::Moving,
     inspect::{INSPECTION_LEVEL, Listed, MessageState, SkipReason},
     length::{Length, Overflow},
     memory::{Admission, Footprint, Unread},
+    mirrored::{MAX_SETTLED_RUNS, SETTLED_LEVEL},
     refusals::{Copied, CopyTarget},
 };
+use self::{mirrored::SettledAhead, refusals::MoveAttempts};
 use crate::{
     Counts, Now, Reason, Rules, Runs, Tally,
     backlog::Backlog,
@@ -54,6 +56,7 @@ pub struct PartitionQueue {
     /// The messages with a time to live of 0 that were read and not yet offered to consumers. It is not stored.
     instant: RoaringTreemap,
     backlog: Backlog,
+    settled_ahead: SettledAhead,
     deliveries: BTreeMap<u64, Delivery>,
     /// The length of all errors in `deliveries`.
     error_bytes: u64,
@@ -91,6 +94,7 @@ impl PartitionQueue {
             overflowed: 0,
             arrived_from: None,
             instant: RoaringTreemap::new(),
+            settled_ahead: SettledAhead::default(),
             deliveries: BTreeMap::new(),
             error_bytes: 0,
             limits: Footprint::UNLIMITED,
@@ -145,6 +149,7 @@ impl PartitionQueue {
         // Revisions start again. An unfinished move is made again, because its target may be far ahead of its sequence number.
         self.header.revision = 0;
         self.header.current_move = None;
+        self.settled_ahead.forget_from(end);
         if self.header.cursor <= end {
             // Consumers are not restored. The caller stores a snapshot instead of these events.
             self.release_orphans(|_| true, Now::default());

@@ -73,6 +73,7 @@ impl PartitionQueue {
             .chain(chunks(ages, MAX_ITEMS).map(Part::Ages))
             .chain(chunks(backlog.sizes.iter(), MAX_ITEMS).map(Part::Sizes))
             .chain(groups)
+            .chain(self.settled_ahead.parts().map(Part::Settled))
             .chain(chunks(deliveries, MAX_DELIVERIES).map(Part::Deliveries))
             .chain([Part::End]);
         Box::new(parts.map(|part| Event(Change::Snapshot(part))))
@@ -86,6 +87,7 @@ impl PartitionQueue {
             Part::Identity(queue_id) => self.queue_id = queue_id,
             Part::Tally(tally) => (self.tally, self.stores_tally) = (tally, true),
             Part::Overflowed(count) => self.overflowed = count,
+            Part::Settled(runs) => self.settled_ahead.add(&runs),
             Part::Sizes(sizes) => backlog.sizes.add(&sizes),
             Part::Live(runs) => insert(&mut backlog.live, &runs),
             Part::Priority(priority, runs) => insert(backlog.priorities.entry(priority).or_default(), &runs),
@@ -139,6 +141,7 @@ impl PartitionQueue {
         let groups = backlog.groups.as_ref().map_or(0, |groups| 16 * groups.iter().len() as u64 + 3 * live);
         let timers = backlog.delayed.len() + backlog.expiring.len().min(live) + 2 * backlog.ages.len() as u64;
         let deliveries = 48 * self.deliveries.len() as u64 + self.error_bytes;
+        let runs = runs + self.settled_ahead.len() as u64;
         128 + 2 * runs + groups + 10 * timers + 7 * backlog.sizes.len() + deliveries
     }
 }

@@ -13,6 +13,7 @@ mod known_bugs;
 mod length;
 mod links;
 mod memory;
+mod mirrored;
 mod refusals;
 mod replay;
 mod restore;

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidemill_queue::{
-    Action, Admission, DELIVERY_LEVEL, INSPECTION_LEVEL, Poll, Runs, SettleError, Update, Updated,
+    Action, Admission, DELIVERY_LEVEL, INSPECTION_LEVEL, Poll, Runs, SETTLED_LEVEL, SettleError, Update,
+    Updated,
 };
 use tidemill_types::{
     GroupName, PartitionId, QUEUE_ID_LEVEL, SessionId, TopicId, meta::QUEUE_CHANGES_LEVEL,
@@ -18,7 +19,7 @@ use super::{
 use crate::{
     api::{
         AcquireRequest, AcquiredBatch, DeleteConditions, MessagePage, QueueAccounts, QueueStats, Received,
-        Record, ShareHolder, ShareOffset, ShareSettlements,
+        Record, SettledOffsets, ShareHolder, ShareOffset, ShareSettlements,
     },
     peers::Service,
     produce::{Measured, MoveTerms},
@@ -169,6 +170,14 @@ declare_requests! {
     /// sender accepts that.
     CountRefused(messages: u64) -> ()
     where tag = [23], response_tag = [0], target = Queue(queue), level = 0, repeatable = false
+
+    /// Asks which offsets the queue has settled after its first message in each partition, up to this many runs in all.
+    ReadSettled(max_runs: usize) -> Vec<SettledOffsets>
+    where tag = [24], response_tag = [19], target = Queue(queue), level = SETTLED_LEVEL, repeatable = true
+
+    /// [`CopyStarts`], with the later offsets that the source's queue has settled.
+    CopyProgress(progress: Vec<(PartitionId, u64, Runs)>) -> ()
+    where tag = [25], response_tag = [0], target = Queue(queue), level = SETTLED_LEVEL, repeatable = true
 }
 
 declare_requests! {

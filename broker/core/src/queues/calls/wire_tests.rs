@@ -114,6 +114,9 @@ fn requests_to_manage_a_queue_keep_their_bytes() {
     assert_eq!(operation(redrive), [20, 1, 8, 5, 21, 1, 1, b'd']);
     assert_eq!(operation(DeleteChosen(parsed(&[1, 8, 5, 21]))), [21, 1, 8, 5, 21]);
     assert_eq!(operation(CopyStarts(vec![(PARTITION, 21)])), [22, 1, 8, 5, 21]);
+    assert_eq!(operation(ReadSettled(7)), [24, 7]);
+    let settled = tidemill_queue::Runs::from_ranges([22..24, 25..26]);
+    assert_eq!(operation(CopyProgress(vec![(PARTITION, 21, settled)])), [25, 1, 8, 5, 21, 2, 22, 2, 1, 1]);
     assert_eq!(operation(CountRefused(7)), [23, 7]);
 }
 
@@ -162,6 +165,8 @@ fn short_responses_keep_their_bytes() {
     response::<Forget>(&[1, 0]);
     response::<StoreRecord>(&[1, 0]);
     response::<CopyStarts>(&[1, 0]);
+    response::<CopyProgress>(&[1, 0]);
+    response::<ReadSettled>(&[1, 19, 1, 8, 5, 1, 22, 2, 1]);
     assert_eq!(response::<Settle>(&[1, 2, 2, 0, 1, 1]), [Ok(()), Err(SettleError::Gone)]);
     assert_eq!(response::<Purge>(&[1, 4, 9]), 9);
     assert_eq!(response::<PurgeWaiting>(&[1, 4, 9]), 9);

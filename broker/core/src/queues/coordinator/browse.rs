@@ -35,6 +35,8 @@ struct Part {
     listed: Vec<Listed>,
     /// The offsets after those messages that the queue has not read.
     unread: Range<u64>,
+    /// The parts of them that a mirror's source has settled.
+    settled: Vec<Range<u64>>,
 }
 
 /// The parts of a page, and the first indexed message after them. `ends` is in order. `None` if a partition is not open.
@@ -54,11 +56,16 @@ fn select(
         let mut listed = partition.list(from, room + 1);
         if let Some(offset) = listed.get(room).map(|next| next.offset) {
             listed.truncate(room);
-            parts.push(Part { id, listed, unread: 0..0 });
+            parts.push(Part { id, listed, unread: 0..0, settled: Vec::new() });
             return Some((parts, Some(Position { partition: id, offset })));
         }
         room -= listed.len();
-        parts.push(Part { id, listed, unread: from.max(partition.cursor())..end });
+        let mut unread = from.max(partition.cursor())..end;
+        let settled = partition.settled_unread(unread.clone());
+        if let Some(first) = settled.first().filter(|first| first.start == unread.start) {
+            unread.start = first.end;
+        }
+        parts.push(Part { id, listed, unread, settled });
     }
     Some((parts, None))
 }
@@ -106,6 +113,7 @@ impl PageBuilder<'_> {
         ctx: &RequestContext,
         (topic, id): (&Topic, PartitionId),
         unread: Range<u64>,
+        settled: &[Range<u64>],
     ) -> Result<Option<u64>, RequestError> {
         let (coordinator, queue, from) = (self.coordinator, self.queue, unread.start);
         if self.is_complete() {
@@ -124,7 +132,9 @@ impl PageBuilder<'_> {
         for (offset, record) in read.chunks.iter().flat_map(|chunk| chunk.records_from(from)) {
             let listed =
                 Listed { offset, state: MessageState::Unread, deliveries: 0, first_ms: 0, error: None };
-            if headers::message(&record, offset, recipient, &queue.options).is_some()
+            let run = settled.get(settled.partition_point(|run| run.end <= offset));
+            if run.is_none_or(|run| offset < run.start)
+                && headers::message(&record, offset, recipient, &queue.options).is_some()
                 && !self.add((topic, id), listed, record)
             {
                 return Ok(Some(offset));
@@ -169,7 +179,7 @@ impl Coordinator {
             messages: Vec::new(),
             bytes: 0,
         };
-        for Part { id, listed, unread } in parts {
+        for Part { id, listed, unread, settled } in parts {
             let Some(topic) = queue.topic(id.topic) else { continue };
             for message in listed {
                 let position = Position { partition: id, offset: message.offset };
@@ -184,7 +194,7 @@ impl Coordinator {
             if unread.is_empty() {
                 continue;
             }
-            if let Some(offset) = page.add_unread(ctx, (topic, id), unread).await? {
+            if let Some(offset) = page.add_unread(ctx, (topic, id), unread, &settled).await? {
                 return Ok(page.finish(Some(Position { partition: id, offset })));
             }
         }

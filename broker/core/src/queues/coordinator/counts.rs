@@ -30,7 +30,7 @@ pub(in crate::queues) fn accounts(
     let QueueAccounts { mut stats, mut tally, blocked, mut overflowed } = QueueAccounts::default();
     for (id, end) in ends {
         let partition = queue.and_then(|queue| queue.partitions.get(&id));
-        stats.unread += end.saturating_sub(partition.map_or(0, |p| p.cursor()));
+        stats.unread += partition.map_or(end, |p| p.unread_before(end));
     }
     for counts in queue.iter().flat_map(|queue| queue.partitions.values()).map(|p| p.counts()) {
         stats.available += counts.available;

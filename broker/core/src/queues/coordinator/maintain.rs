@@ -30,11 +30,7 @@ pub(in crate::queues) enum PurgeScope {
 /// The messages in any state, and the unread records before `end`.
 pub(super) fn messages_before(partition: &PartitionQueue, end: u64) -> u64 {
     let counts = partition.counts();
-    counts.available
-        + counts.in_flight
-        + counts.delayed
-        + counts.moving
-        + end.saturating_sub(partition.cursor())
+    counts.available + counts.in_flight + counts.delayed + counts.moving + partition.unread_before(end)
 }
 
 impl Activity {

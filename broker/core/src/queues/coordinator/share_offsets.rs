@@ -47,7 +47,7 @@ impl Coordinator {
                 let partition = store.partition(name, id)?;
                 let (counts, cursor) = (partition.counts(), partition.cursor());
                 let waiting = counts.available + counts.in_flight + counts.delayed + counts.moving;
-                let lag = end.map(|end| waiting + end.saturating_sub(cursor));
+                let lag = end.map(|end| waiting + partition.unread_before(end));
                 Some(ShareOffset { partition: id, start: signed(partition.first().unwrap_or(cursor)), lag })
             };
             ends.into_iter().filter_map(progress).collect()

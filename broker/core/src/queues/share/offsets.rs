@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
+use tidemill_queue::SETTLED_LEVEL;
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
 
 use super::ShareGroups;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::ShareOffset,
+    api::{SettledOffsets, ShareOffset},
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
     queues::{
-        calls::requests::{ReadShare, ResetShare},
+        calls::requests::{ReadSettled, ReadShare, ResetShare},
         records::unsigned,
     },
 };
@@ -36,6 +37,30 @@ impl ShareGroups {
             let mut offsets = self.calls.call_queue(ctx, group, ReadShare).await?;
             offsets.retain(|o| self.metadata.shows_topic(ctx, o.partition.topic));
             Ok(offsets)
+        })
+    }
+
+    /// What a queue or a share group has settled after its start offsets, in at most `max_runs` runs. There is nothing below
+    /// feature level 16.
+    ///
+    /// # Errors
+    /// As [`Self::share_offsets`].
+    pub fn settled_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+        max_runs: usize,
+    ) -> BoxFuture<'a, Result<Vec<SettledOffsets>, RequestError>> {
+        Box::pin(async move {
+            self.admit_share(ctx, Permission::Describe, group).await?;
+            if self.catalog.stored_definition(group).is_err()
+                || self.metadata.feature_level(ctx).await? < SETTLED_LEVEL
+            {
+                return Ok(Vec::new());
+            }
+            let mut all = self.calls.call_queue(ctx, group, ReadSettled(max_runs)).await?;
+            all.retain(|settled| self.metadata.shows_topic(ctx, settled.partition.topic));
+            Ok(all)
         })
     }
 

@@ -41,8 +41,13 @@ fn source_topic(name: &str, partitions: u32, more: &[(&str, &str)]) -> SourceTop
 
 /// A group or a queue at this offset of partition 0 of the topic `q`.
 fn position(name: &str, is_queue: bool, offset: i64) -> SourceGroup {
-    let offset =
-        SourceOffset { topic: topic_name("q"), partition: 0, offset: Offset(offset), metadata: "m".into() };
+    let offset = SourceOffset {
+        topic: topic_name("q"),
+        partition: 0,
+        offset: Offset(offset),
+        metadata: "m".into(),
+        settled: tidemill_broker_core::api::Runs::default(),
+    };
     SourceGroup { name: GroupName::new(name).unwrap(), is_queue, has_members: false, offsets: vec![offset] }
 }
 
