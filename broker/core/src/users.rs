@@ -208,6 +208,14 @@ impl Users {
         after: Option<UserName>,
     ) -> Result<UserPage, RequestError> {
         authorize(ctx, Permission::Describe, Resource::User("*"))?;
+        self.read_user_page(ctx, after).await
+    }
+
+    async fn read_user_page(
+        &self,
+        ctx: &RequestContext,
+        after: Option<UserName>,
+    ) -> Result<UserPage, RequestError> {
         let (action, query) = ("list the users", ControlQuery::Users { after, unless_version: None });
         match self.metadata.control_query(ctx, action, query).await? {
             (ControlAnswer::Users(page), _) => Ok(page),
@@ -216,7 +224,16 @@ impl Users {
     }
 
     fn admit_user_change(&self, ctx: &RequestContext, name: &UserName) -> Result<(), RequestError> {
-        authorize(ctx, Permission::Alter, Resource::User(name.as_str()))?;
+        self.admit_user_edit(ctx, Permission::Alter, name)
+    }
+
+    fn admit_user_edit(
+        &self,
+        ctx: &RequestContext,
+        permission: Permission,
+        name: &UserName,
+    ) -> Result<(), RequestError> {
+        authorize(ctx, permission, Resource::User(name.as_str()))?;
         if self.access.built_in_user().is_some_and(|user| user.name == *name) {
             let why = format!("user \"{name}\" is built in: the broker's auth-admin-token-file defines it");
             return Err(RequestError::new(ErrorCode::UserClaimed, why));
@@ -236,7 +253,9 @@ impl Users {
             let after = change(before.as_ref())?;
             after.check()?;
             if after.needed_level() > USERS_LEVEL {
-                let what = if after.needed_level() == tidemill_types::exchange::EXCHANGES_LEVEL {
+                let what = if after.needed_level() == tidemill_types::user::DENIALS_LEVEL {
+                    "denials, the user *, certificate subjects, and configure, inspect and replicate on cluster:self"
+                } else if after.needed_level() == tidemill_types::exchange::EXCHANGES_LEVEL {
                     "grants on exchanges"
                 } else {
                     "SCRAM passwords, grants on cluster:self and the permissions create, delete, alter, \
@@ -339,7 +358,7 @@ mod tests {
                 .await
                 .unwrap_err()
                 .code(),
-            users.edit_grants(ctx, &spec.name, &Vec::<Grant>::clear).await.unwrap_err().code(),
+            users.edit_grants(ctx, &spec.name, None, &Vec::<Grant>::clear).await.unwrap_err().code(),
             users.delete_user(ctx, &spec.name, None).await.unwrap_err().code(),
         ]
     }

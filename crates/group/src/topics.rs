@@ -133,7 +133,8 @@ impl Topics {
     }
 }
 
-/// Limits `pattern` to the topics in `scope`. Each entry is a name, or a prefix that ends in `*`.
+/// Limits `pattern` to the topics in `scope`. Each entry is a name, or a prefix that ends in `*`. From feature level 16, an
+/// entry that starts with `!` excludes its topics.
 ///
 /// The scope follows a NUL, so a version that does not know it matches no topic.
 ///
@@ -159,7 +160,10 @@ pub fn unscoped_pattern(pattern: &str) -> &str {
 fn is_in_scope(pattern: &str, topic: &str) -> bool {
     let covers =
         |entry: &str| entry.strip_suffix('*').map_or(entry == topic, |prefix| topic.starts_with(prefix));
-    pattern.rsplit_once('\0').is_none_or(|(_, scope)| scope.split(' ').any(covers))
+    let excludes = |entry: &str| entry.strip_prefix('!').is_some_and(covers);
+    pattern
+        .rsplit_once('\0')
+        .is_none_or(|(_, scope)| scope.split(' ').any(covers) && !scope.split(' ').any(excludes))
 }
 
 /// Compiled patterns of one pass.
@@ -215,6 +219,7 @@ mod tests {
         assert_eq!(ids("orders"), [1]);
         assert_eq!(ids("orders.*"), [1, 2]);
         assert_eq!(ids(".*"), [1, 2]);
+        assert_eq!([ids(".*\0* !orders"), ids(".*\0!orders-* o*")], [[2], [1]]);
         for counted in [r"\w{6}", r"\w{1,249}", r"\pL{6}"] {
             assert_eq!(ids(counted), [1], "{counted}");
         }

@@ -77,11 +77,11 @@ impl Account {
 
     pub(super) fn update(&self, new: UserRecord) {
         let old = self.record();
-        let keeps_access = old.version == new.version
+        let keeps_access = *old == new
             || (old.signing_key == new.signing_key
                 && new.credential.includes(&old.credential)
                 && old.identities.iter().all(|identity| new.identities.contains(identity))
-                && old.grants.iter().all(|grant| new.grants.iter().any(|wider| wider.covers(grant))));
+                && new.keeps_grants_of(&old));
         if old.signing_key == new.signing_key {
             self.record.write().0 = Arc::new(new);
         } else {
@@ -103,6 +103,8 @@ pub(super) enum Key<'a> {
     Name(&'a str),
     TokenDigest(&'a [u8; 32]),
     Identity(&'a Identity),
+    /// The first of these that a user has.
+    FirstIdentity(&'a [Identity]),
 }
 
 /// A user as it was at one moment. A later revocation also ends the principal that is made from it.
@@ -196,6 +198,7 @@ impl Accounts {
             Key::Name(name) => table.by_name.get(name),
             Key::TokenDigest(digest) => table.by_digest.get(digest),
             Key::Identity(identity) => table.by_identity.get(identity),
+            Key::FirstIdentity(all) => all.iter().find_map(|identity| table.by_identity.get(identity)),
         }?;
         let revoked = account.revoked.lock().clone();
         Some(Found { record: account.record(), account: account.clone(), revoked })
@@ -247,6 +250,13 @@ impl Accounts {
     }
 
     pub(super) fn replace(&self, version: Option<u64>, mut users: Vec<UserRecord>) {
+        // The built-in administrator inherits nothing, so no denial can lock it out.
+        if let Some(at) = users.iter().position(|user| user.name.is_everyone()) {
+            let everyone = users.swap_remove(at);
+            for user in &mut users {
+                user.inherit(&everyone);
+            }
+        }
         if let Some(built_in) = &self.built_in {
             users.retain(|user| user.name != built_in.name);
             users.push(built_in.clone());
@@ -293,7 +303,12 @@ mod tests {
     #[tokio::test]
     async fn only_a_loss_of_access_ends_an_authentication() {
         let recreated = UserRecord { signing_key: Secret([2; 32]), ..user(2, "read:topic:a") };
+        let with_everyone = |grant| {
+            vec![user(1, "read:topic:a"), UserRecord { name: UserName::new("*").unwrap(), ..user(2, grant) }]
+        };
         for (next, ends) in [
+            (with_everyone("read:topic:b"), false),
+            (with_everyone("deny:read:topic:*"), true),
             (vec![user(2, "read,write:topic:a*")], false),
             (vec![user(2, "write:topic:a")], true),
             (vec![recreated], true),

@@ -233,7 +233,18 @@ impl Access {
                 return Err(unauthenticated("this listener requires a token or a client certificate"));
             }
             (Credentials::None, Some(certificate)) => {
-                (Identity::Certificate { common_name: certificate.common_name.clone() }, certificate.expires)
+                let identities = [
+                    Identity::CertificateSubject { subject: certificate.subject.clone() },
+                    Identity::Certificate { common_name: certificate.common_name.clone() },
+                ];
+                let found = self.accounts.find(Key::FirstIdentity(&identities)).await?.ok_or_else(|| {
+                    let [subject, name] = &identities;
+                    RequestError::new(
+                        ErrorCode::PermissionDenied,
+                        format!("no user has the identity {name} or {subject}"),
+                    )
+                })?;
+                return Ok(found.principal(Method::Certificate, Some(certificate.expires)));
             }
             // A JWT has three parts, and a generated token has one.
             (Credentials::Bearer(token), _) if token.contains('.') => {

@@ -4,7 +4,7 @@ use tidemill_routing::{is_in_root_namespace, namespace_prefix};
 pub(crate) use tidemill_types::user::Permission;
 use tidemill_types::{
     ErrorCode,
-    user::{Grant, ResourceKind, UserRecord},
+    user::{Grant, NamePattern, ResourceKind, UserRecord},
 };
 
 use super::{RequestContext, principal::Kind};
@@ -40,6 +40,12 @@ impl<'a> Resource<'a> {
     pub(super) fn is_granted(self, user: &UserRecord, permission: Permission) -> bool {
         let (permission, kind, name) = self.needed(permission);
         user.allows(permission, kind, name)
+    }
+
+    /// The denial that refuses `permission` on this resource.
+    pub(super) fn denial(self, user: &UserRecord, permission: Permission) -> Option<&Grant> {
+        let (permission, kind, name) = self.needed(permission);
+        user.grants.iter().find(|grant| grant.denies(permission, kind, name))
     }
 
     /// The grant that `permission` on this resource needs.
@@ -108,18 +114,17 @@ fn decide(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) 
         Kind::System | Kind::Trusted(_) => Ok(()),
         Kind::User(caller) => {
             caller.check_valid()?;
-            let ((kind, _), user) = (resource.in_grants(), caller.account.record());
-            if resource.is_granted(&user, permission) || resource.is_generated_queue() {
+            let user = caller.account.record();
+            if resource.is_granted(&user, permission) {
                 return Ok(());
             }
-            let (kind, permission) = match resource {
-                // Only a grant on the cluster matches these ids.
-                Resource::Transaction(id) if id.starts_with(PUBLISH_TRANSACTIONS) => {
-                    let describes = permission.basic() == Permission::Describe;
-                    (ResourceKind::Cluster, if describes { Permission::Describe } else { Permission::Manage })
-                }
-                _ => (kind, permission),
-            };
+            if let Some(denial) = resource.denial(&user, permission) {
+                return denied(format!("user {} is denied by {denial}", quoted(user.name.as_str())));
+            }
+            if resource.is_generated_queue() {
+                return Ok(());
+            }
+            let (permission, kind, _) = resource.needed(permission);
             let target = if kind == ResourceKind::Cluster { Resource::Cluster } else { resource }.label();
             denied(format!(
                 "user {} lacks the grant {}:{target}",
@@ -157,6 +162,7 @@ pub(crate) fn may_describe(ctx: &RequestContext, resource: Resource<'_>) -> bool
     let (_, name) = resource.in_grants();
     let (group, topic) = (Resource::Group(name), Resource::Topic(name));
     [
+        (Permission::Describe, resource),
         (Permission::Read, group),
         (Permission::Manage, group),
         (Permission::Read, topic),
@@ -166,28 +172,37 @@ pub(crate) fn may_describe(ctx: &RequestContext, resource: Resource<'_>) -> bool
     .all(|(permission, resource)| permits(ctx, permission, resource))
 }
 
-/// As [`authorize`], but `manage` on the resource is enough too.
+/// As [`authorize`], but `manage` on the resource is enough too, unless `permission` is denied.
 pub(crate) fn authorize_or_manage(
     ctx: &RequestContext,
     permission: Permission,
     resource: Resource<'_>,
 ) -> Result<(), RequestError> {
-    if permits(ctx, Permission::Manage, resource) {
+    if permits(ctx, Permission::Manage, resource) && !ctx.is_denied(permission, resource) {
         require_caller(ctx)
     } else {
         authorize(ctx, permission, resource)
     }
 }
 
-/// Checks that the principal may write to at least one topic.
+/// Checks that the principal may write to at least one topic, or has `write` on the cluster.
 pub(crate) fn authorize_producer(ctx: &RequestContext) -> Result<(), RequestError> {
     require_caller(ctx)?;
     let Kind::User(caller) = &ctx.principal.0 else { return Ok(()) };
     let user = caller.account.record();
-    if user
+    // No denial names a NUL, so only one on the whole prefix applies.
+    let is_writable = |pattern: &NamePattern| match pattern {
+        NamePattern::Exact(name) => user.allows(Permission::Write, ResourceKind::Topic, name),
+        NamePattern::Prefix(prefix) => {
+            user.allows(Permission::Write, ResourceKind::Topic, &format!("{prefix}\0"))
+        }
+    };
+    let mut writes = user
         .grants
         .iter()
-        .any(|grant| grant.allows(Permission::Write, ResourceKind::Topic, grant.pattern.text()))
+        .filter(|grant| grant.allows(Permission::Write, ResourceKind::Topic, grant.pattern.text()));
+    if Resource::Cluster.is_granted(&user, Permission::Write)
+        || writes.any(|grant| is_writable(&grant.pattern))
     {
         return Ok(());
     }
@@ -209,6 +224,27 @@ pub(crate) fn deny(
 }
 
 impl RequestContext {
+    /// Whether a denial refuses `permission` on the resource. Check it wherever another permission can stand in for that one.
+    pub(crate) fn is_denied(&self, permission: Permission, resource: Resource<'_>) -> bool {
+        matches!(&self.principal.0, Kind::User(caller) if resource.denial(&caller.account.record(), permission).is_some())
+    }
+
+    /// Fails as [`authorize`] does, but only for a denial.
+    pub(crate) fn require_not_denied(
+        &self,
+        permission: Permission,
+        resource: Resource<'_>,
+    ) -> Result<(), RequestError> {
+        if self.is_denied(permission, resource) { authorize(self, permission, resource) } else { Ok(()) }
+    }
+
+    /// Whether the caller may do everything to every resource of a kind, so that their names need no check.
+    pub(crate) fn is_unrestricted(&self, kind: ResourceKind) -> bool {
+        let restricts = |grant: &Grant| grant.is_denial() && grant.kind == kind;
+        permits(self, Permission::Manage, Resource::Cluster)
+            && !matches!(&self.principal.0, Kind::User(caller) if caller.account.record().grants.iter().any(restricts))
+    }
+
     /// Whether the request has a principal, even one that has expired since. Lookups of names and ids check only this, so that
     /// an expiry cannot make a topic look deleted.
     pub(crate) fn is_authenticated(&self) -> bool {
@@ -313,6 +349,35 @@ mod tests {
             assert_eq!(may_describe(&ctx, Resource::Group(&name)), is_listed, "{grant}");
         }
         assert_eq!(Resource::Group(&name).label(), "group:amq.gen-@7.***");
+    }
+
+    #[tokio::test]
+    async fn nothing_stands_in_for_a_denied_permission() {
+        let principal = granted(&["manage:cluster", "deny:write:queue:a*"]).await;
+        let ctx = RequestContext { principal, ..RequestContext::system(Deadline::NONE) };
+        for name in ["a", "*", &format!("amq.gen-@7.x{:032x}", 1)] {
+            let error = authorize_or_manage(&ctx, Permission::Write, Resource::Topic(name)).unwrap_err();
+            assert_eq!(error.to_string(), "user \"app\" is denied by deny:write:topic:a*");
+            assert!(!ctx.meets(&[crate::access::Need::write_or_manage(Resource::Topic(name))]));
+        }
+        assert!(!ctx.is_unrestricted(ResourceKind::Topic) && ctx.is_unrestricted(ResourceKind::Transaction));
+    }
+
+    #[tokio::test]
+    async fn a_producer_needs_one_topic_that_is_not_denied() {
+        for (grants, is_allowed) in [
+            (["write:topic:a*", "deny:write:topic:a"], true),
+            (["write:topic:ab*", "deny:write:topic:a*"], false),
+            (["write:topic:a", "deny:all:topic:a"], false),
+            (["write:cluster:self", "deny:all:topic:*"], true),
+        ] {
+            let ctx = RequestContext {
+                principal: granted(&grants).await,
+                ..RequestContext::system(Deadline::NONE)
+            };
+            assert_eq!(authorize_producer(&ctx).is_ok(), is_allowed, "{grants:?}");
+            assert!(!permits(&ctx, Permission::Write, Resource::Transaction(PUBLISH_TRANSACTIONS)));
+        }
     }
 
     #[test]

@@ -33,8 +33,17 @@ impl<'a> Need<'a> {
 
     fn is_met(self, user: &UserRecord) -> bool {
         let Self(permissions, resource) = self;
-        permissions.iter().any(|permission| resource.is_granted(user, *permission))
-            || resource.is_generated_queue()
+        let is_denied = |permission: &Permission| resource.denial(user, *permission).is_some();
+        let is_held = |permission: &Permission| {
+            resource.is_granted(user, *permission)
+                || (resource.is_generated_queue() && !is_denied(permission))
+        };
+        // Managing a resource does not stand in for a use of it that is denied.
+        permissions.iter().any(is_held)
+            && !permissions
+                .iter()
+                .filter(|permission| permission.basic() != Permission::Manage)
+                .any(is_denied)
     }
 
     fn grant(self) -> String {

@@ -37,13 +37,13 @@ impl Admin {
             topics.extend(
                 listed
                     .filter(|t| may_describe(ctx, Resource::Topic(t.name.as_str())))
-                    .map(|t| self.topic_info(t, &table)),
+                    .map(|t| self.topic_info(ctx, t, &table)),
             );
         }
         for name in names {
             let visible = TopicName::new(&name).ok().filter(|_| may_describe(ctx, Resource::Topic(&name)));
             match visible.and_then(|n| table.topic_by_name(&n)) {
-                Some(t) => topics.push(self.topic_info(t, &table)),
+                Some(t) => topics.push(self.topic_info(ctx, t, &table)),
                 None => unknown.push(name),
             }
         }
@@ -51,10 +51,21 @@ impl Admin {
         Ok(ClusterMetadata { cluster: self.node.cluster_id(), brokers, topics, unknown })
     }
 
-    pub(super) fn topic_info(&self, topic: &TopicRecord, table: &MetaTable) -> TopicInfo {
+    pub(super) fn topic_info(
+        &self,
+        ctx: &RequestContext,
+        topic: &TopicRecord,
+        table: &MetaTable,
+    ) -> TopicInfo {
+        let hides_config =
+            ctx.is_denied(crate::access::Permission::Inspect, Resource::Topic(topic.name.as_str()));
         TopicInfo {
             topic: topic.clone(),
-            config: topic_config::effective(&topic.config, self.node.config()),
+            config: if hides_config {
+                Default::default()
+            } else {
+                topic_config::effective(&topic.config, self.node.config())
+            },
             partitions: table.partitions_of(topic.id).map(|p| partition_info(p, table)).collect(),
             deleted: table.is_tombstone(topic.id),
         }

@@ -232,6 +232,6 @@ impl Admin {
         let table = self.metadata.mirror().table();
         let newest =
             table.topic(topic.id).filter(|t| t.version >= topic.version).map_or(topic, AsRef::as_ref);
-        self.topic_info(newest, &table)
+        self.topic_info(ctx, newest, &table)
     }
 }

@@ -53,7 +53,13 @@ impl Control {
                 .iter()
                 .filter(|(t, _)| !t.name.is_internal() && may_describe(ctx, Resource::Topic(t.name.as_str())))
                 .filter(|(_, c)| !q.claimed_only || c.as_ref().is_some_and(|c| c.claim.is_some()))
-                .map(|(t, c)| self.topic_state(t, c.as_ref(), Some(&table)))
+                .map(|(t, c)| {
+                    let mut state = self.topic_state(t, c.as_ref(), Some(&table));
+                    if ctx.is_denied(crate::access::Permission::Inspect, Resource::Topic(t.name.as_str())) {
+                        state.config.clear();
+                    }
+                    state
+                })
                 .collect();
             Ok(TopicPage {
                 topics,

@@ -12,7 +12,7 @@ use tidemill_types::{
 
 use super::{Groups, find::group_error};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize, may_describe, permits},
+    access::{Permission, RequestContext, Resource, authorize, may_describe},
     error::RequestError,
 };
 
@@ -28,19 +28,25 @@ pub(super) fn authorize_subscription(
         authorize(ctx, Permission::Read, Resource::Topic(topic.as_str()))?;
     }
     if let Some(pattern) = pattern.filter(|p| !p.is_empty() && p.as_str() != NO_TOPICS)
-        && !permits(ctx, Permission::Manage, Resource::Cluster)
+        && !ctx.is_unrestricted(ResourceKind::Topic)
     {
-        // A grant with a space matches no topic, but would be read as two entries of the scope.
-        let reads = |g: &&Grant| {
-            g.kind == ResourceKind::Topic
-                && g.permission.includes(Permission::Read)
-                && !g.pattern.text().contains(' ')
-        };
-        let scope: Vec<_> =
-            ctx.principal.profile().grants.iter().filter(reads).map(|g| g.pattern.to_string()).collect();
+        let scope: Vec<_> = ctx.principal.profile().grants.iter().filter_map(scope_entry).collect();
         *pattern = scoped_pattern(pattern, &scope).map_err(|e| group_error(group, &e))?;
     }
     Ok(())
+}
+
+/// What a grant or a denial adds to the scope of a pattern.
+fn scope_entry(grant: &Grant) -> Option<String> {
+    // Such a name matches no topic, but would be read as two entries or as an exclusion.
+    let name = Some(grant.pattern.text()).filter(|name| !name.contains([' ', '!']))?;
+    if [Permission::Read, Permission::Describe]
+        .into_iter()
+        .any(|wanted| grant.denies(wanted, ResourceKind::Topic, name))
+    {
+        return Some(format!("!{}", grant.pattern));
+    }
+    grant.allows(Permission::Read, ResourceKind::Topic, name).then(|| grant.pattern.to_string())
 }
 
 /// [`authorize_subscription`] for a heartbeat, which may change the subscription.

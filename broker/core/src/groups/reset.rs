@@ -39,6 +39,7 @@ impl Groups {
     ) -> BoxFuture<'a, Result<ResetResult, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, permission(ctx, &r), Resource::Group(r.group.as_str())).await?;
+            ctx.require_not_denied(Permission::Read, Resource::Group(r.group.as_str()))?;
             for topic in &r.topics {
                 authorize(ctx, Permission::Read, Resource::Topic(topic))?;
             }

@@ -18,12 +18,14 @@ impl Metadata {
         partitions: impl Iterator<Item = PartitionId>,
     ) -> Result<(), RequestError> {
         require_caller(ctx)?;
-        if permits(ctx, Permission::Manage, Resource::Cluster) {
+        if ctx.is_unrestricted(ResourceKind::Topic) {
             return Ok(());
         }
+        let is_known = |name: &String| {
+            may_describe(ctx, Resource::Topic(name)) || permits(ctx, Permission::Read, Resource::Topic(name))
+        };
         for id in partitions.map(|p| p.topic).collect::<BTreeSet<_>>() {
-            let Some(name) = self.topic_name_of(id).filter(|name| may_describe(ctx, Resource::Topic(name)))
-            else {
+            let Some(name) = self.topic_name_of(id).filter(is_known) else {
                 return Err(deny(
                     ctx,
                     Permission::Read,

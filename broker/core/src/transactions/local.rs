@@ -57,7 +57,7 @@ impl<'a> Local<'a> {
 
     /// A batch names only its producer id, so the grant on its transactional id is checked here.
     pub(super) async fn authorize_producer_id(&self, producer_id: i64) -> Result<(), RequestError> {
-        if permits(self.ctx, Permission::Manage, Resource::Cluster) {
+        if self.ctx.is_unrestricted(ResourceKind::Transaction) {
             return Ok(());
         }
         let id = self.run(Err(producer_id), |_, id, _, _| Ok(id.clone())).await?;

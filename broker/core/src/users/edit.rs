@@ -9,13 +9,13 @@ use futures::future::BoxFuture;
 use tidemill_auth::credential;
 use tidemill_types::{
     ErrorCode,
-    user::{Grant, Quotas, ScramHash, ScramKeys, Secret, UserCredentials, UserName, UserRecord},
+    user::{Grant, Identity, Quotas, ScramHash, ScramKeys, Secret, UserCredentials, UserName, UserRecord},
 };
 
 use super::{Users, check_owner, sorted, unknown_user};
 use crate::{
-    access::RequestContext,
-    api::{SaltedPassword, UserPasswords},
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{SaltedPassword, UserInfo, UserPasswords, UserSpec},
     error::RequestError,
 };
 
@@ -37,7 +37,16 @@ fn scram_keys(hash: ScramHash, password: &SaltedPassword) -> Result<ScramKeys, R
 }
 
 impl Users {
+    /// The context for the next step of an admitted request, with the grants that its user has now. The request's own changes
+    /// can end its authentication, and must not leave it half applied.
+    #[must_use]
+    pub fn continued(&self, ctx: &RequestContext) -> RequestContext {
+        let renewed = self.access.renew(ctx, self.access.owner_for(ctx).as_deref());
+        RequestContext { principal: renewed.unwrap_or_else(|| ctx.principal.clone()), ..ctx.clone() }
+    }
+
     /// Changes the grants of a user atomically, and returns those before the change. `edit` may run more than once.
+    /// A user that this creates gets `identity`.
     ///
     /// # Errors
     /// `USER_CLAIMED`, `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`.
@@ -45,6 +54,7 @@ impl Users {
         &'a self,
         ctx: &'a RequestContext,
         name: &'a UserName,
+        identity: Option<&'a Identity>,
         edit: &'a (dyn Fn(&mut Vec<Grant>) + Sync),
     ) -> BoxFuture<'a, Result<Vec<Grant>, RequestError>> {
         Box::pin(async move {
@@ -53,11 +63,15 @@ impl Users {
                 user.grants = sorted(std::mem::take(&mut user.grants));
                 Ok(())
             };
-            Ok(self.edit_user(ctx, name, &edit).await?.map(|user| user.grants).unwrap_or_default())
+            Ok(self
+                .edit_user(ctx, Permission::Alter, name, identity, &edit)
+                .await?
+                .map(|user| user.grants)
+                .unwrap_or_default())
         })
     }
 
-    /// Changes the quotas of a user atomically. `edit` may run more than once.
+    /// Changes the quotas of a user atomically, as [`Self::edit_grants`] does.
     ///
     /// # Errors
     /// `USER_CLAIMED`.
@@ -65,6 +79,7 @@ impl Users {
         &'a self,
         ctx: &'a RequestContext,
         name: &'a UserName,
+        identity: Option<&'a Identity>,
         edit: &'a (dyn Fn(&mut Quotas) + Sync),
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
@@ -72,7 +87,7 @@ impl Users {
                 edit(&mut user.quotas);
                 Ok(())
             };
-            self.edit_user(ctx, name, &edit).await.map(drop)
+            self.edit_user(ctx, Permission::Configure, name, identity, &edit).await.map(drop)
         })
     }
 
@@ -98,7 +113,35 @@ impl Users {
                 }
                 Ok(())
             };
-            self.edit_user(ctx, name, &edit).await.map(drop)
+            self.edit_user(ctx, Permission::Alter, name, None, &edit).await.map(drop)
+        })
+    }
+
+    /// All stored users in order of name, for a request that needs `permission` on the cluster. Only `Describe` and `Alter`
+    /// show their grants.
+    ///
+    /// # Errors
+    /// The quorum is unreachable.
+    pub fn list_users_for<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        permission: Permission,
+    ) -> BoxFuture<'a, Result<Vec<UserSpec>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, permission, Resource::User("*"))?;
+            let mut all = Vec::<UserSpec>::new();
+            loop {
+                let page = self.read_user_page(ctx, all.last().map(|user| user.name.clone())).await?;
+                for mut user in page.users {
+                    if !matches!(permission, Permission::Describe | Permission::Alter) {
+                        user.grants.clear();
+                    }
+                    all.push(UserInfo::from(user).spec);
+                }
+                if !page.more {
+                    return Ok(all);
+                }
+            }
         })
     }
 
@@ -134,14 +177,16 @@ impl Users {
     async fn edit_user(
         &self,
         ctx: &RequestContext,
+        permission: Permission,
         name: &UserName,
+        identity: Option<&Identity>,
         edit: &(dyn Fn(&mut UserRecord) -> Result<(), RequestError> + Sync),
     ) -> Result<Option<UserRecord>, RequestError> {
-        self.admit_user_change(ctx, name)?;
+        self.admit_user_edit(ctx, permission, name)?;
         let empty = UserRecord {
             name: name.clone(),
             version: 0,
-            identities: Vec::new(),
+            identities: identity.cloned().into_iter().collect(),
             grants: Vec::new(),
             quotas: Quotas::default(),
             credential: UserCredentials::None,

@@ -3,12 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_broker_core::AuthMode;
-use tidemill_kafka_wire::{Code, messages::*};
+use tidemill_kafka_wire::{
+    Code,
+    acl::{self, AclUser, Principal},
+    messages::*,
+};
 use tidemill_types::user::{Grant, Permission, ResourceKind, UserName};
 
-use super::users::{refusal, users};
+use super::users::{Directory, refusal, users};
 use crate::{
-    acl,
+    acl::matches,
     call::Call,
     codes::{self, Refusal},
 };
@@ -23,9 +27,10 @@ fn admit(call: &Call, permission: Permission) -> Result<(), Refusal> {
     call.check(permission, ResourceKind::Cluster, "")
 }
 
-fn entry(user: &UserName, operation: i8) -> Acl {
-    let principal = format!("{}{user}", acl::USER);
-    Acl { principal, host: acl::WILDCARD.to_owned(), operation, permission: acl::ALLOW }
+/// An ACL as it is shown to `filter`. A user with several principals has the one that the filter asks for.
+fn entry(filter: &DescribeAclsRequest, principals: &[String], grant: &Grant, operation: i8) -> Acl {
+    let principal = filter.principal.as_ref().or(principals.first()).cloned().unwrap_or_default();
+    Acl { principal, host: acl::WILDCARD.to_owned(), operation, permission: acl::permission_type(grant) }
 }
 
 /// The selected ACLs of a user's grants, each as a grant and an operation. An ACL that two grants stand for is listed once.
@@ -33,7 +38,9 @@ fn acls_of(grants: &[Grant], is_selected: impl Fn(&Grant, i8) -> bool) -> Vec<(&
     let (mut seen, mut selected) = (BTreeSet::new(), Vec::new());
     for grant in grants {
         for &operation in acl::operations(grant) {
-            if is_selected(grant, operation) && seen.insert((acl::resource(grant), operation)) {
+            if is_selected(grant, operation)
+                && seen.insert((acl::resource(grant), operation, grant.is_denial()))
+            {
                 selected.push((grant, operation));
             }
         }
@@ -44,15 +51,21 @@ fn acls_of(grants: &[Grant], is_selected: impl Fn(&Grant, i8) -> bool) -> Vec<(&
 pub(crate) async fn describe(call: Call, filter: DescribeAclsRequest) -> DescribeAclsResponse {
     let found = async {
         admit(&call, Permission::Describe)?;
-        users(&call).await
+        users(&call, Permission::Describe).await
     };
     let found = found.await;
     let mut resources = BTreeMap::<_, Vec<Acl>>::new();
     for user in found.iter().flatten() {
+        let principals = Principal::texts(&user.name, &user.identities);
         for (grant, operation) in
-            acls_of(&user.grants, |grant, operation| acl::matches(&filter, &user.name, grant, operation))
+            acls_of(&user.grants, |grant, operation| matches(&filter, &principals, grant, operation))
         {
-            resources.entry(acl::resource(grant)).or_default().push(entry(&user.name, operation));
+            resources.entry(acl::resource(grant)).or_default().push(entry(
+                &filter,
+                &principals,
+                grant,
+                operation,
+            ));
         }
     }
     let resources = resources.into_iter().map(|((resource_type, resource_name, pattern_type), acls)| {
@@ -63,28 +76,62 @@ pub(crate) async fn describe(call: Call, filter: DescribeAclsRequest) -> Describ
 }
 
 pub(crate) async fn create(call: Call, request: CreateAclsRequest) -> CreateAclsResponse {
-    let admitted = admit(&call, Permission::Alter);
-    let (mut added, mut owners) = (BTreeMap::<UserName, Vec<Grant>>::new(), Vec::new());
-    for new in &request.acls {
-        owners.push(admitted.clone().and_then(|()| acl::grant(new)).map(|(user, grant)| {
-            added.entry(user.clone()).or_default().push(grant);
-            user
-        }));
-    }
-    let mut failed = BTreeMap::new();
-    for (user, grants) in added {
-        let add = |all: &mut Vec<Grant>| all.extend_from_slice(&grants);
-        let edited = call.broker.users().edit_grants(&call.ctx, &user, &add).await;
-        if let Err(e) = edited {
-            failed.insert(user, refusal(&e));
-        }
-    }
-    let result = |owner: Result<UserName, Refusal>| {
-        let (error, message) =
-            codes::outcome(owner.and_then(|user| failed.get(&user).cloned().map_or(Ok(()), Err)));
+    let outcomes = try_create(&call, &request.acls)
+        .await
+        .unwrap_or_else(|refused| vec![Err(refused); request.acls.len()]);
+    let result = |outcome| {
+        let (error, message) = codes::outcome(outcome);
         CreatedAcl { error, message }
     };
-    CreateAclsResponse { throttle_ms: 0, results: owners.into_iter().map(result).collect() }
+    CreateAclsResponse { throttle_ms: 0, results: outcomes.into_iter().map(result).collect() }
+}
+
+/// Stores the denials of all users first. One that cannot be stored takes the grants with it that it would have narrowed.
+async fn try_create(call: &Call, acls: &[NewAcl]) -> Result<Vec<Result<(), Refusal>>, Refusal> {
+    admit(call, Permission::Alter)?;
+    let principals = acls.iter().map(|new| new.principal.as_str()).collect();
+    let directory = Directory::read(call, Permission::Alter, principals).await?;
+    let (mut outcomes, mut failed) = (vec![Ok(()); acls.len()], BTreeMap::<UserName, Refusal>::new());
+    for denials in [true, false] {
+        let mut translation = acl::translate_with(acls, &|text| {
+            let user = directory.user_of(text)?;
+            failed.get(&user.name).map_or(Ok(user), |Refusal(_, why)| Err(why.clone()))
+        });
+        for AclUser { principal, grants } in &mut translation.users {
+            grants.retain(|grant| grant.is_denial() == denials);
+            if grants.is_empty() {
+                continue;
+            }
+            let add = |all: &mut Vec<Grant>| all.extend_from_slice(grants);
+            if let Err(e) = edit_grants(call, principal, &add).await {
+                failed.insert(principal.name.clone(), e);
+            }
+        }
+        let mut reasons: BTreeMap<_, _> =
+            translation.refused.into_iter().map(|refused| (refused.index, refused.reason)).collect();
+        for (index, (new, outcome)) in acls.iter().zip(&mut outcomes).enumerate() {
+            if (new.permission == acl::DENY) == denials {
+                let failure =
+                    directory.user_of(&new.principal).ok().and_then(|user| failed.get(&user.name).cloned());
+                let invalid = reasons.remove(&index).map(|why| Refusal(Code::INVALID_REQUEST, why));
+                *outcome = failure.or(invalid).map_or(Ok(()), Err);
+            }
+        }
+    }
+    Ok(outcomes)
+}
+
+/// An earlier change of the same request can have ended the caller's authentication, as a denial for `User:*` does.
+async fn edit_grants(
+    call: &Call,
+    user: &Principal,
+    edit: &(dyn Fn(&mut Vec<Grant>) + Sync),
+) -> Result<Vec<Grant>, Refusal> {
+    let users = call.broker.users();
+    users
+        .edit_grants(&users.continued(&call.ctx), &user.name, user.identity.as_ref(), edit)
+        .await
+        .map_err(|e| refusal(&e))
 }
 
 pub(crate) async fn delete(call: Call, request: DeleteAclsRequest) -> DeleteAclsResponse {
@@ -100,9 +147,10 @@ async fn try_delete(call: &Call, filters: &[DescribeAclsRequest]) -> Result<Vec<
         return Err(Refusal(Code::INVALID_REQUEST, format!("expected at most {MAX_FILTERS} filters")));
     }
     let mut results = vec![DeletedAcls::default(); filters.len()];
-    for user in users(call).await? {
+    for user in users(call, Permission::Alter).await? {
+        let principals = Principal::texts(&user.name, &user.identities);
         let first_match = |grant: &Grant, operation: i8| {
-            filters.iter().position(|filter| acl::matches(filter, &user.name, grant, operation))
+            filters.iter().position(|filter| matches(filter, &principals, grant, operation))
         };
         let is_deleted = |grant: &Grant, operation: i8| first_match(grant, operation).is_some();
         if acls_of(&user.grants, is_deleted).is_empty() {
@@ -113,15 +161,16 @@ async fn try_delete(call: &Call, filters: &[DescribeAclsRequest]) -> Result<Vec<
             let left = |grant: &Grant| acl::without(grant, |operation| is_deleted(grant, operation));
             *all = all.iter().flat_map(left).collect();
         };
-        let before =
-            call.broker.users().edit_grants(&call.ctx, &user.name, &remove).await.map_err(|e| refusal(&e));
+        let before = edit_grants(call, &Principal { name: user.name.clone(), identity: None }, &remove).await;
         let (error, message) = codes::outcome(before.clone());
         for (grant, operation) in acls_of(before.as_ref().unwrap_or(&user.grants), is_deleted) {
-            let Some(result) = first_match(grant, operation).and_then(|at| results.get_mut(at)) else {
+            let Some((filter, result)) =
+                first_match(grant, operation).and_then(|at| filters.get(at).zip(results.get_mut(at)))
+            else {
                 continue;
             };
             let (resource_type, resource_name, pattern_type) = acl::resource(grant);
-            let Acl { principal, host, operation, permission } = entry(&user.name, operation);
+            let Acl { principal, host, operation, permission } = entry(filter, &principals, grant, operation);
             result.acls.push(DeletedAcl {
                 error,
                 message: message.clone(),

@@ -52,7 +52,9 @@ fn topic_entries(call: &Call, config: &TopicConfig) -> BTreeMap<String, Entry> {
 
 async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
     if kind == BROKER {
-        call.check(Permission::Describe, ResourceKind::Cluster, "")?;
+        call.check(Permission::Inspect, ResourceKind::Cluster, "")?;
+    } else if kind == TOPIC {
+        call.check_topic(Permission::Inspect, name)?;
     }
     match kind {
         TOPIC => Ok(topic_entries(call, &topics::existing(call, name).await?.0.config)),
@@ -124,7 +126,7 @@ pub(crate) async fn describe(call: Call, request: DescribeConfigsRequest) -> Des
 /// Lists what [`describe`] accepts. Version 0 lists only the subscriptions to client metrics, of which there are none.
 pub(crate) async fn list(call: Call, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
     let failed = |error| ListConfigResourcesResponse { error, ..Default::default() };
-    if let Err(refusal) = call.check(Permission::Describe, ResourceKind::Cluster, "") {
+    if let Err(refusal) = call.check(Permission::Inspect, ResourceKind::Cluster, "") {
         return failed(refusal.0);
     }
     if request.kinds.iter().any(|kind| ![TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP].contains(kind))
@@ -206,7 +208,8 @@ async fn alter_one(
     }
     // `kafka-reassign-partitions.sh --verify` resets the throttles of all brokers, and no broker has a key set.
     if resource.kind == BROKER && resource.configs.iter().all(|c| c.operation == DELETE) {
-        return call.check(Permission::Alter, ResourceKind::Cluster, "");
+        let reassigns = call.ctx.permits(Permission::Alter, ResourceKind::Cluster, "");
+        return if reassigns { Ok(()) } else { call.check(Permission::Configure, ResourceKind::Cluster, "") };
     }
     if resource.kind != TOPIC {
         return Err(Refusal(

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_broker_core::quoted;
-use tidemill_kafka_wire::{Code, Float, messages::*};
-use tidemill_types::user::{Permission, Quotas, ResourceKind, UserName};
+use tidemill_kafka_wire::{Code, Float, acl::Principal, messages::*};
+use tidemill_types::user::{Permission, Quotas, ResourceKind};
 
-use super::users::{refusal, users};
+use super::users::{Directory, refusal, users};
 use crate::{
     call::Call,
     codes::{self, Refusal},
@@ -48,12 +48,10 @@ fn check_filters(filters: &[QuotaFilter]) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn selects(request: &DescribeClientQuotasRequest, user: &UserName) -> bool {
+fn selects(request: &DescribeClientQuotasRequest, user: &str) -> bool {
     match request.filters.as_slice() {
         [] => !request.strict,
-        [filter] => {
-            filter.kind == USER && (filter.match_type == ANY || filter.name.as_deref() == Some(user.as_str()))
-        }
+        [filter] => filter.kind == USER && (filter.match_type == ANY || filter.name.as_deref() == Some(user)),
         _ => false,
     }
 }
@@ -62,18 +60,20 @@ async fn try_describe(
     call: &Call,
     request: &DescribeClientQuotasRequest,
 ) -> Result<Vec<DescribedQuotas>, Refusal> {
-    call.check(Permission::Describe, ResourceKind::Cluster, "")?;
+    call.check(Permission::Inspect, ResourceKind::Cluster, "")?;
     check_filters(&request.filters)?;
     let mut entries = Vec::new();
-    for user in users(call).await? {
+    for user in users(call, Permission::Inspect).await? {
         let rates =
             [(CONSUMED, user.quotas.bytes_out_per_second), (PRODUCED, user.quotas.bytes_in_per_second)];
         let limited = rates.into_iter().filter(|(_, rate)| *rate > 0);
         let values: Vec<_> = limited
             .map(|(key, rate)| QuotaValue { key: key.to_owned(), value: Float(rate as f64) })
             .collect();
-        if !values.is_empty() && selects(request, &user.name) {
-            let entity = vec![QuotaEntity { kind: USER.to_owned(), name: Some(user.name.to_string()) }];
+        let subjects = user.identities.iter().filter_map(|identity| identity.certificate_subject());
+        let name = subjects.chain([user.name.as_str()]).find(|name| selects(request, name));
+        if let Some(name) = name.filter(|_| !values.is_empty()) {
+            let entity = vec![QuotaEntity { kind: USER.to_owned(), name: Some(name.to_owned()) }];
             entries.push(DescribedQuotas { entity, values });
         }
     }
@@ -92,10 +92,12 @@ pub(crate) async fn describe(
     }
 }
 
-fn user_of(entity: &[QuotaEntity]) -> Result<UserName, Refusal> {
+fn user_of(directory: &Directory, entity: &[QuotaEntity]) -> Result<Principal, Refusal> {
     match entity {
-        [QuotaEntity { kind, name: Some(name) }] if kind == USER => {
-            UserName::new(name).map_err(|e| invalid(e.to_string()))
+        [QuotaEntity { kind, name: Some(name) }]
+            if kind == USER && name != tidemill_types::user::EVERYONE =>
+        {
+            directory.user_of(&format!("User:{name}")).map_err(invalid)
         }
         _ => Err(invalid(
             "invalid entity: expected one user by name; client ids, addresses and defaults have no quotas",
@@ -123,8 +125,13 @@ fn rates(changes: &[QuotaChange]) -> Result<BTreeMap<&str, u64>, Refusal> {
     Ok(rates)
 }
 
-async fn alter_one(call: &Call, entry: &QuotaChanges, validate_only: bool) -> Result<(), Refusal> {
-    let (user, rates) = (user_of(&entry.entity)?, rates(&entry.changes)?);
+async fn alter_one(
+    call: &Call,
+    directory: &Directory,
+    entry: &QuotaChanges,
+    validate_only: bool,
+) -> Result<(), Refusal> {
+    let (user, rates) = (user_of(directory, &entry.entity)?, rates(&entry.changes)?);
     if validate_only {
         return Ok(());
     }
@@ -132,16 +139,29 @@ async fn alter_one(call: &Call, entry: &QuotaChanges, validate_only: bool) -> Re
         quotas.bytes_in_per_second = rates.get(PRODUCED).copied().unwrap_or(quotas.bytes_in_per_second);
         quotas.bytes_out_per_second = rates.get(CONSUMED).copied().unwrap_or(quotas.bytes_out_per_second);
     };
-    call.broker.users().edit_quotas(&call.ctx, &user, &edit).await.map_err(|e| refusal(&e))
+    call.broker
+        .users()
+        .edit_quotas(&call.ctx, &user.name, user.identity.as_ref(), &edit)
+        .await
+        .map_err(|e| refusal(&e))
 }
 
 pub(crate) async fn alter(call: Call, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
-    let admitted = call.check(Permission::Configure, ResourceKind::Cluster, "");
+    let names = request
+        .entries
+        .iter()
+        .flat_map(|entry| &entry.entity)
+        .filter_map(|entity| entity.name.as_deref())
+        .collect();
+    let admitted = match call.check(Permission::Configure, ResourceKind::Cluster, "") {
+        Ok(()) => Directory::read(&call, Permission::Configure, names).await,
+        Err(denied) => Err(denied),
+    };
     let mut entries = Vec::new();
     for entry in request.entries {
-        let result = match admitted.clone() {
-            Ok(()) => alter_one(&call, &entry, request.validate_only).await,
-            denied => denied,
+        let result = match &admitted {
+            Ok(directory) => alter_one(&call, directory, &entry, request.validate_only).await,
+            Err(denied) => Err(denied.clone()),
         };
         let (error, message) = codes::outcome(result.map_err(|refused| call.abridge(refused)));
         entries.push(AlteredQuotas { error, message, entity: entry.entity });

@@ -14,7 +14,7 @@ use tidemill_cli_common::{
     table::Output,
 };
 use tidemill_client::{Client, ErrorCode, v1};
-use tidemill_types::user::Password;
+use tidemill_types::user::{DENY, EVERYONE, Password};
 
 pub(crate) use self::settings::plain_grant;
 use self::{
@@ -29,7 +29,7 @@ use crate::confirm::{self, Confirm};
 pub enum UserCommand {
     /// Create a user. It gets a generated token, which is shown only once, unless it has a password or another identity.
     Create {
-        /// User name: 1 to 253 letters, digits and '.', '_', '-' or '@'.
+        /// User name: 1 to 253 letters, digits and '.', '_', '-' or '@'. The grants of '*' apply to all users.
         name: String,
         /// Grants, identities and quotas to add.
         #[command(flatten)]
@@ -137,7 +137,7 @@ pub fn run(global: &Global, command: UserCommand) -> Result<(), CliError> {
         && *removals == Removals::default()
     {
         return Err(CliError::usage("update user", "nothing to change").help(
-            "give --allow, --revoke, --password-file, an identity or a quota; `tidemill user alter --help` lists them",
+            "give --allow, --deny, --revoke, --password-file, an identity or a quota; `tidemill user alter --help` lists them",
         ));
     }
     connect::run(global, |client| execute(client, command, password, global.quiet))
@@ -199,7 +199,8 @@ async fn execute(
         UserCommand::Create { name, additions, output, .. } => {
             let mut user = v1::User { name, ..v1::User::default() };
             additions.add_to(&mut user);
-            let generates = password.is_none() && user.identities.is_empty() || output == SecretOutput::Token;
+            let generates = password.is_none() && user.identities.is_empty() && user.name != EVERYONE
+                || output == SecretOutput::Token;
             let action = if generates { v1::CredentialAction::Generate } else { Default::default() };
             show::with_secrets(apply(user, action, None).await?, output, quiet)
         }
@@ -211,7 +212,8 @@ async fn execute(
             if removals.credential() == v1::CredentialAction::Remove {
                 confirm.ask(format!("this revokes the {} of user {name}", secrets(&before))).await?;
             }
-            let loses_grant = before.grants.iter().any(|grant| !user.grants.contains(grant));
+            let loses_grant = before.grants.iter().any(|grant| !user.grants.contains(grant))
+                || user.grants.iter().any(|grant| grant.starts_with(DENY) && !before.grants.contains(grant));
             let user = apply(user, removals.credential(), Some(before)).await?.user.unwrap_or_default();
             if loses_grant {
                 Box::pin(routes::warn_of_stopped(&client, &name)).await;

@@ -92,14 +92,21 @@ pub(super) async fn list(
 
 /// Warns if a change of the user has left some of its routes stopped.
 pub(super) async fn warn_of_stopped(client: &Client, user: &str) {
-    let is_stopped = |route: &&Route| route.owner.user == user && !route.owner.stopped.is_empty();
+    let is_everyone = user == tidemill_types::user::EVERYONE;
+    let (who, argument) = if is_everyone {
+        ("any user".to_owned(), String::new())
+    } else {
+        (format!("user {user}"), format!(" {user}"))
+    };
+    let is_stopped =
+        |route: &&Route| (is_everyone || route.owner.user == user) && !route.owner.stopped.is_empty();
     output::warn(match fetch(client).await.map(|routes| routes.iter().filter(is_stopped).count()) {
         Ok(0) => None,
         Ok(count) => Some(format!(
-            "{count} of the routes that user {user} has set up are stopped; `tidemill user routes {user} --stopped` lists them"
+            "{count} of the routes that {who} has set up are stopped; `tidemill user routes{argument} --stopped` lists them"
         )),
         Err(_) => {
-            Some(format!("cannot check for stopped routes; run `tidemill user routes {user} --stopped`"))
+            Some(format!("cannot check for stopped routes; run `tidemill user routes{argument} --stopped`"))
         }
     });
 }

@@ -3,7 +3,10 @@
 use clap::Args;
 use tidemill_cli_common::{error::CliError, output, patterns::grant_problems};
 use tidemill_client::v1::{self, user_identity::Kind};
-use tidemill_types::{units, user::Grant};
+use tidemill_types::{
+    units,
+    user::{DENY, Grant},
+};
 
 use super::show;
 
@@ -15,13 +18,17 @@ pub struct Additions {
     /// each grant: commas separate only permissions, as in read,write:topic:orders. [default: none]
     #[arg(long, value_name = "GRANT", value_parser = grants)]
     allow: Vec<Grants>,
+    /// Deny PERMISSION:KIND:NAME, whatever any grant allows. The user '*' stands for all users. Repeatable. [default: none]
+    #[arg(long, value_name = "GRANT", value_parser = denials)]
+    deny: Vec<Grants>,
     /// Let a Kubernetes ServiceAccount authenticate as this user. Comma-separated or repeated. [default: none]
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = service_account, value_delimiter = ',')]
     service_account: Vec<Kind>,
     /// Let a subject of an OIDC issuer authenticate as this user. Repeatable. [default: none]
     #[arg(long, value_name = "ISSUER#SUBJECT", value_parser = oidc)]
     oidc: Vec<Kind>,
-    /// Let client certificates with this common name authenticate as this user. Repeatable. [default: none]
+    /// Let client certificates with this common name authenticate as this user. subject:CN=app,O=shop requires that
+    /// whole subject. Repeatable. [default: none]
     #[arg(long, value_name = "COMMON_NAME", value_parser = certificate)]
     certificate: Vec<Kind>,
     /// Request bytes per second on each broker, such as 10MiB, or "unlimited". [default: unchanged, or unlimited]
@@ -41,7 +48,7 @@ pub struct Additions {
 /// What `user alter` takes away.
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 pub struct Removals {
-    /// Remove a grant. Repeatable. [default: none]
+    /// Remove a grant, or a denial such as deny:read:topic:payroll. Repeatable. [default: none]
     #[arg(long, value_name = "GRANT", value_parser = grants)]
     revoke: Vec<Grants>,
     /// Remove a ServiceAccount. Comma-separated or repeated. [default: none]
@@ -50,7 +57,7 @@ pub struct Removals {
     /// Remove a subject of an OIDC issuer. Repeatable. [default: none]
     #[arg(long, value_name = "ISSUER#SUBJECT", value_parser = oidc)]
     remove_oidc: Vec<Kind>,
-    /// Remove a certificate's common name. Repeatable. [default: none]
+    /// Remove a certificate's common name or subject. Repeatable. [default: none]
     #[arg(long, value_name = "COMMON_NAME", value_parser = certificate)]
     remove_certificate: Vec<Kind>,
     /// Revoke the generated token, the SQS secret key and the password.
@@ -64,13 +71,16 @@ struct Grants(Vec<Grant>);
 
 /// A grant with its permissions and kind in lower case.
 pub(crate) fn plain_grant(text: &str) -> String {
-    let (words, name) = text.split_at(text.match_indices(':').nth(1).map_or(text.len(), |(at, _)| at));
+    let is_denial = text.to_ascii_lowercase().starts_with(DENY);
+    let (words, name) = text
+        .split_at(text.match_indices(':').nth(1 + usize::from(is_denial)).map_or(text.len(), |(at, _)| at));
     words.to_ascii_lowercase() + name
 }
 
 fn grants(text: &str) -> Result<Grants, String> {
     // Commas before the first colon separate permissions.
-    let has_commas = text.split_once(':').map_or(text, |(_, rest)| rest).contains(',');
+    let has_commas =
+        text.trim_start_matches(DENY).split_once(':').map_or(text, |(_, rest)| rest).contains(',');
     let expected = |allowed: &str| {
         format!("expected {allowed}{}", if has_commas { "; repeat the flag for each grant" } else { "" })
     };
@@ -87,6 +97,10 @@ fn grants(text: &str) -> Result<Grants, String> {
         }
     }
     Ok(Grants(grants))
+}
+
+fn denials(text: &str) -> Result<Grants, String> {
+    grants(&format!("{DENY}{}", text.strip_prefix(DENY).unwrap_or(text)))
 }
 
 fn service_account(text: &str) -> Result<Kind, String> {
@@ -119,6 +133,7 @@ fn certificate(text: &str) -> Result<Kind, String> {
 fn joined_identities(identity: &Kind) -> Option<String> {
     let (flag, text) = match identity {
         Kind::Oidc(oidc) => ("--oidc", &oidc.subject),
+        Kind::Certificate(name) if name.starts_with("subject:") => return None,
         Kind::Certificate(name) => ("--certificate", name),
         Kind::ServiceAccount(_) => return None,
     };
@@ -149,9 +164,10 @@ fn positive(quota: u64) -> Result<u64, String> {
 impl Additions {
     /// The broker drops duplicates.
     pub(super) fn add_to(self, user: &mut v1::User) {
-        output::warn(self.allow.iter().flat_map(|grants| grant_problems(&grants.0)));
+        output::warn(self.allow.iter().chain(&self.deny).flat_map(|grants| grant_problems(&grants.0)));
         output::warn(self.oidc.iter().chain(&self.certificate).filter_map(joined_identities));
-        user.grants.extend(self.allow.iter().flat_map(|grants| &grants.0).map(Grant::to_string));
+        user.grants
+            .extend(self.allow.iter().chain(&self.deny).flat_map(|grants| &grants.0).map(Grant::to_string));
         let identities = [self.service_account, self.oidc, self.certificate].into_iter().flatten();
         user.identities.extend(identities.map(|kind| v1::UserIdentity { kind: Some(kind) }));
         let quotas = user.quotas.get_or_insert_default();
@@ -200,7 +216,12 @@ impl Removals {
             let wider = held.iter().find(|grant| grant.covers(revoked))?;
             Some(format!("warning: {wider} still allows {revoked}"))
         };
-        self.revoke.iter().flat_map(|grants| &grants.0).filter_map(warning).collect()
+        self.revoke
+            .iter()
+            .flat_map(|grants| &grants.0)
+            .filter(|grant| !grant.is_denial())
+            .filter_map(warning)
+            .collect()
     }
 }
 

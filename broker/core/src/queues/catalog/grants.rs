@@ -23,6 +23,7 @@ impl RequestContext {
     /// # Errors
     /// As [`Self::require`].
     pub fn require_queue(&self, permission: Permission, queue: &str) -> Result<(), RequestError> {
+        self.require_not_denied(permission, Resource::Group(queue))?;
         let on_group = if permission == Permission::Write { Permission::Describe } else { permission };
         authorize(self, on_group, Resource::Group(queue)).map_err(|e| self.queue_denial(permission, queue, e))
     }
@@ -31,7 +32,11 @@ impl RequestContext {
     /// The grant on the group alone would only lead to the next denial. Other errors are returned as they are.
     #[must_use]
     pub fn queue_denial(&self, permission: Permission, queue: &str, error: RequestError) -> RequestError {
-        if error.code() != ErrorCode::PermissionDenied {
+        let is_denied = |permission| self.is_denied(permission, Resource::Group(queue));
+        if error.code() != ErrorCode::PermissionDenied
+            || is_denied(permission)
+            || is_denied(Permission::Describe)
+        {
             return error;
         }
         let name: String = queue.chars().take(256).flat_map(char::escape_debug).collect();

@@ -21,7 +21,8 @@ fn widest(ctx: &RequestContext, options: &Options, named: Option<String>) -> Opt
     let patterns = ["*".to_owned(), format!("{}*", tidemill_routing::namespace_prefix(namespace))];
     patterns.into_iter().chain(named).find(|topics| {
         let topics = Resource::Topic(topics);
-        permits(ctx, Permission::Write, topics) || permits(ctx, Permission::Manage, topics)
+        permits(ctx, Permission::Write, topics)
+            || (permits(ctx, Permission::Manage, topics) && !ctx.is_denied(Permission::Write, topics))
     })
 }
 

@@ -88,7 +88,7 @@ impl Sends {
                 match &binding.destination {
                     Destination::Queue(_) => {
                         let topic = Resource::Topic(topic_of(table, &binding.destination).unwrap_or(name));
-                        let group = Need(&[Permission::Describe], Resource::Group(name));
+                        let group = Need(&[Permission::Describe, Permission::Write], Resource::Group(name));
                         access.check_owner(owner, &[source, Need::write_or_manage(topic), group])
                     }
                     Destination::Topic(_) => {
