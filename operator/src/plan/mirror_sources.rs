@@ -4,12 +4,21 @@ use std::collections::BTreeSet;
 
 use tidemill_crd::{
     ClusterSpec,
-    cluster::{MirrorSource, SaslMechanism},
+    cluster::{MirrorSource, MirrorSourceSasl, OffloadProvider, SaslMechanism},
 };
 use tidemill_types::mirror::MIRRORS_LEVEL;
 
 use super::{Input, kept};
-use crate::{names::Role, render::source_port};
+use crate::{
+    names::Role,
+    render::{ROLE_ANNOTATION, source_port},
+};
+
+/// The brokers of an image with a lower level know no pinned certificates, OAuth clients, extensions, IAM or `allowPlaintext`.
+const LOGINS_LEVEL: u32 = 16;
+/// The brokers' limits for the number of SASL extensions, and for each name and value.
+const MAX_EXTENSIONS: usize = 16;
+const MAX_EXTENSION_BYTES: usize = 1_024;
 
 /// Returns the first problem, which starts with its field.
 pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
@@ -21,7 +30,40 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
         }
         check_source(source).map_err(|why| format!("{field}.{why}"))?;
     }
+    check_roles(spec)
+}
+
+/// A ServiceAccount has one role, and IRSA takes precedence over EKS Pod Identity.
+fn check_roles(spec: &ClusterSpec) -> Result<(), String> {
+    let bucket =
+        spec.offload.as_ref().filter(|offload| offload.provider.unwrap_or_default() == OffloadProvider::S3);
+    let identity = bucket.and_then(|offload| offload.credentials.as_ref()?.workload_identity.as_ref());
+    let mut first =
+        identity.map(|identity| (identity.annotations.get(ROLE_ANNOTATION), "spec.offload".to_owned()));
+    for source in &spec.mirror_sources {
+        let Some(role) = source.sasl.as_ref().and_then(|sasl| sasl.aws.as_ref()?.role_arn.as_ref()) else {
+            continue;
+        };
+        let field = format!("spec.mirrorSources[{}]", source.name);
+        let (expected, other) = first.get_or_insert_with(|| (Some(role), field.clone()));
+        if *expected != Some(role) {
+            return Err(format!(
+                "{field}.sasl.aws.roleArn: brokers have one AWS identity, and {other} uses another; omit roleArn, and give that identity access"
+            ));
+        }
+    }
     Ok(())
+}
+
+/// The first field that needs [`LOGINS_LEVEL`].
+fn newer_field(source: &MirrorSource) -> Option<&'static str> {
+    match &source.sasl {
+        Some(sasl) if sasl.aws.is_some() => Some("sasl.aws"),
+        Some(sasl) if sasl.oauth.is_some() => Some("sasl.oauth"),
+        Some(sasl) if !sasl.extensions.is_empty() => Some("sasl.extensions"),
+        Some(sasl) if sasl.allow_plaintext => Some("sasl.allowPlaintext"),
+        _ => source.tls.as_ref()?.pinned.as_ref().map(|_| "tls.pinned"),
+    }
 }
 
 /// Refuses sources for an image whose brokers do not know their flag. Only the quorum's pods can tell what an image supports.
@@ -30,11 +72,13 @@ pub(super) fn check_image(input: &Input<'_>) -> Result<(), String> {
         return Ok(());
     }
     let image = kept::image(input);
+    let newer = input.cluster.spec.mirror_sources.iter().find_map(newer_field);
+    let (what, needed) = newer.map_or(("mirrors", MIRRORS_LEVEL), |field| (field, LOGINS_LEVEL));
     let why = format!(
-        "spec.mirrorSources: image {image} does not support mirrors; remove the sources, or upgrade to a version with feature level {MIRRORS_LEVEL}"
+        "spec.mirrorSources: image {image} does not support {what}; remove the sources, or upgrade to a version with feature level {needed}"
     );
     let is_too_old = match supported_level(input, &image) {
-        Some(level) => level < MIRRORS_LEVEL,
+        Some(level) => level < needed,
         // A quorum that restarts must not let the flag through.
         None => input.cluster.status.iter().flat_map(|status| &status.conditions).any(|c| c.message == why),
     };
@@ -63,14 +107,57 @@ fn check_source(source: &MirrorSource) -> Result<(), String> {
     if source.tls.as_ref().is_some_and(|tls| tls.ca.is_some() && tls.ca_secret_ref.is_some()) {
         return Err("tls: ca and caSecretRef are mutually exclusive".to_owned());
     }
-    let Some(sasl) = &source.sasl else { return Ok(()) };
-    match sasl.mechanism {
-        SaslMechanism::Plain | SaslMechanism::OauthBearer if source.tls.is_none() => {
-            Err("sasl: PLAIN and OAUTHBEARER send their secret to the source, and need tls".to_owned())
-        }
-        SaslMechanism::OauthBearer if sasl.username.is_some() => {
-            Err("sasl.username: OAUTHBEARER takes no username".to_owned())
-        }
-        _ => Ok(()),
+    if source
+        .tls
+        .as_ref()
+        .is_some_and(|tls| tls.pinned.is_some() && (tls.ca.is_some() || tls.ca_secret_ref.is_some()))
+    {
+        return Err("tls: pinned excludes ca and caSecretRef".to_owned());
     }
+    source.sasl.as_ref().and_then(|sasl| sasl_problem(sasl, source.tls.is_some())).map_or(Ok(()), Err)
+}
+
+fn sasl_problem(sasl: &MirrorSourceSasl, has_tls: bool) -> Option<String> {
+    let [is_plain, is_bearer, is_iam] =
+        [SaslMechanism::Plain, SaslMechanism::OauthBearer, SaslMechanism::AwsMskIam]
+            .map(|m| sasl.mechanism == m);
+    let why = if (is_plain || is_bearer) && !has_tls && !sasl.allow_plaintext {
+        "sasl: PLAIN and OAUTHBEARER send their secret to the source, and need tls or allowPlaintext"
+    } else if is_iam && !has_tls {
+        "sasl: AWS_MSK_IAM needs tls"
+    } else if (is_bearer || is_iam) && sasl.username.is_some() {
+        "sasl.username: OAUTHBEARER and AWS_MSK_IAM take no username"
+    } else if is_iam != sasl.aws.is_some() {
+        "sasl.aws: it is required for AWS_MSK_IAM, and allowed only there"
+    } else if !is_iam && sasl.secret_ref.is_none() {
+        "sasl.secretRef: it is required, except for AWS_MSK_IAM"
+    } else if sasl.secret_ref.is_some() && sasl.aws.as_ref().is_some_and(|aws| aws.role_arn.is_some()) {
+        "sasl: secretRef and aws.roleArn are mutually exclusive"
+    } else if !is_bearer && (sasl.oauth.is_some() || !sasl.extensions.is_empty()) {
+        "sasl: oauth and extensions are only for OAUTHBEARER"
+    } else if sasl.oauth.as_ref().is_some_and(|oauth| !is_token_url(&oauth.token_url)) {
+        "sasl.oauth.tokenUrl: expected an https URL without a user name or password"
+    } else {
+        let is_valid = sasl.extensions.len() <= MAX_EXTENSIONS
+            && sasl.extensions.iter().all(|(name, value)| is_extension(name, value));
+        return (!is_valid).then(|| {
+            format!(
+                "sasl.extensions: expected at most {MAX_EXTENSIONS}, with names of letters other than auth and values of printable \
+                 ASCII, each of 1 to {MAX_EXTENSION_BYTES} bytes"
+            )
+        });
+    };
+    Some(why.to_owned())
+}
+
+fn is_token_url(text: &str) -> bool {
+    url::Url::parse(text)
+        .is_ok_and(|url| url.scheme() == "https" && url.username().is_empty() && url.password().is_none())
+}
+
+fn is_extension(name: &str, value: &str) -> bool {
+    [name, value].iter().all(|text| (1..=MAX_EXTENSION_BYTES).contains(&text.len()))
+        && name != "auth"
+        && name.bytes().all(|b| b.is_ascii_alphabetic())
+        && value.bytes().all(|b| (b' '..=b'~').contains(&b))
 }

@@ -1,19 +1,21 @@
-//! What brokers need to reach the sources of mirrors: a flag, volumes and egress rules. The kubelet reads the Secrets, so the operator
-//! needs no access to them.
+//! What brokers need to reach the sources of mirrors: a variable, volumes, an identity and egress rules. The kubelet reads the Secrets,
+//! so the operator needs no access to them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use tidemill_crd::{
     ClusterSpec,
-    cluster::{MirrorSource, MirrorSourceSasl, MirrorSourceTls, SaslMechanism},
+    cluster::{MirrorSource, MirrorSourceOauth, MirrorSourceSasl, MirrorSourceTls, SaslMechanism},
 };
 
-use super::{pod::flag, security::push};
+use super::{offload, security::push};
 use crate::secrets::CA_KEY;
 
 /// Each volume is mounted in a folder of its name below this one.
 const FOLDER: &str = "/etc/tidemill";
+/// The annotation of a ServiceAccount for which EKS sets up IRSA.
+pub const ROLE_ANNOTATION: &str = "eks.amazonaws.com/role-arn";
 
 /// What is added to a broker's pod.
 #[derive(Debug, Default, serde::Serialize)]
@@ -21,6 +23,8 @@ pub(super) struct Sources {
     /// The items of the broker key `mirror-sources`.
     items: Vec<Value>,
     volumes: Vec<(String, Value)>,
+    /// It is among the inputs of the template, because EKS gives a role only to new pods.
+    role: Option<String>,
 }
 
 /// A volume with some keys of a Secret. It is optional, because a missing Secret must not keep a broker from starting.
@@ -29,9 +33,27 @@ fn secret(name: &str, files: &[(&str, &str)]) -> Value {
     json!({"secret": {"secretName": name, "items": items, "optional": true}})
 }
 
+/// The same for one key of a ConfigMap, which defaults to the file's name.
+fn config_map(name: &str, key: Option<&str>, file: &str) -> Value {
+    json!({"configMap": {"name": name, "items": [{"key": key.unwrap_or(file), "path": file}], "optional": true}})
+}
+
+fn role(spec: &ClusterSpec) -> Option<String> {
+    spec.mirror_sources.iter().find_map(|source| source.sasl.as_ref()?.aws.as_ref()?.role_arn.clone())
+}
+
+/// The annotations of the brokers' ServiceAccount, for the bucket and the sources.
+pub(super) fn identity(spec: &ClusterSpec) -> Option<BTreeMap<String, String>> {
+    let mut annotations = offload::identity(spec).cloned();
+    if let Some(role) = role(spec) {
+        annotations.get_or_insert_default().insert(ROLE_ANNOTATION.to_owned(), role);
+    }
+    annotations
+}
+
 impl Sources {
     pub(super) fn of(spec: &ClusterSpec) -> Self {
-        let mut all = Self::default();
+        let mut all = Self { role: role(spec), ..Self::default() };
         for source in &spec.mirror_sources {
             let mut item = json!({"name": source.name, "bootstrap-servers": source.bootstrap_servers});
             if let Some(tls) = &source.tls {
@@ -57,14 +79,15 @@ impl Sources {
         let mut keys = json!({});
         let ca = match (&tls.ca_secret_ref, &tls.ca) {
             (Some(ca), _) => Some(secret(&ca.name, &[(ca.key.as_deref().unwrap_or(CA_KEY), CA_KEY)])),
-            (None, Some(ca)) => {
-                let item = json!({"key": ca.key.as_deref().unwrap_or(CA_KEY), "path": CA_KEY});
-                Some(json!({"configMap": {"name": ca.name, "items": [item], "optional": true}}))
-            }
+            (None, Some(ca)) => Some(config_map(&ca.name, ca.key.as_deref(), CA_KEY)),
             (None, None) => None,
         };
         if let Some(volume) = ca {
             keys["ca-file"] = json!(format!("{}/{CA_KEY}", self.mount(source, "ca", volume)));
+        }
+        if let Some(pinned) = &tls.pinned {
+            let volume = config_map(&pinned.name, pinned.key.as_deref(), "tls.crt");
+            keys["pinned-file"] = json!(format!("{}/tls.crt", self.mount(source, "pinned", volume)));
         }
         if let Some(certificate) = &tls.certificate_secret_ref {
             let volume = secret(&certificate.name, &[("tls.crt", "tls.crt"), ("tls.key", "tls.key")]);
@@ -80,19 +103,51 @@ impl Sources {
 
     fn sasl(&mut self, source: &str, sasl: &MirrorSourceSasl) -> Value {
         let mut keys = json!({"mechanism": sasl.mechanism});
-        let files = match (sasl.mechanism, &sasl.username) {
-            (SaslMechanism::OauthBearer, _) => vec![("token", "token")],
-            (_, Some(username)) => {
-                keys["username"] = json!(username);
-                vec![("password", "password")]
+        if sasl.allow_plaintext {
+            keys["allow-plaintext"] = json!(true);
+        }
+        if !sasl.extensions.is_empty() {
+            keys["extensions"] = json!(sasl.extensions);
+        }
+        let (holder, files) = if let Some(aws) = &sasl.aws {
+            keys["aws"] = json!({"region": aws.region});
+            if sasl.secret_ref.is_none() {
+                // Keys in the environment belong to the bucket.
+                keys["aws"]["credentials"] = json!("workload-identity");
             }
-            (_, None) => vec![("username", "username"), ("password", "password")],
+            (
+                &mut keys["aws"],
+                vec![("AWS_ACCESS_KEY_ID", "access-key-id"), ("AWS_SECRET_ACCESS_KEY", "secret-access-key")],
+            )
+        } else if let Some(oauth) = &sasl.oauth {
+            keys["oauth"] = self.oauth(source, oauth);
+            (&mut keys["oauth"], vec![("clientSecret", "client-secret")])
+        } else if sasl.mechanism == SaslMechanism::OauthBearer {
+            (&mut keys, vec![("token", "token")])
+        } else if let Some(username) = &sasl.username {
+            keys["username"] = json!(username);
+            (&mut keys, vec![("password", "password")])
+        } else {
+            (&mut keys, vec![("username", "username"), ("password", "password")])
         };
-        let folder = self.mount(source, "sasl", secret(&sasl.secret_ref.name, &files));
-        for (file, _) in files {
-            keys[format!("{file}-file")] = json!(format!("{folder}/{file}"));
+        if let Some(reference) = &sasl.secret_ref {
+            let folder = self.mount(source, "sasl", secret(&reference.name, &files));
+            for (_, file) in files {
+                holder[format!("{file}-file")] = json!(format!("{folder}/{file}"));
+            }
         }
         keys
+    }
+
+    fn oauth(&mut self, source: &str, oauth: &MirrorSourceOauth) -> Value {
+        let volume = oauth.ca.as_ref().map(|ca| config_map(&ca.name, ca.key.as_deref(), CA_KEY));
+        json!({
+            "token-url": oauth.token_url,
+            "client-id": oauth.client_id,
+            "scope": oauth.scope,
+            "audience": oauth.audience,
+            "ca-file": volume.map(|volume| format!("{}/{CA_KEY}", self.mount(source, "issuer", volume))),
+        })
     }
 
     /// Adds them to a broker's pod.
@@ -100,8 +155,9 @@ impl Sources {
         if self.items.is_empty() {
             return;
         }
-        let sources = flag("mirror-sources", &Value::Array(self.items).to_string());
-        push(&mut pod["containers"][0]["args"], json!(sources));
+        // Unlike a flag, a variable also reaches the commands that `kubectl exec` runs. The kubelet would expand or drop a `$`.
+        let sources = Value::Array(self.items).to_string().replace('$', "\\u0024");
+        push(&mut pod["containers"][0]["env"], json!({"name": "TIDEMILL_MIRROR_SOURCES", "value": sources}));
         for (name, mut volume) in self.volumes {
             volume["name"] = json!(name);
             push(&mut pod["volumes"], volume);
@@ -122,15 +178,32 @@ pub fn source_port(address: &str) -> Option<u16> {
     port.parse::<u16>().ok().filter(|port| is_valid && *port != 0)
 }
 
-/// The rule with which brokers reach a source, once their egress is restricted.
-pub(super) fn egress(source: &MirrorSource) -> Value {
+/// The rules with which brokers reach a source and get its tokens, once their egress is restricted.
+pub(super) fn egress(source: &MirrorSource) -> Vec<Value> {
     let egress = source.egress.clone().unwrap_or_default();
     let bootstrap = source.bootstrap_servers.iter().filter_map(|address| source_port(address)).map(i32::from);
     let ports: BTreeSet<i32> = bootstrap.chain(egress.ports).collect();
-    let ports: Vec<Value> = ports.into_iter().map(|port| json!({"port": port, "protocol": "TCP"})).collect();
-    let mut rule = json!({"ports": ports});
-    if !egress.cidrs.is_empty() {
-        rule["to"] = egress.cidrs.iter().map(|cidr| json!({"ipBlock": {"cidr": cidr}})).collect();
+    let mut rules = vec![rule(ports, &egress.cidrs)];
+    let Some(sasl) = &source.sasl else { return rules };
+    let issuer =
+        sasl.oauth.as_ref().and_then(|oauth| url::Url::parse(&oauth.token_url).ok()?.port_or_known_default());
+    rules.extend(issuer.map(|port| rule([i32::from(port)], &egress.login_cidrs)));
+    if let Some(aws) = sasl.aws.as_ref().filter(|_| sasl.secret_ref.is_none()) {
+        // STS is also needed without `roleArn`, because the ServiceAccount may have a role from elsewhere.
+        rules.push(rule([443], &egress.login_cidrs));
+        if aws.role_arn.is_none() {
+            // Some network plugins never match the node's own addresses with an ipBlock, so the default names none.
+            let is_open = egress.cidrs.is_empty() && egress.login_cidrs.is_empty();
+            rules.push(rule([80], if is_open { &[] } else { offload::POD_IDENTITY_AGENT }));
+        }
+    }
+    rules
+}
+
+fn rule(ports: impl IntoIterator<Item = i32>, cidrs: &[impl AsRef<str>]) -> Value {
+    let mut rule = json!({"ports": offload::tcp(ports)});
+    if !cidrs.is_empty() {
+        rule["to"] = cidrs.iter().map(|cidr| json!({"ipBlock": {"cidr": cidr.as_ref()}})).collect();
     }
     rule
 }

@@ -32,7 +32,7 @@ use crate::{
 pub use claims::{CLAIM, claim_annotations, claim_name, claim_of};
 pub use jobs::{FROM_BUCKET, Jobs};
 pub use listeners::{ServicePort, listeners, service_ports};
-pub use mirror_sources::source_port;
+pub use mirror_sources::{ROLE_ANNOTATION, source_port};
 pub use security::{ca_config, certificate_hosts, public_certificate, public_secret};
 
 /// What decides the children besides the spec.
@@ -119,7 +119,7 @@ fn account(spec: &ClusterSpec, names: &Names, role: Role) -> Value {
         "metadata": {"name": names.headless(role), "labels": names.labels(Some(role), None)},
         "automountServiceAccountToken": false,
     });
-    if let Some(annotations) = offload::identity(spec).filter(|_| role == Role::Broker) {
+    if let Some(annotations) = mirror_sources::identity(spec).filter(|_| role == Role::Broker) {
         account["metadata"]["annotations"] = json!(annotations);
     }
     account

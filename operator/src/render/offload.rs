@@ -15,6 +15,8 @@ const KEY_FOLDER: &str = "/etc/tidemill/offload";
 /// Where the ConfigMap with the store's CA is mounted.
 const CA_FOLDER: &str = "/etc/tidemill/offload-ca";
 const CA_KEY: &str = "ca.crt";
+/// The addresses of the agent of EKS Pod Identity.
+pub(super) const POD_IDENTITY_AGENT: &[&str] = &["169.254.170.23/32", "fd00:ec2::23/128"];
 
 fn is_gcs(spec: &ClusterSpec) -> bool {
     spec.offload.as_ref().is_some_and(|offload| offload.provider == Some(OffloadProvider::Gcs))
@@ -131,7 +133,7 @@ pub(super) fn egress(spec: &ClusterSpec) -> Vec<Value> {
     rules
 }
 
-fn tcp(ports: impl IntoIterator<Item = i32>) -> Vec<Value> {
+pub(super) fn tcp(ports: impl IntoIterator<Item = i32>) -> Vec<Value> {
     ports.into_iter().map(|port| json!({"port": port, "protocol": "TCP"})).collect()
 }
 
@@ -144,8 +146,7 @@ fn credential_service(spec: &ClusterSpec) -> Option<(&'static [&'static str], &'
         // GKE redirects the requests to its own server, and which address a policy sees depends on the dataplane.
         OffloadProvider::Gcs => Some((&[INSTANCE, "169.254.169.252/32"], &[80, 988, 8_080])),
         _ if source.instance_metadata => Some((&[INSTANCE], &[80])),
-        // The agent of EKS Pod Identity.
-        OffloadProvider::S3 => Some((&["169.254.170.23/32", "fd00:ec2::23/128"], &[80])),
+        OffloadProvider::S3 => Some((POD_IDENTITY_AGENT, &[80])),
         OffloadProvider::Azure => None,
     }
 }

@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 use tidemill_crd::{ClusterSpec, PodTemplate, Quantity, Resources};
 
 use super::{
-    CLAIM, RenderError, Wishes, listeners, mirror_sources::Sources, offload, pod_parts, scheduling,
+    CLAIM, RenderError, Wishes, listeners,
+    mirror_sources::{self, Sources},
+    offload, pod_parts, scheduling,
     security::Additions,
 };
 use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
@@ -86,7 +88,7 @@ pub(super) fn template(
         Sources::of(spec).add_to(&mut pod);
     }
     let mut annotations = more.annotations.clone();
-    if let Some(identity) = offload::identity(spec).filter(|_| part.role == Role::Broker) {
+    if let Some(identity) = mirror_sources::identity(spec).filter(|_| part.role == Role::Broker) {
         // The platform injects an identity only into new pods, so a change of it has to replace them.
         annotations.insert("tidemill.dev/identity".to_owned(), crate::digest::short(&json!(identity)));
     }

@@ -66,6 +66,6 @@ fn egress(spec: &ClusterSpec, names: &Names) -> Option<Vec<Value>> {
     ];
     rules.extend(offload::egress(spec));
     rules.extend(security::egress(spec));
-    rules.extend(spec.mirror_sources.iter().map(mirror_sources::egress));
+    rules.extend(spec.mirror_sources.iter().flat_map(mirror_sources::egress));
     Some(rules)
 }

@@ -18,7 +18,8 @@ pub use backups::{BackupStatus, Backups, RestoreMetadata};
 pub use defaults::{default_brokers, default_meta};
 pub use listener::{External, ExternalType, GatewayRef, Listener, ListenerTls, Protocol};
 pub use mirror_source::{
-    CaSecretRef, MirrorSource, MirrorSourceEgress, MirrorSourceSasl, MirrorSourceTls, SaslMechanism,
+    CaSecretRef, MirrorSource, MirrorSourceAws, MirrorSourceEgress, MirrorSourceOauth, MirrorSourceSasl,
+    MirrorSourceTls, PinnedRef, SaslMechanism,
 };
 pub use offload::{
     Offload, OffloadChecksums, OffloadCredentials, OffloadEgress, OffloadProvider, WorkloadIdentity,

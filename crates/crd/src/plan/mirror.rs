@@ -13,6 +13,8 @@ const SOURCE_REACHABLE: &str = "SourceReachable";
 const LAG_WITHIN_LIMIT: &str = "LagWithinLimit";
 const SETTINGS_OVERRIDDEN: &str = "SettingsOverridden";
 const SOURCE_UNREACHABLE: &str = "SourceUnreachable";
+/// The reasons for which nothing can be read from a source.
+const SOURCE_FAILURES: [&str; 2] = [SOURCE_UNREACHABLE, "SourceTooOld"];
 
 /// The requests to send, in the order of the fields. There are none if the mirror matches its spec.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -159,7 +161,9 @@ pub fn mirror_verdict(seen: &v1::MirrorStatus) -> Verdict {
     let stalled = errors().find(|p| p.needs_intervention && !is_being_resolved(p, seen.mirror.as_ref()));
     let (outcome, problem) = match (stalled, errors().find(|problem| !problem.needs_intervention)) {
         (Some(problem), _) => (Outcome::Rejected, problem),
-        (None, Some(problem)) if problem.reason == SOURCE_UNREACHABLE => (Outcome::Retrying, problem),
+        (None, Some(problem)) if SOURCE_FAILURES.contains(&problem.reason.as_str()) => {
+            (Outcome::Retrying, problem)
+        }
         (None, Some(problem)) => (Outcome::Working, problem),
         (None, None) => {
             let why = "the brokers have not reported on the source and on every partition yet";
@@ -185,9 +189,12 @@ pub fn mirror_conditions(seen: &v1::MirrorStatus) -> [ConditionChange; 3] {
         None => ConditionChange::absent(SOURCE_REACHABLE),
         Some(true) => ConditionChange::new(SOURCE_REACHABLE, true, "Reachable", "the source responds"),
         Some(false) => {
-            let cause = seen.problems.iter().find(|problem| problem.reason == SOURCE_UNREACHABLE);
+            let cause =
+                seen.problems.iter().find(|problem| SOURCE_FAILURES.contains(&problem.reason.as_str()));
             let why = cause.map_or("the source does not respond", |problem| problem.message.as_str());
-            ConditionChange::new(SOURCE_REACHABLE, false, SOURCE_UNREACHABLE, why)
+            let reason =
+                SOURCE_FAILURES.into_iter().find(|name| cause.is_some_and(|problem| problem.reason == *name));
+            ConditionChange::new(SOURCE_REACHABLE, false, reason.unwrap_or(SOURCE_UNREACHABLE), why)
         }
     };
     let limit = seen.mirror.as_ref().and_then(|mirror| mirror.config.as_ref()?.max_lag_ms);

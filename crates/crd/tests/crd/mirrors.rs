@@ -104,6 +104,7 @@ fn a_mirror_is_stalled_only_while_its_spec_has_no_remedy() {
         (&["RecordsLost"], json!({}), 0, Outcome::Working, "WaitingForBrokers"),
         (&["SourceUnreachable", "PromotionBlocked"], json!({}), 0, Outcome::Retrying, "SourceUnreachable"),
         (&["PromotionBlocked"], json!({}), 0, Outcome::Working, "PromotionBlocked"),
+        (&["SourceTooOld"], json!({}), 0, Outcome::Retrying, "SourceTooOld"),
         (&["SourceUnreachable", "Diverged"], json!({}), 0, Outcome::Rejected, "Diverged"),
         (
             &["Diverged", "PromotionBlocked"],

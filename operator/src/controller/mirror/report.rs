@@ -19,8 +19,14 @@ use crate::{
 /// For this long, a partition that moves or a broker that restarts leaves the status as it was.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The problems that get an Event when they appear, besides those that need intervention.
-const ANNOUNCED: [&str; 5] =
-    ["SourceUnreachable", "SourceWritten", "SettingsOverridden", "GroupAhead", "PromotionSplits"];
+const ANNOUNCED: [&str; 6] = [
+    "SourceTooOld",
+    "SourceUnreachable",
+    "SourceWritten",
+    "SettingsOverridden",
+    "GroupAhead",
+    "PromotionSplits",
+];
 
 /// The result of a reconcile.
 #[derive(Clone, Debug, PartialEq)]

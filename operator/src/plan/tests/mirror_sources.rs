@@ -15,6 +15,36 @@ fn with(mut fields: Value) -> World {
     w
 }
 
+/// The brokers' `mirror-sources`, or null.
+fn sources(w: &World) -> Value {
+    let container = w.broker_container();
+    let variable =
+        container["env"].as_array().unwrap().iter().find(|v| v["name"] == "TIDEMILL_MIRROR_SOURCES");
+    variable.map_or(Value::Null, |v| serde_json::from_str(v["value"].as_str().unwrap()).unwrap())
+}
+
+fn oauth(url: &str, extension: &str) -> Value {
+    json!({"tls": {}, "egress": {"loginCidrs": ["10.1.0.0/16"]}, "sasl": {
+        "mechanism": "OAUTHBEARER",
+        "secretRef": {"name": "client"},
+        "oauth": {"tokenUrl": url, "clientId": "c", "scope": "s", "ca": {"name": "ca"}},
+        "extensions": {extension: "$(POD_NAME)"},
+    }})
+}
+
+fn msk(role: Option<&str>, secret: Option<&str>) -> Value {
+    json!({"tls": {}, "egress": {"cidrs": ["10.0.0.0/8"]}, "sasl": {
+        "mechanism": "AWS_MSK_IAM",
+        "aws": {"region": "eu-west-1", "roleArn": role},
+        "secretRef": secret.map(|name| json!({"name": name})),
+    }})
+}
+
+/// The egress rules after that of the source itself.
+fn login_rules(w: &World) -> Vec<Value> {
+    w.child("NetworkPolicy", "c-broker")["spec"]["egress"].as_array().unwrap()[3..].to_vec()
+}
+
 fn secure(secret: &str) -> World {
     with(json!({
         "tls": {"caSecretRef": {"name": "old-ca"}},
@@ -25,8 +55,6 @@ fn secure(secret: &str) -> World {
 #[test]
 fn only_brokers_get_a_source_and_its_optional_secrets() {
     let (plain, w) = (World::settled(1, 3, 1), secure("old-user"));
-    let flag = w.broker_flags("--mirror-sources=").remove(0);
-    let sources: Value = serde_json::from_str(flag.split_once('=').unwrap().1).unwrap();
     let expected = json!([{
         "name": "old",
         "bootstrap-servers": ["kafka.example.com:9093"],
@@ -37,7 +65,7 @@ fn only_brokers_get_a_source_and_its_optional_secrets() {
             "password-file": "/etc/tidemill/mirror-old-sasl/password",
         },
     }]);
-    assert_eq!(sources, expected);
+    assert_eq!(sources(&w), expected);
     let items = json!([{"key": "username", "path": "username"}, {"key": "password", "path": "password"}]);
     assert_eq!(
         w.child("StatefulSet", "c-broker")["spec"]["template"]["spec"]["volumes"][1],
@@ -47,7 +75,7 @@ fn only_brokers_get_a_source_and_its_optional_secrets() {
     for name in ["c-meta", "c-bookie-hot"] {
         assert_eq!(w.child("StatefulSet", name), plain.child("StatefulSet", name));
     }
-    assert!(plain.broker_flags("--mirror").is_empty());
+    assert!(sources(&plain).is_null());
 }
 
 #[test]
@@ -57,6 +85,7 @@ fn a_changed_source_restarts_the_brokers_and_changed_egress_does_not() {
     };
     assert_ne!(inputs(&with(json!({}))), inputs(&World::settled(1, 3, 1)));
     assert_ne!(inputs(&with(json!({}))), inputs(&with(json!({"tls": {}}))));
+    assert_ne!(inputs(&with(msk(Some("a"), None))), inputs(&with(msk(Some("b"), None))));
     assert_ne!(inputs(&secure("a")), inputs(&secure("b")));
     assert_eq!(inputs(&with(json!({}))), inputs(&with(json!({"egress": {}}))));
 }
@@ -82,6 +111,12 @@ fn restricted_egress_reaches_both_the_source_and_the_bucket() {
 #[test]
 fn a_source_that_would_stop_the_brokers_is_rejected() {
     for (fields, field) in [
+        (oauth("https://id.test:99999", "a"), "sasl.oauth.tokenUrl"),
+        (oauth("https://id.test", "pool_id"), "sasl.extensions"),
+        (msk(Some("role"), Some("keys")), "sasl"),
+        (json!({"tls": {}, "sasl": {"mechanism": "AWS_MSK_IAM"}}), "sasl.aws"),
+        (json!({"sasl": {"mechanism": "SCRAM-SHA-512"}}), "sasl.secretRef"),
+        (json!({"tls": {"ca": {"name": "a"}, "pinned": {"name": "b"}}}), "tls"),
         (json!({"bootstrapServers": ["kafka:99999"]}), "bootstrapServers"),
         (json!({"bootstrapServers": ["::1:9092"]}), "bootstrapServers"),
         (json!({"sasl": {"mechanism": "PLAIN", "secretRef": {"name": "u"}}}), "sasl"),
@@ -101,7 +136,14 @@ fn an_image_without_mirrors_gets_no_source_until_it_is_upgraded() {
         w.observed.metas.get_mut("c-meta-0").unwrap().as_mut().unwrap().feature_level = level;
         w
     };
-    assert_eq!(running(15).broker_flags("--mirror-sources=").len(), 1);
+    assert_eq!(sources(&running(15))[0]["name"], "old");
+    let pinned = |level| {
+        let mut w = running(level);
+        w.change(&json!({"mirrorSources": [{"name": "old", "bootstrapServers": ["a:1"], "tls": {"pinned": {"name": "p"}}}]}));
+        w
+    };
+    assert!(pinned(15).stalled().1.contains("does not support tls.pinned"));
+    assert_eq!(sources(&pinned(16))[0]["tls"]["pinned-file"], "/etc/tidemill/mirror-old-pinned/tls.crt");
 
     let mut w = running(14);
     let (reason, message) = w.stalled();
@@ -120,5 +162,65 @@ fn an_image_without_mirrors_gets_no_source_until_it_is_upgraded() {
     let set = w.child("StatefulSet", "c-meta");
     w.observed.children.insert(("StatefulSet".to_owned(), "c-meta".to_owned()), set);
     w.observed.sets.get_mut("c-meta").unwrap().update_revision = Some("r2".to_owned());
-    assert_eq!(w.broker_flags("--mirror-sources=").len(), 1);
+    assert_eq!(sources(&w)[0]["name"], "old");
+}
+
+#[test]
+fn plain_without_tls_must_be_allowed() {
+    let w = with(json!({"sasl": {"mechanism": "PLAIN", "secretRef": {"name": "u"}, "allowPlaintext": true}}));
+    assert_eq!(sources(&w)[0]["sasl"]["allow-plaintext"], true);
+}
+
+#[test]
+fn an_oauth_client_gets_its_secret_and_reaches_its_issuer() {
+    let w = with(oauth("https://id.test:8443/token", "pool"));
+    let expected = json!({"mechanism": "OAUTHBEARER", "extensions": {"pool": "$(POD_NAME)"}, "oauth": {
+        "token-url": "https://id.test:8443/token", "client-id": "c", "scope": "s", "audience": null,
+        "client-secret-file": "/etc/tidemill/mirror-old-sasl/client-secret",
+        "ca-file": "/etc/tidemill/mirror-old-issuer/ca.crt",
+    }});
+    assert_eq!(sources(&w)[0]["sasl"], expected);
+    assert!(!w.broker_container()["env"].to_string().contains('$'));
+    let rule =
+        json!({"to": [{"ipBlock": {"cidr": "10.1.0.0/16"}}], "ports": [{"port": 8443, "protocol": "TCP"}]});
+    assert_eq!(login_rules(&w), [rule]);
+}
+
+#[test]
+fn each_aws_identity_gets_its_account_and_egress() {
+    let role = |w: &World, name| {
+        w.child("ServiceAccount", name)["metadata"]["annotations"]["eks.amazonaws.com/role-arn"].clone()
+    };
+    let irsa = with(msk(Some("reader"), None));
+    assert_eq!((role(&irsa, "c-broker"), role(&irsa, "c-bookie")), (json!("reader"), Value::Null));
+    assert_eq!(
+        sources(&irsa)[0]["sasl"]["aws"],
+        json!({"region": "eu-west-1", "credentials": "workload-identity"})
+    );
+    assert_eq!(login_rules(&irsa), [json!({"ports": [{"port": 443, "protocol": "TCP"}]})]);
+
+    let agent = with(msk(None, None));
+    assert!(role(&agent, "c-broker").is_null());
+    assert_eq!(login_rules(&agent)[1]["to"][0]["ipBlock"]["cidr"], "169.254.170.23/32");
+
+    let keys = with(msk(None, Some("keys")));
+    let expected = json!({
+        "region": "eu-west-1",
+        "access-key-id-file": "/etc/tidemill/mirror-old-sasl/access-key-id",
+        "secret-access-key-file": "/etc/tidemill/mirror-old-sasl/secret-access-key",
+    });
+    assert_eq!((&sources(&keys)[0]["sasl"]["aws"], login_rules(&keys).len()), (&expected, 0));
+}
+
+#[test]
+fn a_source_cannot_replace_the_identity_of_the_bucket() {
+    let beside = |annotations: Value| {
+        let mut w = with(msk(Some("reader"), None));
+        w.change(&json!({"offload": {"bucket": "logs", "credentials": {"workloadIdentity": {"annotations": annotations}}}}));
+        w
+    };
+    for other in [json!({}), json!({"eks.amazonaws.com/role-arn": "writer"})] {
+        assert!(beside(other).stalled().1.contains("spec.offload uses another"));
+    }
+    assert!(sources(&beside(json!({"eks.amazonaws.com/role-arn": "reader"}))).is_array());
 }
