@@ -8,7 +8,8 @@ use tidemill_proto::{
     v1::{
         FetchRequest, FetchResponse, admin_client::AdminClient, consumer_client::ConsumerClient,
         control_client::ControlClient, exchanges_client::ExchangesClient, groups_client::GroupsClient,
-        metadata_client::MetadataClient, mirrors_client::MirrorsClient, producer_client::ProducerClient,
+        metadata_client::MetadataClient, mirror_tools_client::MirrorToolsClient,
+        mirrors_client::MirrorsClient, producer_client::ProducerClient,
         transactions_client::TransactionsClient, users_client::UsersClient,
     },
 };
@@ -76,6 +77,10 @@ impl Call {
 
     pub(crate) fn mirrors(&self) -> MirrorsClient<Connection> {
         MirrorsClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
+    }
+
+    pub(crate) fn mirror_tools(&self) -> MirrorToolsClient<Connection> {
+        MirrorToolsClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
     pub(crate) fn users(&self) -> UsersClient<Connection> {

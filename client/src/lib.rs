@@ -50,6 +50,7 @@ mod exchange;
 mod group;
 mod isolation;
 mod mirror;
+mod mirror_tools;
 mod offsets;
 mod pool;
 mod producer;
@@ -80,6 +81,7 @@ pub use group::{
 };
 pub use isolation::Isolation;
 pub use mirror::Mirrors;
+pub use mirror_tools::MirrorEvents;
 pub use offsets::{At, OffsetQuery, OffsetResult};
 pub use producer::{
     Counters, Delivery, DeliveryError, NotDelivered, Producer, ProducerConfig, ProducerError, RecordMeta,

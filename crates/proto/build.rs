@@ -19,6 +19,7 @@ const FILES: &[&str] = &[
     "tidemill/v1/exchanges.proto",
     "tidemill/v1/messages.proto",
     "tidemill/v1/mirrors.proto",
+    "tidemill/v1/mirror_tools.proto",
     "tidemill/v1/transactions.proto",
     "tidemill/v1/users.proto",
     "tidemill/bookie/v1/bookie.proto",

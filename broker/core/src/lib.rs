@@ -91,7 +91,7 @@ pub use listeners::{Directory, ListenerAddress};
 pub use memory::{Charge, Memory, RequestCharge, ResponseCharge, budget_within, max_resident_bytes};
 pub use messages::Messages;
 pub use metadata::Metadata;
-pub use mirrors::{Mirrors, setting_differences};
+pub use mirrors::{MirrorJob, Mirrors, SourceTools, setting_differences};
 pub use node::Node;
 pub use peers::{Forwarded, Peers, Service};
 pub use produce::{PendingWrite, Writes};

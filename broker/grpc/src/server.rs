@@ -11,9 +11,9 @@ use tidemill_proto::{
     v1::{
         admin_server::AdminServer, consumer_server::ConsumerServer, control_server::ControlServer,
         exchanges_server::ExchangesServer, groups_server::GroupsServer, metadata_server::MetadataServer,
-        mirrors_server::MirrorsServer, producer_server::ProducerServer,
-        transaction_peers_server::TransactionPeersServer, transactions_server::TransactionsServer,
-        users_server::UsersServer,
+        mirror_tools_server::MirrorToolsServer, mirrors_server::MirrorsServer,
+        producer_server::ProducerServer, transaction_peers_server::TransactionPeersServer,
+        transactions_server::TransactionsServer, users_server::UsersServer,
     },
 };
 use tidemill_runtime::{Supervisor, net};
@@ -41,6 +41,7 @@ use crate::{
         group::GroupService,
         messages::{BoundedServer, MessagesService},
         metadata::MetadataService,
+        mirror_tools::MirrorToolsService,
         mirrors::MirrorsService,
         producer::{self, ProducerService},
         queue_peer::{self, QueuePeerService},
@@ -66,7 +67,7 @@ type Control = ControlServer<ControlService>;
 type Groups = GroupsServer<GroupService>;
 
 /// The services that health checks and reflection report.
-const SERVICES: [&str; 12] = [
+const SERVICES: [&str; 13] = [
     BoundedServer::NAME,
     Producer::NAME,
     BoundedQueues::NAME,
@@ -79,6 +80,7 @@ const SERVICES: [&str; 12] = [
     Control::NAME,
     UsersServer::<UsersService>::NAME,
     MirrorsServer::<MirrorsService>::NAME,
+    MirrorToolsServer::<MirrorToolsService>::NAME,
 ];
 
 /// The running gRPC server.
@@ -168,6 +170,11 @@ pub(crate) async fn start(
         )
         .add_service(
             MirrorsServer::new(MirrorsService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
+        )
+        .add_service(
+            MirrorToolsServer::new(MirrorToolsService(slot.clone()))
                 .accept_compressed(Gzip)
                 .max_decoding_message_size(MAX_MESSAGE),
         )

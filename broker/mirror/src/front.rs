@@ -8,7 +8,7 @@ use tidemill_kafka_wire::MIRROR_CLIENT_PREFIX;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::{Timing, client::Source, copy, lead, metrics::Families};
+use crate::{Timing, client::Source, copy, lead, metrics::Families, tools::Tools};
 
 /// How often a starting broker is looked for.
 const STARTUP_POLL: Duration = Duration::from_millis(50);
@@ -28,6 +28,8 @@ pub fn front_with(config: &BrokerConfig, timing: Timing) -> Front {
         async move {
             let serve = async {
                 let broker = started(&context.slot).await;
+                let tools = Tools { sources: sources.clone(), memory: broker.memory().clone(), timing };
+                broker.mirrors().register_tools(Arc::new(tools));
                 Loops { broker, sources, families, timing, running: BTreeMap::new() }.run().await;
             };
             context.tokens.stopping.run_until_cancelled(serve).await;

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The core's [`Mirrors`](tidemill_broker_core::Mirrors) says what there is to do, and decides about topics, offsets and
-//! promotions. Nothing here writes to a source. See `docs/protocol/mirror-source.md`.
+//! promotions. Only the revert in `tools` writes to a source. See `docs/protocol/mirror-source.md`.
 
 mod client;
 mod copy;
@@ -15,6 +15,7 @@ mod front;
 mod lead;
 mod metrics;
 mod timing;
+mod tools;
 
 pub use front::{front, front_with};
 pub use timing::Timing;

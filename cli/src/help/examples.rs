@@ -55,6 +55,8 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("mirror list", ""),
     ("mirror describe", "move -o wide"),
     ("mirror promote", "move orders payments"),
+    ("mirror compare", "move"),
+    ("mirror revert", "move --dry-run"),
     ("mirror resync", "move orders"),
     ("mirror delete", "move"),
     ("copy", "orders archive --group archiver --transactional-id archiver-0"),

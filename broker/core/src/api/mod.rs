@@ -14,6 +14,7 @@ mod health;
 mod messages;
 mod mirror_omissions;
 mod mirror_source;
+mod mirror_tools;
 mod mirrors;
 mod offload;
 mod produce;
@@ -28,6 +29,7 @@ pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
     admin::*, application_name::*, browse_queue::*, consumer::*, control::*, declare::*, fetch::*,
-    group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*, mirror_source::*, mirrors::*,
-    offload::*, produce::*, queue::*, redrive::*, share::*, statistics::*, transactions::*, users::*,
+    group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*, mirror_source::*,
+    mirror_tools::*, mirrors::*, offload::*, produce::*, queue::*, redrive::*, share::*, statistics::*,
+    transactions::*, users::*,
 };

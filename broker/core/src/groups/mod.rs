@@ -18,6 +18,7 @@ mod list;
 mod machine;
 pub(crate) mod members;
 mod memory;
+mod positions;
 mod records;
 mod reset;
 mod routed;

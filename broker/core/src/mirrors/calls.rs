@@ -10,12 +10,13 @@ use futures::future::BoxFuture;
 use tidemill_group::{Committed, NotCopied};
 use tidemill_types::{
     Epoch, ErrorCode, GroupName, PartitionId, TopicId,
-    mirror::{CUTOVER_LEVEL, MIRRORS_LEVEL},
+    mirror::{CUTOVER_LEVEL, MIRRORS_LEVEL, revert::REVERT_LEVEL},
 };
 
 use super::{Mirrors, details::Details, ends::OwnerEnd, status::Report};
 use crate::{
     access::{RequestContext, require_broker},
+    api::JobPosition,
     error::RequestError,
     peers::{Forwarded, Service},
     routing::{AnyBroker, Owner, Request, Scoped, Target, declare_requests},
@@ -70,6 +71,15 @@ declare_requests! {
     OwnOffsets { coordinator: PartitionId, groups: Vec<GroupName> } -> Vec<Vec<(PartitionId, i64)>>
     where tag = [5], response_tag = [5], target = Owner(coordinator), level = CUTOVER_LEVEL, repeatable = true
     { mirrors.groups.own_mirror_offsets(ctx.deadline, coordinator, groups).await }
+
+    /// Returns the next page of the positions that the groups of `coordinator` have in these topics.
+    ListPositions {
+        coordinator: PartitionId,
+        topics: BTreeSet<TopicId>,
+        after: Option<(GroupName, PartitionId)>,
+    } -> Vec<JobPosition>
+    where tag = [20], response_tag = [20], target = Owner(coordinator), level = REVERT_LEVEL, repeatable = true
+    { mirrors.groups.positions_in(ctx.deadline, coordinator, topics, after).await }
 }
 
 impl Mirrors {
@@ -158,6 +168,16 @@ mod tests {
         let details: &[u8] = &[1, 1, b'm', 1, 1, b'g', 0, 2, 1, 1, 1, b't', 9, 1, 1, b'u'];
         response::<FullStatus>(&[&[1, 4], partitions, leads, details].concat());
         response::<OwnOffsets>(&[1, 5, 1, 1, 2, 3, 8]);
+    }
+
+    #[test]
+    fn the_format_of_positions_is_fixed() {
+        let id = PartitionId { topic: TopicId(2), index: 3 };
+        let after = Some((GroupName::new("g").unwrap(), id));
+        let request = ListPositions { coordinator: id, topics: [TopicId(7)].into(), after };
+        assert_eq!(bytes(request), [1, 20, 2, 3, 1, 7, 1, 1, b'g', 2, 3]);
+        let found = &response::<ListPositions>(&[1, 20, 1, 1, b'g', 2, 3, 1, 8, 1, b'm', 1, 0])[0];
+        assert_eq!((found.offset, found.is_copied, found.is_active), (Some(Offset(4)), true, false));
     }
 
     #[test]

@@ -18,6 +18,7 @@ mod details;
 mod ends;
 mod failures;
 mod group_review;
+mod job;
 mod lead;
 mod omissions;
 mod owner;
@@ -28,6 +29,7 @@ mod settings;
 mod skip;
 mod status;
 mod table;
+mod tools;
 mod topics;
 mod trials;
 mod work;
@@ -40,6 +42,7 @@ use tokio::sync::{Notify, watch};
 
 pub use self::settings::setting_differences;
 pub(crate) use self::work::run;
+pub use self::{job::MirrorJob, tools::SourceTools};
 use self::{lead::Lead, table::Table};
 use crate::{
     access::RequestContext,
@@ -79,6 +82,7 @@ pub struct Mirrors {
     progress: Mutex<BTreeMap<PartitionId, (Epoch, CopyProgress)>>,
     /// The mirrors that this broker leads.
     leads: Mutex<BTreeMap<String, Lead>>,
+    tools: tools::Tools,
 }
 
 impl Mirrors {
@@ -100,6 +104,7 @@ impl Mirrors {
             changed: Notify::new(),
             progress: Mutex::default(),
             leads: Mutex::default(),
+            tools: tools::Tools::default(),
             node,
             metadata,
             ownership,

@@ -48,6 +48,8 @@ pub(super) const LIMITS: &[(&str, &str, usize)] = &[
     ("/tidemill.v1.Control/DeleteTopics", "topics", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.Control/ReleaseClaims", "claims", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.Control/ListTopics", "names", MAX_CONTROL_ITEMS),
+    ("/tidemill.v1.MirrorTools/CompareMirror", "topics", MAX_CONTROL_ITEMS),
+    ("/tidemill.v1.MirrorTools/RevertMirror", "topics", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.Mirrors/ApplyMirror", "config.topics.include", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.Mirrors/ApplyMirror", "config.topics.exclude", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.Mirrors/ApplyMirror", "config.groups.include", MAX_CONTROL_ITEMS),

@@ -8,6 +8,7 @@ pub(crate) mod exchanges;
 pub(crate) mod group;
 pub(crate) mod messages;
 pub(crate) mod metadata;
+pub(crate) mod mirror_tools;
 pub(crate) mod mirrors;
 pub(crate) mod producer;
 pub(crate) mod queue_peer;

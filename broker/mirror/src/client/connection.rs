@@ -95,7 +95,7 @@ impl Connection {
     }
 
     /// The oldest and the newest version that the source offers.
-    pub(super) fn offered(&self, api: ApiKey) -> Option<(i16, i16)> {
+    pub(crate) fn offered(&self, api: ApiKey) -> Option<(i16, i16)> {
         self.versions.0.iter().find(|range| range.key == api as i16).map(|range| (range.min, range.max))
     }
 

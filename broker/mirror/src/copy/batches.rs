@@ -18,11 +18,11 @@ const MARKER_LIMITS: Limits = Limits { inflated: 64 << 10, ..LIMITS };
 
 /// What a response adds to a log.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Selected {
+pub(crate) struct Selected {
     /// The committed batches with records. The first may start before the log's end.
-    pub(super) batches: Vec<Batch>,
+    pub(crate) batches: Vec<Batch>,
     /// The log's new end, also after batches that were dropped.
-    pub(super) next: Offset,
+    pub(crate) next: Offset,
     /// The leader epoch of the last batch, even if that was dropped.
     pub(super) epoch: Option<i32>,
     /// The first batch's timestamp, unless offsets are missing before it or in it.
@@ -33,13 +33,13 @@ pub(super) struct Selected {
 
 /// The batch at the log's end cannot be stored.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Unsupported {
+pub(crate) struct Unsupported {
     pub(super) offset: i64,
-    pub(super) why: String,
+    pub(crate) why: String,
 }
 
 /// Returns what follows `end`, up to the first batch that cannot be stored. `None` means that there is nothing.
-pub(super) fn select(end: Offset, fetched: &FetchedPartition) -> Result<Option<Selected>, Unsupported> {
+pub(crate) fn select(end: Offset, fetched: &FetchedPartition) -> Result<Option<Selected>, Unsupported> {
     let mut aborts = Aborts::of(fetched);
     let mut selected: Option<Selected> = None;
     for wire in &fetched.records.0 {

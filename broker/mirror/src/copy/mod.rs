@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use tidemill_broker_core::{Broker, Mirrors, Node, api::MirrorWork};
 use tokio::{sync::watch, time::Instant};
 
+pub(crate) use self::batches::select;
 use self::rate::Rate;
 use crate::{
     Timing,

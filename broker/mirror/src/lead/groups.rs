@@ -55,6 +55,17 @@ pub(super) async fn read(pool: &Pool, filter: &NameFilter, wanted: &Wanted<'_>) 
     all
 }
 
+/// All groups that `filter` selects with their stable offsets in `topics`, or the first reason why some are missing.
+pub(crate) async fn read_groups(
+    pool: &Pool,
+    filter: &NameFilter,
+    topics: &[&TopicName],
+) -> Result<Vec<SourceGroup>, String> {
+    let topics = topics.iter().map(|name| (name.as_str(), *name)).collect();
+    let Found { groups, errors, .. } = read(pool, filter, &Wanted { topics, is_final: true }).await;
+    errors.into_iter().next().map_or_else(|| Ok(groups.into_values().collect()), Err)
+}
+
 /// No broker lists the groups of an offsets partition without a leader. A source that does not describe the topic gives no reason to wait.
 async fn missing_coordinator(pool: &Pool) -> Option<String> {
     let metadata = match pool.metadata(Some(vec![OFFSETS_TOPIC.to_owned()])).await {

@@ -8,4 +8,4 @@ mod offsets;
 mod producers;
 mod topics;
 
-pub(crate) use self::leader::run;
+pub(crate) use self::{groups::read_groups, leader::run};

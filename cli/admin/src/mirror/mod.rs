@@ -1,6 +1,9 @@
 //! `tidemill mirror`.
 
+mod compare;
+mod job;
 mod promote;
+mod revert;
 mod settings;
 pub(crate) mod show;
 pub mod source;
@@ -63,11 +66,20 @@ pub enum MirrorCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Stop copying topics and make them writable. This cannot be undone. On a terminal, it asks for confirmation.
+    /// Compare a mirror with its source, record by record, and the groups' offsets. It exits with 4 if they differ.
+    ///
+    /// Lag, retention, compaction and aborted transactions are no differences. A promoted topic is compared up to its promotion.
+    Compare(compare::CompareArgs),
+    /// Stop copying topics and make them writable. Only a revert goes back. On a terminal, it asks for confirmation.
     ///
     /// Without --force, the promotion waits until the source's producers and consumers have stopped and everything is copied, so
     /// that nothing is lost or repeated. The command prints what it waits for.
     Promote(PromoteArgs),
+    /// Go back to the source after a promotion. This is the only command that writes to a source, and it asks first.
+    ///
+    /// It makes the topics read-only, appends their committed records since the promotion to the source, and commits the groups'
+    /// positions there. It refuses if the source was written meanwhile. If it is interrupted, repeat it: nothing is written twice.
+    Revert(revert::RevertArgs),
     /// Delete the local records of topics and copy them again. On a terminal, this asks for confirmation.
     Resync {
         /// Mirror name.
@@ -219,6 +231,8 @@ async fn execute(client: Client, command: MirrorCommand) -> Result<(), CliError>
             show::describe(output, &mirrors.describe(&name).await.map_err(|e| failed(&e))?)
         }
         MirrorCommand::Promote(args) => promote::run(&client, args).await,
+        MirrorCommand::Compare(args) => compare::run(&client, args).await,
+        MirrorCommand::Revert(args) => revert::run(&client, args).await,
         MirrorCommand::Resync { name, topics, id, yes } => resync(&client, name, topics, id, yes).await,
         MirrorCommand::Delete { name, yes } => delete(&mirrors, name, yes).await,
     }

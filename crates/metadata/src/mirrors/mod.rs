@@ -2,6 +2,7 @@
 
 mod promotion;
 mod requests;
+mod revert;
 mod steps;
 
 use std::{ops::Bound, sync::Arc};
@@ -26,6 +27,8 @@ pub(crate) struct Mirrors {
     pub(crate) version: Version,
     pub(crate) records: CowMap<String, Arc<MirrorRecord>>,
     pub(crate) topics: CowMap<TopicId, Arc<MirrorTopic>>,
+    /// Of the partitions that a revert has reached. They change often, so `version` does not cover them.
+    pub(crate) cursors: CowMap<PartitionId, Arc<mirror::revert::RevertCursor>>,
 }
 
 impl Mirrors {
@@ -63,6 +66,9 @@ impl Mirrors {
 
     /// Stores a record under a new version. The caller publishes a changed state.
     fn put_topic(&mut self, copy: MirrorTopic) {
+        if !matches!(copy.state, MirrorState::Promoted(_)) {
+            self.forget_cursors(copy.topic);
+        }
         let version = self.next_version();
         self.topics.insert(copy.topic, Arc::new(MirrorTopic { version, ..copy }));
     }
@@ -84,6 +90,7 @@ impl Mirrors {
     }
 
     pub(crate) fn remove_topic(&mut self, topic: TopicId) {
+        self.forget_cursors(topic);
         self.cancel_resync(topic);
         if self.topics.remove(&topic).is_some() {
             self.next_version();
@@ -152,6 +159,7 @@ impl State {
             MirrorChange::BeginPromotions { version, mode, topics } => {
                 self.begin_promotions(name, *version, *mode, topics, out)
             }
+            MirrorChange::Revert(change) => self.revert(name, change, out),
             MirrorChange::Steps { version, steps } => self.mirror_steps(name, *version, steps, out),
         }
     }
@@ -208,6 +216,7 @@ impl State {
 
     /// Adapts the mirrors to a restored state, whose partitions may end earlier than they did.
     pub(crate) fn prepare_mirrors(&mut self) {
+        self.prepare_cursors();
         let records: Vec<_> = self.mirrors.records.iter().map(|(_, record)| record.clone()).collect();
         for record in records {
             let released = MirrorRecord { claim: None, ..MirrorRecord::clone(&record) };

@@ -63,6 +63,7 @@ const GENERATED_QUEUES: u8 = 52;
 const MIRRORS_VERSION: u8 = 60;
 const MIRRORS: u8 = 61;
 const MIRROR_TOPICS: u8 = 62;
+const REVERT_CURSORS: u8 = 66;
 
 /// The version that a state needs.
 fn version_of(state: &State) -> u16 {

@@ -299,6 +299,9 @@ impl State {
                 (super::MIRROR_TOPICS, n) => {
                     state.mirrors.topics = p.records(n, |t: MirrorTopic| (t.topic, Arc::new(t)))?;
                 }
+                (super::REVERT_CURSORS, n) => {
+                    state.mirrors.cursors = p.records(n, |(id, cursor)| (id, Arc::new(cursor)))?;
+                }
                 _ => return Err(SnapshotError::Malformed("a section that is not known")),
             }
         }

@@ -49,6 +49,7 @@ enum At {
     MirrorsVersion,
     Mirrors(Option<String>),
     MirrorTopics(Option<TopicId>),
+    RevertCursors(Option<tidemill_types::PartitionId>),
     End,
     Done,
 }
@@ -272,6 +273,13 @@ impl Pieces {
             At::MirrorTopics(after) => {
                 walk(buffer, full, super::MIRROR_TOPICS, &state.mirrors.topics, after, |_, t, b| {
                     record(b, t.as_ref())
+                })?
+                .then_some(At::RevertCursors(None))
+            }
+            At::RevertCursors(_) if state.mirrors.cursors.len() == 0 => Some(At::End),
+            At::RevertCursors(after) => {
+                walk(buffer, full, super::REVERT_CURSORS, &state.mirrors.cursors, after, |id, c, b| {
+                    record(b, &(id, c.as_ref()))
                 })?
                 .then_some(At::End)
             }

@@ -42,6 +42,9 @@ impl State {
             ControlQuery::Mirrors { after, unless_version } => {
                 ControlAnswer::Mirrors(self.mirrors.page(*after, *unless_version))
             }
+            ControlQuery::RevertCursor(id) => ControlAnswer::RevertCursor(
+                self.mirrors.cursors.get(id).map(|cursor| Box::new(cursor.as_ref().clone())),
+            ),
             ControlQuery::User(name) => ControlAnswer::User(self.users.get(name).map(Box::new)),
             ControlQuery::Users { after, unless_version } => {
                 ControlAnswer::Users(self.users.page(after.as_ref(), *unless_version))

@@ -154,6 +154,11 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Control(ControlCommand { action: ControlAction::ChangeTenants(_), .. }) => {
             tidemill_types::tenant::TENANTS_LEVEL
         }
+        Command::Control(ControlCommand {
+            action:
+                ControlAction::ChangeMirror { change: tidemill_types::mirror::MirrorChange::Revert(_), .. },
+            ..
+        }) => tidemill_types::mirror::revert::REVERT_LEVEL,
         Command::Control(ControlCommand { action: ControlAction::ChangeMirror { .. }, .. }) => {
             tidemill_types::mirror::MIRRORS_LEVEL
         }

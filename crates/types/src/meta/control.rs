@@ -259,6 +259,8 @@ pub enum ControlQuery {
         /// Return an empty page if the table has this version.
         unless_version: Option<Version>,
     },
+    /// How far a partition is reverted. Requires feature level 16.
+    RevertCursor(crate::PartitionId),
 }
 
 /// The response to a control query.
@@ -284,6 +286,8 @@ pub enum ControlAnswer {
     Tenants(Vec<crate::tenant::TenantStatus>),
     /// `Mirrors`.
     Mirrors(crate::mirror::MirrorPage),
+    /// `RevertCursor`; `None`: no revert has reached the partition.
+    RevertCursor(Option<Box<crate::mirror::revert::RevertCursor>>),
 }
 
 /// Counts from the ledger records about a bookie and its peers.

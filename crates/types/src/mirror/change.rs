@@ -63,6 +63,8 @@ pub enum MirrorChange {
         /// Exactly those topics in order of ID, each with the expected version of its `MirrorTopic`.
         topics: Vec<(TopicId, Version)>,
     },
+    /// A step of a revert. Requires feature level 16.
+    Revert(super::revert::RevertChange),
 }
 
 /// A topic that is to be copied from its start.

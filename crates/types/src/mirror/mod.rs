@@ -1,6 +1,7 @@
 //! Mirrors: topics that are copied from another cluster with their offsets (`docs/protocol/mirroring.md`, feature level 15).
 
 mod change;
+pub mod revert;
 mod spec;
 mod topic;
 

@@ -1,0 +1,197 @@
+//! What all steps of one job share: its connections, its reports and its retries.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use parking_lot::Mutex;
+use tidemill_broker_core::{
+    MirrorJob, RequestError,
+    api::{JobEvent, JobFinding, JobTopic, SourceGroup},
+};
+use tidemill_kafka_wire::Code;
+use tidemill_runtime::defaults::DELETE_HORIZON;
+use tidemill_types::{ErrorCode, GroupName, Offset, TopicName};
+use tokio::time::Instant;
+
+use crate::{
+    Timing,
+    client::{Pool, SourceError, code_name},
+    lead,
+};
+
+/// How long one step may keep failing. It covers an election on either side.
+pub(super) const RETRY_TIME: Duration = Duration::from_secs(60);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// Findings that are reported for one reason.
+const MAX_FINDINGS: usize = 100;
+
+pub(super) type Result<T, E = RequestError> = std::result::Result<T, E>;
+
+/// A failure that is retried.
+pub(super) fn unavailable(why: impl Into<String>) -> RequestError {
+    RequestError::new(ErrorCode::NotReady, why)
+}
+
+/// A failure that needs the user.
+pub(super) fn refused(why: impl Into<String>) -> RequestError {
+    RequestError::new(ErrorCode::WrongState, why)
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to map_err")]
+pub(super) fn source_failed(error: SourceError) -> RequestError {
+    match error {
+        SourceError::Connect { .. } | SourceError::Broken { .. } => unavailable(error.to_string()),
+        _ => refused(error.to_string()),
+    }
+}
+
+/// Fails unless `code` is `NONE`. Only codes that are known to last are not retried.
+pub(super) fn check_code(code: Code, action: &str) -> Result<()> {
+    const INVALID_TIMESTAMP: Code = Code(32);
+    let why = match code {
+        Code::NONE => return Ok(()),
+        Code::TOPIC_AUTHORIZATION_FAILED
+        | Code::GROUP_AUTHORIZATION_FAILED
+        | Code::CLUSTER_AUTHORIZATION_FAILED => "its user is not authorized",
+        Code::MESSAGE_TOO_LARGE => "a batch is too large; raise max.message.bytes there",
+        Code::OFFSET_METADATA_TOO_LARGE => "the metadata is too large; raise offset.metadata.max.bytes there",
+        Code::INVALID_RECORD => "a record is invalid",
+        Code::POLICY_VIOLATION => "the topic is read-only, or a policy forbids it",
+        Code::UNKNOWN_MEMBER_ID | Code::ILLEGAL_GENERATION => "the group has members; stop them",
+        INVALID_TIMESTAMP => "a timestamp is out of range; raise the topic's message.timestamp limits there",
+        _ => return Err(unavailable(format!("cannot {action}: the source returns {}", code_name(code)))),
+    };
+    Err(refused(format!("cannot {action} at the source: {why} ({})", code_name(code))))
+}
+
+/// The number of offsets from `from` to `to`, or 0.
+pub(super) fn span(from: Offset, to: Offset) -> u64 {
+    to.0.saturating_sub(from.0).max(0).unsigned_abs()
+}
+
+/// Kafka's form of a partition's index.
+pub(super) fn wire_index(index: u32) -> i32 {
+    i32::try_from(index).unwrap_or(i32::MAX)
+}
+
+pub(super) struct Run<'a> {
+    pub(super) job: &'a MirrorJob,
+    pub(super) pool: Pool,
+    pub(super) timing: Timing,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    activity: &'static str,
+    done: u64,
+    total: u64,
+    reported: Option<Instant>,
+    findings: BTreeMap<&'static str, usize>,
+    has_errors: bool,
+}
+
+impl State {
+    fn take_turn(&mut self) -> bool {
+        let is_due = self.reported.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL);
+        if is_due {
+            self.reported = Some(Instant::now());
+        }
+        is_due
+    }
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(job: &'a MirrorJob, pool: Pool, timing: Timing) -> Self {
+        Self { job, pool, timing, state: Mutex::default() }
+    }
+
+    /// Starts a phase that passes `total` offsets.
+    pub(super) async fn begin(&self, activity: &'static str, total: u64) {
+        {
+            let mut state = self.state.lock();
+            (state.activity, state.done, state.total, state.reported) = (activity, 0, total, None);
+        }
+        self.advance(0).await;
+    }
+
+    pub(super) async fn advance(&self, offsets: u64) {
+        let event = {
+            let mut state = self.state.lock();
+            state.done = state.done.saturating_add(offsets).min(state.total);
+            state.take_turn().then(|| JobEvent::Progress(state.activity.to_owned(), state.done, state.total))
+        };
+        if let Some(event) = event {
+            self.job.report(event).await;
+        }
+    }
+
+    /// Pauses before the next attempt, and reports why.
+    pub(super) async fn wait(&self, why: &str) {
+        let is_due = self.state.lock().take_turn();
+        if is_due {
+            self.job.report(JobEvent::Progress(format!("waiting: {why}"), 0, 0)).await;
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+
+    pub(super) async fn retry<T, F: Future<Output = Result<T>>>(&self, attempt: impl Fn() -> F) -> Result<T> {
+        let start = Instant::now();
+        loop {
+            let error = match Box::pin(attempt()).await {
+                Err(error) if error.code().retryable() && start.elapsed() < RETRY_TIME => error,
+                result => return result,
+            };
+            self.wait(&error.to_string()).await;
+        }
+    }
+
+    /// Reports a difference or an obstacle.
+    pub(super) async fn error(&self, reason: &'static str, topic: Option<&TopicName>, message: String) {
+        self.find(JobFinding { is_error: true, reason, topic: topic.cloned(), message }).await;
+    }
+
+    pub(super) async fn warn(&self, reason: &'static str, topic: Option<&TopicName>, message: String) {
+        self.find(JobFinding { is_error: false, reason, topic: topic.cloned(), message }).await;
+    }
+
+    pub(super) async fn find(&self, finding: JobFinding) {
+        let count = {
+            let mut state = self.state.lock();
+            state.has_errors |= finding.is_error;
+            *state.findings.entry(finding.reason).and_modify(|count| *count += 1).or_insert(1)
+        };
+        if count <= MAX_FINDINGS {
+            self.job.report(JobEvent::Finding(finding)).await;
+        } else if count == MAX_FINDINGS + 1 {
+            let message = format!("only the first {MAX_FINDINGS} are listed");
+            self.job.report(JobEvent::Finding(JobFinding { topic: None, message, ..finding })).await;
+        }
+    }
+
+    pub(super) fn has_errors(&self) -> bool {
+        self.state.lock().has_errors
+    }
+
+    /// The source's groups that the mirror selects, with their offsets in `topics`.
+    pub(super) async fn source_groups(
+        &self,
+        topics: &[&JobTopic],
+    ) -> Result<BTreeMap<GroupName, SourceGroup>> {
+        let names: Vec<&TopicName> = topics.iter().map(|topic| &topic.record.name).collect();
+        let groups = self.retry(|| async {
+            lead::read_groups(&self.pool, &self.job.record.spec.groups, &names).await.map_err(unavailable)
+        });
+        Ok(groups.await?.into_iter().map(|group| (group.name.clone(), group)).collect())
+    }
+
+    /// Whether this cluster may have removed a tombstone that was written after the topic's promotion.
+    pub(super) fn may_have_dropped_tombstones(&self, topic: &JobTopic) -> bool {
+        let cleanup = &topic.record.config.cleanup;
+        let kept = cleanup.delete_horizon_ms.map_or(DELETE_HORIZON, Duration::from_millis);
+        cleanup.policy.compacts()
+            && topic
+                .promoted()
+                .is_some_and(|p| Duration::from_millis(self.job.now_ms().abs_diff(p.at_ms)) >= kept)
+    }
+}
