@@ -58,6 +58,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("mirror compare", "move"),
     ("mirror revert", "move --dry-run"),
     ("mirror resync", "move orders"),
+    ("mirror skip", "move orders --partition 2 --offset 1500"),
     ("mirror delete", "move"),
     ("copy", "orders archive --group archiver --transactional-id archiver-0"),
     ("context add", "staging --server tidemill.example.com:7450 --ca-file ca.crt --token-file staging.token"),

@@ -319,7 +319,8 @@ fn add_topic_problems(
     }
     let lost = copy.lost.iter().fold(0, |sum: u64, lost| sum.saturating_add(lost.count));
     if lost > 0 {
-        let why = "the source had deleted or lost their records, or they hold redriven messages";
+        let why =
+            "the source had deleted or lost their records, they hold redriven messages, or they were skipped";
         add(Kind::RecordsLost, &format!("{lost} offsets were not copied: {why}"));
     }
     let blocker = match (&copy.state, mirror.promotion_of(&topic.record.name, copy)) {

@@ -6,6 +6,7 @@ mod promote;
 mod revert;
 mod settings;
 pub(crate) mod show;
+mod skip;
 pub mod source;
 mod source_login;
 
@@ -94,6 +95,8 @@ pub enum MirrorCommand {
         #[arg(long, short)]
         yes: bool,
     },
+    /// Continue a stopped topic without the batch that cannot be copied. On a terminal, this asks for confirmation.
+    Skip(skip::SkipArgs),
     /// Delete a mirror. Its topics stay, and are read-only unless they were promoted. On a terminal, this asks for confirmation.
     Delete {
         /// Mirror name.
@@ -234,6 +237,7 @@ async fn execute(client: Client, command: MirrorCommand) -> Result<(), CliError>
         MirrorCommand::Compare(args) => compare::run(&client, args).await,
         MirrorCommand::Revert(args) => revert::run(&client, args).await,
         MirrorCommand::Resync { name, topics, id, yes } => resync(&client, name, topics, id, yes).await,
+        MirrorCommand::Skip(args) => skip::run(&mirrors, args).await,
         MirrorCommand::Delete { name, yes } => delete(&mirrors, name, yes).await,
     }
 }

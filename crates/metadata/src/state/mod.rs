@@ -159,6 +159,19 @@ pub fn needed_level(command: &Command) -> u32 {
                 ControlAction::ChangeMirror { change: tidemill_types::mirror::MirrorChange::Revert(_), .. },
             ..
         }) => tidemill_types::mirror::revert::REVERT_LEVEL,
+        Command::Control(ControlCommand {
+            action:
+                ControlAction::ChangeMirror {
+                    change: tidemill_types::mirror::MirrorChange::Steps { steps, .. },
+                    ..
+                },
+            ..
+        }) if steps
+            .iter()
+            .any(|step| matches!(step, tidemill_types::mirror::MirrorStep::SkipBatch { .. })) =>
+        {
+            tidemill_types::mirror::MirrorStep::SKIP_LEVEL
+        }
         Command::Control(ControlCommand { action: ControlAction::ChangeMirror { .. }, .. }) => {
             tidemill_types::mirror::MIRRORS_LEVEL
         }
