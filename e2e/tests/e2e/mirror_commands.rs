@@ -141,3 +141,28 @@ fn the_flags_log_in_with_scram_over_tls_and_a_corrected_password_needs_no_restar
     copy.stop()?;
     source.cluster.stop()
 }
+
+#[test]
+fn a_planned_failover_of_a_queue_repeats_no_acknowledged_message_and_loses_none() -> Result<()> {
+    let kafka = free()?;
+    let mut source = Cluster::with_args(small(), &[&format!("--kafka={kafka}")], &[])?;
+    for line in [
+        "queue create jobs --partitions 1 --lease 1h",
+        "queue send jobs delayed --delay 1h",
+        "queue send jobs done leased done waiting",
+        "queue receive jobs --wait 30s --ack",
+        "queue receive jobs --wait 30s",
+        "queue receive jobs --wait 30s --ack",
+    ] {
+        stdout(&source, line)?;
+    }
+    let mut copy = Cluster::with_args(small(), &["--kafka=off", &format!("--mirror-from={kafka}")], &[])?;
+    until("the topic", LIMIT, || stdout(&copy, "topic describe jobs").map(Some))?;
+    stdout(&copy, "queue create jobs --topic jobs")?;
+    stdout(&copy, "mirror promote default")?;
+    assert_eq!(stdout(&copy, "queue receive jobs --max 10 --wait 30s -o value")?, "leased\nwaiting\n");
+    let queue: Value = serde_json::from_str(&stdout(&copy, "queue describe jobs -o json")?)?;
+    assert_eq!(json!([queue["accepted"], queue["delayed"], queue["dropped"]]), json!([3, 1, 0]));
+    source.stop()?;
+    copy.stop()
+}

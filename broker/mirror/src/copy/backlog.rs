@@ -1,7 +1,7 @@
 //! How long a compacted partition's missing records have waited, across takeovers. It does no I/O.
 //!
 //! An owner that stays behind leaves a note in the quorum, and the next owner continues from it. Without a note, the copy was
-//! about current at its last append.
+//! about current at its last append. A quiet partition gets a note too, because its last append is long ago.
 
 use std::time::Duration;
 
@@ -14,6 +14,12 @@ use super::{follower::Moment, lag::Lag};
 
 /// A note is renewed this many times in `delete.retention.ms`, which limits how much it overstates.
 const NOTES_PER_RETENTION: u32 = 16;
+/// The same for a quiet partition. A new owner overstates its wait by at most this part of `delete.retention.ms`.
+const QUIET_NOTES_PER_RETENTION: u32 = 4;
+/// The quiet partitions that a broker copies for one mirror store at most one note in this time, on average.
+const QUIET_NOTE_SPACING: Duration = Duration::from_secs(1);
+/// The time of a sample that only shows where a quiet log ended. A restored log that ends earlier counts from its last append.
+const UNKNOWN_MS: i64 = 0;
 /// The least time between two notes, and the least lag that gets one.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 /// A lag of this much always gets a note.
@@ -30,6 +36,15 @@ pub(super) enum Note {
     Clear,
 }
 
+/// How many partitions share the limits on notes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sharing {
+    /// Those of the topic.
+    pub(super) in_topic: u32,
+    /// Those that this broker copies for the mirror.
+    pub(super) on_broker: u32,
+}
+
 #[derive(Debug)]
 pub(super) struct Waiting {
     /// As [`Backlog::samples`], for what the source had before this owner first heard from it.
@@ -42,10 +57,16 @@ pub(super) struct Waiting {
     is_stored: bool,
     /// The contact time of that note, if it is certain and still describes the copy.
     noted_ms: Option<i64>,
+    /// The durable end, and about when the log reached it.
+    last_append: Option<(Offset, i64)>,
 }
 
 pub(super) fn elapsed(from_ms: i64, to_ms: i64) -> Option<Duration> {
     u64::try_from(to_ms.saturating_sub(from_ms)).ok().map(Duration::from_millis)
+}
+
+fn note_interval(retention: Duration) -> Duration {
+    MIN_INTERVAL.max(retention / NOTES_PER_RETENTION)
 }
 
 /// At most `limit` samples. A merged one has the earlier time, so no wait is understated.
@@ -67,8 +88,11 @@ impl Waiting {
     /// For a log that ends at `end`, was last written at `last_append_ms`, and has the note `stored`.
     pub(super) fn new(end: Offset, last_append_ms: Option<i64>, stored: Option<&Backlog>) -> Self {
         let noted_ms = stored.map(|note| note.contact_ms);
+        let known =
+            |&(end, ms): &(Offset, i64)| (end, last_append_ms.filter(|_| ms == UNKNOWN_MS).unwrap_or(ms));
         Self {
-            inherited: stored.map(|note| note.samples.clone()).unwrap_or_default(),
+            inherited: stored.iter().flat_map(|note| &note.samples).map(known).collect(),
+            last_append: last_append_ms.map(|ms| (end, ms)),
             earlier_contact_ms: noted_ms.or(last_append_ms),
             is_first_copy: end == Offset(0) || stored.is_some_and(|note| note.is_first_copy),
             is_stored: stored.is_some(),
@@ -110,35 +134,61 @@ impl Waiting {
         own.max(inherited.and_then(|(_, ms)| elapsed(*ms, at.wall_ms)))
     }
 
-    /// The change that is due for a log that is durable up to `end`, in a topic with this many partitions. `retention` is the
+    /// Whether a wait of this length gets a note that the quorum does not have yet.
+    pub(super) fn lacks_note(&self, waited: Duration, retention: Duration) -> bool {
+        self.noted_ms.is_none() && waited >= MAX_UNNOTED.min(note_interval(retention))
+    }
+
+    /// How often the note of a log that ends at `end` is renewed, if it has been quiet for so long.
+    fn quiet_interval(
+        &mut self,
+        end: Offset,
+        retention: Duration,
+        sharing: Sharing,
+        contact_ms: i64,
+    ) -> Option<Duration> {
+        self.last_append.take_if(|(known, _)| *known != end);
+        let (_, since_ms) = *self.last_append.get_or_insert((end, contact_ms));
+        let interval = (retention / QUIET_NOTES_PER_RETENTION)
+            .max(MIN_INTERVAL)
+            .max(QUIET_NOTE_SPACING * sharing.on_broker);
+        (end > Offset(0) && interval < retention && elapsed(since_ms, contact_ms)? >= interval)
+            .then_some(interval)
+    }
+
+    /// The change that is due for a log that is durable up to `end`. `retention` is the
     /// source's `delete.retention.ms`, if it compacts. Call [`Self::noted`] once the quorum has stored the change.
     pub(super) fn next_note(
         &mut self,
         lag: &Lag,
-        (end, partitions): (Offset, u32),
+        (end, sharing): (Offset, Sharing),
         retention: Option<Duration>,
         at: Moment,
     ) -> Option<Note> {
         let contact_ms = at.wall_ms_of(lag.last_contact()?);
-        let interval = MIN_INTERVAL.max(retention.unwrap_or_default() / NOTES_PER_RETENTION);
+        let interval = note_interval(retention.unwrap_or_default());
         let limit = if self.is_first_copy { MAX_UNNOTED_FIRST_COPY } else { MAX_UNNOTED.min(interval) };
         // A lag that stays near the limit must not store and clear in turn.
         let limit = if self.is_stored { limit / 2 } else { limit };
         let waited = self.waited(lag, end, at);
         let is_behind =
             waited.is_some_and(|waited| waited >= limit || (self.is_first_copy && self.is_stored));
-        if retention.is_none() || !is_behind {
+        let quiet = self.quiet_interval(end, retention.unwrap_or_default(), sharing, contact_ms);
+        let Some(interval) = (is_behind && retention.is_some()).then_some(interval).or(quiet) else {
             self.noted_ms = None;
             return self.is_stored.then_some(Note::Clear);
-        }
+        };
         if self.noted_ms.is_some_and(|ms| elapsed(ms, contact_ms).is_none_or(|age| age < interval)) {
             return None;
         }
         let known = self.inherited.last().map_or(end, |(last, _)| end.max(*last));
         let own = lag.samples_after(known).map(|(sampled, since)| (sampled, at.wall_ms_of(since)));
         let samples = self.inherited.iter().copied().filter(|(sampled, _)| *sampled > end).chain(own);
-        let share = (SAMPLES_PER_TOPIC / partitions.max(1) as usize).clamp(1, MAX_BACKLOG_SAMPLES);
-        let samples = thinned(samples.collect(), share);
+        let share = (SAMPLES_PER_TOPIC / sharing.in_topic.max(1) as usize).clamp(1, MAX_BACKLOG_SAMPLES);
+        let mut samples = thinned(samples.collect(), share);
+        if samples.is_empty() {
+            samples.push((end, UNKNOWN_MS));
+        }
         self.is_stored = true;
         Some(Note::Store(Backlog { is_first_copy: self.is_first_copy, contact_ms, samples }))
     }

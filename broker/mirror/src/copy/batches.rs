@@ -3,16 +3,17 @@
 use std::{collections::BTreeSet, ops::Range};
 
 use bytes::Bytes;
-use tidemill_broker_core::limits::MAX_PRODUCE_BYTES;
 use tidemill_kafka_wire::{RecordBatch, messages::FetchedPartition};
 use tidemill_record::{
-    Batch, BatchError, Limits, check_stored,
+    Batch, BatchError, BatchHeader, HEADER_BYTES, Limits, check_stored,
     control::{self, ControlRecord, Marker, MarkerKind},
 };
 use tidemill_types::Offset;
 
-/// A batch must fit into one entry. The topic's `max.message.bytes` does not apply.
-const LIMITS: Limits = Limits { batch: MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
+use super::readable::{self, LIMITS};
+
+/// Once this much of one partition is decompressed, the rest is left to the next fetch, so that other work gets a turn.
+const MAX_CHECKED_BYTES: usize = 64 << 20;
 /// A marker has a few bytes, even if it is compressed.
 const MARKER_LIMITS: Limits = Limits { inflated: 64 << 10, ..LIMITS };
 
@@ -27,19 +28,62 @@ pub(crate) struct Selected {
     pub(super) epoch: Option<i32>,
     /// The first batch's timestamp, unless offsets are missing before it or in it.
     pub(super) first_timestamp_ms: Option<i64>,
-    /// Whether the source has no record for some offset before `next`, as after compaction.
-    pub(super) has_gaps: bool,
+    /// Where offsets without a record may begin, as after compaction, if there are any before `next`.
+    pub(super) first_gap: Option<Offset>,
 }
 
 /// The batch at the log's end cannot be stored.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Unsupported {
     pub(super) offset: i64,
+    /// The offset after it, as far as that is known.
+    pub(super) next: Offset,
     pub(crate) why: String,
+}
+
+impl Unsupported {
+    /// The batch's own offsets may be damaged, so the log's end, the batch after it and the high watermark limit them.
+    fn new(end: Offset, fetched: &FetchedPartition, wire: &RecordBatch, why: String) -> Self {
+        let offset = Some(wire.base_offset)
+            .filter(|base| (end.0..fetched.high_watermark).contains(base))
+            .unwrap_or(end.0);
+        let head = framed(wire, HEADER_BYTES).and_then(|head| BatchHeader::parse(&head).ok());
+        let last = head.map_or(offset, |head| wire.base_offset.saturating_add(head.last_offset_delta.into()));
+        let later = fetched.records.0.iter().map(|batch| batch.base_offset).filter(|base| *base > offset);
+        let limit = later.fold(fetched.high_watermark, i64::min);
+        Self { offset, next: Offset(last.saturating_add(1).min(limit).max(offset + 1)), why }
+    }
+}
+
+/// Why a mirror would stop at this batch, unless its transaction was aborted.
+pub(crate) fn why_uncopyable(wire: &RecordBatch, is_compacted: bool) -> Option<String> {
+    match open(wire, None, &mut Aborts::default()) {
+        Ok((batch, true)) => readable::check(&batch, is_compacted).err(),
+        other => other.err(),
+    }
 }
 
 /// Returns what follows `end`, up to the first batch that cannot be stored. `None` means that there is nothing.
 pub(crate) fn select(end: Offset, fetched: &FetchedPartition) -> Result<Option<Selected>, Unsupported> {
+    select_checked(end, fetched, &|_| Ok(0))
+}
+
+/// [`select`], which also refuses a batch that consumers or compaction could not process.
+pub(super) fn select_readable(
+    end: Offset,
+    fetched: &FetchedPartition,
+    is_compacted: bool,
+) -> Result<Option<Selected>, Unsupported> {
+    select_checked(end, fetched, &|batch| readable::check(batch, is_compacted))
+}
+
+/// `check` gets each batch that would be kept, and returns how many bytes it has read.
+fn select_checked(
+    end: Offset,
+    fetched: &FetchedPartition,
+    check: &dyn Fn(&Batch) -> Result<usize, String>,
+) -> Result<Option<Selected>, Unsupported> {
+    let mut checked_bytes = 0;
     let mut aborts = Aborts::of(fetched);
     let mut selected: Option<Selected> = None;
     for wire in &fetched.records.0 {
@@ -48,7 +92,7 @@ pub(crate) fn select(end: Offset, fetched: &FetchedPartition) -> Result<Option<S
             Ok(opened) => opened,
             // The next fetch starts at this batch.
             Err(_) if selected.is_some() => break,
-            Err(why) => return Err(Unsupported { offset: wire.base_offset, why }),
+            Err(why) => return Err(Unsupported::new(end, fetched, wire, why)),
         };
         let header = batch.header;
         // No checksum covers the base offset, and the outcome of a transaction is known only below the last stable offset.
@@ -60,6 +104,13 @@ pub(crate) fn select(end: Offset, fetched: &FetchedPartition) -> Result<Option<S
         if header.next_offset() <= end {
             continue;
         }
+        if is_kept {
+            match check(&batch) {
+                Ok(bytes) => checked_bytes += bytes,
+                Err(_) if selected.is_some() => break,
+                Err(why) => return Err(Unsupported::new(end, fetched, wire, why)),
+            }
+        }
         let is_whole =
             header.base_offset <= position.unwrap_or(end) && header.count > header.last_offset_delta;
         let selected = selected.get_or_insert_with(|| Selected {
@@ -67,12 +118,15 @@ pub(crate) fn select(end: Offset, fetched: &FetchedPartition) -> Result<Option<S
             next: end,
             epoch: None,
             first_timestamp_ms: Some(header.max_timestamp).filter(|ms| is_whole && *ms > 0),
-            has_gaps: false,
+            first_gap: None,
         });
-        selected.has_gaps |= !is_whole;
+        selected.first_gap = selected.first_gap.or((!is_whole).then_some(selected.next));
         selected.next = header.next_offset();
         selected.epoch = Some(header.leader_epoch).filter(|epoch| *epoch >= 0);
         selected.batches.extend(is_kept.then_some(batch));
+        if checked_bytes >= MAX_CHECKED_BYTES {
+            break;
+        }
     }
     Ok(selected)
 }
@@ -90,14 +144,18 @@ pub(super) fn withheld(offsets: Range<Offset>, fetched: &FetchedPartition) -> Ve
     parts
 }
 
+/// The batch as it is stored, with at most `max` bytes after its prefix.
+fn framed(wire: &RecordBatch, max: usize) -> Option<Bytes> {
+    let length = i32::try_from(wire.rest.len() + 4).ok().filter(|_| !wire.rest.is_empty())?;
+    let prefix = (wire.base_offset.to_be_bytes(), length.to_be_bytes(), wire.leader_epoch.to_be_bytes());
+    let rest = &wire.rest[..wire.rest.len().min(max)];
+    Some([&prefix.0[..], &prefix.1[..], &prefix.2[..], rest].concat().into())
+}
+
 /// Checks a batch that follows `position`, and returns whether it has committed records. The batch is a copy, because the
 /// log's cache would otherwise keep the whole response in memory.
 fn open(wire: &RecordBatch, position: Option<Offset>, aborts: &mut Aborts) -> Result<(Batch, bool), String> {
-    let Some(length) = i32::try_from(wire.rest.len() + 4).ok().filter(|_| !wire.rest.is_empty()) else {
-        return Err("its length is invalid".to_owned());
-    };
-    let prefix = (wire.base_offset.to_be_bytes(), length.to_be_bytes(), wire.leader_epoch.to_be_bytes());
-    let bytes = Bytes::from([&prefix.0[..], &prefix.1[..], &prefix.2[..], &wire.rest[..]].concat());
+    let bytes = framed(wire, usize::MAX).ok_or("its length is invalid")?;
     let header = check_stored(&bytes, &LIMITS).map_err(|error| match error {
         BatchError::Magic { found: found @ (0 | 1) } => {
             format!("it has message format {found}, and only format 2 can be stored")
@@ -113,6 +171,7 @@ fn open(wire: &RecordBatch, position: Option<Offset>, aborts: &mut Aborts) -> Re
 }
 
 /// The aborted transactions that a response lists. Each lasts from its first offset to its producer's next abort marker.
+#[derive(Default)]
 struct Aborts {
     /// First offsets and producers, the latest first.
     upcoming: Vec<(i64, i64)>,
@@ -173,7 +232,7 @@ pub(super) mod tests {
     }
 
     /// It is in epoch 4.
-    fn marker(offset: i64, producer: i64, kind: MarkerKind) -> RecordBatch {
+    pub(in crate::copy) fn marker(offset: i64, producer: i64, kind: MarkerKind) -> RecordBatch {
         let marker = Marker { kind, coordinator_epoch: 0 };
         on_the_wire(&control::marker_batch(marker, producer, 0, 0, Offset(0), 0).unwrap(), offset, 4)
     }
@@ -248,12 +307,13 @@ pub(super) mod tests {
             (changed(&|rest| rest[50] ^= 1), "checksum mismatch"),
             (changed(&|rest| rest[0] = 0), "message format 0"),
             (changed(&|rest| rest[0] = 1), "message format 1"),
-            (changed(&|rest| rest.resize(MAX_PRODUCE_BYTES, 0)), "the maximum is"),
+            (changed(&|rest| rest.resize(LIMITS.batch, 0)), "the maximum is"),
             (changed(&Vec::clear), "its length is invalid"),
         ] {
+            assert!(why_uncopyable(&bad, false).unwrap().contains(expected));
             let fetched = response(6, vec![data(0, None), bad, data(4, None)]);
             assert_eq!(summary(0, &fetched), Some((vec![0], 2, Some(3))));
-            let Unsupported { offset, why } = select(Offset(2), &fetched).unwrap_err();
+            let Unsupported { offset, why, .. } = select(Offset(2), &fetched).unwrap_err();
             assert!(offset == 2 && why.contains(expected), "{why}");
         }
     }

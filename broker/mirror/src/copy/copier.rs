@@ -121,7 +121,7 @@ impl Copier {
             });
             let partition = match is_same.then(|| before.remove(&id)).flatten() {
                 Some(known) => {
-                    known.state().local = local;
+                    known.state().set_local(local);
                     known
                 }
                 None => {
@@ -170,8 +170,9 @@ impl Copier {
     }
 
     fn start_chore(&mut self, partition: &Arc<Partition>, now: Instant) {
+        let on_broker = u32::try_from(self.partitions.len()).unwrap_or(u32::MAX);
         if self.chores < MAX_CHORES
-            && let Some(chore) = partition.chore(&self.context, now)
+            && let Some(chore) = partition.chore(&self.context, on_broker, now)
         {
             self.chores += 1;
             self.background.push(Box::pin(async move {

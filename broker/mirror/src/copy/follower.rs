@@ -1,15 +1,13 @@
 //! The decisions of one partition: what to ask the source next, and what its responses mean. It does no I/O.
 
+mod fetched;
 #[cfg(test)]
 mod tests;
 
 use std::{ops::Range, time::Duration};
 
 use tidemill_broker_core::api::CopyProgress;
-use tidemill_kafka_wire::{
-    Code,
-    messages::{EpochEnd, FetchedPartition},
-};
+use tidemill_kafka_wire::{Code, messages::EpochEnd};
 use tidemill_partition_log::{MirrorPosition, MirroredAppend};
 use tidemill_runtime::MirrorRules;
 use tidemill_types::{
@@ -19,8 +17,8 @@ use tidemill_types::{
 use tokio::time::Instant;
 
 use super::{
-    backlog::{Note, Waiting, elapsed},
-    batches::{self, Selected, Unsupported},
+    backlog::{Note, Sharing, Waiting},
+    identity::Compared,
     lag::{Lag, SILENCE},
     routes::{Cleanup, Route},
 };
@@ -38,6 +36,8 @@ const RESTORE_EPOCHS: i32 = 1 << 15;
 pub(super) enum Step {
     /// Where does the source's log end for the leader epoch of the local end?
     Validate,
+    /// Does the source still have the last copied record? Only a topic without an ID needs this.
+    Compare,
     /// Where does the source's log start and end?
     Locate,
     Fetch,
@@ -49,7 +49,7 @@ pub(super) enum Write {
     Append(MirroredAppend),
     /// The partition is new, and starts here.
     Start(Offset),
-    /// The source has deleted or lost the offsets up to this one before they were copied.
+    /// The source has deleted or lost the offsets up to this one before they were copied, or they are skipped.
     Lost(Offset),
     /// An append that passes over these offsets, whose records the source withholds.
     Incomplete(MirroredAppend, Vec<Range<Offset>>),
@@ -70,6 +70,14 @@ impl Moment {
     }
 }
 
+/// What the metadata says about the local partition.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Local {
+    pub(super) is_compacted: bool,
+    /// The offset after the last one that is counted as lost. A batch before it that cannot be stored is skipped.
+    pub(super) lost_end: Offset,
+}
+
 #[derive(Debug)]
 pub(super) struct Follower {
     index: u32,
@@ -78,11 +86,13 @@ pub(super) struct Follower {
     /// The leader that has confirmed the local end, and the latest connection at that time. Later ones may reach a new process.
     validated: Option<(Route, u64)>,
     is_out_of_range: bool,
+    compared: Option<Compared>,
+    local: Local,
     /// Whether the quorum knows that the partition follows its source from offset 0.
     is_start_stored: bool,
     /// Since when the source has not known the leader epoch of the local end.
     doubted_since: Option<Instant>,
-    /// Why the topic must stop. It is never taken back.
+    /// Why the topic must stop. Only a skip takes it back.
     verdict: Option<(StopReason, String)>,
     /// The latest failure, and the time of the first one since the last success.
     failure: Option<(String, Instant)>,
@@ -108,6 +118,8 @@ impl Follower {
             cleanup: None,
             validated: None,
             is_out_of_range: false,
+            compared: None,
+            local: Local::default(),
             is_start_stored: false,
             doubted_since: None,
             verdict: None,
@@ -130,6 +142,24 @@ impl Follower {
 
     pub(super) fn set_route(&mut self, route: Route, cleanup: Cleanup) {
         (self.route, self.cleanup) = (Some(route), Some(cleanup));
+    }
+
+    pub(super) fn set_local(&mut self, local: Local) {
+        // A stop and a skip can both happen between two reads of the topic's state.
+        if local.lost_end > self.local.lost_end {
+            self.verdict.take_if(|(reason, _)| *reason == StopReason::UnsupportedBatch);
+        }
+        self.local = local;
+    }
+
+    /// Whether a topic without an ID can do without [`Step::Compare`] on the connection with this number.
+    pub(super) fn is_compared(&self, connection: u64, now: Instant) -> bool {
+        self.compared.is_some_and(|compared| compared.holds(connection, now))
+    }
+
+    /// Nothing shows that the source has another topic. `latest` is the number of the latest connection before the comparison.
+    pub(super) fn set_compared(&mut self, latest: u64) {
+        self.compared = Some(Compared { connection: latest, last_fetch: None });
     }
 
     pub(super) fn verdict(&self) -> Option<&(StopReason, String)> {
@@ -170,7 +200,7 @@ impl Follower {
 
     /// As [`Self::fail`], if the leader may have changed or restarted.
     pub(super) fn lose_route(&mut self, why: &str, now: Instant) {
-        (self.route, self.validated) = (None, None);
+        (self.route, self.validated, self.compared) = (None, None, None);
         self.fail(why, now);
     }
 
@@ -282,97 +312,10 @@ impl Follower {
         })
     }
 
-    /// The response to [`Step::Fetch`].
-    pub(super) fn on_fetch(
-        &mut self,
-        position: &MirrorPosition,
-        fetched: &FetchedPartition,
-        at: Moment,
-    ) -> Option<Write> {
-        let end = position.next_offset;
-        match fetched.error {
-            Code::NONE => {}
-            Code::OFFSET_OUT_OF_RANGE => self.is_out_of_range = true,
-            Code::CORRUPT_MESSAGE => {
-                self.stop(
-                    StopReason::UnsupportedBatch,
-                    &format!("the source reports offset {end} as corrupt"),
-                );
-            }
-            code => self.reject(code, at.now),
-        }
-        if fetched.error != Code::NONE {
-            return None;
-        }
-        if fetched.high_watermark < 0 {
-            self.lose_route("the source returns no high watermark", at.now);
-            return None;
-        }
-        self.lag.sample(Offset(fetched.high_watermark), at.now);
-        self.waiting.hear(Offset(fetched.high_watermark));
-        self.source_start = Offset(fetched.log_start);
-        if end.0 < fetched.lost_until && fetched.lost_until <= fetched.high_watermark {
-            return Some(Write::Lost(Offset(fetched.lost_until)));
-        }
-        let selected = match batches::select(end, fetched) {
-            Ok(selected) => selected,
-            Err(Unsupported { offset, why }) => {
-                self.stop(
-                    StopReason::UnsupportedBatch,
-                    &format!("cannot store the batch at offset {offset}: {why}"),
-                );
-                return None;
-            }
-        };
-        if let Some(ms) = selected.as_ref().and_then(|found| found.first_timestamp_ms)
-            && ms <= at.wall_ms
-        {
-            self.waiting.starts_at(ms);
-        }
-        // A removed tombstone leaves a gap. The whole backlog must be free of them, because an append restarts a new owner's clock.
-        let doubtful =
-            selected.as_ref().filter(|found| found.has_gaps || found.next.0 < fetched.high_watermark);
-        if let Some(retention) = doubtful.and_then(|found| self.missed_tombstones(position, found, at)) {
-            let why = format!(
-                "the records from offset {end} on have waited for longer than the source's delete.retention.ms ({}), so deleted keys could survive",
-                retention.as_millis()
-            );
-            self.stop(StopReason::TombstonesMissed, &why);
-            return None;
-        }
-        let is_current = selected.as_ref().map_or(end, |found| found.next).0 >= readable_end(fetched);
-        if is_current {
-            self.waiting.catch_up();
-        }
-        let Some(Selected { batches, next, epoch, .. }) = selected else {
-            if is_current || fetched.records.0.is_empty() {
-                self.succeed();
-            } else {
-                self.fail(&format!("the source returns no usable batch at offset {end}"), at.now);
-            }
-            return None;
-        };
-        let append = MirroredAppend { expected_offset: end, batches, next_offset: next, source_epoch: epoch };
-        let withheld = batches::withheld(end..next, fetched);
-        Some(if withheld.is_empty() { Write::Append(append) } else { Write::Incomplete(append, withheld) })
-    }
-
-    /// The source's `delete.retention.ms`, if it may have removed a tombstone for a key that the local log has.
-    fn missed_tombstones(&self, position: &MirrorPosition, found: &Selected, at: Moment) -> Option<Duration> {
-        let retention = self.cleanup?.tombstone_retention?;
-        if self.waiting.is_first_copy() || position.next_offset <= position.log_start {
-            return None;
-        }
-        let behind = self.waiting.waited(&self.lag, position.next_offset, at)?;
-        // After a quiet time, nothing that is missing can be older than the record that follows the local end.
-        let oldest = found.first_timestamp_ms.and_then(|ms| elapsed(ms, at.wall_ms));
-        (behind.min(oldest.unwrap_or(Duration::MAX)) > retention).then_some(retention)
-    }
-
-    /// What the quorum should know for the next owner, once the log is durable up to `durable`. The topic has `partitions`.
-    pub(super) fn next_note(&mut self, durable: Offset, partitions: u32, at: Moment) -> Option<Note> {
+    /// What the quorum should know for the next owner, once the log is durable up to `durable`.
+    pub(super) fn next_note(&mut self, durable: Offset, sharing: Sharing, at: Moment) -> Option<Note> {
         let retention = self.cleanup?.tombstone_retention;
-        self.waiting.next_note(&self.lag, (durable, partitions), retention, at)
+        self.waiting.next_note(&self.lag, (durable, sharing), retention, at)
     }
 
     /// The quorum has stored `note`.
@@ -391,9 +334,4 @@ impl Follower {
             error: lasting.map(|(why, _)| why.clone()),
         }
     }
-}
-
-/// The offset up to which a reader of committed records can get.
-fn readable_end(fetched: &FetchedPartition) -> i64 {
-    if fetched.last_stable_offset < 0 { fetched.high_watermark } else { fetched.last_stable_offset }
 }

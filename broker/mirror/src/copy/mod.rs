@@ -10,10 +10,12 @@ mod backlog;
 mod batches;
 mod copier;
 mod follower;
+mod identity;
 mod lag;
 mod lanes;
 mod partition;
 mod rate;
+mod readable;
 mod requests;
 mod round;
 mod routes;
@@ -26,6 +28,7 @@ use tidemill_broker_core::{Broker, Mirrors, Node, api::MirrorWork};
 use tokio::{sync::watch, time::Instant};
 
 pub(crate) use self::batches::select;
+pub(crate) use self::batches::why_uncopyable;
 use self::rate::Rate;
 use crate::{
     Timing,

@@ -15,8 +15,8 @@ use uuid::Uuid;
 
 use super::{
     Context,
-    backlog::Note,
-    follower::{Follower, Moment, Write},
+    backlog::{Note, Sharing},
+    follower::{Follower, Local, Moment, Write},
     lanes::MAX_PARTITIONS,
 };
 
@@ -70,7 +70,20 @@ pub(super) struct Submitted {
     bytes: usize,
 }
 
+fn describe(local: &MirroredPartition) -> Local {
+    let lost = local.copy.lost.iter().find(|lost| lost.partition == local.log.id().index);
+    Local {
+        is_compacted: local.topic.config.cleanup.policy.compacts(),
+        lost_end: lost.map_or(Offset(0), |lost| lost.end),
+    }
+}
+
 impl State {
+    pub(super) fn set_local(&mut self, local: MirroredPartition) {
+        self.follower.set_local(describe(&local));
+        self.local = local;
+    }
+
     pub(super) fn is_backlogged(&self) -> bool {
         self.pending_bytes >= MAX_PENDING_BYTES
     }
@@ -85,8 +98,8 @@ impl Partition {
         if local.copy.started.contains(&index) {
             follower.start_stored();
         }
-        let lost = local.copy.lost.iter().find(|lost| lost.partition == index);
-        let counted_to = lost.map_or(Offset(0), |lost| lost.end);
+        let described = describe(&local);
+        follower.set_local(described);
         Self {
             topic: local.topic.name.clone(),
             index: index.cast_signed(),
@@ -98,7 +111,7 @@ impl Partition {
                 last_data: now,
                 fetch_limit: MAX_PARTITIONS,
                 pending_bytes: 0,
-                counted_to,
+                counted_to: described.lost_end,
                 next_chore: Some(now),
                 next_log_start: now,
                 reported: None,
@@ -198,10 +211,10 @@ impl Partition {
         };
         if !is_tidemill(&local.copy.source_cluster) {
             for batch in &mut append.batches {
-                // No reader gets the headers of a malformed batch, so it is copied as it is.
-                if let Err(error) = batch.mark_client_headers() {
-                    tracing::debug!(topic = %self.topic, partition = self.index, %error, "copying a malformed batch");
-                }
+                let offset = batch.header.base_offset;
+                batch
+                    .mark_client_headers()
+                    .map_err(|error| MirrorError::Unsupported { offset, why: error.to_string() })?;
             }
         }
         if !append.batches.is_empty() {
@@ -222,10 +235,11 @@ impl Partition {
         (count > 0).then(|| Offset(end.0 - count)..end)
     }
 
-    /// The request to the quorum that is due, if any.
+    /// The request to the quorum that is due, if any. This broker copies `on_broker` partitions for the mirror.
     pub(super) fn chore(
         self: &Arc<Self>,
         context: &Arc<Context>,
+        on_broker: u32,
         now: Instant,
     ) -> Option<BoxFuture<'static, ()>> {
         let movable = self.log.log_start();
@@ -234,11 +248,12 @@ impl Partition {
         if state.is_removed || state.next_chore.is_none_or(|at| now < at) {
             return None;
         }
-        let (start, partitions) = (state.follower.source_start(), state.local.topic.partitions);
+        let start = state.follower.source_start();
+        let sharing = Sharing { in_topic: state.local.topic.partitions, on_broker };
         let at = Moment { now, wall_ms: context.node.now_ms() };
         let chore = if let Some((reason, detail)) = state.follower.verdict().cloned() {
             Chore::Stop(reason, detail)
-        } else if let Some(note) = state.follower.next_note(durable, partitions, at) {
+        } else if let Some(note) = state.follower.next_note(durable, sharing, at) {
             Chore::Note(note)
         } else if start.min(durable) > movable && now >= state.next_log_start {
             state.next_log_start = now + context.timing.topics;

@@ -8,12 +8,13 @@ use tidemill_kafka_wire::{
     ApiKey, Code,
     messages::{FetchResponse, MetadataResponse},
 };
-use tidemill_types::{Offset, mirror::StopReason};
-use tokio::time::{Instant, sleep, sleep_until};
+use tidemill_types::Offset;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{
     Context,
     follower::{Moment, Step, Write},
+    identity::Fingerprint,
     lanes::{Lane, MAX_PARTITIONS},
     partition::{Partition, Submitted},
     requests::{self, FETCH_BY_ID, Item},
@@ -27,6 +28,10 @@ const MIN_EMPTY_ROUND: Duration = Duration::from_millis(20);
 const MAX_THROTTLE: Duration = Duration::from_secs(30);
 /// How soon a round that waits for the rate limit notices a new limit.
 const RATE_CHECK: Duration = Duration::from_millis(500);
+/// The partitions of one comparison, the bytes that it fetches, and how long it waits for the local records.
+const MAX_COMPARED: usize = 16;
+const COMPARED_BYTES: i32 = 256 << 10;
+const LOCAL_READ_TIMEOUT: Duration = Duration::from_secs(5);
 const LEFT_OUT: &str = "the source leaves the partition out of its response";
 
 /// A lane and its partitions are free again.
@@ -104,12 +109,12 @@ async fn ask(
     let mut connection = context.pool.lease(lane.leader).await?;
     let outcome = match next_request(lane, partitions, connection.number) {
         Some((Step::Validate, items)) => Box::pin(validate(context, &mut connection, &items)).await?,
+        Some((Step::Compare, items)) => Box::pin(compare(context, &mut connection, items)).await?,
         Some((Step::Locate, items)) => Box::pin(locate(&mut connection, &items)).await?,
         Some((Step::Fetch, items)) => match Box::pin(fetch(context, &mut connection, &items, max_wait)).await
         {
             Err(error @ SourceError::TooLarge { .. }) => {
-                narrow_down(&items, &error);
-                return Ok(Outcome::default());
+                return Ok(narrow_down(&items, &error));
             }
             outcome => outcome?,
         },
@@ -127,7 +132,10 @@ fn next_request(lane: Lane, partitions: &[Arc<Partition>], connection: u64) -> O
         match (position, follower.route()) {
             (Ok(position), Some(route)) if route.leader == lane.leader => {
                 let item = Item { partition: partition.clone(), route, position };
-                all.push((follower.step(&position, route, connection), item));
+                let step = follower.step(&position, route, connection);
+                let is_same =
+                    partition.source_id.is_some() || follower.is_compared(connection, Instant::now());
+                all.push((if is_same { step } else { step.min(Step::Compare) }, item));
             }
             (Err(error), _) => follower.fail(&error.to_string(), Instant::now()),
             // Its leader has changed since the round was planned.
@@ -139,15 +147,17 @@ fn next_request(lane: Lane, partitions: &[Arc<Partition>], connection: u64) -> O
 }
 
 /// The source sends its first batch whole, however large. Halving the request finds the partition that has it.
-fn narrow_down(items: &[Item], error: &SourceError) {
+fn narrow_down(items: &[Item], error: &SourceError) -> Outcome {
+    let mut outcome = Outcome::default();
     for item in items {
         let mut state = item.partition.state();
         state.fetch_limit = items.len().div_ceil(2);
         if items.len() == 1 {
-            let why = format!("cannot store the batch at offset {}: {error}", item.position.next_offset);
-            state.follower.stop(StopReason::UnsupportedBatch, &why);
+            let end = item.position.next_offset;
+            outcome.add(item, state.follower.on_unsupported(end..Offset(end.0 + 1), &error.to_string()));
         }
     }
+    outcome
 }
 
 /// Requests other than `Fetch` name topics, and a topic may have been created again. This shows whether it has.
@@ -196,6 +206,63 @@ async fn validate(
     Ok(Outcome::default())
 }
 
+/// The record that a partition is compared by. A log that cannot be read now, as when its bucket is down, must not hold up the copy.
+async fn last_record(item: &Item, deadline: Instant) -> Option<Fingerprint> {
+    let error = match timeout_at(deadline, Fingerprint::near_end(&item.partition.log, &item.position)).await {
+        Ok(Ok(last)) => return last,
+        Ok(Err(error)) => error.to_string(),
+        Err(error) => error.to_string(),
+    };
+    let (topic, partition) = item.key();
+    tracing::warn!(
+        topic,
+        partition,
+        error,
+        "a mirror cannot check whether its source has created a topic again"
+    );
+    None
+}
+
+async fn compare(
+    context: &Context,
+    connection: &mut Connection,
+    all: Vec<Item>,
+) -> Result<Outcome, SourceError> {
+    let (latest, deadline) = (context.pool.opened(), Instant::now() + LOCAL_READ_TIMEOUT);
+    let (mut items, mut records) = (Vec::new(), Vec::new());
+    for mut item in all {
+        if items.len() == MAX_COMPARED || Instant::now() >= deadline {
+            break;
+        }
+        if let Some(last) = last_record(&item, deadline).await {
+            item.position.next_offset = last.offset;
+            items.push(item);
+            records.push(last);
+        } else {
+            item.partition.state().follower.set_compared(latest);
+        }
+    }
+    if items.is_empty() {
+        return Ok(Outcome::default());
+    }
+    let version = connection.version(ApiKey::Fetch, FETCH_BY_ID - 1)?;
+    let request = requests::fetch(&items, version, COMPARED_BYTES, Duration::ZERO);
+    let (response, _charge) = connection.call_in(version, &request).await?;
+    if response.error != Code::NONE {
+        return Err(SourceError::Rejected { api: ApiKey::Fetch, code: response.error });
+    }
+    let (found, throttle, now) = (requests::fetched(&response), throttle_of(&response), Instant::now());
+    for (place, (item, last)) in items.iter().zip(records).enumerate() {
+        let follower = &mut item.partition.state().follower;
+        match found.get(&item.fetch_key(version)) {
+            Some(fetched) => follower.on_comparison((last, latest), fetched, place > 0, now),
+            None if !throttle.is_zero() => {}
+            None => follower.lose_route(LEFT_OUT, now),
+        }
+    }
+    Ok(Outcome { not_before: Some(now + throttle), ..Outcome::default() })
+}
+
 async fn locate(connection: &mut Connection, items: &[Item]) -> Result<Outcome, SourceError> {
     let partitions = requests::leader_epochs(items);
     let starts = connection.call(&offsets_request(&partitions, Bound::LogStart)).await?;
@@ -236,9 +303,15 @@ async fn fetch(
     context.metrics.fetched_bytes.inc_by(bytes);
 
     let at = Moment { now: Instant::now(), wall_ms: context.node.now_ms() };
-    let throttle = MAX_THROTTLE.min(Duration::from_millis(response.throttle_ms.max(0).unsigned_abs().into()));
+    let throttle = throttle_of(&response);
     let (found, mut outcome) = (requests::fetched(&response), Outcome { charge, ..Outcome::default() });
     for item in items {
+        // Checking a partition's records decompresses them.
+        if found.get(&item.fetch_key(version)).is_some_and(|fetched| !fetched.records.0.is_empty())
+            && !outcome.writes.is_empty()
+        {
+            tokio::task::yield_now().await;
+        }
         let mut state = item.partition.state();
         state.fetch_limit = MAX_PARTITIONS;
         match found.get(&item.fetch_key(version)) {
@@ -251,6 +324,10 @@ async fn fetch(
     let floor = if outcome.writes.is_empty() { sent + MIN_EMPTY_ROUND } else { sent };
     outcome.not_before = Some(floor.max(at.now + throttle));
     Ok(outcome)
+}
+
+fn throttle_of(response: &FetchResponse) -> Duration {
+    MAX_THROTTLE.min(Duration::from_millis(response.throttle_ms.max(0).unsigned_abs().into()))
 }
 
 fn record_bytes(response: &FetchResponse) -> u64 {

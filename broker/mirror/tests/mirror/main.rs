@@ -7,5 +7,6 @@ mod faults;
 mod harness;
 mod kafka;
 mod logins;
+mod omissions;
 mod promotion;
 mod scripted;

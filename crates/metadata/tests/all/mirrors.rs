@@ -556,3 +556,29 @@ fn a_topic_stays_in_its_planned_promotion_through_a_resync() {
     recreate(&mut c, "a", 2).unwrap();
     assert_eq!(copy(&c, "a").requested, Some(PromotionMode::Planned));
 }
+
+#[test]
+fn a_skip_continues_only_a_topic_that_a_batch_has_stopped() {
+    let skipping = |c: &Cluster, partition, offset| {
+        let MirrorTopic { topic, version, .. } = copy(c, "a");
+        MirrorStep::SkipBatch { topic, version, partition, offset: Offset(offset) }
+    };
+    let mut c = mirrored();
+    stop(&mut c, StopReason::UnsupportedBatch);
+    let skip = skipping(&c, 1, 7);
+    let change = MirrorChange::Steps { version: None, steps: vec![skip.clone()] };
+    let command = Command::Control(ControlCommand { epoch: None, action: action(change) });
+    assert_eq!(tidemill_metadata::needed_level(&command), MirrorStep::SKIP_LEVEL);
+    assert!(matches!(step(&mut c, skip.clone()), Err(Rejection::FeatureLevel { .. })));
+    c.control(ControlAction::RaiseFeatureLevel { level: MirrorStep::SKIP_LEVEL });
+    for invalid in [skipping(&c, 2, 7), skipping(&c, 1, -1), skipping(&c, 1, i64::MAX)] {
+        step(&mut c, invalid).unwrap_err();
+    }
+    step(&mut c, skip).unwrap();
+    assert!(is_mirroring(&topic(&c, "a").config));
+    assert_eq!(copy(&c, "a").lost, [LostOffsets { partition: 1, end: Offset(8), count: 1 }]);
+
+    stop(&mut c, StopReason::Diverged);
+    let skip = skipping(&c, 1, 9);
+    step(&mut c, skip).unwrap_err();
+}

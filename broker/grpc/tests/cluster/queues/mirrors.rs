@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use tidemill_broker_core::api::{
     ApplyMirror, CommitRequest, CopyProgress, MirrorProblemKind, MirrorStatus, MirrorWork, MirroredPartition,
-    PartitionRef, SourceGroup, SourceOffset, SourcePositions, SourceSetting, SourceTopic, SourceTopics,
+    PartitionRef, Runs, SourceGroup, SourceOffset, SourcePositions, SourceSetting, SourceTopic, SourceTopics,
 };
 use tidemill_group::Committed;
 use tidemill_partition_log::MirroredAppend;
@@ -46,7 +46,7 @@ fn position(name: &str, is_queue: bool, offset: i64) -> SourceGroup {
         partition: 0,
         offset: Offset(offset),
         metadata: "m".into(),
-        settled: tidemill_broker_core::api::Runs::default(),
+        settled: Runs::default(),
     };
     SourceGroup { name: GroupName::new(name).unwrap(), is_queue, has_members: false, offsets: vec![offset] }
 }
@@ -373,6 +373,39 @@ async fn a_failback_adopts_a_topic_with_the_digest_and_replaces_its_offsets() {
         (mirror.state("q").await == MirrorState::Mirroring).then_some(())
     })
     .await;
+    node.kill().await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_passes_over_what_its_source_has_settled_but_not_beyond_the_copy() {
+    let cluster = Cluster::start(3).await;
+    let node = Node::start(&cluster, "a").await;
+    node.create("q", &[LONG]).await;
+    let mirror = Mirror::apply(&[&node]).await;
+    mirror.follow_topics("east", &[source_topic("q", 1, &[("delete.retention.ms", "-1")])]).await;
+    let is_reported = |(kind, why): &(_, String)| {
+        *kind == MirrorProblemKind::SettingsChanged && why.starts_with("delete.retention.ms is")
+    };
+    assert!(mirror.problems().await.iter().any(is_reported));
+    mirror.copy("q", 0, 5).await;
+    // The source's queue is reset in between, and has offset 2 again.
+    for (settled, unread) in [([1..3, 3..9], 1), ([1..2, 3..9], 2)] {
+        let mut queue = [position("q", true, 0)];
+        queue[0].offsets[0].settled = Runs::from_ranges(settled);
+        eventually("the copied acknowledgements", async || {
+            mirror.follow_positions(&queue, 9, Instant::now()).await;
+            (node.stats("q").await.unread == unread).then_some(())
+        })
+        .await;
+    }
+
+    mirror.request("q", PromotionMode::Forced).await;
+    mirror.promoted("q").await;
+    produce(&node).await.unwrap();
+    for offset in [0, 2, 5] {
+        assert_eq!(node.next("q").await.offset, Offset(offset));
+    }
     node.kill().await;
     cluster.stop().await;
 }

@@ -1,6 +1,6 @@
 //! What each change of the source leads to.
 
-use tidemill_kafka_wire::messages::WithheldOffsets;
+use tidemill_kafka_wire::messages::{FetchedPartition, WithheldOffsets};
 
 use super::*;
 use crate::copy::batches::tests::{data, response};
@@ -44,7 +44,7 @@ impl Case {
     /// Stores the note that is due, if any.
     fn note(&mut self, secs: u64) -> Option<Note> {
         let (durable, at) = (self.position.next_offset, self.moment(secs));
-        let note = self.follower.next_note(durable, 1, at)?;
+        let note = self.follower.next_note(durable, Sharing { in_topic: 1, on_broker: 1 }, at)?;
         self.follower.noted(&note);
         Some(note)
     }
@@ -238,12 +238,81 @@ fn a_compacted_topic_stops_if_it_lags_by_more_than_the_tombstones_live() {
 #[test]
 fn a_backlog_without_gaps_has_lost_no_tombstone_however_old_it_is() {
     let missed = Some(StopReason::TombstonesMissed);
-    for (second, high_watermark, reason) in [(12, 14, None), (13, 15, missed), (12, 20, missed)] {
+    for (second, high_watermark, reason) in [(12, 14, None), (13, 15, missed), (12, 20, None)] {
         let mut case = Case::new(COMPACTED);
         case.fetch(&response(10, Vec::new()), 0);
         case.fetch(&response(high_watermark, vec![data(10, None), data(second, None)]), 5 * HOUR);
         assert_eq!(case.reason(), reason);
     }
+}
+
+#[test]
+fn an_overdue_backlog_is_copied_up_to_its_first_gap_once_the_next_owner_can_know_its_age() {
+    let mut case = Case::new(COMPACTED);
+    case.fetch(&response(10, Vec::new()), 0);
+    case.fetch(&response(20, vec![data(10, None)]), 5 * HOUR);
+    assert_eq!((case.reason(), case.position.next_offset), (None, Offset(10)));
+    let mut case = case.taken_over(5 * HOUR, 5 * HOUR);
+    for base in [10, 12, 14] {
+        case.fetch(&response(20, vec![data(base, None)]), 5 * HOUR);
+    }
+    assert_eq!((case.reason(), case.position.next_offset), (None, Offset(16)));
+    case.fetch(&response(20, vec![data(18, None)]), 5 * HOUR);
+    assert_eq!(case.reason(), Some(StopReason::TombstonesMissed));
+}
+
+/// A partition that is current, and was last written five hours ago.
+fn quiet() -> Case {
+    let mut case = Case::new(COMPACTED);
+    case.follower.waiting = Waiting::new(Offset(10), Some(1_000), None);
+    case.fetch(&response(10, Vec::new()), 5 * HOUR);
+    case
+}
+
+#[test]
+fn the_next_owner_of_a_quiet_partition_counts_from_its_note_unless_a_restore_has_shortened_the_log() {
+    let missed = Some(StopReason::TombstonesMissed);
+    for (end, outage, reason) in [(10, 60, None), (10, HOUR + 1, missed), (8, 60, missed)] {
+        let mut case = quiet();
+        let Some(Note::Store(note)) = case.note(5 * HOUR) else { panic!("no note is due") };
+        case.position.next_offset = Offset(end);
+        case.follower = Follower::new(2, Offset(end), Some(1_000), Some(&note), case.at(5 * HOUR + outage));
+        case.follower.set_route(ROUTE, COMPACTED);
+        case.fetch(&response(90, vec![data(10, None), data(13, None)]), 5 * HOUR + outage);
+        assert_eq!(case.reason(), reason);
+    }
+}
+
+#[test]
+fn a_quiet_partition_renews_its_note_rarely_and_clears_it_after_a_write() {
+    let mut case = quiet();
+    let crowded = Sharing { in_topic: 1, on_broker: 3_600 };
+    assert_eq!(case.follower.next_note(Offset(10), crowded, case.moment(5 * HOUR)), None);
+    let notes = (5 * HOUR..6 * HOUR).filter_map(|secs| {
+        case.fetch(&response(10, Vec::new()), secs);
+        case.note(secs)
+    });
+    assert_eq!(notes.count(), 4);
+    case.fetch(&response(12, vec![data(10, None)]), 6 * HOUR);
+    assert_eq!(case.note(6 * HOUR), Some(Note::Clear));
+}
+
+#[test]
+fn a_skip_takes_the_stop_back_and_passes_exactly_one_batch() {
+    let corrupt = |base| {
+        let mut batch = data(base, None);
+        batch.rest = [&batch.rest[..], b"!"].concat().into();
+        response(20, vec![batch])
+    };
+    let mut case = Case::new(Cleanup::default());
+    case.fetch(&corrupt(10), 0);
+    case.follower.set_local(Local { lost_end: Offset(11), is_compacted: false });
+    let write = case.follower.on_fetch(&case.position, &corrupt(10), case.moment(0));
+    assert_eq!((write, case.reason()), (Some(Write::Lost(Offset(12))), None));
+    case.position.next_offset = Offset(12);
+    case.follower.set_local(Local { lost_end: Offset(12), is_compacted: false });
+    case.fetch(&corrupt(12), 0);
+    assert!(case.detail().contains("offset 12"), "{}", case.detail());
 }
 
 #[test]
@@ -273,7 +342,7 @@ fn a_new_owner_counts_the_lag_from_the_last_append_or_the_next_record() {
     let day_ms = 24 * 3_600_000;
     for (base, record_age_ms, reason) in [
         (10, 5_000, None),
-        (10, day_ms, Some(StopReason::TombstonesMissed)),
+        (20, day_ms, Some(StopReason::TombstonesMissed)),
         (20, 5_000, Some(StopReason::TombstonesMissed)),
     ] {
         let mut case = Case::new(COMPACTED);
