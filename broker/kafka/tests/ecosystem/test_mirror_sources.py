@@ -37,7 +37,7 @@ def wait_for_values(target, expected):
 def stop_problem(target):
     """Wait until the only topic has stopped, and return the problem that says why."""
     problems = wait_for_state(target, ["orders"], "Stopped")["problems"]
-    others = ("CopyFailed", "SettingsSkipped")
+    others = ("CopyFailed", "SettingsSkipped", "SettingsChanged")
     (problem,) = (p for p in problems if p["topic"] == "orders" and p["reason"] not in others)
     return problem
 
