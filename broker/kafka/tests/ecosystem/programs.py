@@ -131,7 +131,10 @@ def listens(address: str) -> bool:
 
 @contextmanager
 def kafka_broker(folder: Path, version: str, overrides: dict[str, object], *listeners: str) -> Iterator[str]:
-    """Run a Kafka of one node until the end of the block, and return the address of its plain-text listener."""
+    """Run a Kafka of one node until the end of the block, and return the address of its plain-text listener.
+
+    Classes in `folder/plugins` are on its class path.
+    """
     clients, controller = free_addresses(2)
     advertised = [f"PLAINTEXT://{clients}", *listeners]
     config = {
@@ -153,6 +156,8 @@ def kafka_broker(folder: Path, version: str, overrides: dict[str, object], *list
     }
     file = properties(folder / "server.properties", config)
     run(kafka("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", file, version=version))
-    with background(folder / "kafka", kafka("kafka.Kafka", file, version=version)) as server:
+    command = kafka("kafka.Kafka", file, version=version)
+    command[command.index("-cp") + 1] += f":{folder / 'plugins'}"
+    with background(folder / "kafka", command) as server:
         server.wait_until("Kafka", lambda: all(listens(listener.partition("://")[2]) for listener in advertised))
         yield clients

@@ -331,3 +331,46 @@ async fn only_a_kafka_connection_starts_with_small_records() {
     client.read_to_end(&mut received).await.unwrap();
     assert!(received == text, "received {} of {} bytes, or other bytes", received.len(), text.len());
 }
+
+/// The client's side of a handshake with a server that presents `presented`, and signs with the key of `signer`.
+async fn pinned_handshake(
+    pinned: &KeyedCertificate,
+    presented: &KeyedCertificate,
+    signer: &KeyedCertificate,
+    version: &'static rustls::SupportedProtocolVersion,
+) -> Result<(), String> {
+    use rustls::{
+        pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+        sign::{CertifiedKey, SingleCertAndKey},
+    };
+    let chain = vec![CertificateDer::from_pem_slice(presented.certificate.as_bytes()).unwrap()];
+    let key = PrivateKeyDer::from_pem_slice(signer.key.0.as_bytes()).unwrap();
+    let own = CertifiedKey::new(chain, provider().key_provider.load_private_key(key).unwrap());
+    let builder =
+        rustls::ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[version]).unwrap();
+    let config = builder.with_no_client_auth().with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
+    let connector = Connector::pinned(&ClientTls::default(), &Pem::Text(pinned.certificate.clone())).unwrap();
+    let (client, server) = tokio::io::duplex(64 << 10);
+    let accepting = tokio_rustls::TlsAcceptor::from(Arc::new(config)).accept(server);
+    let (connected, _) = tokio::join!(connector.handshake("any.name", Box::new(client)), accepting);
+    connected.map(drop).map_err(|e| e.to_string())
+}
+
+#[tokio::test]
+async fn a_pinned_certificate_must_be_valid_and_its_key_must_sign_the_handshake() {
+    let ca = authority();
+    let (own, other) = (issue(&ca, Role::Broker), issue(&ca, Role::Broker));
+    let expired = ca.issue_client("old", SystemTime::now() - Duration::from_secs(9)).unwrap();
+    for version in rustls::ALL_VERSIONS {
+        assert_eq!(pinned_handshake(&own, &own, &own, version).await, Ok(()));
+        for (pinned, presented, signer, expected) in [
+            (&own, &own, &other, "not signed with its key"),
+            (&own, &other, &other, "is not pinned"),
+            (&ca.0, &own, &own, "not their CA"),
+            (&expired, &expired, &expired, "valid only from"),
+        ] {
+            let error = pinned_handshake(pinned, presented, signer, version).await.unwrap_err();
+            assert!(error.contains(expected), "{version:?}: {error}");
+        }
+    }
+}
