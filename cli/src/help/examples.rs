@@ -50,6 +50,8 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("exchange route", "events image.png -o wide"),
     ("exchange publish", "events --file events.txt --key-separator :"),
     ("exchange delete", "events --if-unused"),
+    ("mirror check", "--from kafka.example.com:9092 --topics orders,payments"),
+    ("mirror import", "--from kafka.example.com:9092 --passwords passwords.txt"),
     ("mirror create", "move --source old --topics orders,payments"),
     ("mirror alter", "move --exclude-groups reports --bytes-per-second 50MiB"),
     ("mirror list", ""),

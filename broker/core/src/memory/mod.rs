@@ -37,7 +37,9 @@ pub struct Memory {
 }
 
 impl Memory {
-    pub(crate) fn new(config: &BrokerConfig) -> Self {
+    /// Divides the budget of `config`.
+    #[must_use]
+    pub fn new(config: &BrokerConfig) -> Self {
         let pools = Pools::new(config);
         let bucket_cache = Mutex::new(Share::new(pools.bucket_cache.clone()));
         let bookie_backlog = Mutex::new(Share::new(pools.bookie_backlog.clone()));

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 /// The topics that the source does not know, and since when.
 #[derive(Debug, Default)]
-pub(super) struct UnknownTopics(BTreeMap<TopicName, Instant>);
+pub(crate) struct UnknownTopics(BTreeMap<TopicName, Instant>);
 
 impl UnknownTopics {
     /// Takes those that are unknown now, and returns those that have been so in every response for `patience`.

@@ -21,16 +21,16 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The groups of one source broker, or of all.
 #[derive(Default)]
-pub(super) struct Found {
+pub(crate) struct Found {
     /// By their ids in the source.
-    pub(super) groups: BTreeMap<String, SourceGroup>,
-    pub(super) errors: Vec<String>,
+    pub(crate) groups: BTreeMap<String, SourceGroup>,
+    pub(crate) errors: Vec<String>,
     /// For each group, the topics in which it has offsets that are not wanted.
-    pub(super) other_topics: BTreeMap<GroupName, BTreeSet<TopicName>>,
+    pub(crate) other_topics: BTreeMap<GroupName, BTreeSet<TopicName>>,
 }
 
 /// The groups that `filter` selects, with their offsets. Their members are read before their offsets.
-pub(super) async fn read(pool: &Pool, filter: &NameFilter, wanted: &Wanted<'_>) -> Found {
+pub(crate) async fn read(pool: &Pool, filter: &NameFilter, wanted: &Wanted<'_>) -> Found {
     let mut all = Found::default();
     if wanted.is_final {
         all.errors.extend(missing_coordinator(pool).await);

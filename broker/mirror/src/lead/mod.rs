@@ -1,11 +1,11 @@
 //! Reads a source's topics and positions for a mirror that this broker leads. The core decides what follows from them.
 
-mod absences;
+pub(crate) mod absences;
 mod ends;
-mod groups;
+pub(crate) mod groups;
 mod leader;
-mod offsets;
+pub(crate) mod offsets;
 mod producers;
-mod topics;
+pub(crate) mod topics;
 
 pub(crate) use self::{groups::read_groups, leader::run};

@@ -17,11 +17,11 @@ const MAX_BYTES: usize = 64 << 20;
 const RUN_BYTES: usize = 16;
 
 /// Which offsets are read.
-pub(super) struct Wanted<'a> {
+pub(crate) struct Wanted<'a> {
     /// The topics that are being mirrored.
-    pub(super) topics: BTreeMap<&'a str, &'a TopicName>,
+    pub(crate) topics: BTreeMap<&'a str, &'a TopicName>,
     /// A planned promotion is waiting, so a group without members must have no offsets in an open transaction.
-    pub(super) is_final: bool,
+    pub(crate) is_final: bool,
 }
 
 /// Adds to the groups what their responses contain.

@@ -23,7 +23,7 @@ const MAX_SETTING_BYTES: usize = 256;
 /// The most skipped topics that are reported.
 const MAX_SKIPPED: usize = 1_000;
 
-pub(super) async fn read(
+pub(crate) async fn read(
     pool: &Pool,
     spec: &MirrorSpec,
     led: &[LedTopic],

@@ -10,6 +10,7 @@ mod diff;
 mod documents;
 mod exchanges;
 mod folders;
+mod foreign;
 mod get;
 mod groups;
 mod kind;
@@ -31,6 +32,10 @@ use clap::Args;
 use tidemill_cli_common::{connect, error::CliError, global::Global, output, table::Output};
 
 pub use self::apply::apply_files;
+pub(crate) use self::{
+    foreign::{objects, validate},
+    read::content,
+};
 use self::kind::{Kind, Selector};
 use crate::confirm::Confirm;
 

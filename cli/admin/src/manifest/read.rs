@@ -32,7 +32,7 @@ const MAX_FILE: u64 = 16 << 20;
 /// Files of one run.
 const MAX_FILES: usize = 10_000;
 /// Documents of one run.
-const MAX_DOCUMENTS: usize = 100_000;
+pub(super) const MAX_DOCUMENTS: usize = 100_000;
 /// Problems that are told.
 const MAX_PROBLEMS: usize = 50;
 
@@ -141,7 +141,7 @@ pub(crate) fn all(files: &[PathBuf], recursive: bool, namespace: &str) -> Result
 }
 
 /// Files as given; those of a folder in order of name, not of its subfolders.
-fn paths(files: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>, CliError> {
+pub(super) fn paths(files: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>, CliError> {
     let mut out = Vec::new();
     for file in files {
         if file.is_dir() {
@@ -182,7 +182,7 @@ fn paths(files: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>, CliError> {
     Ok(out)
 }
 
-fn content(path: &Path) -> Result<(String, String), CliError> {
+pub(crate) fn content(path: &Path) -> Result<(String, String), CliError> {
     let (name, from): (String, Box<dyn Read>) = if path == Path::new("-") {
         ("standard input".to_owned(), Box::new(std::io::stdin()))
     } else {
@@ -215,7 +215,7 @@ fn documents(file: &str, text: &str, namespace: &str, out: &mut Vec<Manifest>, p
     }
 }
 
-fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<String>> {
+pub(super) fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<String>> {
     let findings = normalise(&mut value);
     for note in findings.notes {
         output::note(&format!("note: {at}: {note}"));

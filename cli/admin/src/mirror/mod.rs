@@ -1,6 +1,9 @@
 //! `tidemill mirror`.
 
+mod check;
 mod compare;
+mod findings;
+mod import;
 mod job;
 mod promote;
 mod revert;
@@ -28,6 +31,22 @@ use crate::confirm;
 /// Below `tidemill mirror`.
 #[derive(Debug, Subcommand)]
 pub enum MirrorCommand {
+    /// List what will not carry over from a Kafka cluster, or will behave differently. This changes nothing and needs no cluster.
+    ///
+    /// It exits with 4 if it finds a blocker, and with 1 if it cannot read the source.
+    Check(Box<check::CheckArgs>),
+    /// Create users from a Kafka cluster's ACLs and quotas or from Strimzi's manifests, or print them as manifests.
+    ///
+    /// It only adds grants and denials, and is safe to repeat. It exits with 4 and imports nothing if an ACL cannot be expressed.
+    Import(Box<import::ImportArgs>),
+    /// The commands for the mirrors of a cluster.
+    #[command(flatten)]
+    Manage(Box<ManageCommand>),
+}
+
+/// The commands below `tidemill mirror` that always connect to a cluster.
+#[derive(Debug, Subcommand)]
+pub enum ManageCommand {
     /// Create a mirror. This succeeds if it already exists with the same configuration.
     Create {
         /// Mirror name: 1 to 249 characters of a-z, A-Z, 0-9, '.', '_' and '-'.
@@ -221,28 +240,32 @@ async fn delete(mirrors: &Mirrors, name: String, yes: bool) -> Result<(), CliErr
     output::print(&format!("mirror {name} deleted\n"))
 }
 
-async fn execute(client: Client, command: MirrorCommand) -> Result<(), CliError> {
+async fn execute(client: Client, command: ManageCommand) -> Result<(), CliError> {
     let mirrors = client.mirrors();
     match command {
-        MirrorCommand::Create { name, source, settings, output } => {
+        ManageCommand::Create { name, source, settings, output } => {
             let config = settings.apply_to(v1::MirrorConfig { source, ..Default::default() });
             create(&mirrors, name, config, output).await
         }
-        MirrorCommand::Alter { name, settings, output } => alter(&mirrors, name, settings, output).await,
-        MirrorCommand::List { output } => show::list(output, &mirrors.list().await.map_err(|e| failed(&e))?),
-        MirrorCommand::Describe { name, output } => {
+        ManageCommand::Alter { name, settings, output } => alter(&mirrors, name, settings, output).await,
+        ManageCommand::List { output } => show::list(output, &mirrors.list().await.map_err(|e| failed(&e))?),
+        ManageCommand::Describe { name, output } => {
             show::describe(output, &mirrors.describe(&name).await.map_err(|e| failed(&e))?)
         }
-        MirrorCommand::Promote(args) => promote::run(&client, args).await,
-        MirrorCommand::Compare(args) => compare::run(&client, args).await,
-        MirrorCommand::Revert(args) => revert::run(&client, args).await,
-        MirrorCommand::Resync { name, topics, id, yes } => resync(&client, name, topics, id, yes).await,
-        MirrorCommand::Skip(args) => skip::run(&mirrors, args).await,
-        MirrorCommand::Delete { name, yes } => delete(&mirrors, name, yes).await,
+        ManageCommand::Promote(args) => promote::run(&client, args).await,
+        ManageCommand::Compare(args) => compare::run(&client, args).await,
+        ManageCommand::Revert(args) => revert::run(&client, args).await,
+        ManageCommand::Resync { name, topics, id, yes } => resync(&client, name, topics, id, yes).await,
+        ManageCommand::Skip(args) => skip::run(&mirrors, args).await,
+        ManageCommand::Delete { name, yes } => delete(&mirrors, name, yes).await,
     }
 }
 
 /// Runs `tidemill mirror`.
 pub fn run(global: &Global, command: MirrorCommand) -> Result<(), CliError> {
-    connect::run(global, |client| Box::pin(execute(client, command)))
+    match command {
+        MirrorCommand::Check(args) => check::run(global, &args),
+        MirrorCommand::Import(args) => import::run(global, &args),
+        MirrorCommand::Manage(command) => connect::run(global, |client| Box::pin(execute(client, *command))),
+    }
 }

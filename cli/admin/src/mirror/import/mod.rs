@@ -1,0 +1,175 @@
+//! `tidemill mirror import`.
+
+mod manifests;
+mod passwords;
+pub(super) mod plan;
+mod store;
+mod strimzi;
+mod strimzi_topic;
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use clap::Args;
+use serde_json::{Value, json};
+use tidemill_cli_common::{
+    connect,
+    error::{CliError, Exit},
+    global::Global,
+    output,
+    table::{self, Output, Row},
+};
+use tidemill_kafka_wire::acl::Principal;
+use tidemill_mirror::survey::Survey;
+use tidemill_types::{
+    ErrorCode,
+    user::{Password, UserName},
+};
+
+use self::{plan::SourceUsers, strimzi::Strimzi};
+use super::{
+    findings::{Findings, Severity, unreadable_source},
+    source::SourceArgs,
+};
+use crate::manifest;
+
+const WHAT: &str = "mirror import";
+
+/// Options of `tidemill mirror import`.
+#[derive(Debug, Args)]
+pub struct ImportArgs {
+    /// Read Strimzi's KafkaUser, KafkaTopic and Secret objects from a file, a folder or - instead of a source. Repeatable. [default: none]
+    #[arg(long = "filename", short, value_name = "FILE|DIR|-", conflicts_with_all = ["mirror_from", "source", "broker_config"])]
+    file: Vec<PathBuf>,
+    /// A file with a line NAME=PASSWORD for each user, or - for standard input. Kafka does not reveal passwords. [default: none]
+    #[arg(long, value_name = "FILE")]
+    passwords: Option<PathBuf>,
+    /// Print User and Topic manifests for the Cluster with this name, and change nothing. [default: none]
+    #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["passwords", "dry_run", "output"])]
+    manifests: Option<String>,
+    /// Continue without the ACLs, users and topics that cannot be expressed. Nobody gains access by that.
+    #[arg(long)]
+    skip_unsupported: bool,
+    /// Show the users without storing them.
+    #[arg(long)]
+    dry_run: bool,
+    /// Output format.
+    #[arg(long, short, value_enum, default_value = "table")]
+    output: Output,
+    #[command(flatten)]
+    source: SourceArgs,
+}
+
+fn read_passwords(args: &ImportArgs) -> Result<BTreeMap<UserName, Password>, CliError> {
+    let Some(path) = &args.passwords else { return Ok(BTreeMap::new()) };
+    let (name, text) = manifest::content(path)?;
+    passwords::parse(&text).map_err(|why| CliError::usage(name, why))
+}
+
+fn read_files(
+    files: &[PathBuf],
+    findings: &mut Findings,
+) -> Result<(SourceUsers, Vec<(String, Value)>), CliError> {
+    let mut strimzi = Strimzi::default();
+    for (at, object) in manifest::objects(files)? {
+        strimzi.add(&at, object, findings).map_err(|why| CliError::usage(at, why))?;
+    }
+    let users = strimzi.users(findings).map_err(|why| CliError::usage(WHAT, why))?;
+    if users.is_empty() && strimzi.topics.is_empty() {
+        return Err(CliError::usage(WHAT, "the input contains no KafkaUser or KafkaTopic"));
+    }
+    Ok((users, strimzi.topics))
+}
+
+/// `known` has users that Kafka may not list, such as those of PLAIN.
+async fn read_source(
+    source: &SourceArgs,
+    known: Vec<String>,
+    findings: &mut Findings,
+) -> Result<SourceUsers, CliError> {
+    if !source.is_set() {
+        return Err(CliError::usage(WHAT, "expected --from, --source or -f"));
+    }
+    let survey = Survey::open(source.config()?).await.map_err(|e| unreadable_source(&e))?;
+    let mut access = survey.access().await.map_err(|e| unreadable_source(&e))?;
+    if let Ok(names) = &mut access.password_users {
+        names.extend(known);
+    }
+    Ok(plan::users(&access, findings))
+}
+
+/// Prints the findings, and fails if they rule the import out.
+fn report(findings: &Findings, args: &ImportArgs) -> Result<(), CliError> {
+    for line in findings.lines(usize::MAX) {
+        output::note(&line);
+    }
+    match findings.count(Severity::Blocker) {
+        count if count > 0 && !args.skip_unsupported => Err(CliError::new(
+            WHAT,
+            format!("nothing was imported because of blockers ({count})"),
+            ErrorCode::Unsupported,
+        )
+        .exit(Exit::Conflict)
+        .help("fix them at the source, or import the rest with --skip-unsupported")),
+        _ => Ok(()),
+    }
+}
+
+async fn import(
+    global: &Global,
+    args: &ImportArgs,
+    users: &SourceUsers,
+    mut findings: Findings,
+) -> Result<(), CliError> {
+    let api = connect::open(global).await?.users();
+    let stored = api.list().await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))?;
+    let mut changes = store::changes(users, &stored, &mut findings).map_err(|conflicts| {
+        CliError::new(WHAT, "nothing was imported:", ErrorCode::WrongState).list(&conflicts)
+    })?;
+    report(&findings, args)?;
+    if args.dry_run {
+        output::note("note: this is a dry run, and nothing is stored");
+    } else {
+        store::apply(&api, &mut changes).await?;
+    }
+    let rows = changes.iter().map(|change| {
+        let (name, grants, result) = (&change.desired.name, &change.desired.grants, change.result());
+        Row {
+            name: name.clone(),
+            columns: vec![name.clone(), result.to_owned()],
+            wide: vec![grants.join(" ")],
+            json: json!({"name": name, "result": result, "grants": grants}),
+        }
+    });
+    table::print(args.output, &["USER", "RESULT"], &["GRANTS"], rows.collect())
+}
+
+async fn execute(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
+    let (passwords, mut findings) = (read_passwords(args)?, Findings::default());
+    let (mut users, topics) = if args.file.is_empty() {
+        let known = passwords.keys().map(ToString::to_string).collect();
+        (read_source(&args.source, known, &mut findings).await?, Vec::new())
+    } else {
+        read_files(&args.file, &mut findings)?
+    };
+    if let Some(cluster) = &args.manifests {
+        let objects = manifests::render(cluster, &users, &topics, &mut findings)
+            .map_err(|why| CliError::usage(WHAT, why))?;
+        report(&findings, args)?;
+        return objects.iter().try_for_each(|object| {
+            output::write(b"---\n")?;
+            table::object(Output::Yaml, "", "", object)
+        });
+    }
+    for (name, password) in passwords {
+        plan::user_of(&mut users, Principal { name, identity: None }).password = Some(password);
+    }
+    if !topics.is_empty() {
+        let message = "only users are stored; a mirror creates the topics, and --manifests prints them";
+        findings.add(Severity::Warning, "TopicSkipped", "", message);
+    }
+    import(global, args, &users, findings).await
+}
+
+pub(super) fn run(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
+    connect::run_without_client(global, execute(global, args))
+}
