@@ -159,8 +159,8 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::DescribeUserScramCredentials => run(call, body, scram::describe),
         ApiKey::AlterUserScramCredentials => run(call, body, scram::alter),
         ApiKey::DescribeAcls => run(call, body, acls::describe),
-        ApiKey::CreateAcls => run(call, body, acls::create),
-        ApiKey::DeleteAcls => run(call, body, acls::delete),
+        ApiKey::CreateAcls => run_acl_change(call, body, acls::create),
+        ApiKey::DeleteAcls => run_acl_change(call, body, acls::delete),
         ApiKey::DescribeLogDirs => run(call, body, tools::describe_log_dirs),
         ApiKey::InitProducerId => run(call, body, transactions::init_producer),
         ApiKey::AddPartitionsToTxn => run(call, body, transactions::add_partitions),
@@ -177,6 +177,20 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
 /// connection instead makes the client authenticate again and retry.
 fn check_current(meter: &Meter) -> Result<(), Closed> {
     Ok(meter.principal().check_current()?)
+}
+
+/// As [`run`], but a change that ends the caller's own authentication, such as a denial for `User:*`, still gets its response.
+fn run_acl_change<R, F>(call: Call, body: &mut Reader, handler: fn(Call, R) -> F) -> Result<Pending, Closed>
+where
+    R: Request + Send + 'static,
+    F: Future<Output = R::Response> + Send + 'static,
+{
+    let request = R::read(body)?;
+    Ok(Box::pin(async move {
+        let (header, meter) = (call.header.clone(), call.meter.clone());
+        check_current(&meter)?;
+        Ok(Reply::charged::<R>(&meter, &header, handler(call.started(), request).await))
+    }))
 }
 
 fn run<R, F>(call: Call, body: &mut Reader, handler: fn(Call, R) -> F) -> Result<Pending, Closed>

@@ -229,8 +229,8 @@ def test_acls_are_grants(cluster, name):
     user = AdminClient(cluster.config(credentials(name, cluster.user(name), "PLAIN")))
     principal, allow, prefixed = f"User:{name}", AclPermissionType.ALLOW, ResourcePatternType.PREFIXED
 
-    def acl(operation, resource=(ResourceType.TOPIC, name, prefixed), who=(principal, "*"), permission=allow):
-        return AclBinding(*resource, *who, operation, permission)
+    def acl(operation, resource=(ResourceType.TOPIC, name, prefixed), who=(principal, "*")):
+        return AclBinding(*resource, *who, operation, allow)
 
     def matching(topic):
         match = ResourcePatternType.MATCH
@@ -249,10 +249,9 @@ def test_acls_are_grants(cluster, name):
     assert list(user.list_topics(timeout=WAIT).topics) == [f"{name}-1"]
     assert error_of(user.create_acls(kept[:1])).code() == KafkaError.CLUSTER_AUTHORIZATION_FAILED
     for refused, reason in [
-        (acl(AclOperation.READ, permission=AclPermissionType.DENY), "expected ALLOW"),
         (acl(AclOperation.READ, who=(principal, "127.0.0.1")), "every host"),
-        (acl(AclOperation.READ, who=("User:*", "*")), "one user's name"),
-        (acl(AclOperation.CLUSTER_ACTION, whole), "cluster operation"),
+        (acl(AclOperation.READ, who=("Group:ops", "*")), "invalid principal"),
+        (acl(AclOperation.READ, whole), "cluster operation"),
     ]:
         assert reason in error_of(cluster.admin.create_acls([refused])).str()
     (deleted,) = cluster.admin.delete_acls([matching(f"{name}-1")]).values()

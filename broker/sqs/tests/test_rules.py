@@ -131,6 +131,8 @@ def test_every_action_needs_exactly_its_grants(secure, root, user_with, protocol
                 continue
             with fails("AccessDenied", f"lacks the grant {grant.split(':')[0]}:"):
                 denied(**parameters)
+            with fails("AccessDenied", "is denied by deny:"):
+                getattr(client("manage:cluster", f"deny:{grant}"), method)(**parameters)
         # test_security.py cancels a task that exists.
         with fails("ResourceNotFoundException") if action == "CancelMessageMoveTask" else nullcontext():
             output = getattr(client(*grants), method)(**parameters)

@@ -29,11 +29,7 @@ FIRST_PRODUCE = 3
 # The accepted differences, by the row or section of the guide that describes them. Each has an API, a pattern of
 # its cases, and the errors that Tidemill may return there, where 0 is none.
 ACCEPTED = {
-    "ACLs": [
-        ("CreateAcls", "Principal=*", {42}),
-        ("CreateAcls", "Host=*", {42}),
-        ("CreateAcls", "PermissionType=*", {42}),
-    ],
+    "ACLs": [("CreateAcls", "Host=*", {42})],
     "Topic configuration": [("DescribeConfigs", "the default flag", {0})],
     "Quotas": [("AlterClientQuotas", "EntityType='client-id'", {42})],
     "Assignment": [("ShareGroupHeartbeat", "an unknown member", {0})],

@@ -14,7 +14,6 @@ use tidemill_crd::{
     plan,
     user::{Access, decide},
 };
-use tidemill_types::user::UserName;
 
 use super::{
     read::{Manifest, Object},
@@ -42,7 +41,7 @@ impl Desired {
     pub(super) fn of(mut object: User, namespace: &str, name: &str) -> Result<Self, String> {
         object.metadata.namespace = Some(namespace.to_owned());
         let username = object.username();
-        UserName::new(&username).map_err(|error| format!("metadata.name: {error}"))?;
+        tidemill_crd::user::check_name(&object)?;
         // A User in its Cluster's namespace needs no delegation.
         object.spec.cluster_ref.namespace = None;
         let allowed = match decide(&object, Some(&Security::default())) {

@@ -143,3 +143,29 @@ fn a_quota_of_zero_does_not_lift_the_limit() {
         assert!(got.grants.is_empty() && problem(&got).1.contains("bytesInPerSecond must be"), "{got:?}");
     }
 }
+
+#[test]
+fn an_invalid_denial_takes_the_grants_with_it() {
+    for typo in ["deny:raed:topic:a", "deni:read:topic:a", "DENY read topic a"] {
+        let own = user("data", json!({"grants": ["read:topic:*", "deny:write:topic:a", typo]}));
+        assert_eq!(grants(&allowed(&own, &Security::default())), ["deny:write:topic:a"], "{typo}");
+        let tenant = user("shop", json!({"grants": ["read:topic:*"]}));
+        assert_eq!(allowed(&tenant, &security(&["read:topic:*", typo], &Value::Null)).grants, []);
+    }
+}
+
+#[test]
+fn a_user_has_its_own_denials_and_those_of_its_delegation() {
+    let user = user("shop", json!({"grants": ["read:topic:*", "deny:read:group:g"]}));
+    let got = allowed(&user, &security(&["read:topic:*", "deny:read:topic:pay"], &Value::Null));
+    assert_eq!(grants(&got), ["read:topic:*", "deny:read:topic:pay", "deny:read:group:g"]);
+    assert_eq!(got.problem, None);
+}
+
+#[test]
+fn only_the_namespace_of_the_cluster_can_speak_for_all_users() {
+    let [own, tenant] = ["data", "shop"].map(|namespace| user(namespace, json!({"username": "*"})));
+    assert_eq!((own.username().as_str(), own.secret_name()), ("*", None));
+    assert_eq!(tenant.username(), "shop.app");
+    assert!(matches!(decide(&tenant, Some(&security(&[], &Value::Null))), Access::Denied(_)));
+}

@@ -154,6 +154,17 @@ fn a_lost_manifest_becomes_one_lost_ledger_with_the_same_offsets() {
 }
 
 #[test]
+fn the_denials_for_all_users_are_restored() {
+    use tidemill_types::user::{DENIALS_LEVEL, Grant, UserRecord};
+    let raise = |c: &mut Cluster| drop(c.control(ControlAction::RaiseFeatureLevel { level: DENIALS_LEVEL }));
+    let (mut old, grants) = (Cluster::new(), Grant::parse("deny:read:topic:payroll").unwrap());
+    raise(&mut old);
+    old.control(users::put(UserRecord { grants: grants.clone(), ..users::plain("*") }));
+    old.state.prepare_restore("s3://old", Vec::new());
+    assert_eq!(users::get(&import(&old.state, raise).state, "*").unwrap().grants, grants);
+}
+
+#[test]
 fn users_are_restored_whole_and_do_not_replace_those_of_the_new_cluster() {
     let mut old = Cluster::new();
     old.control(ControlAction::RaiseFeatureLevel { level: RECOVERY_LEVEL });

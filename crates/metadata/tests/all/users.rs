@@ -278,6 +278,29 @@ fn passwords_and_narrow_grants_need_level_12() {
 }
 
 #[test]
+fn denials_subjects_and_the_user_for_all_need_level_16() {
+    let granted = |name, grant| UserRecord { grants: Grant::parse(grant).unwrap(), ..plain(name) };
+    let identities = vec![Identity::CertificateSubject { subject: "CN=c,O=x".to_owned() }];
+    let users = [
+        plain("*"),
+        granted("a", "deny:read:exchange:x"),
+        granted("b", "inspect:cluster:self"),
+        UserRecord { identities, ..plain("c") },
+    ];
+    let mut c = Cluster::new();
+    c.control(ControlAction::RaiseFeatureLevel { level: 15 });
+    for user in &users {
+        assert_eq!(refused(&mut c, put(user.clone())), Rejection::FeatureLevel { needed: 16, level: 15 });
+    }
+    c.control(ControlAction::RaiseFeatureLevel { level: 16 });
+    for user in users {
+        c.control(put(user.clone()));
+        reload(&mut c);
+        assert_eq!(UserRecord { version: 0, ..get(&c.state, user.name.as_str()).unwrap() }, user);
+    }
+}
+
+#[test]
 fn a_snapshot_keeps_the_version_of_an_emptied_table() {
     let mut c = Cluster::controlled();
     reload(&mut c);

@@ -294,3 +294,18 @@ async fn a_purge_succeeds_for_a_reader_and_removes_stuck_dead_letters_for_a_mana
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_denial_ends_a_connection_and_wins_on_the_next() -> Result<()> {
+    let (secure, address) = start(Vec::new())?;
+    let run = |line: &str| secure.cli(&secure.admin, &line.split(' ').collect::<Vec<_>>(), b"")?.ok();
+    run("user create cart --certificate subject:CN=cart --allow manage:cluster")?;
+    let mut client = with_certificate(&secure, address, "cart")?;
+    assert_eq!(client.log_in("", None, "/")?, OPEN);
+    run("user create * --deny write:exchange:amq.*")?;
+    assert_refusal(&client.receive()?, 320, "access has changed");
+    let mut client = with_certificate(&secure, address, "cart")?;
+    assert_eq!(client.log_in("", None, "/")?, OPEN);
+    assert_refusal(&client.publish("amq.topic", 1)?, 403, "is denied by deny:write:exchange:amq.*");
+    Ok(())
+}

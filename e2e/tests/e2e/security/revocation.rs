@@ -336,3 +336,26 @@ fn an_exchange_that_skips_refusals_serves_the_other_destinations_once() -> Resul
     assert!(admin.run("exchange create shared --type fanout --on-refusal fail").is_err());
     Ok(())
 }
+
+#[test]
+fn a_denial_for_all_users_stops_a_route_and_hides_a_configuration() -> Result<()> {
+    let secure = SecureCluster::small(1, &[])?;
+    let admin = User::admin(&secure);
+    let team = admin.create("user create team --allow manage:cluster -o token")?;
+    for line in
+        ["exchange create events --type fanout", "queue create jobs", "exchange bind events --queue jobs"]
+    {
+        team.run(line)?;
+    }
+    admin.run("user create * --deny inspect:topic:jobs")?;
+    assert_eq!(team.json("topic describe jobs")?["config"], json!({}));
+    assert_ne!(admin.json("topic describe jobs")?["config"], json!({}));
+    let (_, warning) = admin.write("user alter * --deny write:topic:jobs", "")?;
+    assert!(warning.contains("1 of the routes that any user has set up are stopped"), "{warning}");
+    let refused = team.run("exchange bind events --topic jobs").unwrap_err();
+    assert!(format!("{refused:#}").contains("is denied by deny:write:topic:jobs"), "{refused:#}");
+    admin.run("user alter * --revoke deny:write:topic:jobs")?;
+    team.run("exchange publish events message")?;
+    assert_eq!(team.await_message("jobs")?, "message\n");
+    Ok(())
+}

@@ -5,6 +5,7 @@
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
+mod denials;
 mod moves;
 
 use std::path::Path;
@@ -107,6 +108,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
     for prefix in [IN_SNAPSHOT, IN_LOG] {
         let set = Set { secure: &secure, prefix };
         check_headers(&set)?;
+        denials::check(&set)?;
         check_share_owner(&set)?;
     }
     secure.cluster.kill_all()
@@ -186,6 +188,7 @@ fn record_share_owner(set: &Set<'_>) -> Result<()> {
 fn record(set: &Set<'_>) -> Result<()> {
     record_owners(set)?;
     record_headers(set)?;
+    denials::create(set)?;
     record_share_owner(set)?;
     moves::create(set)
 }

@@ -153,7 +153,10 @@ fn verdict(failed: Failed) -> Verdict {
     };
     match ErrorCode::from_wire(&refusal.code) {
         Some(ErrorCode::UserClaimed) => Verdict::new(Outcome::Rejected, "Conflict", refusal.message),
-        Some(ErrorCode::FeatureLevelTooLow | ErrorCode::Unsupported) => {
+        Some(ErrorCode::FeatureLevelTooLow) => {
+            Verdict::new(Outcome::Working, Reason::WaitingForUpgrade, refusal.message)
+        }
+        Some(ErrorCode::Unsupported) => {
             let why = format!("users need feature level {USERS_LEVEL}: finish the upgrade of the Cluster");
             Verdict::new(Outcome::Working, Reason::WaitingForUpgrade, why)
         }

@@ -53,7 +53,8 @@ fn every_method_has_a_rule() {
     }
 }
 
-/// The sets of grants that must not be enough: none, each one missing, and each one with only `describe`.
+/// The sets of grants that must not be enough: none, each one missing, each one with only `describe`, and every grant with
+/// a denial of one.
 fn insufficient(rule: &Rule) -> BTreeSet<Vec<String>> {
     let mut sets = BTreeSet::from([Vec::new()]);
     for (i, grant) in rule.grants.iter().enumerate() {
@@ -66,6 +67,7 @@ fn insufficient(rule: &Rule) -> BTreeSet<Vec<String>> {
             others.pop();
         }
         sets.insert(others);
+        sets.insert(super::everything_but(grant));
     }
     sets
 }

@@ -290,6 +290,10 @@ async fn every_api_needs_authentication_and_its_grants() -> Result<()> {
                 if !denial.is_in(&response) {
                     faults.push(format!("{api:?} without {grant}: {response}"));
                 }
+                let response = send(users.with(super::everything_but(grant)).await?)?;
+                if !denial.is_in(&response) {
+                    faults.push(format!("{api:?} with a denial of {grant}: {response}"));
+                }
                 held.push((*grant).to_owned());
             }
             let response = send(users.with(held).await?)?;

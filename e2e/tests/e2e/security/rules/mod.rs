@@ -3,3 +3,9 @@
 
 mod grpc;
 mod kafka;
+
+/// The grants of an administrator who is denied `grant`.
+fn everything_but(grant: &str) -> Vec<String> {
+    let denied = if grant.contains(":cluster") { "all:cluster:self" } else { grant };
+    vec!["manage:cluster".to_owned(), format!("deny:{denied}")]
+}
