@@ -69,10 +69,10 @@ names!(name_of_action, ControlAction:
     ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims SetBucket PutUser ChangeRouting ChangeTenants;
     AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser ChangeMirror SetNode);
 names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel Mirror; Routing);
-names!(name_of_control_query, ControlQuery: Operator Bucket Listeners; TopicsNamed Try BookieStanding User Tenants;
-    Topics Users Mirrors);
+names!(name_of_control_query, ControlQuery: Operator Bucket Listeners; TopicsNamed Try BookieStanding User Tenants
+    RevertCursor; Topics Users Mirrors);
 names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Bucket Listeners User Users Tenants
-    Mirrors; );
+    Mirrors RevertCursor; );
 names!(name_of_outcome, RepairOutcome: Filled Abandoned; ; Replaced Grown);
 
 /// How many variants there are of each, so that none goes without a sample.
@@ -603,6 +603,14 @@ fn mirrors(s: &mut Samples) {
     s.add("control-query", "Mirrors", &query, encode_query, decode_query);
     s.add("control-answer", "Mirrors", &c.state.query(&query), encode_answer, decode_answer);
     s.lines.insert("snapshot/mirrors".into(), c.state.snapshot().encode().unwrap());
+
+    let (c, query) = (crate::mirrors::revert::reverting(), crate::mirrors::revert::QUERY);
+    for (name, action) in crate::mirrors::revert::changes(&c) {
+        s.command(&name, Command::Control(ControlCommand { epoch: None, action }));
+    }
+    s.add("control-query", "RevertCursor", &query, encode_query, decode_query);
+    s.add("control-answer", "RevertCursor", &c.state.query(&query), encode_answer, decode_answer);
+    s.lines.insert("snapshot/revert".into(), c.state.snapshot().encode().unwrap());
 }
 
 fn restores(s: &mut Samples) {

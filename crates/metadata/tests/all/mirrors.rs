@@ -1,5 +1,7 @@
 //! Mirrors and the states of their topics.
 
+pub(crate) mod revert;
+
 use tidemill_metadata::State;
 use tidemill_types::meta::{
     Adoption, Answer, Command, ControlAction, ControlAnswer, ControlCommand, ControlQuery, ControlReply,

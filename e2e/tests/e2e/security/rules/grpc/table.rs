@@ -218,6 +218,8 @@ fn mirrors() -> Vec<Rule> {
         rule("v1.Mirrors/PromoteTopics", &["manage:cluster"], Passes, &v1::PromoteTopicsRequest { name: "m".into(), topics: vec!["*".into()], ..Default::default() }),
         rule("v1.Mirrors/ResyncTopics", &["manage:cluster"], Succeeds, &v1::ResyncTopicsRequest { name: "m".into(), resync }),
         rule("v1.Mirrors/SkipBatch", &["manage:cluster"], Passes, &v1::SkipBatchRequest { name: "m".into(), topic: "absent".into(), ..Default::default() }),
+        rule("v1.MirrorTools/CompareMirror", &["manage:cluster"], Passes, &v1::CompareMirrorRequest { name: "absent".into(), ..Default::default() }),
+        rule("v1.MirrorTools/RevertMirror", &["manage:cluster"], Passes, &v1::RevertMirrorRequest { name: "absent".into(), ..Default::default() }),
         rule("v1.Mirrors/ReleaseMirror", &["manage:cluster"], Succeeds, &v1::ReleaseMirrorRequest { name: "m".into(), claim_uid: "u".into() }),
         rule("v1.Mirrors/DeleteMirror", &["manage:cluster"], Succeeds, &v1::DeleteMirrorRequest { name: "m".into(), claim_uid: String::new() }),
         rule("v1.Mirrors/CheckReadOnly", &["describe:topic:orders"], Succeeds, &v1::CheckReadOnlyRequest { topics: vec!["orders".into()] }),
