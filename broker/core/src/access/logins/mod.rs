@@ -40,8 +40,16 @@ const MAX_SOURCES: usize = 4_096;
 pub(super) type Source = (Option<IpAddr>, UserName);
 /// Identifies a password together with the keys that it is compared with.
 type Fingerprint = [u8; 32];
-/// The queue of a source, with the time of its last failure.
-type Turns = Arc<FairMutex<Option<Instant>>>;
+/// The queue of a source.
+type Turns = Arc<FairMutex<History>>;
+
+#[derive(Clone, Copy, Default)]
+struct History {
+    /// The last turn that did not succeed.
+    missed: Option<Instant>,
+    /// The last hash that did not succeed. A login that only timed out in the queue keeps its priority when it is retried.
+    wasted_hash: Option<Instant>,
+}
 
 #[derive(Default)]
 struct Fingerprints(Mutex<HashSet<Fingerprint>>);
@@ -97,19 +105,20 @@ impl Logins {
     ) -> Result<bool, RequestError> {
         let turns = self.turns(source);
         let check = async {
-            let mut failed = turns.lock().await;
+            let mut history = turns.lock().await;
             if self.wrong.contains(&fingerprint) {
                 return Ok(false);
             }
-            pause_after(*failed).await;
+            pause_after(history.missed).await;
             if self.right.contains(&fingerprint) {
                 return Ok(true);
             }
-            // An attempt that its client abandons counts as a failure.
-            let earlier = failed.replace(Instant::now());
-            let is_right = self.hash(fingerprint, is_recent(earlier), verify).await?;
+            // An attempt that is abandoned keeps what it has been charged so far.
+            let earlier = *history;
+            history.missed = Some(Instant::now());
+            let is_right = self.hash(fingerprint, &mut history.wasted_hash, verify).await?;
             if is_right {
-                *failed = earlier;
+                *history = earlier;
             }
             Ok(is_right)
         };
@@ -119,12 +128,12 @@ impl Logins {
     /// Waits until the client may learn whether its SCRAM proof was right.
     pub(super) async fn pace_proof(&self, source: Source, is_right: bool) -> Result<(), RequestError> {
         let (began, turns) = (Instant::now(), self.turns(source));
-        let mut failed = timeout(MAX_WAIT, turns.lock()).await.map_err(|_| busy())?;
-        let is_at_limit = failed.is_some_and(|at| at.elapsed() < FAILURE_INTERVAL);
-        pause_after(*failed).await;
+        let mut history = timeout(MAX_WAIT, turns.lock()).await.map_err(|_| busy())?;
+        let is_at_limit = history.missed.is_some_and(|at| at.elapsed() < FAILURE_INTERVAL);
+        pause_after(history.missed).await;
         if !is_right {
-            *failed = Some(Instant::now());
-            drop(failed);
+            history.missed = Some(Instant::now());
+            drop(history);
             // A proof does not show that a wrong password is repeated. Slowing such clients leaves turns for the others.
             if is_at_limit {
                 sleep_until(began + MAX_WAIT).await;
@@ -136,11 +145,11 @@ impl Logins {
     async fn hash(
         &self,
         fingerprint: Fingerprint,
-        has_failed: bool,
+        wasted: &mut Option<Instant>,
         verify: impl FnOnce() -> bool + Send + 'static,
     ) -> Result<bool, RequestError> {
         // It is held until the end, so that at most one such hash is ahead of any other.
-        let mut retry = if has_failed { Some(self.last_retry.lock().await) } else { None };
+        let mut retry = if is_recent(*wasted) { Some(self.last_retry.lock().await) } else { None };
         if let Some(last) = retry.as_deref_mut().filter(|_| self.known(&fingerprint).is_none()) {
             pause_after(*last).await;
             *last = Some(Instant::now());
@@ -149,6 +158,7 @@ impl Logins {
         if let Some(is_right) = self.known(&fingerprint) {
             return Ok(is_right);
         }
+        *wasted = Some(Instant::now());
         // The work keeps the lock, because it continues if the client disconnects.
         let (is_right, _hashing) = work::blocking(move || (verify(), hashing))
             .await
@@ -165,7 +175,8 @@ impl Logins {
     fn turns(&self, source: Source) -> Turns {
         let mut sources = self.sources.lock();
         if sources.len() >= MAX_SOURCES && !sources.contains_key(&source) {
-            sources.retain(|_, turns| Arc::get_mut(turns).is_none_or(|idle| is_recent(*idle.get_mut())));
+            sources
+                .retain(|_, turns| Arc::get_mut(turns).is_none_or(|idle| is_recent(idle.get_mut().missed)));
             if sources.len() >= MAX_SOURCES {
                 return self.other_sources.clone();
             }

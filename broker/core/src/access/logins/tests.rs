@@ -76,8 +76,18 @@ async fn a_right_proof_waits_only_for_the_failures_of_its_own_source() {
         logins.pace_proof(source(address), is_right).await.unwrap();
         began.elapsed()
     };
-    let waits = join_all([(1, false), (1, false), (1, true), (2, true)].map(|proof| prove(proof))).await;
+    let waits = join_all([(1, false), (1, false), (1, true), (2, true)].map(prove)).await;
     assert_eq!(waits, [Duration::ZERO, MAX_WAIT, 2 * FAILURE_INTERVAL, Duration::ZERO]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_timeout_in_the_queue_does_not_slow_the_retry() {
+    let counted = Counted::default();
+    let hashing = counted.logins.hashing.lock().await;
+    assert_eq!(counted.check(1, RIGHT).await, Err(ErrorCode::Overloaded));
+    drop(hashing);
+    let _failing_sources = counted.logins.last_retry.lock().await;
+    assert_eq!(counted.wait(1).await, Duration::ZERO);
 }
 
 #[tokio::test(start_paused = true)]
