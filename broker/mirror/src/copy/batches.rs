@@ -35,7 +35,7 @@ pub(crate) struct Selected {
 /// The batch at the log's end cannot be stored.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Unsupported {
-    pub(super) offset: i64,
+    pub(crate) offset: i64,
     /// The offset after it, as far as that is known.
     pub(super) next: Offset,
     pub(crate) why: String,
