@@ -78,7 +78,7 @@ pub enum ManageCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Show a mirror's problems, and the state and lag of each topic. The wide format adds the partitions.
+    /// Show a mirror's problems and groups, and the state and lag of each topic. The wide format adds the partitions.
     Describe {
         /// Mirror name.
         name: String,
@@ -93,7 +93,7 @@ pub enum ManageCommand {
     /// Stop copying topics and make them writable. Only a revert goes back. On a terminal, it asks for confirmation.
     ///
     /// Without --force, the promotion waits until the source's producers and consumers have stopped and everything is copied, so
-    /// that nothing is lost or repeated. The command prints what it waits for.
+    /// that nothing is lost or repeated. The topics are promoted together. The command prints what it waits for.
     Promote(PromoteArgs),
     /// Go back to the source after a promotion. This is the only command that writes to a source, and it asks first.
     ///

@@ -172,6 +172,14 @@ pub fn needed_level(command: &Command) -> u32 {
         {
             tidemill_types::mirror::MirrorStep::SKIP_LEVEL
         }
+        Command::Control(ControlCommand {
+            action:
+                ControlAction::ChangeMirror {
+                    change: tidemill_types::mirror::MirrorChange::BeginPromotions { .. },
+                    ..
+                },
+            ..
+        }) => tidemill_types::mirror::CUTOVER_LEVEL,
         Command::Control(ControlCommand { action: ControlAction::ChangeMirror { .. }, .. }) => {
             tidemill_types::mirror::MIRRORS_LEVEL
         }
