@@ -59,6 +59,13 @@ spec:
                 maxLength: 253
                 minLength: 1
                 type: string
+              certificateSubject:
+                description: |-
+                  Whole subject of the client certificates that authenticate as this user, such as `CN=app,O=shop`. Allowed only in the
+                  Cluster's namespace.
+                maxLength: 500
+                minLength: 1
+                type: string
               clusterRef:
                 description: The Cluster that the user belongs to. Immutable.
                 properties:
@@ -81,9 +88,9 @@ spec:
                 - message: "clusterRef is immutable: create a new User instead"
                   rule: self == oldSelf
               grants:
-                description: >-
-                  What the user may do, as PERMISSION:KIND:NAME, such as `write:topic:orders` or
-                  `read:group:billing-*`. Everything else is denied.
+                description: |-
+                  What the user may do, as PERMISSION:KIND:NAME, such as `write:topic:orders` or `read:group:billing-*`. Everything else is denied.
+                  A denial, such as `deny:read:topic:payroll`, wins over every grant.
                 items:
                   maxLength: 300
                   minLength: 1
@@ -108,6 +115,26 @@ spec:
                 required:
                 - issuer
                 - subject
+                type: object
+              password:
+                description: >-
+                  An existing Secret with the user's password for Kafka and AMQP. It cannot be
+                  combined with `secretName`.
+                properties:
+                  key:
+                    description: Key in the Secret. Defaults to password.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[-._a-zA-Z0-9]+$
+                    type: string
+                  secretName:
+                    description: Name of the Secret. A Role must allow the operator to get it.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                    type: string
+                required:
+                - secretName
                 type: object
               quotas:
                 description: >-
@@ -140,7 +167,7 @@ spec:
               secretName:
                 description: |-
                   A Secret in this namespace that the operator creates with a generated credential. Defaults to the name of this object if the
-                  User has no other identity.
+                  User has no password and no other identity.
                 maxLength: 253
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -151,9 +178,22 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
+              username:
+                description: |-
+                  The name in the Cluster, if it is not that of this object. The grants of `*` apply to all users. Allowed only in the
+                  Cluster's namespace. Immutable.
+                maxLength: 253
+                minLength: 1
+                type: string
+                x-kubernetes-validations:
+                - message: "username is immutable: create a new User instead"
+                  rule: self == oldSelf
             required:
             - clusterRef
             type: object
+            x-kubernetes-validations:
+            - message: "username is immutable: create a new User instead"
+              rule: has(self.username) == has(oldSelf.username)
           status:
             default:
               conditions:
@@ -242,6 +282,19 @@ spec:
                 format: int64
                 minimum: -1
                 type: integer
+              password:
+                description: The password that is in effect.
+                properties:
+                  id:
+                    description: Public ID of the password. It changes with the password.
+                    type: string
+                  source:
+                    description: Where it was read, as SECRET/KEY@RESOURCE_VERSION.
+                    type: string
+                required:
+                - id
+                - source
+                type: object
               username:
                 description: "Name of the user in the Cluster: this object's name in the Cluster's namespace, and NAMESPACE.NAME elsewhere."
                 type: string

@@ -975,6 +975,14 @@ spec:
                             type: string
                           maxItems: 64
                           type: array
+                        loginCidrs:
+                          description: Address ranges of the OAuth issuer or of AWS STS. Defaults to all addresses.
+                          items:
+                            maxLength: 43
+                            minLength: 1
+                            type: string
+                          maxItems: 64
+                          type: array
                         ports:
                           description: TCP ports that the source's brokers use besides those in `bootstrapServers`.
                           items:
@@ -994,18 +1002,97 @@ spec:
                     sasl:
                       description: How brokers log in.
                       properties:
+                        allowPlaintext:
+                          description: >-
+                            Allows PLAIN and OAUTHBEARER without `tls`. Anyone on the network can then read
+                            the password or token.
+                          type: boolean
+                        aws:
+                          description: The settings of AWS_MSK_IAM.
+                          properties:
+                            region:
+                              description: The region of the MSK cluster.
+                              maxLength: 32
+                              minLength: 1
+                              pattern: ^[-a-z0-9]+$
+                              type: string
+                            roleArn:
+                              description: >-
+                                The IAM role for IRSA, which is set on the ServiceAccount CLUSTER-broker. Omit
+                                it for EKS Pod Identity.
+                              maxLength: 2048
+                              pattern: ^arn:[-a-z]+:iam::[0-9]+:role/[!-~]+$
+                              type: string
+                          required:
+                          - region
+                          type: object
+                        extensions:
+                          additionalProperties:
+                            maxLength: 1024
+                            type: string
+                          description: >-
+                            Up to 16 SASL extensions for OAUTHBEARER, such as `logicalCluster` and
+                            `identityPoolId`.
+                          maxProperties: 64
+                          type: object
                         mechanism:
-                          description: The SASL mechanism. PLAIN and OAUTHBEARER need `tls`.
+                          description: The SASL mechanism. Only SCRAM works without `tls` by default.
                           enum:
                           - SCRAM-SHA-256
                           - SCRAM-SHA-512
                           - PLAIN
                           - OAUTHBEARER
+                          - AWS_MSK_IAM
                           type: string
+                        oauth:
+                          description: Requests the tokens for OAUTHBEARER from an issuer, with client credentials.
+                          properties:
+                            audience:
+                              description: Audience to request.
+                              maxLength: 1024
+                              minLength: 1
+                              type: string
+                            ca:
+                              description: ConfigMap with the issuer's CA certificates. Defaults to the public CAs.
+                              properties:
+                                key:
+                                  description: Key in the ConfigMap. Defaults to ca.crt.
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                name:
+                                  description: Name of the ConfigMap.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            clientId:
+                              description: The client's ID.
+                              maxLength: 256
+                              minLength: 1
+                              type: string
+                            scope:
+                              description: Scopes to request, separated by spaces.
+                              maxLength: 1024
+                              minLength: 1
+                              type: string
+                            tokenUrl:
+                              description: The issuer's token endpoint.
+                              maxLength: 2048
+                              pattern: ^https://
+                              type: string
+                          required:
+                          - clientId
+                          - tokenUrl
+                          type: object
                         secretRef:
-                          description: >-
-                            Secret with the keys `username` and `password`, or with `token` for
-                            OAUTHBEARER. The Secret of a Tidemill User has all three.
+                          description: |-
+                            Secret with the keys `username` and `password`, or with `token` for OAUTHBEARER. The Secret of a Tidemill User has all three.
+                            With `oauth`, the key is `clientSecret`. AWS_MSK_IAM takes `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and uses the pod's
+                            identity if there is no Secret.
                           properties:
                             name:
                               description: Name of the object.
@@ -1022,11 +1109,16 @@ spec:
                           type: string
                       required:
                       - mechanism
-                      - secretRef
                       type: object
                       x-kubernetes-validations:
                       - message: OAUTHBEARER takes no username
                         rule: "!has(self.username) || self.mechanism != 'OAUTHBEARER'"
+                      - message: aws is required for AWS_MSK_IAM, and allowed only there
+                        rule: has(self.aws) == (self.mechanism == 'AWS_MSK_IAM')
+                      - message: secretRef is required, except for AWS_MSK_IAM
+                        rule: has(self.secretRef) || has(self.aws)
+                      - message: oauth and extensions are only for OAUTHBEARER
+                        rule: "!(has(self.oauth) || has(self.extensions)) || self.mechanism == 'OAUTHBEARER'"
                     tls:
                       description: "Turns TLS on. `tls: {}` trusts the public CAs."
                       properties:
@@ -1077,6 +1169,25 @@ spec:
                           required:
                           - name
                           type: object
+                        pinned:
+                          description: >-
+                            ConfigMap with the certificates of all the source's brokers, to trust instead
+                            of a CA. Their names are not checked.
+                          properties:
+                            key:
+                              description: Key in the ConfigMap. Defaults to tls.crt.
+                              maxLength: 253
+                              minLength: 1
+                              pattern: ^[-._a-zA-Z0-9]+$
+                              type: string
+                            name:
+                              description: Name of the ConfigMap.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
                         serverName:
                           description: >-
                             The name that the certificate of every source broker must have. Defaults to
@@ -1089,15 +1200,20 @@ spec:
                       x-kubernetes-validations:
                       - message: ca and caSecretRef are mutually exclusive
                         rule: "!(has(self.ca) && has(self.caSecretRef))"
+                      - message: pinned excludes ca and caSecretRef
+                        rule: "!has(self.pinned) || !(has(self.ca) || has(self.caSecretRef))"
                   required:
                   - bootstrapServers
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: PLAIN and OAUTHBEARER send their secret to the source, and need tls
+                  - message: >-
+                      PLAIN and OAUTHBEARER send their secret to the source, and need tls or
+                      sasl.allowPlaintext; AWS_MSK_IAM needs tls
                     rule: >-
                       has(self.tls) || !has(self.sasl) || self.sasl.mechanism == 'SCRAM-SHA-256' ||
-                      self.sasl.mechanism == 'SCRAM-SHA-512'
+                      self.sasl.mechanism == 'SCRAM-SHA-512' || (self.sasl.mechanism != 'AWS_MSK_IAM' &&
+                      has(self.sasl.allowPlaintext) && self.sasl.allowPlaintext)
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1501,6 +1617,20 @@ spec:
                       If true, clients may also connect in plain text, without credentials and with
                       full access. Use it while clients migrate.
                     type: boolean
+                  passwordsWithoutTls:
+                    description: |-
+                      Listeners on which clients without TLS log in with a password, even with `openListeners`. Their passwords and data are
+                      readable on the network.
+                    items:
+                      description: A listener that can accept passwords without TLS.
+                      enum:
+                      - kafka
+                      - kafka-external
+                      - amqp
+                      - amqp-management
+                      type: string
+                    maxItems: 4
+                    type: array
                 type: object
               storagePolicy:
                 default: {}
