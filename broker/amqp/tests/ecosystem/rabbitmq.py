@@ -17,11 +17,18 @@ def listens(address):
 
 
 @contextmanager
-def start_rabbitmq(folder):
-    """Run the node until the end of the block, and return the address of its AMQP listener."""
+def start_rabbitmq(folder, management=None):
+    """Run the node until the end of the block, and return the address of its AMQP listener.
+
+    With `management`, the node also serves its HTTP API on that address.
+    """
     amqp, distribution, mapper = free_addresses(3)
-    (folder / "rabbitmq.conf").write_text(f"listeners.tcp.1 = {amqp}\n")
-    (folder / "plugins").write_text("[].")
+    settings = f"listeners.tcp.1 = {amqp}\n"
+    if management:
+        host, port = endpoint(management)
+        settings += f"management.tcp.ip = {host}\nmanagement.tcp.port = {port}\n"
+    (folder / "rabbitmq.conf").write_text(settings)
+    (folder / "plugins").write_text("[rabbitmq_management]." if management else "[].")
     variables = {
         "PATH": f"{PREFIX}/bin:{os.environ['PATH']}",
         "HOME": folder,
@@ -41,5 +48,5 @@ def start_rabbitmq(folder):
     with background([PREFIX / "bin/epmd"], env=environment) as epmd:
         epmd.wait_until("Erlang's port mapper", lambda: listens(mapper))
         with background([PREFIX / "lib/rabbitmq/sbin/rabbitmq-server"], env=environment) as server:
-            server.wait_until("RabbitMQ", lambda: listens(amqp))
+            server.wait_until("RabbitMQ", lambda: listens(amqp) and listens(management or amqp))
             yield amqp
