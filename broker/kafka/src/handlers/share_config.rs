@@ -30,6 +30,7 @@ fn fixed() -> [(&'static str, String); 4] {
 }
 
 pub(super) async fn describe(call: &Call, id: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
+    call.check_group(Permission::Describe, id)?;
     call.check_group(Permission::Inspect, id)?;
     let config = call.broker.queues().share_groups().share_config(&call.ctx, &group(id)?).await?;
     let (options, defaults) = (QueueOptions::stored(&config.settings), QueueOptions::default());

@@ -118,14 +118,14 @@ fn a_grant_on_the_cluster_itself_does_not_reach_its_resources() {
         let all = ResourceKind::ALL.into_iter().flat_map(|kind| Permission::ALL.map(|p| (p, kind)));
         all.filter(|(p, kind)| grant.allows(*p, *kind, "t")).collect::<Vec<_>>()
     };
-    assert!(allowed("write:cluster:self").is_empty());
-    assert_eq!(allowed("create:cluster:self"), [(Create, Topic)]);
-    assert_eq!(allowed("describe:cluster:self"), [(Describe, Cluster)]);
-    assert_eq!(allowed("alter:cluster:self"), [(Describe, Cluster), (Alter, Cluster)]);
-    assert_eq!(
-        allowed("full:cluster:self"),
-        [(Create, Topic), (Describe, Cluster), (Alter, Cluster), (Configure, Cluster)]
-    );
+    assert_eq!(allowed("write:cluster:self"), [(Write, Cluster)]);
+    assert_eq!(allowed("inspect:cluster:self"), [(Inspect, Cluster)]);
+    assert_eq!(allowed("configure:cluster:self"), [(Configure, Cluster), (Inspect, Cluster)]);
+    assert_eq!(allowed("create:cluster:self"), [(Create, Topic), (Create, Cluster)]);
+    assert_eq!(allowed("describe:cluster:self"), [(Describe, Cluster), (Inspect, Cluster)]);
+    assert_eq!(allowed("alter:cluster:self"), [(Describe, Cluster), (Alter, Cluster), (Inspect, Cluster)]);
+    let operations = [Describe, Write, Create, Alter, Configure, Inspect, Replicate].map(|p| (p, Cluster));
+    assert_eq!(allowed("full:cluster:self"), [&[(Create, Topic)][..], &operations].concat());
 }
 
 #[test]

@@ -67,7 +67,14 @@ fn insufficient(rule: &Rule) -> BTreeSet<Vec<String>> {
             others.pop();
         }
         sets.insert(others);
-        sets.insert(super::everything_but(grant));
+        let mut denied = super::everything_but(grant);
+        if rule.method.contains(".Queues/") && grant == "manage:topic:jobs" {
+            // Whoever manages a queue's group needs only `read` on its topic.
+            denied.push("deny:read:topic:jobs".to_owned());
+        } else if rule.method.ends_with("/InitProducer") {
+            denied.extend(super::NO_PRODUCER.map(str::to_owned));
+        }
+        sets.insert(denied);
     }
     sets
 }

@@ -290,7 +290,11 @@ async fn every_api_needs_authentication_and_its_grants() -> Result<()> {
                 if !denial.is_in(&response) {
                     faults.push(format!("{api:?} without {grant}: {response}"));
                 }
-                let response = send(users.with(super::everything_but(grant)).await?)?;
+                let mut denied = super::everything_but(grant);
+                if *api == ApiKey::InitProducerId && grant.contains(":topic:") {
+                    denied.extend(super::NO_PRODUCER.map(str::to_owned));
+                }
+                let response = send(users.with(denied).await?)?;
                 if !denial.is_in(&response) {
                     faults.push(format!("{api:?} with a denial of {grant}: {response}"));
                 }

@@ -4,6 +4,9 @@
 mod grpc;
 mod kafka;
 
+/// A producer id needs `write` on any one topic, or on the cluster.
+const NO_PRODUCER: [&str; 2] = ["deny:write:topic:*", "deny:write:cluster:self"];
+
 /// The grants of an administrator who is denied `grant`.
 fn everything_but(grant: &str) -> Vec<String> {
     let denied = if grant.contains(":cluster") { "all:cluster:self" } else { grant };
