@@ -6,6 +6,7 @@
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
 mod denials;
+mod mirrors;
 mod moves;
 
 use std::path::Path;
@@ -110,6 +111,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         check_headers(&set)?;
         denials::check(&set)?;
         check_share_owner(&set)?;
+        mirrors::check(&set)?;
     }
     secure.cluster.kill_all()
 }
@@ -185,11 +187,12 @@ fn record_share_owner(set: &Set<'_>) -> Result<()> {
     Ok(())
 }
 
-fn record(set: &Set<'_>) -> Result<()> {
+fn record(set: &Set<'_>, source: &mirrors::Source) -> Result<()> {
     record_owners(set)?;
     record_headers(set)?;
     denials::create(set)?;
     record_share_owner(set)?;
+    mirrors::create(set, source)?;
     moves::create(set)
 }
 
@@ -197,19 +200,22 @@ fn record(set: &Set<'_>) -> Result<()> {
 #[ignore = "writes e2e/fixtures/level-16.tar.gz, which must not change once the level is released"]
 fn record_feature_level_16() -> Result<()> {
     FIXTURE.check_absent()?;
-    let node = |prefix| [format!("bookie-0.node={prefix}-node")];
+    let source = mirrors::Source::start()?;
+    let node = |prefix| [format!("bookie-0.node={prefix}-node"), source.setting()];
     let mut secure = SecureCluster::start(with_three_bookies(options_with(node(IN_SNAPSHOT), true)))?;
     let data = secure.cluster.data();
 
-    record(&Set { secure: &secure, prefix: IN_SNAPSHOT })?;
+    record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source)?;
+    mirrors::settle(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source)?;
     force_snapshot(&secure, &Runtime::new()?, "last-change")?;
     secure.cluster.stop()?;
 
     *secure.cluster.options_mut() =
         Options { processes: true, ..with_three_bookies(options_with(node(IN_LOG), false)) };
     secure.cluster.up()?;
-    record(&Set { secure: &secure, prefix: IN_LOG })?;
+    record(&Set { secure: &secure, prefix: IN_LOG }, &source)?;
     moves::record(&secure)?;
+    mirrors::settle(&Set { secure: &secure, prefix: IN_LOG }, &source)?;
     secure.cluster.kill_all()?;
     check_metadata_snapshot(&data)?;
     FIXTURE.record(&data, &["bookie-1", "bookie-2"])
