@@ -35,22 +35,18 @@ impl SourceTools for Tools {
         task: MirrorTask,
     ) -> BoxFuture<'a, Result<&'static str, RequestError>> {
         Box::pin(async move {
-            let name = match &task {
-                MirrorTask::Revert(RevertOptions { source: Some(name), .. }) => name,
-                _ => &job.record.spec.source,
-            };
-            let Some(config) = self.sources.iter().find(|source| source.name == *name) else {
-                return Err(RequestError::invalid(
-                    "source",
-                    quoted(name),
-                    "a name in the brokers' mirror-sources",
-                ));
+            let find = |name: &str| self.sources.iter().find(|source| source.name == name).cloned();
+            let config = if let MirrorTask::Revert(RevertOptions { source: Some(name), .. }) = &task {
+                let allowed = "a name in the brokers' mirror-sources";
+                find(name).ok_or_else(|| RequestError::invalid("source", quoted(name), allowed))?
+            } else {
+                // The first request reports a source that is not configured.
+                let name = job.record.spec.source.clone();
+                find(&name).unwrap_or_else(|| SourceConfig { name, ..SourceConfig::default() })
             };
             let client_id = format!("{MIRROR_CLIENT_PREFIX}{}", job.record.name);
-            let source = Arc::new(Source::new(config.clone(), client_id, self.memory.clone()));
+            let source = Arc::new(Source::new(config, client_id, self.memory.clone()));
             let run = Run::new(job, Pool::new(source, job.record.source_cluster.clone()), self.timing);
-            // It is not retried, so that a wrong address is reported at once.
-            run.pool.metadata(Some(Vec::new())).await.map_err(run::source_failed)?;
             match task {
                 MirrorTask::Compare => Box::pin(compare::run(&run)).await,
                 MirrorTask::Revert(options) => Box::pin(revert::run(&run, &options)).await,

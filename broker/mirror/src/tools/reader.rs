@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use tidemill_broker_core::{Charge, RequestError};
+use tidemill_partition_log::GapKind;
 use tidemill_record::{BatchError, Compression, Limits, Record, Records, records};
 use tidemill_types::{ErrorCode, Offset};
 
@@ -133,6 +134,15 @@ impl<'a> Reader<'a> {
             Side::Here => {
                 let Remote { run, topic, .. } = self.remote;
                 let found = run.job.read(topic, self.index, from, PAGE_BYTES.unsigned_abs()).await?;
+                if let Some(gap) = found.gap.filter(|gap| gap.kind == GapKind::DataLoss) {
+                    let why = format!(
+                        "{} offsets of partition {} from {} on are lost here",
+                        span(gap.from, gap.to),
+                        self.index,
+                        gap.from
+                    );
+                    run.warn("RecordsLost", Some(&topic.record.name), why).await;
+                }
                 let batches =
                     found.batches.into_iter().map(|batch| (batch.base_offset, batch.bytes)).collect();
                 Page { batches, next: found.next_offset, log_start: found.log_start }

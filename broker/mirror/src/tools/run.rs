@@ -106,6 +106,14 @@ impl<'a> Run<'a> {
         Self { job, pool, timing, state: Mutex::default() }
     }
 
+    /// Makes the first contact. It is not retried, so that a wrong address is reported at once.
+    pub(super) async fn connect(&self) -> Result<()> {
+        if self.pool.brokers().is_empty() {
+            self.pool.metadata(Some(Vec::new())).await.map_err(source_failed)?;
+        }
+        Ok(())
+    }
+
     /// Starts a phase that passes `total` offsets.
     pub(super) async fn begin(&self, activity: &'static str, total: u64) {
         {

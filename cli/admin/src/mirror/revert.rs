@@ -87,7 +87,10 @@ pub(super) async fn run(client: &Client, args: RevertArgs) -> Result<(), CliErro
     )?;
     output::note(match report.outcome.as_str() {
         READY => "the revert can start; nothing was changed",
-        "Reverted" => "reverted; start the applications with the source's address",
+        "Reverted" => {
+            "reverted; offsets since the promotion can differ at the source, so delete Kafka Streams' state \
+             directories and any offsets stored elsewhere before you start the applications there"
+        }
         "AlreadyReverted" => "nothing is left to revert",
         _ => {
             let error =

@@ -99,6 +99,13 @@ impl State {
         topics.iter().filter(|topic| self.is_claimed(topic.id)).try_for_each(check_read_only)?;
         topics.retain(|topic| !mirror::is_set_read_only(&topic.config));
         for mut topic in topics {
+            // It has been in use since an earlier revert, so its groups may have moved.
+            for id in (0..topic.partitions).map(|index| PartitionId { topic: topic.id, index }) {
+                if let Some(cursor) = self.mirrors.cursors.get(&id) {
+                    let open = RevertCursor { is_finished: false, ..RevertCursor::clone(cursor) };
+                    self.mirrors.put_cursor(id, open);
+                }
+            }
             topic.config.settings.set(READ_ONLY, Some("true".to_owned()));
             topic.version.0 += 1;
             self.put_topic(topic, out);

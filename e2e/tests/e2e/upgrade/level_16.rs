@@ -8,6 +8,7 @@
 mod denials;
 mod mirrors;
 mod moves;
+mod reverts;
 
 use std::path::Path;
 
@@ -112,6 +113,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         denials::check(&set)?;
         check_share_owner(&set)?;
         mirrors::check(&set)?;
+        reverts::check(&set)?;
     }
     secure.cluster.kill_all()
 }
@@ -193,6 +195,7 @@ fn record(set: &Set<'_>, source: &mirrors::Source) -> Result<()> {
     denials::create(set)?;
     record_share_owner(set)?;
     mirrors::create(set, source)?;
+    reverts::create(set, &source.cluster)?;
     moves::create(set)
 }
 

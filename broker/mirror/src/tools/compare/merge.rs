@@ -77,7 +77,7 @@ impl Merge {
         }
         match (key_of(record), &record.value) {
             (Some(key), None) if self.live[other as usize].remove(&key) => {
-                self.differ(offset, missing(other))
+                self.differ(offset, missing(other));
             }
             // Kafka's compaction also drops the records without a key.
             (None, _) if other == Side::Here => self.differ(offset, missing(other)),

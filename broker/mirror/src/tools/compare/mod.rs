@@ -20,6 +20,7 @@ use crate::client::Bound;
 const KEYS_PER_STEP: usize = 16_384;
 
 pub(super) async fn run(run: &Run<'_>) -> Result<&'static str> {
+    run.connect().await?;
     let mut all = Vec::new();
     for topic in &run.job.topics {
         let bounds = run.retry(|| run.job.bounds(topic)).await?;
@@ -101,7 +102,7 @@ async fn compare_topic(
         let common = here.start.max(source.start)..here.end.min(source.end);
         match compare_records(remote, index, common, is_reverted, &mut merge).await {
             Err(error) if error.code() == ErrorCode::Corrupt => {
-                run.error("Unreadable", name, error.to_string()).await
+                run.error("Unreadable", name, error.to_string()).await;
             }
             result => result?,
         }

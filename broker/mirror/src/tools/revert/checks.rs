@@ -33,8 +33,8 @@ pub(super) struct Plan<'a> {
     pub(super) remote: Remote<'a>,
     /// For each partition, the local offsets that are still to be appended.
     pub(super) left: Vec<Range<Offset>>,
-    /// The records that earlier runs have appended.
-    pub(super) appended: u64,
+    /// The records that earlier runs have appended, and after the scan also those that are left.
+    pub(super) records: u64,
 }
 
 /// Whether a run has finished the topic, and nothing was written here since.
@@ -67,6 +67,7 @@ pub(super) async fn plan<'a>(run: &'a Run<'a>, topic: &'a JobTopic) -> Result<Op
         return Ok(None);
     }
     let is_unwritten = (0..).zip(&bounds).all(|(index, b)| Some(b.end) == topic.promoted_end(index));
+    run.connect().await?;
     let remote = match Remote::open(run, topic).await? {
         Ok(remote) => remote,
         Err((reason, why)) if is_unwritten => {
@@ -175,7 +176,7 @@ async fn find_positions<'a>(remote: Remote<'a>, bounds: &[Range<Offset>]) -> Res
         let why = format!("{deleted} offsets since the promotion were deleted here, and are not appended");
         run.warn("RecordsDeleted", name, why).await;
     }
-    Ok(Plan { remote, left, appended })
+    Ok(Plan { remote, left, records: appended })
 }
 
 /// Counts the records that are left, and reports those that the source would refuse.

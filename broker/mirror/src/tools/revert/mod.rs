@@ -40,10 +40,11 @@ pub(super) async fn run(run: &Run<'_>, options: &RevertOptions) -> Result<&'stat
         return Ok(REFUSED);
     }
     run.begin("checking records", offsets_left(&plans)).await;
-    for plan in &plans {
-        let (topic, records) = (plan.remote.topic, plan.appended + checks::scan(plan).await?);
+    for plan in &mut plans {
+        plan.records += checks::scan(plan).await?;
+        let topic = plan.remote.topic;
         if options.dry_run {
-            report(run, topic, records).await;
+            report(run, topic, plan.records).await;
             for position in groups.of(topic) {
                 run.job.report(groups::event(topic, position, None)).await;
             }
@@ -137,6 +138,13 @@ async fn append_topic(plan: &Plan<'_>, groups: &Groups) -> Result<Vec<RevertCurs
         let cursor = Partition::new(&plan.remote, index, left.end).revert(&cuts).await?;
         records += span(topic.promoted_end(index).unwrap_or_default(), cursor.source);
         cursors.push(cursor);
+    }
+    if records < plan.records {
+        let why = format!(
+            "retention or compaction has removed {} records before they were appended",
+            plan.records - records
+        );
+        plan.remote.run.warn("RecordsDeleted", Some(&topic.record.name), why).await;
     }
     report(plan.remote.run, topic, records).await;
     Ok(cursors)

@@ -54,7 +54,7 @@ impl<'a> Partition<'a> {
             let stalled = self.reached.lock().1.elapsed();
             match result {
                 Err(error) if error.code().retryable() && stalled < RETRY_TIME => {
-                    self.remote.run.wait(&error.to_string()).await
+                    self.remote.run.wait(&error.to_string()).await;
                 }
                 result => {
                     return result?

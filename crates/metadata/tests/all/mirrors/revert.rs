@@ -83,7 +83,11 @@ fn only_one_run_moves_a_cursor_and_a_revert_finishes_with_its_last_partition() {
     assert!(send(&mut c, finish_a).is_err() && !stored(&c.state).unwrap().is_finished);
     send(&mut c, |c| advance(c, 1)).unwrap();
     send(&mut c, finish_a).unwrap();
+    send(&mut c, begin_a).unwrap();
     assert!(stored(&c.state).unwrap().is_finished);
+    alter(&mut c, "a", None, &[]).unwrap();
+    send(&mut c, begin_a).unwrap();
+    assert!(!stored(&c.state).unwrap().is_finished);
 }
 
 #[test]
