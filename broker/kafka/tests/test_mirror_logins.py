@@ -4,6 +4,7 @@ import json
 import os
 import socket
 import ssl
+import subprocess
 import time
 from contextlib import contextmanager
 
@@ -163,3 +164,20 @@ def test_a_source_with_the_versions_of_event_hubs_is_too_old(source, tmp_path):
         assert "MirrorMaker" in found["message"]
         hubs.versions = {}
         assert_copies(source, target)
+
+
+def test_a_command_finds_a_source_in_the_configuration_of_a_broker(source, trusted, tmp_path, monkeypatch):
+    def check(*flags):
+        command = [source.binary, "mirror", "check", *flags]
+        return subprocess.run(command, capture_output=True, text=True, timeout=WAIT, check=False)
+
+    with gateway(source, tls(trusted)) as kafka:
+        direct = check(f"--from={kafka.address}", f"--mirror-pinned-file={trusted}")
+        assert direct.returncode == 0, direct
+        sources = [{"name": "old", "bootstrap-servers": [kafka.address], "tls": {"pinned-file": str(trusted)}}]
+        (tmp_path / "broker.yaml").write_text(f"zone: a\nmirror-sources: {json.dumps(sources)}\n")
+        assert "no mirror-sources" in check("--source=old").stderr
+        assert check("--source=old", f"--broker-config={tmp_path / 'broker.yaml'}").stdout == direct.stdout
+        monkeypatch.setenv("TIDEMILL_MIRROR_SOURCES", json.dumps(sources))
+        assert check("--source=old").stdout == direct.stdout
+        assert 'has only ["old"]' in check("--source=typo").stderr

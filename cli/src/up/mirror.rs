@@ -128,7 +128,6 @@ mod tests {
     use tidemill_broker::BrokerConfig;
     use tidemill_runtime::config::Layers;
 
-    use super::*;
     use crate::args::{Cli, Command};
 
     /// The source as a broker reads it. Nothing is connected.

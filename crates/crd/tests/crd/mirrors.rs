@@ -100,7 +100,7 @@ fn problem(reason: &str) -> v1::MirrorProblem {
 fn a_mirror_is_stalled_only_while_its_spec_has_no_remedy() {
     let forced = json!({"promote": {"topics": ["a"], "mode": "Forced"}});
     let resync = json!({"resync": {"id": "1", "topics": ["a"]}});
-    let rows: [(&[&str], Value, u32, Outcome, &str); 8] = [
+    let rows: [(&[&str], Value, u32, Outcome, &str); 9] = [
         (&["RecordsLost"], json!({}), 0, Outcome::Working, "WaitingForBrokers"),
         (&["SourceUnreachable", "PromotionBlocked"], json!({}), 0, Outcome::Retrying, "SourceUnreachable"),
         (&["PromotionBlocked"], json!({}), 0, Outcome::Working, "PromotionBlocked"),
