@@ -229,6 +229,15 @@ impl RequestContext {
         matches!(&self.principal.0, Kind::User(caller) if resource.denial(&caller.account.record(), permission).is_some())
     }
 
+    /// Whether the principal may describe every resource of one kind, given as a resource with the empty name.
+    pub(crate) fn may_describe_all(&self, unnamed: Resource<'_>) -> bool {
+        let (kind, _) = unnamed.in_grants();
+        let hides = |grant: &Grant| grant.denies(Permission::Describe, kind, grant.pattern.text());
+        // Only a grant on all of them matches the empty name.
+        may_describe(self, unnamed)
+            && !matches!(&self.principal.0, Kind::User(caller) if caller.account.record().grants.iter().any(hides))
+    }
+
     /// Fails as [`authorize`] does, but only for a denial.
     pub(crate) fn require_not_denied(
         &self,

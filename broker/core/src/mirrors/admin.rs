@@ -213,4 +213,17 @@ mod tests {
             assert_eq!(admit(&ctx, "m").is_ok(), is_allowed, "{grant}");
         }
     }
+
+    #[tokio::test]
+    async fn messages_that_name_groups_need_a_grant_on_all_groups_and_no_denial() {
+        for (grants, is_shown) in [
+            (&["describe:group:*"][..], true),
+            (&["describe:group:a*"], false),
+            (&["describe:group:*", "deny:describe:group:secret"], false),
+        ] {
+            let ctx =
+                RequestContext { principal: granted(grants).await, ..RequestContext::system(Deadline::NONE) };
+            assert_eq!(ctx.may_describe_all(Resource::Group("")), is_shown, "{grants:?}");
+        }
+    }
 }

@@ -363,8 +363,7 @@ fn redact(ctx: &RequestContext, status: &mut MirrorStatus) {
         group.topics.retain(shows);
         may_describe(ctx, Resource::Group(group.name.as_str()))
     });
-    // Only a grant on all groups matches the empty name.
-    let shows_groups = may_describe(ctx, Resource::Group(""));
+    let shows_groups = ctx.may_describe_all(Resource::Group(""));
     status.problems.retain(|problem| {
         let may_name_group = matches!(
             problem.kind,
@@ -375,7 +374,7 @@ fn redact(ctx: &RequestContext, status: &mut MirrorStatus) {
                 | Kind::PromotionSplits
         );
         // Its message names a second topic.
-        if problem.kind == Kind::PromotionSplits && !may_describe(ctx, Resource::Topic("")) {
+        if problem.kind == Kind::PromotionSplits && !ctx.may_describe_all(Resource::Topic("")) {
             return false;
         }
         problem.topic.as_ref().is_none_or(shows) && (shows_groups || !may_name_group)

@@ -296,7 +296,7 @@ fn denials_subjects_and_the_user_for_all_need_level_16() {
     for user in users {
         c.control(put(user.clone()));
         reload(&mut c);
-        assert_eq!(UserRecord { version: 0, ..get(&c.state, user.name.as_str()).unwrap() }, user);
+        assert_eq!(UserRecord { version: 0, ..*get(&c.state, user.name.as_str()).unwrap() }, user);
     }
 }
 
