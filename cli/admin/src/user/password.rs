@@ -7,7 +7,10 @@ use std::{
 };
 
 use clap::Args;
-use tidemill_cli_common::error::{CliError, unreadable};
+use tidemill_cli_common::{
+    error::{CliError, unreadable},
+    output,
+};
 use tidemill_types::user::Password;
 
 /// More than the longest password takes in any encoding.
@@ -35,8 +38,12 @@ impl PasswordFile {
         };
         let mut bytes = Vec::new();
         input.take(MAX_FILE_BYTES).read_to_end(&mut bytes).map_err(|e| unreadable(path, &e))?;
-        Password::from_file(&bytes).map(Some).map_err(|error| {
+        let password = Password::from_file(&bytes).map_err(|error| {
             CliError::usage(WHAT, error.to_string()).help("the file must contain only the password")
-        })
+        })?;
+        if password.expose().trim() != password.expose() {
+            output::note("warning: the password starts or ends with a space, which is part of it");
+        }
+        Ok(Some(password))
     }
 }
