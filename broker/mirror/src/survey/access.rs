@@ -93,7 +93,9 @@ impl Survey {
     }
 
     async fn password_users(&self) -> Result<Vec<String>, SourceError> {
-        let response = self.pool.call_any(&DescribeUserScramCredentialsRequest::default()).await?;
+        // Null also means all users, but Kafka 4.4 sends no response when it refuses that form.
+        let all = DescribeUserScramCredentialsRequest { users: Some(Vec::new()) };
+        let response = self.pool.call_any(&all).await?;
         accepted(ApiKey::DescribeUserScramCredentials, response.error)?;
         Ok(response.users.into_iter().map(|user| user.name).collect())
     }

@@ -117,12 +117,28 @@ fn report(findings: &Findings, args: &ImportArgs) -> Result<(), CliError> {
 async fn import(
     global: &Global,
     args: &ImportArgs,
-    users: &SourceUsers,
+    mut users: SourceUsers,
     mut findings: Findings,
 ) -> Result<(), CliError> {
     let api = connect::open(global).await?.users();
     let stored = api.list().await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))?;
-    let mut changes = store::changes(users, &stored, &mut findings).map_err(|conflicts| {
+    // A built-in user is not listed, and cannot be changed.
+    if users.contains_key(plan::ADMIN) && stored.iter().all(|user| user.name != plan::ADMIN) {
+        match api.describe(plan::ADMIN).await {
+            Ok(_) => {
+                users.remove(plan::ADMIN);
+                findings.add(
+                    Severity::Warning,
+                    "UserSkipped",
+                    plan::ADMIN,
+                    "it is built in, and stays as it is",
+                );
+            }
+            Err(error) if error.code == Some(ErrorCode::UnknownUser) => {}
+            Err(error) => return Err(connect::failed(&error)),
+        }
+    }
+    let mut changes = store::changes(&users, &stored, &mut findings).map_err(|conflicts| {
         CliError::new(WHAT, "nothing was imported:", ErrorCode::WrongState).list(&conflicts)
     })?;
     report(&findings, args)?;
@@ -167,7 +183,7 @@ async fn execute(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
         let message = "only users are stored; a mirror creates the topics, and --manifests prints them";
         findings.add(Severity::Warning, "TopicSkipped", "", message);
     }
-    import(global, args, &users, findings).await
+    import(global, args, users, findings).await
 }
 
 pub(super) fn run(global: &Global, args: &ImportArgs) -> Result<(), CliError> {

@@ -18,6 +18,8 @@ pub(super) const PRODUCED: &str = "producer_byte_rate";
 pub(super) const CONSUMED: &str = "consumer_byte_rate";
 /// Kafka's principal for clients that do not authenticate.
 const ANONYMOUS: &str = "ANONYMOUS";
+/// Brokers with an `auth-admin-token-file` define this user themselves.
+pub(super) const ADMIN: &str = "admin";
 
 /// A user as the source has it.
 #[derive(Clone, Debug)]
@@ -105,6 +107,10 @@ pub(in crate::mirror) fn users(access: &Access, findings: &mut Findings) -> Sour
     if users.contains_key(ANONYMOUS) {
         let message = "every client of a secure cluster must log in, so this becomes an ordinary user";
         findings.add(Warning, "AnonymousUser", ANONYMOUS, message);
+    }
+    if users.contains_key(ADMIN) {
+        let message = "a cluster's built-in administrator has this name; give its applications another user";
+        findings.add(Warning, "ReservedUser", ADMIN, message);
     }
     if matches!(access.acls, Err(Unread::Disabled)) && !users.is_empty() {
         let message = "the source lets every user do everything; here they need grants";
