@@ -163,6 +163,7 @@ def test_strimzis_objects_become_manifests(target, tmp_path):
     [
         ("type: deny", "typ: deny", 2, "acls[1]: unknown field `typ`"),
         ("type: deny", "type: denied", 2, "expected allow, deny"),
+        ("kind: KafkaUser", "kind: kafkauser", 2, "is not KafkaUser"),
         ("[All]", "[]", 2, "either operations or operation"),
         ("type: deny", "type: deny\n        host: 127.0.0.1", 4, "would allow too much"),
         ("ZXhhbXBsZQ==", "'*'", 2, "expected base64"),

@@ -151,6 +151,10 @@ impl Strimzi {
         let kind = object["kind"].as_str().ok_or("kind: expected KafkaUser, KafkaTopic or Secret")?;
         if !["KafkaUser", "KafkaTopic", "Secret"].contains(&kind) {
             let message = format!("the kind {kind:?} is not KafkaUser, KafkaTopic or Secret");
+            // Leaving out a user would also leave out its denials.
+            if object.pointer("/spec/authorization/acls").is_some() {
+                return Err(message);
+            }
             findings.add(Warning, "ObjectSkipped", at, &message);
             return Ok(());
         }
