@@ -66,7 +66,7 @@ impl Mirrors {
                 match response {
                     Ok(each) => all.extend(groups.iter().cloned().zip(each.into_iter().map(Some))),
                     Err(error) => {
-                        tracing::debug!(%error, "a coordinator has not reported its groups' offsets")
+                        tracing::debug!(%error, "a coordinator has not reported its groups' offsets");
                     }
                 }
             }
