@@ -159,7 +159,14 @@ def connect(tmp_path):
             yield client
 
 
+def spares(seed):
+    """Return a topic for each user to delete."""
+    return f"ab-{seed}", f"b-{seed}"
+
+
 def create_resources(admin):
+    for name in (name for seed in SEEDS for name in spares(seed)):
+        admin.call("CreateTopics", 7, p.creation(name))
     for name in p.NAMES:
         admin.name = name
         admin.create_topic()
@@ -172,15 +179,13 @@ def create_resources(admin):
 def test_generated_acls_give_the_same_decisions(connect):
     counts, unexplained, agreed = Counter(), [], defaultdict(set)
     for seed in SEEDS:
-        acls, spares = generate(seed), [f"ab-{seed}", f"b-{seed}"]
+        acls = generate(seed)
         for side in ("Kafka", "Tidemill"):
             with connect(side, ADMIN[0]) as admin:
                 if seed == SEEDS[0]:
                     create_resources(admin)
-                for spare in spares:
-                    admin.call("CreateTopics", 7, p.creation(spare))
                 admin.replace_acls(acls)
-        for (subject, principal), spare in zip(USERS, spares, strict=True):
+        for (subject, principal), spare in zip(USERS, spares(seed), strict=True):
             own = [acl for acl in acls if acl.Principal in (principal, "User:*")]
             with connect("Kafka", subject) as kafka, connect("Tidemill", subject) as tidemill:
                 for probe in p.probes(spare):

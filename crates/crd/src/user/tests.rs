@@ -158,7 +158,7 @@ fn an_invalid_denial_takes_the_grants_with_it() {
 fn a_user_has_its_own_denials_and_those_of_its_delegation() {
     let user = user("shop", json!({"grants": ["read:topic:*", "deny:read:group:g"]}));
     let got = allowed(&user, &security(&["read:topic:*", "deny:read:topic:pay"], &Value::Null));
-    assert_eq!(grants(&got), ["read:topic:*", "deny:read:topic:pay", "deny:read:group:g"]);
+    assert_eq!(grants(&got), ["deny:read:topic:pay", "read:topic:*", "deny:read:group:g"]);
     assert_eq!(got.problem, None);
 }
 
