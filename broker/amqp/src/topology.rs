@@ -259,7 +259,10 @@ impl<'a> Topology<'a> {
         let kind = self.source_kind(source.as_str()).await;
         let filter = match kind.map_err(|error| exchange_exception(&error, self.vhost, spec.source))? {
             ExchangeKind::Headers => header_filter(spec.arguments)?,
-            ExchangeKind::Direct | ExchangeKind::Fanout | ExchangeKind::Topic => HeaderFilter::default(),
+            ExchangeKind::Direct
+            | ExchangeKind::Fanout
+            | ExchangeKind::Topic
+            | ExchangeKind::ConsistentHash => HeaderFilter::default(),
         };
         let (key, arguments) = (spec.key.to_owned(), binding_arguments(spec.arguments));
         Ok(Binding { source, destination, key, filter, arguments })

@@ -12,6 +12,7 @@ use crate::{
     error::{Kind, Result, SqsError},
     limits::{MAX_ATTRIBUTES, is_xml_char},
     params::Params,
+    protocol::parse_embedded,
 };
 
 /// Characters of an attribute's name, and of its type.
@@ -123,6 +124,13 @@ impl Attribute {
             }
             (Some("Binary"), ..) => {
                 return Err(invalid("must have a non-empty BinaryValue and no StringValue"));
+            }
+            (_, Some(text), None) if data_type == "Number.Array" && !is_number(&text) => {
+                let items = parse_embedded("MessageAttributes", &text)?.unwrap_or_default();
+                if !items.as_array().is_some_and(|items| items.iter().all(Value::is_number)) {
+                    return Err(invalid("must be a JSON array of numbers"));
+                }
+                text.into_bytes()
             }
             (Some("Number"), Some(text), None) if !is_number(&text) => {
                 return Err(invalid("must be a number with at most 38 digits, between 10^-128 and 10^126"));

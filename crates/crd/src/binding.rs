@@ -27,7 +27,7 @@ pub struct BindingSpec {
     #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249)))]
     pub exchange: String,
     /// The routing key for a direct exchange, or a pattern such as `orders.*.eu` for a topic exchange. Dots separate words; `*` matches
-    /// one word and `#` any number.
+    /// one word and `#` any number. For a consistent-hash exchange: the weight, such as "1".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(length(max = 255)))]
     pub key: Option<String>,

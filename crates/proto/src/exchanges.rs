@@ -35,9 +35,8 @@ pub fn name(field: &'static str, text: &str) -> Result<ExchangeName, InvalidRout
 pub fn config(message: v1::ExchangeConfig) -> Result<ExchangeConfig, InvalidRouting> {
     let kind = match message.kind.as_str() {
         "" => ExchangeKind::Direct,
-        text => {
-            ExchangeKind::parse(text).ok_or_else(|| invalid("kind", "direct, fanout, topic or headers"))?
-        }
+        text => ExchangeKind::parse(text)
+            .ok_or_else(|| invalid("kind", "direct, fanout, topic, headers or consistent-hash"))?,
     };
     let alternate = match message.alternate.as_str() {
         "" => None,

@@ -11,7 +11,14 @@ use tidemill_types::{
     exchange::{Binding, BindingRecord, Destination, ExchangeKind, ExchangeRecord},
 };
 
-use crate::{Envelope, headers_index::HeadersIndex, owned_forms, trie::Trie};
+use crate::{
+    Envelope,
+    hash::{HashIndex, hashed_value},
+    headers_index::HeadersIndex,
+    owned_forms,
+    pattern::PatternIndex,
+    trie::Trie,
+};
 
 /// An exchange in a [`RoutingTable`](crate::RoutingTable).
 #[derive(Clone, Debug)]
@@ -26,7 +33,8 @@ enum Index {
     Direct(HashMap<Box<[u8]>, BTreeSet<Arc<Binding>>>),
     Fanout,
     Topic(Trie),
-    Headers(HeadersIndex),
+    Headers(HeadersIndex, PatternIndex),
+    Hash(HashIndex),
 }
 
 fn record((binding, claim): (&Arc<Binding>, &Option<Arc<Claim>>)) -> BindingRecord {
@@ -39,7 +47,8 @@ impl Exchange {
             ExchangeKind::Direct => Index::Direct(HashMap::new()),
             ExchangeKind::Fanout => Index::Fanout,
             ExchangeKind::Topic => Index::Topic(Trie::default()),
-            ExchangeKind::Headers => Index::Headers(HeadersIndex::default()),
+            ExchangeKind::Headers => Index::Headers(HeadersIndex::default(), PatternIndex::default()),
+            ExchangeKind::ConsistentHash => Index::Hash(HashIndex::default()),
         };
         Self { record, bindings: BTreeMap::new(), index }
     }
@@ -54,6 +63,12 @@ impl Exchange {
     #[must_use]
     pub fn binding_count(&self) -> usize {
         self.bindings.len()
+    }
+
+    /// The number of its outgoing bindings that have a [`Pattern`](crate::Pattern).
+    #[must_use]
+    pub fn pattern_count(&self) -> usize {
+        if let Index::Headers(_, patterns) = &self.index { patterns.len() } else { 0 }
     }
 
     /// Its outgoing bindings in their order: only those to `destination` and after `after`, if these are given.
@@ -91,7 +106,12 @@ impl Exchange {
             }
             Index::Fanout => {}
             Index::Topic(trie) => trie.insert(binding),
-            Index::Headers(index) => index.insert(binding),
+            Index::Headers(index, patterns) => {
+                if !patterns.insert(binding) {
+                    index.insert(binding);
+                }
+            }
+            Index::Hash(index) => index.insert(binding),
         }
     }
 
@@ -109,24 +129,43 @@ impl Exchange {
             }
             Index::Fanout => {}
             Index::Topic(trie) => trie.remove(binding),
-            Index::Headers(index) => index.remove(binding),
+            Index::Headers(index, patterns) => {
+                if !patterns.remove(binding) {
+                    index.remove(binding);
+                }
+            }
+            Index::Hash(index) => index.remove(binding),
         }
         true
     }
 
-    /// The bindings that match, each once and in their order.
-    pub(crate) fn matches(&self, envelope: &Envelope<'_>) -> Vec<&Arc<Binding>> {
+    /// The bindings that match and are open, each once and in their order.
+    pub(crate) fn matches(
+        &self,
+        envelope: &Envelope<'_>,
+        is_open: &mut dyn FnMut(&Binding) -> bool,
+    ) -> Vec<&Arc<Binding>> {
         let mut found = Vec::new();
         match &self.index {
             Index::Direct(by_key) => {
                 found.extend(envelope.keys.iter().filter_map(|key| by_key.get(*key)).flatten());
             }
-            Index::Fanout => return self.bindings.keys().collect(),
+            Index::Fanout => return self.bindings.keys().filter(|binding| is_open(binding)).collect(),
             Index::Topic(trie) => envelope.keys.iter().for_each(|key| trie.find(key, &mut found)),
-            Index::Headers(index) => index.find(envelope.headers, &mut found),
+            Index::Headers(index, patterns) => {
+                index.find(envelope.headers, &mut found);
+                patterns.find(envelope, &mut found);
+            }
+            Index::Hash(index) => {
+                return index
+                    .choose(hashed_value(&self.record.config, envelope), is_open)
+                    .into_iter()
+                    .collect();
+            }
         }
         found.sort_unstable();
         found.dedup_by(|a, b| Arc::ptr_eq(*a, *b));
+        found.retain(|binding| is_open(binding));
         found
     }
 }

@@ -8,9 +8,11 @@
 mod deaths;
 mod exchange;
 mod filter;
+mod hash;
 mod headers_index;
 mod namespace;
 mod owner;
+mod pattern;
 mod route;
 mod table;
 mod trie;
@@ -19,6 +21,7 @@ pub use deaths::{Death, Deaths};
 pub use exchange::Exchange;
 pub use namespace::{is_in_root_namespace, namespace_prefix, scoped_name};
 pub use owner::{OWNERS_LEVEL, Owner, has_reserved_key, owned_forms, owner_in, set_owner, with_owner};
+pub use pattern::{MAX_PATTERNS, PATTERNS_LEVEL, Pattern, PatternScope};
 pub use route::{Envelope, Explanation, Hop, ON_REFUSAL, Route, Visit, skips_refusals};
 pub use table::RoutingTable;
 

@@ -35,6 +35,8 @@ pub struct Envelope<'a> {
     pub keys: &'a [&'a [u8]],
     /// Its headers, each with its name and value.
     pub headers: &'a [(&'a str, Option<&'a [u8]>)],
+    /// Its body, which only a [`Pattern`](crate::Pattern) reads.
+    pub body: &'a [u8],
 }
 
 /// A queue or topic that gets a copy of a message.
@@ -128,8 +130,7 @@ impl RoutingTable {
         while let Some((exchange, earlier_ms, was_optional)) = current {
             let delay_ms = delay_ms(exchange, envelope).unwrap_or(0).max(earlier_ms);
             let is_optional = was_optional || skips_refusals(&exchange.record.config);
-            let mut matched = exchange.matches(envelope);
-            matched.retain(|binding| is_open(Hop::Binding(binding)));
+            let matched = exchange.matches(envelope, &mut |binding| is_open(Hop::Binding(binding)));
             let alternate = exchange.record.config.alternate.as_ref().filter(|_| matched.is_empty());
             let alternate = alternate.filter(|name| {
                 self.exchange(name.as_str()).is_some() && is_open(Hop::Alternate(&exchange.record))

@@ -2,11 +2,16 @@
 
 use tidemill_amqp_wire::{Exception, Table, Value, methods::ExchangeDeclare};
 use tidemill_broker_core::api::{
-    exchanges::{ExchangeConfig, ExchangeKind, ExchangeName, ExchangeRecord, ON_REFUSAL, skips_refusals},
+    exchanges::{
+        ExchangeConfig, ExchangeKind, ExchangeName, ExchangeRecord, HASH_HEADER, ON_REFUSAL, skips_refusals,
+    },
     queue_keys::DECLARED_DURABLE,
 };
 
-use super::Arguments;
+use super::{
+    Arguments,
+    hash::{self, kind_named, type_name},
+};
 use crate::{
     VirtualHost,
     exceptions::{inequivalent, precondition_failed},
@@ -50,11 +55,13 @@ pub fn exchange_config(vhost: &VirtualHost, method: &ExchangeDeclare) -> Result<
     let label = &vhost.label("exchange", &method.exchange);
     let (arguments, is_delayed) = (Arguments { table: &method.arguments, label }, method.kind == DELAYED);
     let kind = if is_delayed {
-        let kind = arguments.text(DELAYED_TYPE)?.and_then(ExchangeKind::parse);
-        kind.ok_or_else(|| arguments.invalid(DELAYED_TYPE, "one of direct, fanout, topic, headers"))?
+        let kind = arguments.text(DELAYED_TYPE)?.and_then(kind_named);
+        kind.ok_or_else(|| {
+            arguments.invalid(DELAYED_TYPE, "one of direct, fanout, topic, headers, x-consistent-hash")
+        })?
     } else {
-        ExchangeKind::parse(&method.kind).ok_or_else(|| {
-            let allowed = format!("one of direct, fanout, topic, headers, {DELAYED}");
+        kind_named(&method.kind).ok_or_else(|| {
+            let allowed = format!("one of direct, fanout, topic, headers, x-consistent-hash, {DELAYED}");
             precondition_failed(format!("unknown exchange type '{}': expected {allowed}", method.kind))
         })?
     };
@@ -62,6 +69,7 @@ pub fn exchange_config(vhost: &VirtualHost, method: &ExchangeDeclare) -> Result<
     let mut settings = vhost.settings_for(&method.exchange);
     settings.set(DECLARED_DURABLE, Some(method.durable.to_string()));
     settings.set(ON_REFUSAL, arguments.one_of(ON_REFUSAL_ARGUMENT, &["fail", "skip"])?.map(str::to_owned));
+    settings.set(HASH_HEADER, hash::hashed_header(kind, arguments)?);
     settings.set(ALTERNATE_KEY, alternate.map(str::to_owned));
     let alternate = alternate.map(|name| ExchangeName::new(&vhost.exchange(name))).transpose();
     Ok(ExchangeConfig {
@@ -93,13 +101,14 @@ pub fn declared_exchange(exchange: &ExchangeRecord) -> (VirtualHost, ExchangeDec
     if skips_refusals(config) {
         arguments.insert(ON_REFUSAL_ARGUMENT, "skip".into());
     }
+    hash::add_argument(config, &mut arguments);
     let is_delayed = config.delay_header.is_some();
     if is_delayed {
-        arguments.insert(DELAYED_TYPE, config.kind.as_str().into());
+        arguments.insert(DELAYED_TYPE, type_name(config.kind).into());
     }
     let method = ExchangeDeclare {
         exchange: vhost.client_name(name, &config.settings),
-        kind: if is_delayed { DELAYED } else { config.kind.as_str() }.to_owned(),
+        kind: if is_delayed { DELAYED } else { type_name(config.kind) }.to_owned(),
         durable: config.settings.parse(DECLARED_DURABLE).unwrap_or(true),
         auto_delete: config.auto_delete,
         internal: config.internal,

@@ -5,6 +5,7 @@
 mod binding;
 mod consumer;
 mod exchange;
+mod hash;
 mod queue;
 
 use std::ops::RangeInclusive;
@@ -14,6 +15,7 @@ use tidemill_broker_core::limits::MAX_TIME_TO_LIVE_MS;
 
 pub(crate) use self::consumer::consumer_spec;
 pub(crate) use self::exchange::{ON_REFUSAL_ARGUMENT, POLICY_ALTERNATE_KEY};
+pub(crate) use self::hash::HASH_ARGUMENTS;
 pub(crate) use self::queue::lifted_limits;
 pub use self::{
     binding::{binding_arguments, binding_table, header_filter},

@@ -54,6 +54,7 @@ pub(crate) fn encode(
         ttl: time_to_live(properties)?,
         routing_headers: None,
         hook: None,
+        deduplication: None,
     })
 }
 

@@ -41,7 +41,7 @@ fn a_declaration_must_repeat_the_known_arguments() {
             .refusal(ExchangeDeclare { durable: true, ..exchange("x", "topic") })
             .contains("inequivalent arg 'durable'")
     );
-    assert!(client.refusal(exchange("y", "x-consistent-hash")).starts_with("channel 406 exchange.declare"));
+    assert!(client.refusal(exchange("y", "x-modulus-hash")).starts_with("channel 406 exchange.declare"));
 
     // A queue that another protocol has created matches every declaration, and keeps its settings.
     let spec = QueueSpec { name: "managed".to_owned(), ..QueueSpec::default() };

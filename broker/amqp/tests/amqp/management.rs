@@ -154,7 +154,7 @@ fn definitions() -> Value {
         "exchanges": [
             { "vhost": "shop", "name": "Orders:Placed", "type": "topic" },
             { "vhost": "shop", "name": "dead", "type": "fanout", "arguments": [] },
-            { "vhost": "shop", "name": "hash", "type": "x-consistent-hash" },
+            { "vhost": "shop", "name": "hash", "type": "x-modulus-hash" },
         ],
         "queues": [
             { "vhost": "shop", "name": "work", "arguments": { "x-message-ttl": 90_000, "x-queue-mode": "lazy" } },
@@ -181,7 +181,7 @@ fn an_import_applies_policies_once_and_reports_all_that_it_skips() {
         "policy odd its pattern is not supported: look-around",
         "user guest passwords cannot be imported",
         "vhost shop default_queue_type is not supported",
-        "exchange hash not imported: unknown exchange type 'x-consistent-hash'",
+        "exchange hash not imported: unknown exchange type 'x-modulus-hash'",
         "queue work these arguments have no effect: x-queue-mode",
         "queue events not imported: only classic and quorum queues",
         "queue reply not imported: it would be a temporary queue",

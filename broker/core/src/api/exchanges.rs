@@ -3,14 +3,14 @@
 use std::{sync::Arc, time::Duration};
 
 pub use tidemill_routing::{
-    CC_HEADER, DEATHS_HEADER, Death, Deaths, EXCHANGE_HEADER, Explanation, ON_REFUSAL, Route, Visit,
-    namespace_prefix, scoped_name, skips_refusals,
+    CC_HEADER, DEATHS_HEADER, Death, Deaths, EXCHANGE_HEADER, Explanation, ON_REFUSAL, Pattern, PatternScope,
+    Route, Visit, namespace_prefix, scoped_name, skips_refusals,
 };
 use tidemill_types::{Claim, Settings, Version, meta::Adoption};
 pub use tidemill_types::{
     exchange::{
         Binding, BindingRecord, Destination, ExchangeConfig, ExchangeKind, ExchangeName, ExchangeRecord,
-        HeaderCondition, HeaderFilter, HeaderTest, MAX_KEY_LEN, NumberLimit, ValueTest,
+        HASH_HEADER, HeaderCondition, HeaderFilter, HeaderTest, MAX_KEY_LEN, NumberLimit, ValueTest,
     },
     meta::RoutingDone,
 };
@@ -104,6 +104,18 @@ pub enum PublishTarget {
 /// more than once for the same copy.
 pub type CopyHook = Arc<dyn Fn(&Settings, &mut Record) + Send + Sync>;
 
+/// Makes it safe to publish a message again: for five minutes, a stored destination takes one message with this scope and ID.
+///
+/// Once a destination has failed to store such a message, it takes no later one from the same publisher. A client that repeats
+/// them with a new publisher therefore keeps their order.
+#[derive(Clone, Debug)]
+pub struct Deduplication {
+    /// IDs in different scopes are distinct.
+    pub scope: String,
+    /// `None` stands for the SHA-256 hash of the body.
+    pub id: Option<String>,
+}
+
 /// A message for a [`Publisher`](crate::Publisher).
 #[derive(Clone)]
 pub struct RoutedMessage {
@@ -124,6 +136,8 @@ pub struct RoutedMessage {
     pub routing_headers: Option<Vec<Header>>,
     /// Changes each copy that a binding leads to.
     pub hook: Option<CopyHook>,
+    /// Identifies its duplicates.
+    pub deduplication: Option<Deduplication>,
 }
 
 impl RoutedMessage {
@@ -131,7 +145,17 @@ impl RoutedMessage {
     #[must_use]
     pub fn new(target: PublishTarget, record: Record) -> Self {
         let (cc, bcc) = (Vec::new(), Vec::new());
-        Self { target, record, cc, bcc, priority: 0, ttl: None, routing_headers: None, hook: None }
+        Self {
+            target,
+            record,
+            cc,
+            bcc,
+            priority: 0,
+            ttl: None,
+            routing_headers: None,
+            hook: None,
+            deduplication: None,
+        }
     }
 }
 

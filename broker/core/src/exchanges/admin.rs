@@ -8,7 +8,7 @@ use tidemill_queue::keys::DECLARED_PREFIX;
 use tidemill_routing::{ON_REFUSAL, OWNERS_LEVEL, skips_refusals};
 use tidemill_types::{
     ErrorCode, Settings, Subcode,
-    exchange::{ExchangeConfig, ExchangeKind, ExchangeName, ExchangeRecord},
+    exchange::{ExchangeConfig, ExchangeKind, ExchangeName, ExchangeRecord, HASH_HEADER},
     meta::{RoutingChange, RoutingDone},
 };
 
@@ -32,6 +32,7 @@ fn difference(stored: &ExchangeRecord, declared: &ExchangeConfig) -> Option<(Str
             ("kind", config.kind.as_str().to_owned()),
             ("alternate", config.alternate.as_ref().map_or("none", ExchangeName::as_str).to_owned()),
             ("delay_header", config.delay_header.as_deref().unwrap_or("none").to_owned()),
+            (HASH_HEADER, config.settings.get(HASH_HEADER).unwrap_or("none").to_owned()),
             ("internal", config.internal.to_string()),
             ("auto_delete", config.auto_delete.to_string()),
         ]
@@ -69,6 +70,7 @@ impl Exchanges {
     async fn check_config(&self, ctx: &RequestContext, config: &ExchangeConfig) -> Result<(), RequestError> {
         config.check().map_err(|e| invalid(&e))?;
         check_unreserved("settings", &config.settings)?;
+        self.check_hashing(ctx, config).await?;
         match config.settings.get(ON_REFUSAL) {
             None | Some("fail") => Ok(()),
             Some("skip") => {

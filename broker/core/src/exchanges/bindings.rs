@@ -85,6 +85,7 @@ impl Exchanges {
                 admit_source(ctx, old)?;
                 self.admit_destination(ctx, &old.destination, false).await?;
             }
+            self.check_patterns(ctx, vec![&binding], replaces.as_ref()).await?;
             if let Err(full) = self.metadata.check_memory_for("bindings") {
                 // Applications repeat their bindings whenever they connect.
                 let table = self.metadata.mirror().table();
@@ -142,6 +143,7 @@ impl Exchanges {
             RequestError::check_count("bindings", bindings.len(), 0, limits::MAX_CONTROL_ITEMS)?;
             let bindings: BTreeSet<Binding> = bindings.into_iter().collect();
             bindings.iter().try_for_each(|binding| admit_source(ctx, binding))?;
+            self.check_patterns(ctx, bindings.iter().collect(), None).await?;
             let adds = !bindings.is_empty() && !dry_run;
             let action = format!("apply the bindings to {destination}");
             let owner = self.catalog.new_owner(ctx).await?;

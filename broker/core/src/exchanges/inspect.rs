@@ -241,7 +241,7 @@ impl Exchanges {
         let headers: Vec<_> = headers.iter().map(|h| (h.key.as_str(), h.value.as_deref())).collect();
         let table = self.metadata.mirror().table();
         let (exchange, envelope) =
-            (table.routing().exchange(exchange)?, Envelope { keys: &keys, headers: &headers });
+            (table.routing().exchange(exchange)?, Envelope { keys: &keys, headers: &headers, body: &[] });
         Some(
             table
                 .routing()

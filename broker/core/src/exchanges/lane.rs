@@ -2,7 +2,7 @@
 //! when a batch is retried, and a slow destination holds up no other. A lane has a task only while it has copies.
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{HashMap, HashSet, VecDeque},
     convert::Infallible,
     sync::{
         Arc, OnceLock,
@@ -56,6 +56,8 @@ pub(super) struct Accepted {
     pub(super) is_told: bool,
     /// Whether every destination that refuses it is skipped.
     pub(super) skips_refusals: bool,
+    /// Whether it has a [`Deduplication`](crate::api::exchanges::Deduplication).
+    pub(super) is_deduplicated: bool,
     /// Added to each copy that has room for it. It takes no part in routing.
     pub(super) trace: Option<Arc<TraceContext>>,
 }
@@ -87,6 +89,8 @@ pub(super) struct Lanes {
     pub(super) progress: Progress,
     /// The destinations that have a task, each with the copies after its batch.
     waiting: Mutex<HashMap<Destination, VecDeque<Waiting>>>,
+    /// The destinations that have failed to store a deduplicated copy. Later ones would overtake its repetition.
+    failed: Mutex<HashSet<Destination>>,
     closed: Mutex<Option<Closed>>,
     first_destination: OnceLock<Destination>,
     /// See [`Sender::serves_others`].
@@ -116,6 +120,7 @@ impl Lanes {
             exchanges,
             progress,
             waiting: Mutex::default(),
+            failed: Mutex::default(),
             closed: Mutex::default(),
             first_destination: OnceLock::new(),
             serves_others: AtomicBool::new(false),
@@ -160,7 +165,7 @@ impl Lanes {
         let mut bytes = 0;
         let fitting = lane.iter().take_while(|copy| {
             bytes += copy.message.bytes;
-            bytes <= BATCH_BYTES
+            bytes <= BATCH_BYTES && copy.message.is_deduplicated == lane[0].message.is_deduplicated
         });
         let count = fitting.count().max(1);
         Some(lane.drain(..count).collect())
@@ -197,7 +202,14 @@ impl Lanes {
     async fn store(self: &Arc<Self>, destination: &Destination, mut batch: Vec<Waiting>) {
         let (mut blocked, mut has_refreshed) = (None, false);
         let (mut backoff, start) = (BACKOFF.start(), Instant::now());
+        let is_deduplicated = batch.iter().any(|copy| copy.message.is_deduplicated);
         loop {
+            if is_deduplicated && self.failed.lock().contains(destination) {
+                let error = RequestError::new(ErrorCode::NotWritten, "an earlier message has failed");
+                return self
+                    .progress
+                    .finish(batch.iter().map(|copy| (copy.message.sequence, Err(error.clone()))).collect());
+            }
             let mut ctx = RequestContext::system(Deadline::within(WRITE_TIMEOUT));
             let give_up = ctx.give_up.insert(CancellationToken::new()).clone();
             let results = tokio::select! {
@@ -252,6 +264,9 @@ impl Lanes {
                 if let Some(closed) = self.closed.lock().as_mut() {
                     closed.retry_until = Deadline::within(LINGER);
                 }
+            }
+            if is_deduplicated && finished.iter().any(|(_, result)| result.is_err()) {
+                self.failed.lock().insert(destination.clone());
             }
             self.progress.finish(finished);
             if again.is_empty() {

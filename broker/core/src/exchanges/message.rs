@@ -14,7 +14,7 @@ use crate::{
     },
     error::{RequestError, quoted},
     limits,
-    queues::{PRIORITY_HEADER, RESERVED_PREFIX},
+    queues::{PRIORITY_HEADER, RESERVED_PREFIX, sends::once},
 };
 
 /// Headers of a message, which leaves room for the reserved ones.
@@ -48,6 +48,7 @@ pub(super) fn validate(message: &RoutedMessage) -> Result<(), RequestError> {
         let allowed = format!("names that do not begin with {RESERVED_PREFIX}");
         return Err(RequestError::invalid("headers", quoted(&reserved.key), &allowed));
     }
+    message.deduplication.as_ref().map_or(Ok(()), once::check)?;
     if record.timestamp_ms < 0 {
         let allowed = "milliseconds since the Unix epoch, or 0 for the broker's time";
         return Err(RequestError::invalid("timestamp_ms", record.timestamp_ms, allowed));
@@ -69,7 +70,11 @@ pub(super) fn with_envelope<T>(message: &RoutedMessage, route: impl FnOnce(&Enve
         std::iter::once(message.record.key.as_deref().unwrap_or_default()).chain(further).collect();
     let headers = message.routing_headers.as_ref().unwrap_or(&message.record.headers);
     let headers: Vec<_> = headers.iter().map(|h| (h.key.as_str(), h.value.as_deref())).collect();
-    route(&Envelope { keys: &keys, headers: &headers })
+    route(&Envelope {
+        keys: &keys,
+        headers: &headers,
+        body: message.record.value.as_deref().unwrap_or_default(),
+    })
 }
 
 fn header(name: &str, value: String) -> Header {
@@ -82,7 +87,7 @@ fn keys_header(name: &str, keys: Vec<String>) -> Option<Header> {
 
 /// The record that every copy starts from, and the header with the keys that only a dead letter may use.
 pub(super) fn into_record(message: RoutedMessage, now_ms: i64) -> (Record, Option<Header>) {
-    let RoutedMessage { target, mut record, cc, bcc, priority, ttl, .. } = message;
+    let RoutedMessage { target, mut record, cc, bcc, priority, ttl, deduplication, .. } = message;
     let exchange = match target {
         PublishTarget::Exchange(name) => name,
         PublishTarget::Queues(_) => String::new(),
@@ -91,6 +96,9 @@ pub(super) fn into_record(message: RoutedMessage, now_ms: i64) -> (Record, Optio
     record.headers.extend(keys_header(CC_HEADER, cc));
     record.headers.extend((priority > 0).then(|| header(PRIORITY_HEADER, priority.to_string())));
     record.headers.extend(ttl.map(|ttl| header(TTL_HEADER, ttl.as_millis().to_string())));
+    if let Some(deduplication) = deduplication {
+        once::mark(&mut record, deduplication);
+    }
     if record.timestamp_ms == 0 {
         record.timestamp_ms = now_ms;
     }

@@ -11,6 +11,7 @@ mod admin;
 mod alternate;
 mod bindings;
 mod changes;
+mod features;
 mod inspect;
 mod lane;
 mod message;

@@ -134,6 +134,7 @@ impl Publisher {
                     .then(|| RequestContext { trace: None, ..ctx.clone() }),
                 message.hook.take(),
             );
+            let is_deduplicated = message.deduplication.is_some();
             let (record, hidden_keys) = message::into_record(message, exchanges.node.clock().realtime_ms());
             let hidden = hidden_keys.as_ref().and_then(|keys| keys.value.as_ref()).map_or(0, Bytes::len);
             let traced = ctx.trace.as_deref().map_or(0, trace::size);
@@ -153,6 +154,7 @@ impl Publisher {
                 hook,
                 is_told,
                 skips_refusals,
+                is_deduplicated,
                 trace,
             };
             self.lanes.add(&Arc::new(accepted), targets);

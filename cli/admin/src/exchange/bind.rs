@@ -44,7 +44,7 @@ pub struct BindingArgs {
     #[command(flatten)]
     pub(super) to: DestinationArgs,
     /// The routing key for a direct exchange, or a pattern such as 'orders.*.eu' for a topic exchange. `*` is one word, `#` any
-    /// number of words. [default: empty]
+    /// number of words. For a consistent-hash exchange, a weight such as 1. [default: empty]
     #[arg(long)]
     key: Option<String>,
     /// For a headers exchange: a value that a header must have. Repeatable. [default: none]

@@ -16,6 +16,7 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, Exchanges, v1};
 use tidemill_crd::exchange::OnRefusal;
 use tidemill_routing::ON_REFUSAL;
+use tidemill_types::exchange::HASH_HEADER;
 
 use self::bind::{BindingArgs, DestinationArgs};
 use crate::confirm::{self, Confirm};
@@ -27,8 +28,9 @@ pub enum Request {
     Create {
         /// Exchange name: 1 to 249 characters of a-z, A-Z, 0-9, '.', '_' and '-'.
         name: String,
-        /// Which bindings get a message: those with its key, all, those whose pattern matches its key, or those whose headers match.
-        #[arg(long = "type", value_name = "TYPE", default_value = "direct", value_parser = ["direct", "fanout", "topic", "headers"])]
+        /// Which bindings get a message: those with its key, all, those whose pattern matches its key, those whose headers match, or one
+        /// that a hash of its key chooses.
+        #[arg(long = "type", value_name = "TYPE", default_value = "direct", value_parser = ["direct", "fanout", "topic", "headers", "consistent-hash"])]
         kind: String,
         /// The exchange that gets the messages which match no binding. [default: none]
         #[arg(long, value_name = "EXCHANGE")]
@@ -36,6 +38,9 @@ pub enum Request {
         /// Delay each message by the milliseconds in this header, such as x-delay. [default: none]
         #[arg(long, value_name = "NAME")]
         delay_header: Option<String>,
+        /// For a consistent-hash exchange: hash this header instead of the routing key. [default: none]
+        #[arg(long, value_name = "NAME")]
+        hash_header: Option<String>,
         /// Accept only dead letters, and messages from other exchanges.
         #[arg(long)]
         internal: bool,
@@ -59,6 +64,9 @@ pub enum Request {
         /// Delay each message by the milliseconds in this header. An empty value removes it. [default: unchanged]
         #[arg(long, value_name = "NAME")]
         delay_header: Option<String>,
+        /// For a consistent-hash exchange: hash this header instead of the routing key. An empty value removes it. [default: unchanged]
+        #[arg(long, value_name = "NAME")]
+        hash_header: Option<String>,
         /// Whether to accept only dead letters, and messages from other exchanges. [default: unchanged]
         #[arg(long, value_name = "BOOL")]
         internal: Option<bool>,
@@ -171,6 +179,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             kind,
             alternate,
             delay_header,
+            hash_header,
             internal,
             auto_delete,
             on_refusal,
@@ -184,7 +193,10 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
                 delay_header,
                 internal,
                 auto_delete,
-                settings: on_refusal.map(|action| (ON_REFUSAL.to_owned(), action)).into_iter().collect(),
+                settings: [(ON_REFUSAL, on_refusal), (HASH_HEADER, hash_header)]
+                    .into_iter()
+                    .filter_map(|(key, value)| Some((key.to_owned(), value?)))
+                    .collect(),
             };
             let created = exchanges.create(&name, config).await.map_err(|e| failed(&e))?;
             if !created.created {
@@ -192,8 +204,13 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             }
             show::definition(output, &created.exchange.unwrap_or_default())
         }
-        Request::Alter { name, alternate, delay_header, internal, on_refusal, output } => {
-            if alternate.is_none() && delay_header.is_none() && internal.is_none() && on_refusal.is_none() {
+        Request::Alter { name, alternate, delay_header, hash_header, internal, on_refusal, output } => {
+            if alternate.is_none()
+                && delay_header.is_none()
+                && hash_header.is_none()
+                && internal.is_none()
+                && on_refusal.is_none()
+            {
                 return Err(CliError::usage("exchange alter", "no change was given")
                     .help("`tidemill exchange alter --help` lists the options"));
             }
@@ -202,6 +219,10 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             config.alternate = alternate.unwrap_or(config.alternate);
             config.delay_header = delay_header.unwrap_or(config.delay_header);
             config.internal = internal.unwrap_or(config.internal);
+            if let Some(name) = hash_header {
+                config.settings.remove(HASH_HEADER);
+                config.settings.extend((!name.is_empty()).then(|| (HASH_HEADER.to_owned(), name)));
+            }
             if let Some(action) = on_refusal {
                 if action == "skip" { OnRefusal::Skip } else { OnRefusal::Fail }.store(&mut config);
             }

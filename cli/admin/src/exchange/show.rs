@@ -177,6 +177,9 @@ pub(crate) async fn describe(
     ];
     let mut text: String =
         lines.iter().map(|(label, value)| format!("{label}: {}\n", escape(value))).collect();
+    if let Some(name) = config.settings.get(tidemill_types::exchange::HASH_HEADER) {
+        text.push_str(&format!("hash header: {}\n", escape(name)));
+    }
     if let Some(declared) = declared(exchange) {
         text.push_str(&format!("declared as: {}\n", escape(&declared.text())));
     }

@@ -211,10 +211,12 @@ fn manifest(exchange: &v1::Exchange) -> Value {
     if let Some(namespace) = namespace {
         metadata["namespace"] = json!(namespace);
     }
+    let hash_header = config.settings.get(tidemill_types::exchange::HASH_HEADER);
     for (field, is_set, value) in [
         ("exchangeName", name != exchange.name, json!(exchange.name)),
         ("alternate", !config.alternate.is_empty(), json!(config.alternate)),
         ("delayHeader", !config.delay_header.is_empty(), json!(config.delay_header)),
+        ("hashHeader", hash_header.is_some(), json!(hash_header)),
         ("internal", config.internal, json!(true)),
         ("onRefusal", OnRefusal::of(&config) == OnRefusal::Skip, json!(OnRefusal::Skip)),
         ("adoption", exchange.claim.is_none(), json!("IfMatches")),

@@ -55,7 +55,8 @@ pub struct ExchangeSpec {
     #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249)))]
     pub exchange_name: Option<String>,
     /// Which bindings get a message. Direct compares their key with the routing key, and Topic matches it as a pattern. Fanout takes
-    /// all of them, and Headers those whose headers match. Immutable.
+    /// all of them, and Headers those whose headers match. `ConsistentHash` chooses one by a hash of the routing key, and their keys are
+    /// their weights. Immutable.
     #[serde(rename = "type", default)]
     #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("type is immutable: create a new Exchange instead")))]
     pub type_: ExchangeType,
@@ -67,6 +68,10 @@ pub struct ExchangeSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 255)))]
     pub delay_header: Option<String>,
+    /// For the type `ConsistentHash`: the name of a header to hash instead of the routing key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 255)))]
+    pub hash_header: Option<String>,
     /// If true, clients cannot publish to the exchange. It gets only dead letters, and messages from other exchanges.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub internal: bool,
@@ -103,11 +108,13 @@ pub enum ExchangeType {
     Topic,
     /// The binding's headers match those of the message.
     Headers,
+    /// A hash chooses one binding, whose key is its weight.
+    ConsistentHash,
 }
 
 impl ExchangeType {
     /// All types.
-    pub const ALL: [Self; 4] = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers];
+    pub const ALL: [Self; 5] = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers, Self::ConsistentHash];
 
     /// The same as the cluster stores it.
     #[must_use]
@@ -117,6 +124,7 @@ impl ExchangeType {
             Self::Fanout => ExchangeKind::Fanout,
             Self::Topic => ExchangeKind::Topic,
             Self::Headers => ExchangeKind::Headers,
+            Self::ConsistentHash => ExchangeKind::ConsistentHash,
         }
     }
 }

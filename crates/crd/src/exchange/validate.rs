@@ -2,7 +2,7 @@
 
 use tidemill_types::exchange::{ExchangeName, MAX_KEY_LEN};
 
-use super::Exchange;
+use super::{Exchange, ExchangeType};
 use crate::{binding, topic::Violation};
 
 /// Everything that is wrong with an Exchange.
@@ -19,8 +19,13 @@ pub fn validate(exchange: &Exchange) -> Vec<Violation> {
             out.push(Violation::new(field, format!("must be {}", ExchangeName::ALLOWED)));
         }
     }
-    if spec.delay_header.as_ref().is_some_and(|name| !(1..=MAX_KEY_LEN).contains(&name.len())) {
-        out.push(Violation::new("spec.delayHeader", format!("must be 1 to {MAX_KEY_LEN} bytes")));
+    for (field, name) in [("spec.delayHeader", &spec.delay_header), ("spec.hashHeader", &spec.hash_header)] {
+        if name.as_ref().is_some_and(|name| !(1..=MAX_KEY_LEN).contains(&name.len())) {
+            out.push(Violation::new(field, format!("must be 1 to {MAX_KEY_LEN} bytes")));
+        }
+    }
+    if spec.hash_header.is_some() && spec.type_ != ExchangeType::ConsistentHash {
+        out.push(Violation::new("spec.hashHeader", "requires the type ConsistentHash".to_owned()));
     }
     out.extend(binding::violation(exchange.destination(), &spec.bindings));
     out

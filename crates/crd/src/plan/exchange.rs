@@ -1,6 +1,7 @@
 //! The plan of an Exchange.
 
 use tidemill_proto::v1;
+use tidemill_types::exchange::HASH_HEADER;
 
 use super::{Claim, ClusterGate, is_former};
 use crate::{
@@ -64,6 +65,8 @@ fn config(exchange: &Exchange, stored: v1::ExchangeConfig) -> v1::ExchangeConfig
         internal: spec.internal,
         ..stored
     };
+    config.settings.remove(HASH_HEADER);
+    config.settings.extend(spec.hash_header.clone().map(|name| (HASH_HEADER.to_owned(), name)));
     spec.on_refusal.store(&mut config);
     config
 }
@@ -74,6 +77,7 @@ fn differences(old: &v1::ExchangeConfig, new: &v1::ExchangeConfig) -> Vec<String
         [
             ("alternate", text(&config.alternate)),
             ("delayHeader", text(&config.delay_header)),
+            ("hashHeader", text(config.settings.get(HASH_HEADER).map_or("", String::as_str))),
             ("internal", config.internal.to_string()),
             ("onRefusal", format!("{:?}", OnRefusal::of(config))),
         ]

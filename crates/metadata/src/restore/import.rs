@@ -107,7 +107,7 @@ impl State {
         }
         let from = Self::decode(&bytes).map_err(|e| invalid("snapshot", e))?;
         if !from.routing.is_empty() {
-            self.check_exchanges_level()?;
+            self.check_routing_level(from.routing.needed_level())?;
         }
         if !from.tenants.is_empty() {
             self.check_tenants_level()?;

@@ -2,13 +2,14 @@
 
 mod bindings;
 mod exchanges;
+pub(crate) mod levels;
 mod owners;
 mod removal;
 
 use std::sync::Arc;
 
 use tidemill_types::exchange::{
-    Binding, BindingRecord, Destination, EXCHANGES_LEVEL, ExchangeName, ExchangeRecord, InvalidRouting,
+    Binding, BindingRecord, Destination, ExchangeName, ExchangeRecord, InvalidRouting,
 };
 use tidemill_types::meta::{Change, ControlReply, Rejection, RoutingChange, RoutingDone, RoutingEvent};
 use tidemill_types::{Claim, GroupMode};
@@ -139,19 +140,12 @@ impl State {
         changes: &[RoutingChange],
         out: &mut Vec<Change>,
     ) -> Result<ControlReply, Rejection> {
-        self.check_exchanges_level()?;
+        self.check_routing_level(levels::level_of_changes(changes))?;
         let results = changes.iter().map(|change| self.apply_routing_change(change, out)).collect();
         if out.is_empty() {
             out.push(Change::Routing(RoutingEvent::Unchanged));
         }
         Ok(ControlReply::Routing { revision: self.counters.revision, results })
-    }
-
-    pub(crate) fn check_exchanges_level(&self) -> Result<(), Rejection> {
-        match self.counters.feature_level {
-            EXCHANGES_LEVEL.. => Ok(()),
-            level => Err(Rejection::FeatureLevel { needed: EXCHANGES_LEVEL, level }),
-        }
     }
 
     fn apply_routing_change(

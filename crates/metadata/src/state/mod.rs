@@ -148,8 +148,8 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Control(ControlCommand { action: ControlAction::SetBucket(_), .. }) => {
             tidemill_types::tier::BUCKET_LEVEL
         }
-        Command::Control(ControlCommand { action: ControlAction::ChangeRouting(_), .. }) => {
-            tidemill_types::exchange::EXCHANGES_LEVEL
+        Command::Control(ControlCommand { action: ControlAction::ChangeRouting(changes), .. }) => {
+            crate::routing::levels::level_of_changes(changes)
         }
         Command::Control(ControlCommand { action: ControlAction::ChangeTenants(_), .. }) => {
             tidemill_types::tenant::TENANTS_LEVEL

@@ -46,7 +46,7 @@ fn an_exchange_uses_its_alternate_only_without_a_matching_binding() {
     assert_eq!(["k", "other", "e", "circle"].map(|key| w.reached(&[key], &[])), ["known", "unknown", "", ""]);
 
     let keys = ["other".as_bytes()];
-    let explained = w.0.explain(w.0.exchange("x").unwrap(), &Envelope { keys: &keys, headers: &[] });
+    let explained = w.0.explain(w.0.exchange("x").unwrap(), &Envelope { keys: &keys, ..Envelope::default() });
     let visits: Vec<_> = explained
         .visits
         .iter()

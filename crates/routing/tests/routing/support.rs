@@ -56,7 +56,7 @@ impl World {
     pub(crate) fn routes(&self, keys: &[&str], headers: &[(&str, &str)]) -> Vec<Route> {
         let keys: Vec<&[u8]> = keys.iter().map(|key| key.as_bytes()).collect();
         let headers: Vec<_> = headers.iter().map(|(name, value)| (*name, Some(value.as_bytes()))).collect();
-        self.0.route(self.0.exchange("x").unwrap(), &Envelope { keys: &keys, headers: &headers })
+        self.0.route(self.0.exchange("x").unwrap(), &Envelope { keys: &keys, headers: &headers, body: &[] })
     }
 
     /// The names of their destinations, separated by spaces.

@@ -10,6 +10,9 @@ use super::{
 };
 use crate::{Claim, GroupName, Settings, TopicName};
 
+/// The greatest weight of a binding of a consistent-hash exchange.
+const MAX_WEIGHT: u32 = 1_000_000;
+
 /// Where a binding leads.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Destination {
@@ -56,7 +59,7 @@ pub struct Binding {
     pub source: ExchangeName,
     /// Where the messages go.
     pub destination: Destination,
-    /// The key of a direct exchange, or the pattern of a topic exchange. Other exchanges ignore it.
+    /// The key of a direct exchange, the pattern of a topic exchange, or the weight in a consistent-hash exchange. Others ignore it.
     pub key: String,
     /// The conditions of a headers exchange. Other exchanges do not allow any.
     pub filter: HeaderFilter,
@@ -84,11 +87,25 @@ impl Binding {
         check_settings("arguments", &self.arguments)
     }
 
-    /// Checks that an exchange of this kind would not ignore the binding's filter.
+    /// Its key as the weight in a consistent-hash exchange, if it is one.
+    #[must_use]
+    pub fn weight(&self) -> Option<u32> {
+        self.key.parse().ok().filter(|weight| (1..=MAX_WEIGHT).contains(weight))
+    }
+
+    /// Checks that the binding's key and filter suit an exchange of this kind.
     ///
     /// # Errors
-    /// It has a filter, and the kind is not [`ExchangeKind::Headers`].
+    /// It has a filter, and the kind is not [`ExchangeKind::Headers`]; or it lacks a weight that the kind needs.
     pub fn check_for(&self, kind: ExchangeKind) -> Result<(), InvalidRouting> {
+        require(
+            kind != ExchangeKind::ConsistentHash || self.weight().is_some(),
+            "key",
+            format_args!(
+                "a weight from 1 to {MAX_WEIGHT}, because {} is a consistent-hash exchange",
+                self.source
+            ),
+        )?;
         let is_allowed = kind == ExchangeKind::Headers || self.filter == HeaderFilter::default();
         require(is_allowed, "filter", format_args!("none, because {} is not a headers exchange", self.source))
     }

@@ -16,6 +16,10 @@ use crate::{Claim, Settings, TopicName, Version};
 
 /// The feature level from which the quorum stores exchanges, bindings and grants on exchanges.
 pub const EXCHANGES_LEVEL: u32 = 13;
+/// The feature level from which the quorum stores consistent-hash exchanges.
+pub const CONSISTENT_HASH_LEVEL: u32 = 16;
+/// The setting of a consistent-hash exchange that names a header to hash instead of the routing key.
+pub const HASH_HEADER: &str = "exchange.hash.header";
 /// The longest routing key, binding key or header name, in bytes.
 pub const MAX_KEY_LEN: usize = 255;
 
@@ -105,11 +109,19 @@ pub enum ExchangeKind {
     Topic,
     /// The binding's filter matches the message's headers.
     Headers,
+    /// One binding matches, chosen by a hash of the routing key or of [a header](HASH_HEADER). Its key is its weight.
+    ConsistentHash,
 }
 
 impl ExchangeKind {
     /// All kinds.
-    pub const ALL: [Self; 4] = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers];
+    pub const ALL: [Self; 5] = [Self::Direct, Self::Fanout, Self::Topic, Self::Headers, Self::ConsistentHash];
+
+    /// The feature level from which the quorum stores it.
+    #[must_use]
+    pub fn needed_level(self) -> u32 {
+        if self == Self::ConsistentHash { CONSISTENT_HASH_LEVEL } else { EXCHANGES_LEVEL }
+    }
 
     /// Its name.
     #[must_use]
@@ -119,6 +131,7 @@ impl ExchangeKind {
             Self::Fanout => "fanout",
             Self::Topic => "topic",
             Self::Headers => "headers",
+            Self::ConsistentHash => "consistent-hash",
         }
     }
 
@@ -142,7 +155,7 @@ pub struct ExchangeConfig {
     pub internal: bool,
     /// It is deleted with its last outgoing binding, unless it is claimed.
     pub auto_delete: bool,
-    /// Text without effect, in which a front keeps what its clients declared.
+    /// Further options, and text without effect, in which a front keeps what its clients declared.
     pub settings: Settings,
 }
 

@@ -204,7 +204,10 @@ fn exchange<'a>(
         let mut imported = Imported::new(
             is_created,
             &method.arguments,
-            &[&[ALTERNATE, "x-delayed-type", crate::arguments::ON_REFUSAL_ARGUMENT]],
+            &[
+                &[ALTERNATE, "x-delayed-type", crate::arguments::ON_REFUSAL_ARGUMENT],
+                &crate::arguments::HASH_ARGUMENTS,
+            ],
         );
         imported.changed = differences::common(vhost, &method.exchange, method.durable);
         // A declaration needs only the type of an exchange that a resource manages.

@@ -15,7 +15,7 @@ pub(super) mod share_config;
 pub(super) mod start;
 pub(super) mod storage;
 pub(super) mod temporary;
-mod topics;
+pub(super) mod topics;
 mod unique;
 
 use std::sync::{

@@ -256,7 +256,11 @@ impl PartitionMover<'_> {
         self.mover.sends.route(
             &self.mover.metadata.mirror().table(),
             exchange,
-            &Envelope { keys: &keys, headers: &headers },
+            &Envelope {
+                keys: &keys,
+                headers: &headers,
+                body: letter.record.value.as_deref().unwrap_or_default(),
+            },
         )
     }
 

@@ -335,8 +335,10 @@ impl Sends {
                 return self.publish_within_limits(ctx, (queue, &sink.topic), records).await;
             }
         }
-        let check = if is_limited { LengthCheck::Needed } else { LengthCheck::Done };
-        let published = self.messages.publish_with(ctx, &sink.topic.name, records, check).await?;
+        if is_limited {
+            return self.append_copies(ctx, &sink.topic, records, LengthCheck::Needed).await;
+        }
+        let published = self.messages.publish_with(ctx, &sink.topic.name, records, LengthCheck::Done).await?;
         Ok(published.into_iter().map(|copy| copy.offset.map(drop)).collect())
     }
 }

@@ -82,15 +82,13 @@ impl Sends {
         });
         let mut written = match records.is_empty() {
             true => Vec::new().into_iter(),
-            false => self
-                .messages
-                .publish_with(&ctx.elevated(), &topic.name, records, LengthCheck::Done)
-                .await?
-                .into_iter(),
+            false => {
+                self.append_copies(&ctx.elevated(), topic, records, LengthCheck::Done).await?.into_iter()
+            }
         };
         let result = |fits: bool| {
             if fits || writes_all {
-                written.next().ok_or_else(wire::unexpected)?.offset?;
+                written.next().ok_or_else(wire::unexpected)??;
             }
             if fits { Ok(()) } else { Err(queue_full(queue.name())) }
         };

@@ -7,6 +7,7 @@ mod dedup;
 mod dropped;
 mod length;
 mod moves;
+pub(crate) mod once;
 mod put;
 pub(super) mod routes;
 mod send;

@@ -45,7 +45,7 @@ const MAX_HEADERS: usize = limits::MAX_HEADERS - 16;
 pub(super) type Placed = (u32, Result<(u64, bool), RequestError>);
 
 /// The header that the window compares. `kind` keeps IDs from different sources apart.
-fn dedup_key(kind: u8, scope: &[u8], id: &[u8]) -> crate::api::Header {
+pub(super) fn dedup_key(kind: u8, scope: &[u8], id: &[u8]) -> crate::api::Header {
     let hash = Sha256::new().chain_update([kind]).chain_update((scope.len() as u64).to_be_bytes());
     header(headers::DEDUP_KEY, &hex(&hash.chain_update(scope).chain_update(id).finalize()[..16]))
 }
@@ -252,6 +252,18 @@ impl Sends {
     ) -> Result<Vec<Placed>, RequestError> {
         let ctx = &with_retry_deadline(ctx);
         let _permits = self.writes.admit_records(topic, &records, None, ctx.deadline).await?;
+        self.append_admitted(ctx, topic, window_ms, records, from_client).await
+    }
+
+    /// [`Self::append_once`] for records that the length limits of the topic's queues have admitted.
+    pub(super) async fn append_admitted(
+        &self,
+        ctx: &RequestContext,
+        topic: &Topic,
+        window_ms: u64,
+        records: Vec<Record>,
+        from_client: FromClient,
+    ) -> Result<Vec<Placed>, RequestError> {
         let (mut routes, mut parts) = (Vec::new(), BTreeMap::<u32, Vec<Record>>::new());
         for record in records {
             let key = record.key.as_deref().or_else(|| record.headers.last()?.value.as_deref());

@@ -2,11 +2,15 @@
 //! arguments of the binding, unless it has its default value.
 
 use serde_json::{Map, Value};
-use tidemill_broker_core::{api::exchanges::Binding, quoted};
+use tidemill_broker_core::{
+    api::exchanges::{Binding, PatternScope},
+    quoted,
+};
 use tidemill_types::Settings;
 
 use super::filter;
 use crate::{
+    address::FIFO_SUFFIX,
     error::{Result, SqsError},
     limits::MAX_MESSAGE_BYTES,
     protocol::parse_embedded,
@@ -16,10 +20,17 @@ use crate::{
 const STORED: &str = "sns.attribute.";
 const RAW: &str = "sns.attribute.RawMessageDelivery";
 const FILTER_POLICY: &str = "sns.attribute.FilterPolicy";
+const FILTER_SCOPE: &str = "sns.attribute.FilterPolicyScope";
+const FIFO: &str = "sns.attribute.FifoTopic";
+pub(super) const CONTENT_BASED: &str = "sns.attribute.ContentBasedDeduplication";
+/// It is set if IDs are compared only within a message group.
+pub(super) const THROUGHPUT_SCOPE: &str = "sns.attribute.FifoThroughputScope";
+pub(super) const SIGNATURE_VERSION: &str = "sns.attribute.SignatureVersion";
 const MAX_SIZE: &str = "sns.attribute.MaximumMessageSize";
 /// The argument that makes a binding a subscription.
 pub(super) const PROTOCOL: &str = "sns.protocol";
 
+const FIFO_RULE: &str = "A FIFO topic is created with FifoTopic set to true and a name that ends in .fifo, and neither can change";
 const DEFAULT_MESSAGE_BYTES: usize = 256 << 10;
 const MAX_POLICY_BYTES: usize = 30 << 10;
 const MAX_TEXT_BYTES: usize = 2_048;
@@ -37,10 +48,21 @@ pub(super) fn set_for_topic(settings: &mut Settings, name: &str, value: &str) ->
     let is_text = is_feedback
         || matches!(name, "DisplayName" | "KmsMasterKeyId" | "SignatureVersion" | "TracingConfig");
     let stored = match name {
-        "FifoTopic" | "ContentBasedDeduplication" if value.is_empty() || !boolean(name, value)? => "",
-        "FifoTopic" | "ContentBasedDeduplication" | "FifoThroughputScope" | "ArchivePolicy" => {
-            return Err(SqsError::invalid(name, quoted(value), "FIFO topics are not supported"));
+        "FifoTopic" if is_true(name, value)? == is_fifo(settings) => return Ok(()),
+        "FifoTopic" => return Err(SqsError::invalid(name, quoted(value), FIFO_RULE)),
+        "ContentBasedDeduplication" if !is_true(name, value)? => "",
+        "FifoThroughputScope" | "ArchivePolicy" if value.is_empty() => "",
+        "ContentBasedDeduplication" | "FifoThroughputScope" if !is_fifo(settings) => {
+            return Err(SqsError::invalid(name, quoted(value), "It applies only to FIFO topics"));
         }
+        "ContentBasedDeduplication" => "true",
+        "FifoThroughputScope" => match value {
+            "Topic" => "",
+            "MessageGroup" => value,
+            _ => return Err(invalid_value(name, "Topic or MessageGroup")),
+        },
+        "ArchivePolicy" if value == "{}" => "",
+        "ArchivePolicy" => return Err(SqsError::invalid(name, quoted(value), "Archives are not supported")),
         "MaximumMessageSize" => match value.parse::<usize>() {
             Ok(DEFAULT_MESSAGE_BYTES) => "",
             Ok(1_024..=MAX_MESSAGE_BYTES) => value,
@@ -56,29 +78,61 @@ pub(super) fn set_for_topic(settings: &mut Settings, name: &str, value: &str) ->
     Ok(())
 }
 
-/// As [`set_for_topic`]. A filter policy also becomes the binding's filter.
-pub(super) fn set_for_subscription(binding: &mut Binding, name: &str, value: &str) -> Result<()> {
-    let stored = match name {
-        "RawMessageDelivery" if !value.is_empty() && boolean(name, value)? => "true",
-        "RawMessageDelivery" => "",
-        "FilterPolicy" => {
-            let filter = filter::parse(policy(name, value)?)?;
-            // Another spelling of the same policy is no change.
-            if filter == binding.filter {
-                return Ok(());
+/// The settings of a new topic before its attributes are set. `fifo_topic` is the attribute `FifoTopic`, or empty.
+pub(super) fn of_new_topic(name: &str, fifo_topic: &str) -> Result<Settings> {
+    let is_fifo = is_true("FifoTopic", fifo_topic)?;
+    if is_fifo != name.ends_with(FIFO_SUFFIX) {
+        return Err(SqsError::invalid("Name", quoted(name), FIFO_RULE));
+    }
+    Ok(is_fifo.then_some((FIFO, "true")).into_iter().collect())
+}
+
+/// As [`set_for_topic`], for several attributes. The filter policy and its scope together also become the binding's filter.
+pub(super) fn set_for_subscription<'a>(
+    binding: &mut Binding,
+    given: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> Result<()> {
+    let (old_scope, mut new_policy) = (scope(&binding.arguments), None);
+    for (name, value) in given {
+        let stored = match name {
+            "RawMessageDelivery" if is_true(name, value)? => "true",
+            "RawMessageDelivery" => "",
+            "FilterPolicy" => {
+                new_policy = Some(policy(name, value)?);
+                continue;
             }
-            binding.filter = filter;
-            if binding.filter.conditions.is_empty() { "" } else { value }
-        }
-        "FilterPolicyScope" if value.is_empty() || value == "MessageAttributes" => "",
-        "FilterPolicyScope" => {
-            return Err(SqsError::invalid(name, quoted(value), "Only MessageAttributes is supported"));
-        }
-        "DeliveryPolicy" | "RedrivePolicy" => policy(name, value)?,
-        _ => return Err(unknown(name, "subscription")),
-    };
-    store(&mut binding.arguments, name, stored);
+            "FilterPolicyScope" => match value {
+                "" | "MessageAttributes" => "",
+                "MessageBody" => value,
+                _ => return Err(invalid_value(name, "MessageAttributes or MessageBody")),
+            },
+            "DeliveryPolicy" | "RedrivePolicy" => policy(name, value)?,
+            _ => return Err(unknown(name, "subscription")),
+        };
+        store(&mut binding.arguments, name, stored);
+    }
+    let scope = scope(&binding.arguments);
+    let rescoped = binding.arguments.get(FILTER_POLICY).filter(|_| scope != old_scope);
+    let Some(text) = new_policy.or(rescoped).map(str::to_owned) else { return Ok(()) };
+    let filter = filter::parse(&text, scope)?;
+    // Another spelling of the same policy is no change.
+    if filter != binding.filter {
+        binding.arguments.set(FILTER_POLICY, (!filter.conditions.is_empty()).then_some(text));
+        binding.filter = filter;
+    }
     Ok(())
+}
+
+fn scope(arguments: &Settings) -> PatternScope {
+    if arguments.get(FILTER_SCOPE).is_some() { PatternScope::Body } else { PatternScope::Headers }
+}
+
+fn is_true(name: &str, value: &str) -> Result<bool> {
+    Ok(!value.is_empty() && boolean(name, value)?)
+}
+
+pub(super) fn is_fifo(settings: &Settings) -> bool {
+    settings.get(FIFO).is_some()
 }
 
 fn store(settings: &mut Settings, name: &str, value: &str) {
@@ -104,14 +158,18 @@ fn unknown(name: &str, owner: &str) -> SqsError {
 
 /// The attributes of a topic that can be set, with their defaults.
 pub(super) fn of_topic(settings: &Settings) -> Map<String, Value> {
-    with_defaults(settings, &[("DisplayName", ""), ("Policy", DEFAULT_POLICY)])
+    let mut defaults = vec![("DisplayName", ""), ("Policy", DEFAULT_POLICY)];
+    if is_fifo(settings) {
+        defaults.extend([("ContentBasedDeduplication", "false"), ("FifoThroughputScope", "Topic")]);
+    }
+    with_defaults(settings, &defaults)
 }
 
 /// The attributes of a subscription that can be set, with their defaults.
 pub(super) fn of_subscription(arguments: &Settings) -> Map<String, Value> {
     let mut attributes = with_defaults(arguments, &[("RawMessageDelivery", "false")]);
     if arguments.get(FILTER_POLICY).is_some() {
-        attributes.insert("FilterPolicyScope".to_owned(), "MessageAttributes".into());
+        attributes.entry("FilterPolicyScope").or_insert_with(|| "MessageAttributes".into());
     }
     attributes
 }

@@ -11,14 +11,17 @@ use serde_json::{Map, Value, json};
 use tidemill_broker_core::{
     api::{
         Header, Record,
-        exchanges::{CopyHook, ExchangeName, PublishTarget, RoutedMessage},
+        exchanges::{CopyHook, ExchangeRecord, PublishTarget, RoutedMessage},
     },
     quoted,
 };
 use tidemill_types::Settings;
 use uuid::Uuid;
 
-use super::{attributes::wants_envelope, filter};
+use super::{
+    attributes::{SIGNATURE_VERSION, wants_envelope},
+    fifo, filter,
+};
 use crate::{
     actions::{Call, now_ms, object, send::request_trace, unless_empty},
     error::{Kind, Result, SqsError},
@@ -30,6 +33,10 @@ use crate::{
 
 const MAX_ATTRIBUTES: usize = 100;
 const MAX_SUBJECT_CHARS: usize = 100;
+/// Parsers require the envelope's URLs. Names under `.invalid` never resolve (RFC 6761).
+const PLACEHOLDER_URL: &str = "https://sns.invalid";
+/// `unsigned` in base64.
+const PLACEHOLDER_SIGNATURE: &str = "dW5zaWduZWQ=";
 
 /// A message as the client published it.
 pub(super) struct Message {
@@ -40,6 +47,7 @@ pub(super) struct Message {
     attributes: Attributes,
     routing_headers: Vec<Header>,
     group: Option<String>,
+    dedup_id: Option<String>,
 }
 
 /// What the envelope of a message is built from.
@@ -47,6 +55,9 @@ struct Notification {
     id: String,
     topic_arn: String,
     published_ms: i64,
+    /// Only in a FIFO topic.
+    sequence_number: Option<String>,
+    signature_version: &'static str,
     text: Bytes,
     subject: Option<String>,
     attributes: Attributes,
@@ -71,17 +82,15 @@ impl Message {
             let reason = format!("Must be 1 to {MAX_SUBJECT_CHARS} characters without control characters");
             return Err(SqsError::invalid("Subject", quoted(subject), reason));
         }
-        if let Some(id) = params.string("MessageDeduplicationId")? {
-            let reason = "Only FIFO topics deduplicate, and they are not supported";
-            return Err(SqsError::invalid("MessageDeduplicationId", quoted(&id), reason));
-        }
-        let (routing_headers, group) =
-            (filter::routing_headers(&attributes)?, params.token("MessageGroupId")?);
-        Ok(Self { size, text, subject, attributes, routing_headers, group })
+        let (group, dedup_id) = (params.token("MessageGroupId")?, params.token("MessageDeduplicationId")?);
+        let routing_headers = filter::routing_headers(&attributes)?;
+        Ok(Self { size, text, subject, attributes, routing_headers, group, dedup_id })
     }
 
-    /// The message for the core, and its ID.
-    pub(super) fn encode(self, call: &Call, topic: &ExchangeName) -> (RoutedMessage, String) {
+    /// The message for the core, and the response for the client. It fails if the message does not suit the topic's type.
+    pub(super) fn encode(self, call: &Call, topic: &ExchangeRecord) -> Result<(RoutedMessage, Value)> {
+        let deduplication = fifo::deduplication(topic, self.group.as_deref(), self.dedup_id)?;
+        let sequence_number = deduplication.is_some().then(fifo::next_sequence_number);
         let (id, text) = (Uuid::new_v4().to_string(), Bytes::from(self.text));
         let trace = request_trace(call).map(|trace| Bytes::copy_from_slice(trace.as_bytes()));
         let record = Record {
@@ -90,9 +99,17 @@ impl Message {
             headers: headers::encode(self.attributes.clone(), trace),
             timestamp_ms: 0,
         };
+        let output =
+            object([("MessageId", id.as_str().into()), ("SequenceNumber", sequence_number.clone().into())]);
         let notification = Notification {
-            id: id.clone(),
-            topic_arn: call.endpoint.topic_arn(topic.as_str()),
+            id,
+            sequence_number,
+            signature_version: if topic.config.settings.get(SIGNATURE_VERSION) == Some("2") {
+                "2"
+            } else {
+                "1"
+            },
+            topic_arn: call.endpoint.topic_arn(topic.name.as_str()),
             published_ms: now_ms(),
             text,
             subject: self.subject,
@@ -109,9 +126,10 @@ impl Message {
         let message = RoutedMessage {
             routing_headers: Some(self.routing_headers),
             hook: Some(hook),
-            ..RoutedMessage::new(PublishTarget::Exchange(topic.as_str().to_owned()), record)
+            deduplication,
+            ..RoutedMessage::new(PublishTarget::Exchange(topic.name.as_str().to_owned()), record)
         };
-        (message, id)
+        Ok((message, output))
     }
 }
 
@@ -138,6 +156,9 @@ impl Notification {
         let attributes: Map<String, Value> =
             self.attributes.0.iter().map(|(name, attribute)| (name.clone(), entry(attribute))).collect();
         let time = UNIX_EPOCH + Duration::from_millis(u64::try_from(self.published_ms).unwrap_or_default());
+        // As in SNS, the envelope of a FIFO topic has no signature.
+        let if_signed = |text: &str| Value::from(self.sequence_number.is_none().then_some(text));
+        let subscription = format!("{}:{}", self.topic_arn, Uuid::nil());
         let envelope = object([
             ("Type", "Notification".into()),
             ("MessageId", self.id.as_str().into()),
@@ -145,6 +166,14 @@ impl Notification {
             ("Subject", self.subject.clone().into()),
             ("Message", String::from_utf8_lossy(&self.text).into_owned().into()),
             ("Timestamp", humantime::format_rfc3339_millis(time).to_string().into()),
+            ("SequenceNumber", self.sequence_number.clone().into()),
+            ("SignatureVersion", if_signed(self.signature_version)),
+            ("Signature", if_signed(PLACEHOLDER_SIGNATURE)),
+            ("SigningCertURL", if_signed(&format!("{PLACEHOLDER_URL}/unsigned.pem"))),
+            (
+                "UnsubscribeURL",
+                format!("{PLACEHOLDER_URL}/?Action=Unsubscribe&SubscriptionArn={subscription}").into(),
+            ),
             ("MessageAttributes", unless_empty(attributes)),
         ]);
         // These are the only characters that JSON leaves unescaped and SQS cannot carry.
@@ -162,6 +191,8 @@ mod tests {
             id: "id".to_owned(),
             topic_arn: "arn".to_owned(),
             published_ms: 1_767_225_600_050,
+            sequence_number: Some("7".to_owned()),
+            signature_version: "1",
             text: "\u{1}\"\u{FFFF}".into(),
             subject: None,
             attributes: Attributes::default(),
@@ -174,6 +205,8 @@ mod tests {
             "TopicArn": "arn",
             "Message": "\u{1}\"\u{FFFF}",
             "Timestamp": "2026-01-01T00:00:00.050Z",
+            "SequenceNumber": "7",
+            "UnsubscribeURL": format!("https://sns.invalid/?Action=Unsubscribe&SubscriptionArn=arn:{}", Uuid::nil()),
         });
         assert_eq!(serde_json::from_str::<Value>(&envelope).unwrap(), expected);
     }

@@ -2,6 +2,7 @@
 
 mod arn;
 mod attributes;
+mod fifo;
 mod filter;
 mod message;
 mod publish;

@@ -10,7 +10,12 @@ use tidemill_broker_core::{
 };
 use tidemill_types::user::{Permission, ResourceKind};
 
-use super::{arn, attributes::max_message_bytes, message::Message, topics};
+use super::{
+    arn,
+    attributes::{self, max_message_bytes},
+    message::Message,
+    topics,
+};
 use crate::{
     actions::{Call, batch},
     error::{Kind, Result, SqsError},
@@ -28,7 +33,7 @@ pub(super) async fn one(call: &Call, params: &mut Params) -> Result<Value> {
         let reason = format!("Message too long: it must have at most {max} bytes, including its attributes");
         return Err(SqsError::invalid("Message", format!("of {} bytes", message.size), reason));
     }
-    batch::only(publish(call, &topic.name, vec![Ok(message)]).await)
+    batch::only(publish(call, &topic, vec![Ok(message)]).await?)
 }
 
 pub(super) async fn batch(call: &Call, params: &mut Params) -> Result<Value> {
@@ -42,7 +47,7 @@ pub(super) async fn batch(call: &Call, params: &mut Params) -> Result<Value> {
             format!("Batch requests cannot be longer than {max} bytes. You have sent {size} bytes.");
         return Err(SqsError::new(Kind::SnsBatchRequestTooLong, message));
     }
-    let mut output = batch::output(ids, publish(call, &topic.name, messages).await)?;
+    let mut output = batch::output(ids, publish(call, &topic, messages).await?)?;
     // Unlike SQS, SNS always returns both lists.
     if output["Failed"].is_null() {
         output["Failed"] = json!([]);
@@ -60,35 +65,53 @@ async fn find(call: &Call, name: &ExchangeName) -> Result<Arc<ExchangeRecord>> {
 }
 
 /// Returns one result for each message. Every queue stores them in this order.
-async fn publish(call: &Call, topic: &ExchangeName, messages: Vec<Result<Message>>) -> Vec<Result<Value>> {
+async fn publish(
+    call: &Call,
+    topic: &ExchangeRecord,
+    parsed: Vec<Result<Message>>,
+) -> Result<Vec<Result<Value>>> {
+    let (is_fifo, mut messages) = (attributes::is_fifo(&topic.config.settings), Vec::new());
+    for message in parsed {
+        // As for a queue, an entry that does not suit the topic's type fails the whole request.
+        messages.push(match message {
+            Ok(message) => Ok(message.encode(call, topic)?),
+            Err(error) => Err(error),
+        });
+    }
     let (mut publisher, mut events) = call.broker.exchanges().publisher();
     publisher.set_told(false);
     // As in SNS, one subscriber does not fail the request. The SDK would retry, and duplicate the other copies.
     publisher.skip_refusals();
-    let mut accepted = Vec::new();
+    let (mut accepted, mut failure) = (Vec::new(), None);
     for message in messages {
-        accepted.push(match message.map(|message| message.encode(call, topic)) {
-            Ok((routed, id)) => publisher
+        // A later message of a FIFO topic must not overtake one that the client will repeat.
+        let result = match failure.clone().map_or(message, Err) {
+            Ok((routed, output)) => publisher
                 .publish(&call.ctx, routed)
                 .await
-                .map(|sequence| (sequence, id))
+                .map(|sequence| (sequence, output))
                 .map_err(SqsError::from),
             Err(error) => Err(error),
-        });
+        };
+        failure = result.as_ref().err().filter(|error| is_fifo && !error.is_sender_fault()).cloned();
+        accepted.push(result);
     }
     let mut results = Vec::new();
     for message in accepted {
         let result = match message {
-            Ok((sequence, id)) => {
-                stored(call, &mut events, sequence).await.map(|()| json!({ "MessageId": id }))
-            }
+            Ok((sequence, output)) => stored(call, &mut events, sequence).await.map(|()| output),
             Err(error) => Err(error),
         };
         results.push(result.map_err(SqsError::for_sns));
     }
     // The client gets an error for each message that is still unfinished.
     publisher.set_told(true);
-    results
+    // SDKs repeat a failed request but not a failed entry, and a FIFO topic makes that safe.
+    let failure = results
+        .iter()
+        .filter_map(|result| result.as_ref().err())
+        .find(|error| is_fifo && !error.is_sender_fault());
+    failure.cloned().map_or(Ok(results), Err)
 }
 
 /// Waits for the outcome of the message with this number. As in SNS, one that reaches no subscription succeeds.

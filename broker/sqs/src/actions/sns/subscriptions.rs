@@ -66,18 +66,21 @@ pub(super) async fn subscribe(call: &Call, params: &mut Params) -> Result<Value>
         return Err(SqsError::invalid("Protocol", quoted(&protocol), "Only sqs is supported"));
     }
     let (endpoint, given) = (params.required("Endpoint")?, params.string_map("Attributes")?);
-    topics::find(call, &topic).await?;
+    let is_fifo = attributes::is_fifo(&topics::find(call, &topic).await?.record.config.settings);
     let invalid = |reason: &str| SqsError::invalid("Endpoint", quoted(&endpoint), reason);
     let missing = || invalid("Must be the ARN of a queue that exists");
     let queue = call.queue_at(&endpoint).await?.ok_or_else(missing)?;
-    if queue.fifo {
+    if queue.fifo && !is_fifo {
         return Err(invalid("A FIFO queue cannot subscribe to a standard topic"));
     }
     let output = json!({ "SubscriptionArn": arn::of_subscription(&call.endpoint, &topic, &queue.name) });
     let new = plain(topic, GroupName::new(&queue.name).map_err(|_| missing())?);
     let old = find(call, &new).await?.into_iter().next();
     let mut binding = old.clone().unwrap_or(new);
-    given.iter().try_for_each(|(name, value)| attributes::set_for_subscription(&mut binding, name, value))?;
+    attributes::set_for_subscription(
+        &mut binding,
+        given.iter().map(|(name, value)| (name.as_str(), value.as_str())),
+    )?;
     if old.as_ref().is_some_and(|old| *old != binding) {
         return Err(invalid("Subscription already exists with different attributes"));
     }
@@ -153,7 +156,7 @@ pub(super) async fn set_attribute(call: &Call, params: &mut Params) -> Result<Va
     let (name, value) =
         (params.required("AttributeName")?, params.string("AttributeValue")?.unwrap_or_default());
     let mut binding = old.clone();
-    attributes::set_for_subscription(&mut binding, &name, &value)?;
+    attributes::set_for_subscription(&mut binding, [(name.as_str(), value.as_str())])?;
     duplicates.retain(|duplicate| *duplicate != binding);
     call.broker.exchanges().bind(&call.ctx, binding, Some(old)).await?;
     unbind(call, duplicates).await

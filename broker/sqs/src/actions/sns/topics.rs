@@ -17,7 +17,7 @@ use tidemill_types::{
 use super::{arn, attributes, read_token, tags, token};
 use crate::{
     actions::{Call, object},
-    address::ACCOUNT,
+    address::{ACCOUNT, FIFO_SUFFIX},
     error::{Kind, Result, SqsError},
     params::Params,
 };
@@ -49,12 +49,9 @@ pub(super) async fn configure(call: &Call, topic: &ExchangeRecord, settings: Set
 }
 
 fn new_name(name: &str) -> Result<ExchangeName> {
-    let reason = if name.ends_with(".fifo") {
-        "FIFO topics are not supported"
-    } else {
-        "Must be 1 to 249 letters, digits, hyphens and underscores"
-    };
-    let valid = ExchangeName::new(name).ok().filter(|_| !name.contains('.'));
+    let reason = "Must be 1 to 249 letters, digits, hyphens and underscores, including .fifo at the end for a FIFO topic";
+    let base = name.strip_suffix(FIFO_SUFFIX).unwrap_or(name);
+    let valid = ExchangeName::new(name).ok().filter(|_| !base.is_empty() && !base.contains('.'));
     valid.ok_or_else(|| SqsError::invalid("Name", quoted(name), reason))
 }
 
@@ -69,9 +66,15 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
         tags::store(&mut settings, &tags)?;
         Ok(settings)
     };
-    let settings = with_given(Settings::default())?;
+    let fifo_topic =
+        given.iter().find(|(name, _)| name.as_str() == "FifoTopic").map_or("", |(_, value)| value.as_str());
+    let settings = with_given(attributes::of_new_topic(name.as_str(), fifo_topic)?)?;
+    let is_fifo = attributes::is_fifo(&settings);
     let config = ExchangeConfig { kind: ExchangeKind::Headers, settings, ..ExchangeConfig::default() };
     let exchanges = call.broker.exchanges();
+    if is_fifo {
+        exchanges.require_deduplication(&call.ctx, "FIFO topics").await?;
+    }
     let topic = match exchanges.declare_exchange(&call.ctx, &name, config).await {
         Ok((topic, _)) => topic.record,
         // An exchange may have options that SNS does not know, such as an alternate.
@@ -80,7 +83,7 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
         }
         Err(error) => return Err(error.into()),
     };
-    if !is_topic(&topic) {
+    if !is_topic(&topic) || attributes::is_fifo(&topic.config.settings) != is_fifo {
         let reason = format!("A {} exchange with this name exists", topic.config.kind.as_str());
         return Err(SqsError::invalid("Name", &name, reason));
     }

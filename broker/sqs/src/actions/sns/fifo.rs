@@ -1,0 +1,48 @@
+//! What a FIFO topic adds to a message: a deduplication ID and a sequence number.
+//!
+//! A topic stores nothing. Each subscribed queue recognizes duplicates, so a repeated request completes a partial fan-out.
+
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use tidemill_broker_core::{
+    api::exchanges::{Deduplication, ExchangeRecord},
+    quoted,
+};
+
+use super::attributes::{CONTENT_BASED, THROUGHPUT_SCOPE, is_fifo};
+use crate::error::{Kind, Result, SqsError};
+
+/// Checks a message's group and deduplication ID against the type of its topic. `None` for a standard topic.
+pub(super) fn deduplication(
+    topic: &ExchangeRecord,
+    group: Option<&str>,
+    id: Option<String>,
+) -> Result<Option<Deduplication>> {
+    let settings = &topic.config.settings;
+    if !is_fifo(settings) {
+        let refused = |id: String| {
+            SqsError::invalid("MessageDeduplicationId", quoted(&id), "Only FIFO topics deduplicate")
+        };
+        return id.map(refused).map_or(Ok(None), Err);
+    }
+    let group = group.ok_or_else(|| SqsError::missing("MessageGroupId"))?;
+    if id.is_none() && settings.get(CONTENT_BASED).is_none() {
+        let message = "A FIFO topic needs a MessageDeduplicationId, unless it has ContentBasedDeduplication.";
+        return Err(SqsError::new(Kind::InvalidParameterValue, message));
+    }
+    let group = if settings.get(THROUGHPUT_SCOPE).is_some() { group } else { "" };
+    // The time tells the topic from an earlier one with its name.
+    Ok(Some(Deduplication { scope: format!("{} {} {group}", topic.name, topic.created_ms), id }))
+}
+
+/// The time in nanoseconds, made strictly increasing within this process. It has 20 digits, like a queue's sequence number.
+/// The order of delivery does not depend on it.
+pub(super) fn next_sequence_number() -> String {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    NEXT.fetch_max(u64::try_from(now.as_nanos()).unwrap_or_default(), Ordering::Relaxed);
+    format!("1{:019}", NEXT.fetch_add(1, Ordering::Relaxed))
+}

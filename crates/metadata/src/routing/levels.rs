@@ -1,0 +1,35 @@
+//! The feature levels that exchanges and bindings need.
+
+use tidemill_types::exchange::EXCHANGES_LEVEL;
+use tidemill_types::meta::{Rejection, RoutingChange};
+
+use super::Routing;
+use crate::State;
+
+/// The level from which every voter can decode these changes.
+pub(crate) fn level_of_changes(changes: &[RoutingChange]) -> u32 {
+    let level = |change: &RoutingChange| match change {
+        RoutingChange::DeclareExchange { config, .. } | RoutingChange::ApplyExchange { config, .. } => {
+            config.kind.needed_level()
+        }
+        _ => EXCHANGES_LEVEL,
+    };
+    changes.iter().map(level).fold(EXCHANGES_LEVEL, u32::max)
+}
+
+impl Routing {
+    /// The level from which every member can decode these exchanges.
+    pub(crate) fn needed_level(&self) -> u32 {
+        self.exchanges
+            .iter()
+            .map(|(_, exchange)| exchange.config.kind.needed_level())
+            .fold(EXCHANGES_LEVEL, u32::max)
+    }
+}
+
+impl State {
+    pub(crate) fn check_routing_level(&self, needed: u32) -> Result<(), Rejection> {
+        let level = self.counters.feature_level;
+        if level >= needed { Ok(()) } else { Err(Rejection::FeatureLevel { needed, level }) }
+    }
+}
