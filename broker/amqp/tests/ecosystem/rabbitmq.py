@@ -17,7 +17,7 @@ def listens(address):
 
 
 @contextmanager
-def start_rabbitmq(folder, management=None):
+def start_rabbitmq(folder, management=None, plugins=()):
     """Run the node until the end of the block, and return the address of its AMQP listener.
 
     With `management`, the node also serves its HTTP API on that address.
@@ -27,8 +27,9 @@ def start_rabbitmq(folder, management=None):
     if management:
         host, port = endpoint(management)
         settings += f"management.tcp.ip = {host}\nmanagement.tcp.port = {port}\n"
+        plugins = [*plugins, "rabbitmq_management"]
     (folder / "rabbitmq.conf").write_text(settings)
-    (folder / "plugins").write_text("[rabbitmq_management]." if management else "[].")
+    (folder / "plugins").write_text(f"[{','.join(plugins)}].")
     variables = {
         "PATH": f"{PREFIX}/bin:{os.environ['PATH']}",
         "HOME": folder,

@@ -9,6 +9,7 @@ mod denials;
 mod mirrors;
 mod moves;
 mod reverts;
+mod routing;
 
 use std::path::Path;
 
@@ -111,6 +112,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         let set = Set { secure: &secure, prefix };
         check_headers(&set)?;
         denials::check(&set)?;
+        routing::check(&set)?;
         check_share_owner(&set)?;
         mirrors::check(&set)?;
         reverts::check(&set)?;
@@ -193,6 +195,7 @@ fn record(set: &Set<'_>, source: &mirrors::Source) -> Result<()> {
     record_owners(set)?;
     record_headers(set)?;
     denials::create(set)?;
+    routing::create(set)?;
     record_share_owner(set)?;
     mirrors::create(set, source)?;
     reverts::create(set, &source.cluster)?;
