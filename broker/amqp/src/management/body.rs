@@ -16,11 +16,11 @@ use tidemill_broker_core::{
 
 use super::{
     error::{ApiError, Result},
-    json,
+    form, json,
 };
 
 /// The largest request body, which has room for about 100,000 definitions.
-const MAX_BYTES: usize = 16 << 20;
+pub(super) const MAX_BYTES: usize = 16 << 20;
 /// How long a client may take to send a body.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Smaller responses are not charged: they are less than the buffers of their connection.
@@ -34,14 +34,17 @@ pub(super) async fn read_json(
     session: &Session,
     meter: &Meter,
     body: &mut Body,
+    content_type: &str,
+    max_bytes: usize,
 ) -> Result<(Value, RequestCharge)> {
     let announced = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
-    if announced.is_some_and(|bytes| bytes > MAX_BYTES) {
-        return Err(too_large());
+    if announced.is_some_and(|bytes| bytes > max_bytes) {
+        return Err(too_large(max_bytes));
     }
     let memory = session.memory();
-    let mut charge = memory.reserve_request(announced.unwrap_or(MAX_BYTES), Deadline::NONE).await?;
-    let Ok(bytes) = tokio::time::timeout(READ_TIMEOUT, collect(body, announced.unwrap_or_default())).await
+    let mut charge = memory.reserve_request(announced.unwrap_or(max_bytes), Deadline::NONE).await?;
+    let Ok(bytes) =
+        tokio::time::timeout(READ_TIMEOUT, collect(body, announced.unwrap_or_default(), max_bytes)).await
     else {
         return Err(ApiError::new(
             StatusCode::REQUEST_TIMEOUT,
@@ -60,7 +63,14 @@ pub(super) async fn read_json(
     let mut decoded = memory.reserve_decoded(needed).await?;
     // The client has nothing more to send, so it must not be disconnected for stalling while the import runs.
     decoded.unwatch();
-    Ok((json::parse(&bytes)?, decoded))
+    if bytes.is_empty() {
+        return Ok((Value::Null, decoded));
+    }
+    let document = json::parse(form::content(content_type, &bytes)?)?;
+    if !document.is_object() {
+        return Err(ApiError::bad_request("the request body must be a JSON object"));
+    }
+    Ok((document, decoded))
 }
 
 /// A parsed value takes many times the memory of its text, so values are counted before they are parsed.
@@ -73,22 +83,22 @@ fn parsed_size(text: &[u8]) -> usize {
     text.iter().map(size).sum()
 }
 
-async fn collect(body: &mut Body, capacity: usize) -> Result<Vec<u8>> {
+async fn collect(body: &mut Body, capacity: usize, max_bytes: usize) -> Result<Vec<u8>> {
     let (mut bytes, mut chunks) = (Vec::with_capacity(capacity), std::mem::take(body).into_data_stream());
     while let Some(chunk) = chunks.next().await {
         let chunk =
             chunk.map_err(|error| ApiError::bad_request(format!("cannot read the request body: {error}")))?;
-        if bytes.len() + chunk.len() > MAX_BYTES {
+        if bytes.len() + chunk.len() > max_bytes {
             *body = Body::from_stream(chunks);
-            return Err(too_large());
+            return Err(too_large(max_bytes));
         }
         bytes.extend_from_slice(&chunk);
     }
     Ok(bytes)
 }
 
-fn too_large() -> ApiError {
-    ApiError::too_large(format!("the request body must not exceed {MAX_BYTES} bytes: split the file"))
+fn too_large(max_bytes: usize) -> ApiError {
+    ApiError::too_large(format!("the request body must not exceed {max_bytes} bytes"))
 }
 
 /// Discards what is left of a request's body, so that its sender gets the response instead of a reset connection.

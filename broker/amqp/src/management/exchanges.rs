@@ -10,11 +10,17 @@ use super::{
     error::Result,
     json::JsonList,
     paging::{Page, Paging},
+    route::Route,
 };
 use crate::{
     VirtualHost,
     arguments::{BUILT_IN_EXCHANGES, built_in_exchange, declared_exchange},
 };
+
+pub(super) const ROUTES: &[Route] =
+    &[Route::list("ListExchanges", &["exchanges", "exchanges/{vhost}"], |call, input| {
+        Box::pin(async move { Ok(list(call, input.selected().as_ref(), &input.query).await?.into()) })
+    })];
 
 type Listed = (VirtualHost, ExchangeDeclare);
 

@@ -1,29 +1,40 @@
-//! The part of RabbitMQ's management API that monitoring tools read, and the export and import of definitions.
+//! RabbitMQ's management API, which `docs/guides/rabbitmq-management.md` describes.
 //!
-//! `server` and `service` handle HTTP and credentials, and `route` names the operations. `docs/guides/rabbitmq-management.md`
-//! describes them.
+//! `server` and `service` handle HTTP and credentials. Each kind of object has a module with its routes, listed in [`ROUTES`].
 
 mod body;
 mod counts;
 mod definitions;
 mod error;
 mod exchanges;
+mod form;
+mod input;
 mod json;
 mod paging;
 mod pattern;
 mod queues;
 mod rates;
+mod reply;
 mod route;
 mod server;
 mod service;
+mod transfer;
 
 use std::time::Duration;
 
 use tidemill_broker_core::{Broker, RequestContext};
 
-use self::rates::Rates;
 pub use self::server::{MANAGEMENT_PORT, management_front};
+use self::{rates::Rates, route::Route};
 use crate::VirtualHost;
+
+/// The operations of all modules.
+const ROUTES: &[&[Route]] = &[
+    // The first route that matches a request serves it.
+    exchanges::ROUTES,
+    queues::ROUTES,
+    transfer::ROUTES,
+];
 
 /// How long a request may take. In an import, each definition has this long.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,6 +47,8 @@ struct Call<'a> {
     broker: &'a Broker,
     ctx: &'a RequestContext,
     rates: &'a Rates,
+    /// The broker's name.
+    node: &'a str,
 }
 
 /// Whether a request for the virtual host `selected`, or for all, covers `vhost`.

@@ -12,8 +12,21 @@ use super::{
     error::Result,
     json::JsonList,
     paging::{Page, Paging},
+    route::Route,
 };
 use crate::{VirtualHost, arguments::declared_queue, exceptions::queue_exception};
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::list("ListQueues", &["queues", "queues/{vhost}"], |call, input| {
+        Box::pin(async move { Ok(list(call, input.selected().as_ref(), &input.query).await?.into()) })
+    }),
+    Route::get("GetQueue", &["queues/{vhost}/{name}"], |call, input| {
+        Box::pin(async move { Ok(one(call, &input.vhost(), input.path("name")).await?.into()) })
+    }),
+    Route::list("GetOverview", &["overview"], |call, _| {
+        Box::pin(async move { Ok(overview(call, call.node).await?.into()) })
+    }),
+];
 
 /// A queue in RabbitMQ's terms.
 struct Listed {

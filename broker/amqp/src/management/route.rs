@@ -1,115 +1,153 @@
-//! Finds the operation that a method and a path name.
+//! Describes an operation, and finds the one that a method and a path name.
 
 use axum::http::{Method, StatusCode};
+use futures::future::BoxFuture;
 use percent_encoding::percent_decode_str;
 use tidemill_amqp_wire::MAX_SHORT_STRING;
 use tidemill_broker_core::quoted;
 
-use super::error::{ApiError, Result};
-use crate::VirtualHost;
+use super::{
+    Call, ROUTES,
+    error::{ApiError, Result},
+    input::Input,
+    reply::Reply,
+};
 
-/// An operation with the virtual host in its path. Without one, it covers all.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Route {
-    Overview,
-    Queues(Option<VirtualHost>),
-    Queue(VirtualHost, String),
-    Exchanges(Option<VirtualHost>),
-    PutVirtualHost,
-    Export(Option<VirtualHost>),
-    Import(Option<VirtualHost>),
+/// Lists that are built at once. A response is charged to the memory budget only when it is complete.
+pub(super) const MAX_LISTS: u16 = 16;
+/// The largest body that describes one object.
+const MAX_OBJECT_BYTES: usize = 256 << 10;
+
+/// Runs an operation. The core checks the caller's grants, and writes the audit log.
+pub(super) type Handler = for<'a> fn(Call<'a>, Input) -> BoxFuture<'a, Result<Reply>>;
+/// The placeholders of a path, with their decoded values.
+pub(super) type Parameters = Vec<(&'static str, String)>;
+
+/// An operation of the API.
+#[derive(Clone, Copy)]
+pub(super) struct Route {
+    /// Its name in metrics and in the audit log.
+    pub(super) name: &'static str,
+    method: &'static str,
+    /// What follows `/api/`. A segment such as `{name}` matches any segment that is not empty.
+    paths: &'static [&'static str],
+    pub(super) handler: Handler,
+    /// How many of the [`MAX_LISTS`] places it takes.
+    pub(super) places: u16,
+    /// The largest body. With 0, the body is not read.
+    pub(super) max_body_bytes: usize,
 }
+
+type Paths = &'static [&'static str];
 
 impl Route {
-    /// The operations in metrics and in the audit log.
-    pub(super) const NAMES: [&str; 7] = [
-        "GetOverview",
-        "ListQueues",
-        "GetQueue",
-        "ListExchanges",
-        "PutVhost",
-        "ExportDefinitions",
-        "ImportDefinitions",
-    ];
-
-    pub(super) fn name(&self) -> &'static str {
-        Self::NAMES[match self {
-            Self::Overview => 0,
-            Self::Queues(_) => 1,
-            Self::Queue(..) => 2,
-            Self::Exchanges(_) => 3,
-            Self::PutVirtualHost => 4,
-            Self::Export(_) => 5,
-            Self::Import(_) => 6,
-        }]
+    /// A `GET` for one object.
+    pub(super) const fn get(name: &'static str, paths: Paths, handler: Handler) -> Self {
+        Self { name, method: "GET", paths, handler, places: 0, max_body_bytes: 0 }
     }
 
-    pub(super) fn parse(method: &Method, path: &str) -> Result<Self> {
-        let unknown = || {
-            let reason = format!(
-                "{} is not served: the paths are /api/overview, /api/queues, /api/exchanges, /api/definitions and \
-                 /api/vhosts/NAME",
-                quoted(path)
-            );
-            ApiError::new(StatusCode::NOT_FOUND, reason)
-        };
-        let rest = path.strip_prefix("/api/").ok_or_else(unknown)?;
-        let (resource, rest) = rest.split_once('/').unwrap_or((rest, ""));
-        let (vhost, name) = match rest.strip_prefix('/') {
-            // Some clients do not escape the virtual host "/".
-            Some(name) => ("/", name.trim_start_matches('/')),
-            None => rest.split_once('/').unwrap_or((rest, "")),
-        };
-        if name.contains('/') {
-            return Err(unknown());
+    /// A `GET` whose work or response grows with the cluster.
+    pub(super) const fn list(name: &'static str, paths: Paths, handler: Handler) -> Self {
+        Self { places: 1, ..Self::get(name, paths, handler) }
+    }
+
+    pub(super) const fn put(name: &'static str, paths: Paths, handler: Handler) -> Self {
+        Self { method: "PUT", max_body_bytes: MAX_OBJECT_BYTES, ..Self::get(name, paths, handler) }
+    }
+
+    pub(super) const fn post(name: &'static str, paths: Paths, handler: Handler) -> Self {
+        Self { method: "POST", ..Self::put(name, paths, handler) }
+    }
+
+    pub(super) const fn delete(name: &'static str, paths: Paths, handler: Handler) -> Self {
+        Self { method: "DELETE", ..Self::get(name, paths, handler) }
+    }
+
+    /// Takes more than half of the places, so that such requests run one at a time.
+    pub(super) const fn one_at_a_time(self) -> Self {
+        Self { places: MAX_LISTS / 2 + 1, ..self }
+    }
+
+    pub(super) const fn with_body_limit(self, max_body_bytes: usize) -> Self {
+        Self { max_body_bytes, ..self }
+    }
+
+    pub(super) fn all() -> impl Iterator<Item = &'static Self> {
+        ROUTES.iter().copied().flatten()
+    }
+
+    /// Returns the first route that matches.
+    pub(super) fn find(method: &Method, path: &str) -> Result<(&'static Self, Parameters)> {
+        let method = if method == Method::HEAD { "GET" } else { method.as_str() };
+        let (segments, mut allowed) = (segments(path), Vec::new());
+        for route in Self::all() {
+            match route.paths.iter().find(|pattern| matches(pattern, &segments)) {
+                Some(pattern) if route.method == method => {
+                    return Ok((route, parameters(pattern, &segments)?));
+                }
+                Some(_) if !allowed.contains(&route.method) => allowed.push(route.method),
+                _ => {}
+            }
         }
-        let vhost = decode("virtual host", vhost)?.map(|name| VirtualHost::new(&name));
-        let (route, allowed) = match (resource, vhost, decode("queue", name)?) {
-            ("overview", None, None) => (Self::Overview, "GET"),
-            ("queues", vhost, None) => (Self::Queues(vhost), "GET"),
-            ("queues", Some(vhost), Some(name)) => (Self::Queue(vhost, name), "GET"),
-            ("exchanges", vhost, None) => (Self::Exchanges(vhost), "GET"),
-            ("vhosts", Some(_), None) => (Self::PutVirtualHost, "PUT"),
-            ("definitions", vhost, None) if method == Method::POST => (Self::Import(vhost), "POST"),
-            ("definitions", vhost, None) => (Self::Export(vhost), "GET"),
-            _ => return Err(unknown()),
-        };
-        if method.as_str() == allowed || (method == Method::HEAD && allowed == "GET") {
-            return Ok(route);
+        if allowed.is_empty() {
+            let guide = "the guide \"RabbitMQ's management API\" lists the paths";
+            return Err(ApiError::not_found(format!("{} is not served: {guide}", quoted(path))));
         }
-        let allowed = if resource == "definitions" { "GET or POST" } else { allowed };
-        Err(ApiError::new(
-            StatusCode::METHOD_NOT_ALLOWED,
-            format!("the method for this path must be {allowed}"),
-        ))
+        let reason = format!("the method for this path must be {}", allowed.join(" or "));
+        Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, reason))
     }
 }
 
-/// The name in a segment of a path, unless that is empty.
-fn decode(what: &str, segment: &str) -> Result<Option<String>> {
-    match percent_decode_str(segment).decode_utf8() {
-        Ok(name) if name.len() <= MAX_SHORT_STRING => Ok((!name.is_empty()).then(|| name.into_owned())),
-        _ => Err(ApiError::bad_request(format!("the name of a {what} must be at most 255 bytes of UTF-8"))),
+fn segments(path: &str) -> Vec<&str> {
+    let Some(rest) = path.strip_prefix("/api/") else { return Vec::new() };
+    let (resource, rest) = rest.split_once('/').unwrap_or((rest, ""));
+    // Some clients do not escape the virtual host "/".
+    let root = rest.starts_with('/').then_some("/");
+    [resource].into_iter().chain(root).chain(rest.trim_start_matches('/').split_terminator('/')).collect()
+}
+
+fn matches(pattern: &str, segments: &[&str]) -> bool {
+    let fits = |(part, segment): (&str, &&str)| {
+        if part.starts_with('{') { !segment.is_empty() } else { part == *segment }
+    };
+    pattern.split('/').count() == segments.len() && pattern.split('/').zip(segments).all(fits)
+}
+
+fn parameters(pattern: &'static str, segments: &[&str]) -> Result<Parameters> {
+    let mut parameters = Vec::new();
+    for (part, segment) in pattern.split('/').zip(segments) {
+        let Some(name) = part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) else { continue };
+        // That one holds an escaped binding key and a hash.
+        let max = if name == "properties_key" { 4 * MAX_SHORT_STRING } else { MAX_SHORT_STRING };
+        let value = percent_decode_str(segment).decode_utf8().ok().filter(|value| value.len() <= max);
+        let invalid =
+            || ApiError::bad_request(format!("the {name} in the path must be at most {max} bytes of UTF-8"));
+        parameters.push((name, value.ok_or_else(invalid)?.into_owned()));
     }
+    Ok(parameters)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn find(method: &Method, path: &str) -> Result<String, u16> {
+        let (route, parameters) = Route::find(method, path).map_err(|error| error.status.as_u16())?;
+        Ok(parameters.iter().fold(route.name.to_owned(), |text, (_, value)| format!("{text} {value}")))
+    }
+
     #[test]
     fn the_root_virtual_host_may_be_escaped_or_not() {
-        let root = || VirtualHost::new("/");
         for (path, route) in [
-            ("/api/queues", Route::Queues(None)),
-            ("/api/queues/", Route::Queues(None)),
-            ("/api/queues//", Route::Queues(Some(root()))),
-            ("/api/queues/%2F", Route::Queues(Some(root()))),
-            ("/api/queues/%2f/", Route::Queues(Some(root()))),
-            ("/api/queues///a", Route::Queue(root(), "a".to_owned())),
-            ("/api/queues/%2Fshop/a%2Fb+c", Route::Queue(VirtualHost::new("/shop"), "a/b+c".to_owned())),
+            ("/api/queues", "ListQueues"),
+            ("/api/queues/", "ListQueues"),
+            ("/api/queues//", "ListQueues /"),
+            ("/api/queues/%2F", "ListQueues /"),
+            ("/api/queues/%2f/", "ListQueues /"),
+            ("/api/queues///a", "GetQueue / a"),
+            ("/api/queues/%2Fshop/a%2Fb+c", "GetQueue /shop a/b+c"),
         ] {
-            assert_eq!(Route::parse(&Method::GET, path), Ok(route), "{path}");
+            assert_eq!(find(&Method::GET, path).as_deref(), Ok(route), "{path}");
         }
     }
 
@@ -118,14 +156,23 @@ mod tests {
         let long = format!("/api/queues/{}", "x".repeat(256));
         for (method, path, status) in [
             (Method::GET, "/", 404),
-            (Method::GET, "/api/nodes", 404),
-            (Method::GET, "/api/queues/%2F/a/bindings", 404),
-            (Method::DELETE, "/api/queues/%2F/a", 405),
-            (Method::DELETE, "/api/vhosts/shop", 405),
+            (Method::GET, "/api/shovels", 404),
+            (Method::GET, "/api/queues/%2F/a/b", 404),
+            (Method::DELETE, "/api/queues/%2F/", 405),
             (Method::GET, "/api/queues/%FF", 400),
             (Method::GET, long.as_str(), 400),
         ] {
-            assert_eq!(Route::parse(&method, path).unwrap_err().status.as_u16(), status, "{path}");
+            assert_eq!(find(&method, path), Err(status), "{path}");
+        }
+    }
+
+    #[test]
+    fn no_route_hides_another() {
+        for route in Route::all() {
+            for path in route.paths {
+                let found = Route::find(&route.method.parse().unwrap(), &format!("/api/{path}"));
+                assert_eq!(found.unwrap().0.name, route.name, "{path}");
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Serves HTTP/1.1 connections, and says how the listener layer treats them.
 
-use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
 use axum::body::Body;
 use futures::FutureExt;
@@ -39,12 +39,13 @@ pub fn management_front(socket: net::Listener, config: &BrokerConfig) -> Front {
     let node = config.name.clone();
     Front::new("AMQP management server", move |context: FrontContext| {
         let operation = |name: &str| (name.to_owned(), Traffic { reads: true, ..Traffic::default() });
+        let names: BTreeSet<&str> = Route::all().map(|route| route.name).collect();
         let policy = Policy {
             name: ListenerName("amqp-management"),
             max_connections: MAX_CONNECTIONS,
             authentication: Authentication::PerRequest { recount_after_expiry: true },
             quota: QuotaPolicy::Refuse,
-            operations: Route::NAMES.into_iter().map(operation).collect(),
+            operations: names.into_iter().map(operation).collect(),
         };
         let service = Arc::new(Service::new(context.slot.clone(), node));
         Listener::new(policy, &context).serve(socket, TRANSPORT, move |session, socket| {

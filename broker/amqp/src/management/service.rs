@@ -8,6 +8,7 @@ use axum::{
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use futures::future::BoxFuture;
+use serde_json::Value;
 use tidemill_broker_core::{
     BrokerSlot, Credentials, Deadline, RequestError,
     listener::{self, Admitted, Operation, Session},
@@ -16,15 +17,12 @@ use tidemill_types::ErrorCode;
 use tokio::sync::Semaphore;
 
 use super::{
-    Call, TIMEOUT, body, definitions,
+    Call, TIMEOUT, body,
     error::{ApiError, Result},
-    exchanges, queues,
+    input::Input,
     rates::Rates,
-    route::Route,
+    route::{MAX_LISTS, Parameters, Route},
 };
-
-/// Lists that are built at once. A response is charged to the memory budget only when it is complete.
-const MAX_LISTS: u16 = 16;
 
 /// What the connections of one listener share.
 pub(super) struct Service {
@@ -47,9 +45,10 @@ impl Service {
     ) -> BoxFuture<'static, Response<Body>> {
         Box::pin(async move {
             let (head, mut content) = request.into_parts();
-            let route = Route::parse(&head.method, head.uri.path());
-            let operation =
-                route.as_ref().map_or(Operation::OTHER, |route| session.listener().operation(route.name()));
+            let route = Route::find(&head.method, head.uri.path());
+            let operation = route
+                .as_ref()
+                .map_or(Operation::OTHER, |(route, _)| session.listener().operation(route.name));
             let mut pending = session.request(operation);
             let outcome = Box::pin(self.respond(&mut pending, &head, &mut content, route)).await;
             let mut response = outcome.unwrap_or_else(|error| {
@@ -71,42 +70,49 @@ impl Service {
         pending: &mut listener::Request<'_>,
         head: &Parts,
         content: &mut Body,
-        route: Result<Route>,
+        route: Result<(&'static Route, Parameters)>,
     ) -> Result<Response<Body>> {
-        // This port serves no page, and any other page could make a browser send an import to a local broker.
-        if head.headers.contains_key(header::ORIGIN) {
+        if is_from_web_page(head) {
             return Err(ApiError::new(StatusCode::FORBIDDEN, "requests from web pages are not allowed"));
         }
         let (broker, session) = (self.slot.get()?, pending.session());
         authenticate(pending, head).await?;
         let Admitted { ctx, meter, .. } = pending.admit(0, Deadline::within(TIMEOUT)).await?;
-        let (route, query) = (route?, head.uri.query().unwrap_or_default());
-        let call = Call { broker, ctx: &ctx, rates: &self.rates };
-        let places = match route {
-            Route::Overview | Route::Queues(_) | Route::Exchanges(_) => 1,
-            // More than half, so that exports run one at a time.
-            Route::Export(_) => MAX_LISTS / 2 + 1,
-            Route::Queue(..) | Route::PutVirtualHost | Route::Import(_) => 0,
+        let (route, parameters) = route?;
+        let (body, _charge) = if route.max_body_bytes == 0 {
+            (Value::Null, None)
+        } else {
+            let content_type = head.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+            let read = body::read_json(
+                session,
+                &meter,
+                content,
+                content_type.unwrap_or_default(),
+                route.max_body_bytes,
+            );
+            read.await.map(|(body, charge)| (body, Some(charge)))?
         };
-        let Ok(Ok(_turn)) = ctx.deadline.bound(self.lists.acquire_many(places.into())).await else {
+        let Ok(Ok(_turn)) = ctx.deadline.bound(self.lists.acquire_many(route.places.into())).await else {
             return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "too many lists are being built"));
         };
-        let text = match &route {
-            Route::Overview => queues::overview(call, &self.node).await?,
-            Route::Queues(vhost) => queues::list(call, vhost.as_ref(), query).await?,
-            Route::Queue(vhost, name) => queues::one(call, vhost, name).await?,
-            Route::Exchanges(vhost) => exchanges::list(call, vhost.as_ref(), query).await?,
-            Route::Export(vhost) => definitions::export(call, vhost.as_ref()).await?,
-            Route::Import(vhost) => {
-                let (document, _charge) = body::read_json(session, &meter, content).await?;
-                definitions::import(call, vhost.as_ref(), document).await?
-            }
-            // Every virtual host exists, and this is RabbitMQ's response for one that does.
-            Route::PutVirtualHost => return Ok(response(StatusCode::NO_CONTENT, Body::empty())),
-        };
-        meter.charge_response(text.len());
-        Ok(response(StatusCode::OK, body::charged(session, text).await?))
+        let call = Call { broker, ctx: &ctx, rates: &self.rates, node: &self.node };
+        let query = head.uri.query().unwrap_or_default().to_owned();
+        let input = Input { parameters, query, headers: head.headers.clone(), body };
+        let reply = (route.handler)(call, input).await?;
+        meter.charge_response(reply.text.len());
+        let mut response = response(reply.status, body::charged(session, reply.text).await?);
+        if let Some(location) = reply.location.and_then(|path| HeaderValue::try_from(path).ok()) {
+            response.headers_mut().insert(header::LOCATION, location);
+        }
+        Ok(response)
     }
+}
+
+/// This port serves no page, and any other page could make a browser send a form here, with credentials that it remembers.
+/// Browsers send no `Origin` with a `GET`, and `Sec-Fetch-Site` is `none` only for an address that the user has entered.
+fn is_from_web_page(head: &Parts) -> bool {
+    head.headers.contains_key(header::ORIGIN)
+        || head.headers.get("sec-fetch-site").is_some_and(|site| site != "none")
 }
 
 async fn authenticate(pending: &mut listener::Request<'_>, head: &Parts) -> Result<(), RequestError> {
