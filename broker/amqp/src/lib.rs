@@ -17,6 +17,7 @@ mod message;
 mod metrics;
 mod names;
 mod server;
+mod streams;
 mod text;
 mod topology;
 

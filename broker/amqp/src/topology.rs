@@ -86,6 +86,9 @@ impl<'a> Topology<'a> {
     ) -> BoxFuture<'a, Result<(String, QueueState), Exception>> {
         Box::pin(async move {
             let (queues, name) = (self.broker.queues(), &method.queue);
+            if let Some(state) = self.declare_stream(method).await? {
+                return Ok((name.clone(), state));
+            }
             // Nobody can create a reply queue, so as in RabbitMQ its declaration is always passive.
             let declared = if method.passive || name.starts_with(REPLY_TO) {
                 let stored = self.vhost.queue(name);
@@ -109,6 +112,9 @@ impl<'a> Topology<'a> {
     /// The exception that closes the channel.
     pub fn delete_queue(self, method: &'a QueueDelete) -> BoxFuture<'a, Result<u64, Exception>> {
         Box::pin(async move {
+            if self.delete_stream(&method.queue).await? {
+                return Ok(0);
+            }
             let stored = self.vhost.queue(&method.queue);
             let conditions = DeleteConditions { if_unused: method.if_unused, if_empty: method.if_empty };
             match self.broker.queues().admin().delete_queue_if(self.ctx, &stored, conditions).await {
@@ -125,6 +131,7 @@ impl<'a> Topology<'a> {
     pub fn purge_queue(self, name: &'a str) -> BoxFuture<'a, Result<u64, Exception>> {
         Box::pin(async move {
             let stored = self.vhost.queue(name);
+            self.refuse_stream(name, "queue.purge").await?;
             let purged = self.broker.queues().consumers().purge_waiting(self.ctx, &stored).await;
             purged.map_err(|error| queue_exception(&error, self.vhost, name))
         })
@@ -251,9 +258,12 @@ impl<'a> Topology<'a> {
             BindingTarget::Queue(name) if name.starts_with(REPLY_TO) => {
                 return Err(access_refused("a direct reply-to queue cannot be bound"));
             }
-            BindingTarget::Queue(name) => {
-                Destination::Queue(group_name(&self.vhost.queue(name)).map_err(|error| exception(&error))?)
-            }
+            BindingTarget::Queue(name) => match self.stream_topic(name).await? {
+                Some(topic) => Destination::Topic(topic),
+                None => Destination::Queue(
+                    group_name(&self.vhost.queue(name)).map_err(|error| exception(&error))?,
+                ),
+            },
             BindingTarget::Exchange(name) => Destination::Exchange(self.exchange_name(name)?),
         };
         let kind = self.source_kind(source.as_str()).await;

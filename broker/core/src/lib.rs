@@ -97,7 +97,7 @@ pub use peers::{Forwarded, Peers, Service};
 pub use produce::{PendingWrite, Writes};
 pub use queues::{
     Catalog, Consumers, GroupConfigs, QueueAdmin, QueueCalls, QueueChannel, QueueOwner, Queues, Sends,
-    ShareGroups, TemporaryQueues,
+    ShareGroups, Streams, TemporaryQueues,
 };
 pub use quorum::CurrentSession;
 pub use statistics::Statistics;

@@ -85,6 +85,7 @@ const QUEUES_ORDER: &[&str] = &[
     "consume",
     "configs",
     "admin",
+    "streams",
     "share",
     // What assembles the parts and runs them.
     "parts",

@@ -5,10 +5,8 @@ use std::time::Duration;
 use tidemill_amqp_wire::{Exception, methods::BasicConsume};
 use tidemill_broker_core::api::ConsumerSpec;
 
-use super::Arguments;
+use super::{Arguments, stream::STREAM_OFFSET};
 use crate::VirtualHost;
-
-const STREAM_OFFSET: &str = "x-stream-offset";
 
 /// What `basic.consume` asks the core for, with the channel's prefetch.
 pub(crate) fn consumer_spec(
@@ -19,8 +17,7 @@ pub(crate) fn consumer_spec(
     let label = &vhost.label("queue", &method.queue);
     let arguments = Arguments { table: &method.arguments, label };
     if method.arguments.get(STREAM_OFFSET).is_some() {
-        return Err(arguments
-            .invalid(STREAM_OFFSET, "none, because streams are not supported: replay a topic instead"));
+        return Err(arguments.invalid(STREAM_OFFSET, "none, because the queue is not a stream"));
     }
     let priority = arguments.integer("x-priority", &(i64::MIN..=i64::MAX))?.unwrap_or(0);
     let timeout_ms = arguments.integer("x-consumer-timeout", &(1..=i64::MAX))?;

@@ -7,6 +7,7 @@ mod consumer;
 mod exchange;
 mod hash;
 mod queue;
+pub(crate) mod stream;
 
 use std::ops::RangeInclusive;
 

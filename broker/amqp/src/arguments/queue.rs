@@ -162,6 +162,9 @@ pub fn queue_declaration(
 #[must_use]
 pub fn declared_queue(queue: &QueueInfo) -> (VirtualHost, QueueDeclare) {
     let value = |(name, text): (&str, &str)| {
+        if let Some(value) = super::stream::stream_value(name, text) {
+            return Some((name.to_owned(), value));
+        }
         let value = match &KNOWN.iter().find(|(known, _)| *known == name)?.1 {
             Kind::Integer(_) => Value::I64(text.parse().ok()?),
             Kind::Flag => Value::Bool(text.parse().ok()?),

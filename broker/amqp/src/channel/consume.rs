@@ -18,7 +18,10 @@ use super::{
 };
 use crate::{
     VirtualHost,
-    arguments::consumer_spec,
+    arguments::{
+        consumer_spec,
+        stream::{STREAM_OFFSET, stream_consumer_spec},
+    },
     connection::Connection,
     exceptions::{access_refused, exception, precondition_failed, queue_exception},
     names::REPLY_TO,
@@ -82,7 +85,7 @@ impl Channel {
         let (connection, ctx, is_for_replies) =
             (self.connection.clone(), &caller.ctx, method.queue == REPLY_TO);
         let vhost = &connection.client.vhost;
-        let (mut spec, mut queue) = (consumer_spec(vhost, method, self.prefetch)?, method.queue.clone());
+        let (prefetch, mut queue) = (self.prefetch, method.queue.clone());
         let memory = connection.session.memory().keep_open("consumers", CONSUMER_BYTES);
         let memory = memory.map_err(|error| consume_exception(&error, vhost, &queue))?;
         let deliveries = self.open_deliveries(caller)?;
@@ -96,6 +99,20 @@ impl Channel {
             }
             tag => tag.to_owned(),
         };
+        if connection.topology(ctx).stream_topic(&queue).await?.is_some() {
+            let started =
+                deliveries.queues.consume_stream(ctx, stream_consumer_spec(vhost, method, prefetch)?).await;
+            let id = started.map_err(|error| consume_exception(&error, vhost, &queue))?;
+            let source = Source { queue, no_ack: false, counts_deliveries: false };
+            deliveries.add_consumer(id, tag.clone(), source, false, memory);
+            return Ok(tag);
+        }
+        if method.arguments.get(STREAM_OFFSET).is_some() {
+            // A missing stream or grant is reported instead of the argument.
+            let found = connection.broker.queues().catalog().queue_info(ctx, &vhost.queue(&queue)).await;
+            found.map_err(|error| queue_exception(&error, vhost, &queue))?;
+        }
+        let mut spec = consumer_spec(vhost, method, prefetch)?;
         if is_for_replies {
             if !method.no_ack {
                 return Err(precondition_failed("reply consumer cannot acknowledge"));
@@ -132,6 +149,9 @@ impl Channel {
         let (ctx, stored) =
             (&caller.ctx.with_deadline(Deadline::within(REQUEST_TIMEOUT)), vhost.queue(&method.queue));
         let got = deliveries.queues.get(ctx, &stored, method.no_ack).await;
+        if got.as_ref().is_err_and(|error| error.code() == ErrorCode::UnknownQueue) {
+            connection.topology(ctx).refuse_stream(&method.queue, "basic.get").await?;
+        }
         match got.map_err(|error| queue_exception(&error, vhost, &method.queue))? {
             Some((delivery, available)) => {
                 let counts_deliveries =

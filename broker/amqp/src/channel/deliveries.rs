@@ -15,6 +15,7 @@ use tidemill_broker_core::{
 };
 
 use crate::{
+    arguments::stream::STREAM_OFFSET,
     connection::{Connection, Receipt},
     exceptions::exception,
     message::{self, Outgoing},
@@ -187,9 +188,12 @@ impl Deliveries {
 
     /// Returns the size of the message's frames.
     fn send(&self, delivery: QueueDelivery, source: &Source, announcement: &Announcement<'_>) -> usize {
-        let QueueDelivery { tag: delivery_tag, record, deliveries, charge } = delivery;
+        let QueueDelivery { tag: delivery_tag, record, deliveries, offset, charge } = delivery;
         let Outgoing { exchange, routing_key, mut properties, body } =
             message::decode(record, &source.queue, &self.connection.topology(&self.ctx));
+        if let Some(offset) = offset {
+            properties.headers.get_or_insert_default().insert(STREAM_OFFSET, Value::I64(offset.0));
+        }
         let redelivered = deliveries > 1;
         if redelivered && source.counts_deliveries {
             properties

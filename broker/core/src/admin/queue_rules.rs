@@ -53,6 +53,13 @@ impl Admin {
         let compacts =
             config.cleanup.policy.compacts() && old.is_none_or(|old| !old.config.cleanup.policy.compacts());
         let grows = old.is_some_and(|old| partitions > old.partitions);
+        if grows && old.is_some_and(|old| crate::metadata::streams::is_stream(&old.config)) {
+            return refuse(
+                "partitions",
+                &format!("topic {name} is a stream, which has one sequence of offsets"),
+                "1",
+            );
+        }
         let time_ms = retention_ms(config, broker);
         let less_time = old.is_some_and(|old| is_lowered(retention_ms(&old.config, broker), time_ms));
         let less_size =

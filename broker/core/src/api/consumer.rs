@@ -35,6 +35,8 @@ pub struct QueueDelivery {
     pub record: Record,
     /// Deliveries by this queue, including this one.
     pub deliveries: u32,
+    /// Its offset, if it comes from a stream.
+    pub offset: Option<tidemill_types::Offset>,
     /// Its part of the broker's memory. Watch it and keep it until the message has been written.
     pub charge: ResponseCharge,
 }

@@ -22,6 +22,7 @@ mod queue;
 mod redrive;
 mod share;
 mod statistics;
+mod stream;
 mod transactions;
 mod users;
 
@@ -31,5 +32,5 @@ pub use self::{
     admin::*, application_name::*, browse_queue::*, consumer::*, control::*, declare::*, fetch::*,
     group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*, mirror_source::*,
     mirror_tools::*, mirrors::*, offload::*, produce::*, queue::*, redrive::*, share::*, statistics::*,
-    transactions::*, users::*,
+    stream::*, transactions::*, users::*,
 };

@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tidemill_types::PartitionId;
 use tokio::sync::mpsc;
 
+pub(crate) use self::consume::cursor::Cursor;
 use self::{publish::AtomicProducers, submission::Submission};
 use crate::{
     fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, node::Node, produce::Writes,

@@ -5,6 +5,7 @@ mod footprint;
 mod internal;
 mod readers;
 mod requests;
+pub(crate) mod streams;
 #[cfg(test)]
 mod tests;
 mod topic_ids;

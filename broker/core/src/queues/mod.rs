@@ -14,6 +14,7 @@
 //! Consumers         a client's broker   receives, channels, and one link to each queue
 //! GroupConfigs      any broker          validates and stores configurations
 //! QueueAdmin        any broker          creates, describes, changes and deletes queues
+//! Streams           any broker          topics that are declared and consumed like queues
 //! ShareGroups       any broker          Kafka's share groups
 //! ```
 //!
@@ -44,6 +45,7 @@ mod serve;
 mod share;
 mod state_topic;
 mod step;
+mod streams;
 mod temporary;
 
 pub use self::{
@@ -55,6 +57,7 @@ pub use self::{
     parts::Queues,
     sends::Sends,
     share::ShareGroups,
+    streams::Streams,
     temporary::{QueueOwner, TemporaryQueues},
 };
 pub(crate) use self::{

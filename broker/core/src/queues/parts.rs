@@ -7,7 +7,7 @@ use tidemill_runtime::Opaque;
 use super::{
     admin::QueueAdmin, bodies::Bodies, calls::QueueCalls, catalog::Catalog, configs::GroupConfigs,
     consume::Consumers, coordinator::Coordinator, machines::Machines, mover::Mover, sends::Sends,
-    share::ShareGroups, temporary::TemporaryQueues,
+    share::ShareGroups, streams::Streams, temporary::TemporaryQueues,
 };
 use crate::{
     admin::Admin, control::Control, fetch::Reads, groups::Groups, messages::Messages, metadata::Metadata,
@@ -28,6 +28,7 @@ struct QueueParts {
     consumers: Arc<Consumers>,
     configs: Arc<GroupConfigs>,
     admin: Arc<QueueAdmin>,
+    streams: Streams,
     share_groups: Arc<ShareGroups>,
 }
 
@@ -102,8 +103,13 @@ impl Queues {
             calls.clone(),
             machines.clone(),
         ));
-        let consumers =
-            Arc::new(Consumers::new(node.clone(), metadata.clone(), catalog.clone(), calls.clone()));
+        let consumers = Arc::new(Consumers::new(
+            node.clone(),
+            metadata.clone(),
+            messages.clone(),
+            catalog.clone(),
+            calls.clone(),
+        ));
         let configs = Arc::new(GroupConfigs::new(
             node.clone(),
             metadata.clone(),
@@ -137,6 +143,13 @@ impl Queues {
             calls.clone(),
             configs.clone(),
         ));
+        let streams = Streams::new(
+            metadata.clone(),
+            reads.clone(),
+            admin.clone(),
+            catalog.clone(),
+            queue_admin.clone(),
+        );
         let parts = QueueParts {
             catalog,
             calls,
@@ -148,6 +161,7 @@ impl Queues {
             consumers,
             configs,
             admin: queue_admin,
+            streams,
             share_groups,
         };
         let queues = Arc::new(Self(Opaque::new(parts)));
@@ -192,6 +206,12 @@ impl Queues {
     #[must_use]
     pub fn temporary(&self) -> &Arc<TemporaryQueues> {
         &self.0.temporary
+    }
+
+    /// Creates, describes and deletes streams.
+    #[must_use]
+    pub fn streams(&self) -> &Streams {
+        &self.0.streams
     }
 
     /// Receives, consumes and settles messages for the clients of this broker.

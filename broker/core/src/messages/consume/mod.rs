@@ -1,6 +1,7 @@
 //! Consuming: one task per stream runs the group membership, fetches from the owners and builds responses on demand.
 
 mod chunk;
+pub(super) mod cursor;
 mod failures;
 mod fetch;
 mod member;

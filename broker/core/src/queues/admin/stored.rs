@@ -110,6 +110,9 @@ impl QueueAdmin {
                 return Ok((self.catalog.stored_definition(&name)?, true));
             }
             self.metadata.refresh_metadata(ctx).await?;
+            if self.catalog.stream(&name).is_ok() {
+                return Err(exists(&name, "a stream has this name"));
+            }
             if self.catalog.host_session(&name).is_some() {
                 return Err(exists(&name, "a temporary queue has this name"));
             }

@@ -14,6 +14,7 @@ pub(super) mod redrive_task;
 pub(super) mod share_config;
 pub(super) mod start;
 pub(super) mod storage;
+mod streams;
 pub(super) mod temporary;
 pub(super) mod topics;
 mod unique;

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext},
-    api::{ChannelEvent, ConsumerId, ConsumerSpec, Disposition, QueueDelivery},
+    api::{ChannelEvent, ConsumerId, ConsumerSpec, Disposition, QueueDelivery, StreamConsumerSpec},
     deadline::Deadline,
     error::RequestError,
     queues::catalog::{definition::Definition, grants::authorize_reader},
@@ -205,6 +205,28 @@ impl QueueChannel {
         })
     }
 
+    /// Starts a consumer of a stream that this broker knows. It gets the committed records in order, also through a failover.
+    /// Settling a delivery in any way only allows the next one.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `PERMISSION_DENIED`, `OVERLOADED` without memory for it, a retryable error while the partition has no
+    /// owner, or the error with which the channel has closed.
+    pub fn consume_stream<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        spec: StreamConsumerSpec,
+    ) -> BoxFuture<'a, Result<ConsumerId, RequestError>> {
+        Box::pin(async move {
+            let (channel, ctx) = (&*self.0, &with_retry_deadline(ctx));
+            let consumer = channel.consumers.start_stream(ctx, spec, channel.inbox.clone()).await?;
+            let (id, mut state) = (consumer.feed.id, channel.state.lock());
+            state.check_open()?;
+            state.stream_consumers.insert(id, consumer);
+            channel.inbox.signal(id);
+            Ok(ConsumerId(id))
+        })
+    }
+
     /// Cancels a consumer at once, and returns [`Self::flush`]. No later event names it, and its deliveries can still be
     /// settled. If it was the last consumer of an auto-delete queue, that is deleted before the future resolves.
     pub fn cancel(
@@ -285,13 +307,13 @@ impl QueueChannel {
     /// The tags of the unsettled deliveries up to and including `last_tag`, in ascending order.
     #[must_use]
     pub fn unsettled_up_to(&self, last_tag: u64) -> Vec<u64> {
-        self.0.state.lock().unsettled.range(..=last_tag).map(|(tag, _)| *tag).collect()
+        self.0.state.lock().unsettled_up_to(last_tag)
     }
 
     /// Whether [`Self::settle`] would accept the tag.
     #[must_use]
     pub fn is_unsettled(&self, tag: u64) -> bool {
-        self.0.state.lock().unsettled.contains_key(&tag)
+        self.0.state.lock().is_unsettled(tag)
     }
 
     /// Reports that the deliveries up to and including `last_tag` were written to the client. That acknowledges those with

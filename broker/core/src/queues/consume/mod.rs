@@ -14,6 +14,7 @@ mod link;
 mod link_task;
 mod receive;
 mod state;
+mod stream;
 
 use std::{
     collections::BTreeMap,
@@ -27,7 +28,7 @@ use tidemill_types::{GroupName, SessionId};
 pub use self::channel::QueueChannel;
 use self::link::QueueLink;
 use super::{calls::QueueCalls, catalog::Catalog};
-use crate::{metadata::Metadata, node::Node};
+use crate::{messages::Messages, metadata::Metadata, node::Node};
 
 /// A queue's name and ID, and this broker's session.
 type LinkKey = (GroupName, u64, SessionId);
@@ -36,6 +37,7 @@ type LinkKey = (GroupName, u64, SessionId);
 pub struct Consumers {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
+    messages: Arc<Messages>,
     catalog: Arc<Catalog>,
     calls: Arc<QueueCalls>,
     links: Opaque<Mutex<BTreeMap<LinkKey, Arc<QueueLink>>>>,
@@ -49,6 +51,7 @@ impl Consumers {
     pub(super) fn new(
         node: Arc<Node>,
         metadata: Arc<Metadata>,
+        messages: Arc<Messages>,
         catalog: Arc<Catalog>,
         calls: Arc<QueueCalls>,
     ) -> Self {
@@ -58,6 +61,7 @@ impl Consumers {
             last_update: AtomicU64::new(0),
             node,
             metadata,
+            messages,
             catalog,
             calls,
         }

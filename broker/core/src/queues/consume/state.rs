@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::{
     inbox::Inbox,
     link::{Attachment, Content, QueueLink},
+    stream::{Feed, StreamConsumer},
 };
 use crate::{
     access::Receiving,
@@ -50,6 +51,9 @@ pub(super) struct ChannelState {
     pub(super) consumers: BTreeMap<u64, Consumer>,
     /// By tag.
     pub(super) unsettled: BTreeMap<u64, Unsettled>,
+    pub(super) stream_consumers: BTreeMap<u64, StreamConsumer>,
+    /// The unsettled deliveries from streams, by tag. They have no lease and no timeout, and `limit` does not count them.
+    streamed: BTreeMap<u64, Arc<Feed>>,
     /// The messages that are acknowledged once they are written, in order of tag.
     unwritten: VecDeque<(u64, Unsettled)>,
     /// The ends of the consumer timeouts, each with its tag.
@@ -76,6 +80,10 @@ impl ChannelState {
             }
             let id = inbox.take_after(self.turn)?;
             self.turn = id;
+            if let Some(event) = self.stream_event(id) {
+                inbox.add(id);
+                return Some(event);
+            }
             let Some(consumer) = self.consumers.get(&id) else { continue };
             let (link, auto_ack, timeout) =
                 (consumer.attachment.link.clone(), consumer.auto_ack, consumer.timeout);
@@ -100,6 +108,34 @@ impl ChannelState {
         }
     }
 
+    fn stream_event(&mut self, id: u64) -> Option<ChannelEvent> {
+        let feed = self.stream_consumers.get(&id)?.feed.clone();
+        match feed.take().transpose()? {
+            Ok((offset, record, charge)) => {
+                self.last_tag += 1;
+                self.streamed.insert(self.last_tag, feed);
+                let delivery =
+                    QueueDelivery { tag: self.last_tag, record, deliveries: 1, offset: Some(offset), charge };
+                Some(ChannelEvent::Delivery(ConsumerId(id), delivery))
+            }
+            Err(why) => {
+                self.stream_consumers.remove(&id);
+                Some(ChannelEvent::Cancelled(ConsumerId(id), why))
+            }
+        }
+    }
+
+    pub(super) fn is_unsettled(&self, tag: u64) -> bool {
+        self.unsettled.contains_key(&tag) || self.streamed.contains_key(&tag)
+    }
+
+    pub(super) fn unsettled_up_to(&self, last_tag: u64) -> Vec<u64> {
+        let mut tags: Vec<u64> = self.unsettled.range(..=last_tag).map(|(tag, _)| *tag).collect();
+        tags.extend(self.streamed.range(..=last_tag).map(|(tag, _)| *tag));
+        tags.sort_unstable();
+        tags
+    }
+
     /// Gives a message the next tag. `timeout` replaces that of its queue.
     pub(super) fn deliver(
         &mut self,
@@ -118,13 +154,19 @@ impl ChannelState {
             self.unsettled.insert(tag, message);
             self.share_limit();
         }
-        QueueDelivery { tag, record: content.record, deliveries: content.deliveries, charge: content.charge }
+        QueueDelivery {
+            tag,
+            record: content.record,
+            deliveries: content.deliveries,
+            offset: None,
+            charge: content.charge,
+        }
     }
 
     /// Fails unless the delivery with this tag has to be settled.
     pub(super) fn check_tag(&self, tag: u64) -> Result<(), RequestError> {
         self.check_open()?;
-        if self.unsettled.contains_key(&tag) {
+        if self.is_unsettled(tag) {
             return Ok(());
         }
         let why = format!("the channel has no unsettled delivery {tag}");
@@ -140,6 +182,9 @@ impl ChannelState {
     pub(super) fn settle(&mut self, tags: &[u64], action: &Action) {
         let mut messages = Vec::with_capacity(tags.len());
         for tag in tags {
+            if let Some(feed) = self.streamed.remove(tag) {
+                feed.settle_one();
+            }
             let Some(message) = self.unsettled.remove(tag) else { continue };
             if let Some(due) = message.due {
                 self.timeouts.remove(&(due, *tag));
@@ -190,6 +235,7 @@ impl ChannelState {
     }
 
     pub(super) fn cancel(&mut self, id: u64) {
+        self.stream_consumers.remove(&id);
         let Some(consumer) = self.consumers.remove(&id) else { return };
         let link = consumer.attachment.link.clone();
         drop(consumer);
@@ -229,6 +275,8 @@ impl ChannelState {
         }
         self.closed = Some(why);
         self.timeouts.clear();
+        self.stream_consumers.clear();
+        self.streamed.clear();
         let unwritten = std::mem::take(&mut self.unwritten).into_iter().map(|(_, message)| message);
         let messages: Vec<Unsettled> =
             std::mem::take(&mut self.unsettled).into_values().chain(unwritten).collect();

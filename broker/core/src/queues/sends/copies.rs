@@ -33,7 +33,7 @@ pub(crate) enum Target {
     /// A binding leads to the queue or topic with this ID. A later one with its name does not get the copy. The list has the
     /// other destinations with the same topic, which share the copy.
     Bound(Route, u64, Vec<(Route, u64)>),
-    /// The default exchange leads to whichever queue has the name.
+    /// The default exchange leads to whichever queue or stream has the name.
     Named(Destination),
     /// It misses the message, because a binding or an alternate on the way there is stopped. The error says why.
     Stopped(Destination, RequestError),
@@ -109,6 +109,12 @@ impl Sink {
     /// Whether this is the queue or topic that the message was routed to.
     pub(crate) fn takes(&self, target: &Target) -> bool {
         match target {
+            // A stream has taken the name of a deleted queue.
+            Target::Bound(..)
+                if self.queue.is_none() && matches!(target.destination(), Destination::Queue(_)) =>
+            {
+                false
+            }
             Target::Bound(_, id, _) => {
                 *id == self.queue.as_ref().map_or(self.topic.id.0, |queue| queue.options.id)
             }
@@ -193,7 +199,10 @@ impl Sends {
     fn sink(&self, destination: &Destination) -> Result<Option<Sink>, RequestError> {
         match destination {
             Destination::Queue(name) => {
-                let Ok(queue) = self.catalog.definition(name) else { return Ok(None) };
+                let Ok(queue) = self.catalog.definition(name) else {
+                    let Ok(stream) = self.catalog.stream(name) else { return Ok(None) };
+                    return self.sink(&Destination::Topic(stream.name.clone()));
+                };
                 let topic = self.catalog.append_topic(&queue)?;
                 Ok(Some(Sink { topic, queue: Some(queue) }))
             }
