@@ -86,8 +86,8 @@ const VARIANTS: [(&str, usize); 11] = [
     ("outcome", 4),
     ("action", 17),
     ("control-reply", 9),
-    ("control-query", 11),
-    ("control-answer", 10),
+    ("control-query", 12),
+    ("control-answer", 11),
 ];
 
 struct Samples {
