@@ -100,7 +100,7 @@ spec:
                     key:
                       description: |-
                         The routing key for a direct exchange, or a pattern such as `orders.*.eu` for a topic exchange. Dots separate words; `*` matches
-                        one word and `#` any number.
+                        one word and `#` any number. For a consistent-hash exchange: the weight, such as "1".
                       maxLength: 255
                       type: string
                     match:

@@ -92,7 +92,7 @@ spec:
                     key:
                       description: |-
                         The routing key for a direct exchange, or a pattern such as `orders.*.eu` for a topic exchange. Dots separate words; `*` matches
-                        one word and `#` any number.
+                        one word and `#` any number. For a consistent-hash exchange: the weight, such as "1".
                       maxLength: 255
                       type: string
                     match:
@@ -149,6 +149,11 @@ spec:
                 minLength: 1
                 pattern: ^[a-zA-Z0-9._-]+$
                 type: string
+              hashHeader:
+                description: "For the type `ConsistentHash`: the name of a header to hash instead of the routing key."
+                maxLength: 255
+                minLength: 1
+                type: string
               internal:
                 description: >-
                   If true, clients cannot publish to the exchange. It gets only dead letters, and
@@ -170,12 +175,14 @@ spec:
                 default: Direct
                 description: |-
                   Which bindings get a message. Direct compares their key with the routing key, and Topic matches it as a pattern. Fanout takes
-                  all of them, and Headers those whose headers match. Immutable.
+                  all of them, and Headers those whose headers match. `ConsistentHash` chooses one by a hash of the routing key, and their keys are
+                  their weights. Immutable.
                 enum:
                 - Direct
                 - Fanout
                 - Topic
                 - Headers
+                - ConsistentHash
                 type: string
                 x-kubernetes-validations:
                 - message: "type is immutable: create a new Exchange instead"
