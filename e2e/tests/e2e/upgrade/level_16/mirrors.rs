@@ -42,10 +42,7 @@ impl Source {
         }
         let batches = builder.finish(Compression::Gzip, None)?;
         Runtime::new()?.block_on(async {
-            let channel =
-                tonic::transport::Endpoint::from_shared(format!("http://{}", self.cluster.server()))?
-                    .connect()
-                    .await?;
+            let channel = tonic::transport::Endpoint::from_shared(self.cluster.server())?.connect().await?;
             let request = v1::ProduceRequest { topic, partition: Some(0), batches, ..Default::default() };
             ProducerClient::new(channel).produce(request).await?;
             Ok(())
