@@ -5,8 +5,8 @@ use std::{path::PathBuf, sync::LazyLock};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use tidemill_cli_admin::{
-    admin, cluster, exchange, group, ledger, manifest, mirror, offload, queue, stats, tenant, top, topic,
-    transaction, user,
+    admin, cluster, exchange, group, ledger, manifest, mirror, offload, policy, queue, stats, tenant, top,
+    topic, transaction, user, vhost,
 };
 use tidemill_cli_bench::BenchArgs;
 use tidemill_cli_common::{global::Global, stored_name::VirtualHost, table::Output};
@@ -177,6 +177,12 @@ pub(crate) enum ClientCommand {
     /// Inspect and abort transactions.
     #[command(subcommand)]
     Transaction(transaction::TransactionCommand),
+    /// Give limits and dead-letter exchanges to the queues whose names match a pattern.
+    #[command(subcommand)]
+    Policy(policy::PolicyCommand),
+    /// Manage the settings of AMQP virtual hosts.
+    #[command(subcommand)]
+    Vhost(vhost::VhostCommand),
     /// Create users, and manage their grants, identities and quotas.
     #[command(subcommand)]
     User(user::UserCommand),

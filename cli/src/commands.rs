@@ -3,7 +3,7 @@
 use clap::ArgMatches;
 use tidemill_cli_admin::{
     admin, bookie_drain, bookie_inspect, cluster, context, exchange, group, ledger, manifest, mirror,
-    offload, queue, stats, tenant, top, topic, transaction, user,
+    offload, policy, queue, stats, tenant, top, topic, transaction, user, vhost,
 };
 use tidemill_cli_common::{error::CliError, global::Global, table};
 use tidemill_cli_records::{consume, copy, produce, publish, send, verify};
@@ -75,6 +75,8 @@ fn client(global: &Global, command: ClientCommand) -> Result<(), CliError> {
         ClientCommand::Mirror(c) => mirror::run(global, c),
         ClientCommand::Copy(a) => copy::run(global, a),
         ClientCommand::Transaction(c) => transaction::run(global, c),
+        ClientCommand::Policy(c) => policy::run(global, c),
+        ClientCommand::Vhost(c) => vhost::run(global, c),
         ClientCommand::User(c) => user::run(global, c),
         ClientCommand::Tenant(c) => tenant::run(global, c),
         ClientCommand::Auth(c) => user::run_auth(global, &c),

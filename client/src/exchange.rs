@@ -243,7 +243,7 @@ impl Exchanges {
         })
     }
 
-    async fn call<
+    pub(crate) async fn call<
         Q: Clone + Sync,
         R: Send + 'static,
         A: Future<Output = Result<Response<R>, Status>> + Send,

@@ -52,6 +52,7 @@ mod isolation;
 mod mirror;
 mod mirror_tools;
 mod offsets;
+mod policy;
 mod pool;
 mod producer;
 mod queue;
@@ -83,6 +84,7 @@ pub use isolation::Isolation;
 pub use mirror::Mirrors;
 pub use mirror_tools::MirrorEvents;
 pub use offsets::{At, OffsetQuery, OffsetResult};
+pub use policy::PolicyChange;
 pub use producer::{
     Counters, Delivery, DeliveryError, NotDelivered, Producer, ProducerConfig, ProducerError, RecordMeta,
     SendRecord, TopicHandle,

@@ -12,6 +12,7 @@ use tidemill_broker_core::{
         exchanges::{
             Binding, Destination, ExchangeDeletion, ExchangeKind, ExchangeName, HeaderFilter, RoutingDone,
         },
+        policies::QueueType,
         queue_keys::DECLARED_DURABLE,
     },
     names::group_name,
@@ -75,16 +76,17 @@ fn check_unreserved(kind: &str, name: &str) -> Result<(), Exception> {
 }
 
 impl<'a> Topology<'a> {
-    /// Declares a queue, or with `passive` requires it. Returns its name and state. [`queue_declaration`] explains `defaults`.
+    /// Declares a queue, or with `passive` requires it. Returns its name and state.
     ///
     /// # Errors
     /// The exception that closes the channel.
     pub fn declare_queue(
         self,
         method: &'a QueueDeclare,
-        defaults: &'a Table,
     ) -> BoxFuture<'a, Result<(String, QueueState), Exception>> {
         Box::pin(async move {
+            let typed = self.with_default_type(method);
+            let method = typed.as_ref().unwrap_or(method);
             let (queues, name) = (self.broker.queues(), &method.queue);
             if let Some(state) = self.declare_stream(method).await? {
                 return Ok((name.clone(), state));
@@ -95,7 +97,7 @@ impl<'a> Topology<'a> {
                 queues.admin().declare_passively(self.ctx, &stored).await
             } else {
                 check_unreserved("queue", name)?;
-                let declaration = queue_declaration(self.vhost, method, defaults)?;
+                let declaration = queue_declaration(self.vhost, method)?;
                 queues.admin().declare_queue(self.ctx, declaration).await
             };
             let state = declared.map_err(|error| queue_exception(&error, self.vhost, name))?;
@@ -104,6 +106,19 @@ impl<'a> Topology<'a> {
             }
             Ok((name.clone(), state))
         })
+    }
+
+    /// The declaration with the virtual host's default type, if it has no type and could have another than `classic`.
+    fn with_default_type(self, method: &QueueDeclare) -> Option<QueueDeclare> {
+        let is_lasting =
+            method.durable && !method.exclusive && !method.auto_delete && !method.queue.is_empty();
+        let default = self.broker.policies().default_queue_type(self.vhost.name());
+        (is_lasting && default != QueueType::Classic && method.arguments.get("x-queue-type").is_none()).then(
+            || QueueDeclare {
+                arguments: method.arguments.clone().with("x-queue-type", default.as_str()),
+                ..method.clone()
+            },
+        )
     }
 
     /// Deletes a queue if it exists, and returns the number of messages that were waiting in it.

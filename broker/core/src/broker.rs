@@ -25,6 +25,7 @@ use crate::{
     node::Node,
     ownership::Ownership,
     peers::Peers,
+    policies::Policies,
     produce::Writes,
     producer_ids::ProducerIds,
     queues::{Catalog, QueueCalls, Queues},
@@ -54,6 +55,7 @@ struct Parts {
     control: Arc<Control>,
     queues: Arc<Queues>,
     exchanges: Arc<Exchanges>,
+    policies: Arc<Policies>,
     mirrors: Arc<Mirrors>,
     offload: Arc<Offload>,
     recovery: Arc<Recovery>,
@@ -149,6 +151,8 @@ impl Broker {
             queue_calls,
             queues.sends().clone(),
         ));
+        let policies =
+            Arc::new(Policies::new(node.clone(), metadata.clone(), queues.clone(), exchanges.clone()));
         let mirrors = Arc::new(Mirrors::new(
             node.clone(),
             metadata.clone(),
@@ -209,6 +213,7 @@ impl Broker {
             control,
             queues,
             exchanges,
+            policies,
             mirrors,
             offload,
             recovery,
@@ -309,6 +314,12 @@ impl Broker {
     #[must_use]
     pub fn exchanges(&self) -> &Arc<Exchanges> {
         &self.0.exchanges
+    }
+
+    /// Virtual hosts and their policies.
+    #[must_use]
+    pub fn policies(&self) -> &Arc<Policies> {
+        &self.0.policies
     }
 
     /// Mirrors, their topics and their promotion.

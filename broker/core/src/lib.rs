@@ -52,6 +52,7 @@ pub mod names;
 mod node;
 mod ownership;
 mod peers;
+mod policies;
 mod produce;
 mod producer_ids;
 mod queues;
@@ -94,6 +95,7 @@ pub use metadata::Metadata;
 pub use mirrors::{MirrorJob, Mirrors, SourceTools, setting_differences};
 pub use node::Node;
 pub use peers::{Forwarded, Peers, Service};
+pub use policies::Policies;
 pub use produce::{PendingWrite, Writes};
 pub use queues::{
     Catalog, Consumers, GroupConfigs, QueueAdmin, QueueCalls, QueueChannel, QueueOwner, Queues, Sends,

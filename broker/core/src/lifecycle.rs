@@ -162,6 +162,7 @@ impl Lifecycle {
         );
         self.tasks.spawn_until_stop("tenants", crate::tenants::run(broker.tenants().clone()));
         self.tasks.spawn_until_stop("exchanges", crate::exchanges::run(broker.exchanges().clone()));
+        self.tasks.spawn_until_stop("policies", crate::policies::run(broker.policies().clone()));
         self.tasks.spawn_until_stop("state of mirrors", crate::mirrors::run(broker.mirrors().clone()));
         self.tasks.spawn_until_stop("lag of consumer groups", groups::lag::watch(broker.groups().clone()));
         self.tasks.spawn_until_stop("bucket", bucket::monitor::run(broker.offload().clone()));

@@ -6,7 +6,7 @@ use clap::{Arg, Command};
 pub(super) const TASKS: [(&str, &[&str]); 8] = [
     ("Get started", &["up", "context", "completion", "version"]),
     ("Topics", &["topic", "produce", "consume", "group", "copy", "transaction"]),
-    ("Queues", &["queue", "exchange"]),
+    ("Queues", &["queue", "exchange", "policy", "vhost"]),
     ("Manifests", &["apply", "diff", "get", "delete"]),
     ("Users and limits", &["user", "tenant", "auth"]),
     ("Monitor", &["cluster", "top", "stats"]),

@@ -6,6 +6,7 @@ pub mod direct;
 pub mod exchanges;
 pub mod inspect;
 mod mirrors;
+pub mod policies;
 mod unary;
 pub mod users;
 

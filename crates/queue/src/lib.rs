@@ -18,6 +18,7 @@ mod model;
 mod offset_list;
 mod options;
 mod partition;
+pub mod policy;
 mod retries;
 mod runs;
 mod sizes;

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     ops::Bound,
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use tidemill_types::{
@@ -24,6 +24,8 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Exchange {
     pub(crate) record: Arc<ExchangeRecord>,
+    /// The record with its policy applied, from its first use until either changes.
+    pub(crate) effective: OnceLock<Arc<ExchangeRecord>>,
     bindings: BTreeMap<Arc<Binding>, Option<Arc<Claim>>>,
     index: Index,
 }
@@ -50,7 +52,7 @@ impl Exchange {
             ExchangeKind::Headers => Index::Headers(HeadersIndex::default(), PatternIndex::default()),
             ExchangeKind::ConsistentHash => Index::Hash(HashIndex::default()),
         };
-        Self { record, bindings: BTreeMap::new(), index }
+        Self { record, effective: OnceLock::new(), bindings: BTreeMap::new(), index }
     }
 
     /// Its record.

@@ -13,13 +13,14 @@ mod headers_index;
 mod namespace;
 mod owner;
 mod pattern;
+pub mod policy;
 mod route;
 mod table;
 mod trie;
 
 pub use deaths::{Death, Deaths};
 pub use exchange::Exchange;
-pub use namespace::{is_in_root_namespace, namespace_prefix, scoped_name};
+pub use namespace::{is_in_root_namespace, namespace_prefix, prefix_of, scoped_name};
 pub use owner::{OWNERS_LEVEL, Owner, has_reserved_key, owned_forms, owner_in, set_owner, with_owner};
 pub use pattern::{MAX_PATTERNS, PATTERNS_LEVEL, Pattern, PatternScope};
 pub use route::{Envelope, Explanation, Hop, ON_REFUSAL, Route, Visit, skips_refusals};

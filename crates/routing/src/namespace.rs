@@ -36,6 +36,12 @@ pub fn is_in_root_namespace(name: &str) -> bool {
     !name.contains(SEPARATOR)
 }
 
+/// The [prefix](namespace_prefix) of the namespace that a stored name belongs to.
+#[must_use]
+pub fn prefix_of(name: &str) -> &str {
+    name.find(SEPARATOR).map_or("", |at| &name[..at + SEPARATOR.len()])
+}
+
 fn is_allowed(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-')
 }

@@ -131,9 +131,9 @@ impl RoutingTable {
             let delay_ms = delay_ms(exchange, envelope).unwrap_or(0).max(earlier_ms);
             let is_optional = was_optional || skips_refusals(&exchange.record.config);
             let matched = exchange.matches(envelope, &mut |binding| is_open(Hop::Binding(binding)));
-            let alternate = exchange.record.config.alternate.as_ref().filter(|_| matched.is_empty());
-            let alternate = alternate.filter(|name| {
-                self.exchange(name.as_str()).is_some() && is_open(Hop::Alternate(&exchange.record))
+            let alternate = matched.is_empty().then(|| self.effective(exchange)).and_then(|record| {
+                let name = record.config.alternate.as_ref()?;
+                (self.exchange(name.as_str()).is_some() && is_open(Hop::Alternate(record))).then_some(name)
             });
             let mut onward: Vec<&ExchangeName> = alternate.into_iter().collect();
             for &binding in &matched {

@@ -1,16 +1,24 @@
 //! All exchanges and bindings, kept current by the events of the metadata.
 
-use std::{collections::BTreeMap, ops::Bound};
+use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
-use tidemill_types::{exchange::ExchangeName, meta::RoutingEvent};
+use tidemill_types::{
+    exchange::{ExchangeName, ExchangeRecord},
+    meta::RoutingEvent,
+    policy::{Target, VirtualHostRecord},
+};
 
-use crate::Exchange;
+use crate::{
+    Exchange,
+    policy::{VirtualHosts, host_prefix},
+};
 
 /// The exchanges with their bindings. An event costs the same however many bindings there are.
 #[derive(Clone, Debug, Default)]
 pub struct RoutingTable {
     exchanges: BTreeMap<ExchangeName, Exchange>,
     bindings: usize,
+    hosts: VirtualHosts,
 }
 
 impl RoutingTable {
@@ -18,7 +26,10 @@ impl RoutingTable {
     pub fn apply(&mut self, event: &RoutingEvent) -> Option<Exchange> {
         match event {
             RoutingEvent::Exchange(record) => match self.exchanges.get_mut(&record.name) {
-                Some(exchange) => exchange.record = record.clone(),
+                Some(exchange) => {
+                    exchange.record = record.clone();
+                    exchange.effective.take();
+                }
                 None => {
                     self.exchanges.insert(record.name.clone(), Exchange::new(record.clone()));
                 }
@@ -38,8 +49,36 @@ impl RoutingTable {
                 self.bindings -= usize::from(self.exchanges.get_mut(&binding.source)?.unbind(binding));
             }
             RoutingEvent::Unchanged => {}
+            RoutingEvent::VirtualHost(record) => self.set_host(&record.name, Some(record.clone())),
+            RoutingEvent::VirtualHostRemoved(name) => self.set_host(name, None),
         }
         None
+    }
+
+    fn set_host(&mut self, name: &str, record: Option<Arc<VirtualHostRecord>>) {
+        self.hosts.set(name, record);
+        let prefix = host_prefix(name);
+        let from = self.exchanges.range_mut::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
+        for (_, exchange) in from.take_while(|(name, _)| name.as_str().starts_with(&prefix)) {
+            exchange.effective.take();
+        }
+    }
+
+    /// The stored virtual hosts with their policies.
+    #[must_use]
+    pub fn virtual_hosts(&self) -> &VirtualHosts {
+        &self.hosts
+    }
+
+    /// The record of one of its exchanges, with the alternate that a policy gives it.
+    #[must_use]
+    pub fn effective<'a>(&self, exchange: &'a Exchange) -> &'a Arc<ExchangeRecord> {
+        exchange.effective.get_or_init(|| {
+            let record = &exchange.record;
+            let policies =
+                self.hosts.resolve(record.name.as_str(), &record.config.settings, Target::Exchange);
+            policies.with_alternate(record).map_or_else(|| record.clone(), Arc::new)
+        })
     }
 
     /// An exchange.

@@ -20,6 +20,7 @@ mod member_encoding;
 pub mod meta;
 pub mod mirror;
 pub mod partition;
+pub mod policy;
 pub mod quorum;
 pub mod recovery;
 pub mod restore;

@@ -150,6 +150,7 @@ fn every_confirmed_line_reaches_its_queues_and_the_topic() -> Result<()> {
         ensure!(!expected.is_empty() && wrong.is_empty(), "{name} lacks or should not have {wrong:?}");
     }
 
+    a_queue_follows_the_policies_of_its_cluster(ns)?;
     removes_only_what_it_has_claimed(&namespace)?;
     seen(format!(
         "{} lines were confirmed, with {} retries, while both brokers were killed; the queues and the topic have their lines",
@@ -158,6 +159,22 @@ fn every_confirmed_line_reaches_its_queues_and_the_topic() -> Result<()> {
     ))?;
     drop(publisher);
     mirrors::fail_over_and_back(&namespace).map_err(|error| namespace.explain(&error))
+}
+
+fn a_queue_follows_the_policies_of_its_cluster(ns: &str) -> Result<()> {
+    let policy =
+        json!({ "name": "bounded", "pattern": "^logs-billing$", "definition": { "message-ttl": 70_000 } });
+    for hosts in [json!([{ "name": "/", "policies": [policy] }]), json!(null)] {
+        patch(ns, "tmc", CLUSTER, &json!({ "spec": { "virtualHosts": hosts } }))?;
+        until("the queue to follow the Cluster's policies", LIMIT, || {
+            let status = list(ns, "tmc", "")?.first().context("no Cluster")?["status"].to_string();
+            let queue = client(ns, CLUSTER, &["queue", "describe", "logs-billing"], "", LIMIT)?;
+            let found = [status.contains("PoliciesApplied"), queue.contains("queue.ttl.ms=70000")];
+            ensure!(found == [!hosts.is_null(); 2], "{status}\n{queue}");
+            Ok(Some(()))
+        })?;
+    }
+    Ok(())
 }
 
 fn removes_only_what_it_has_claimed(namespace: &Namespace) -> Result<()> {

@@ -202,6 +202,7 @@ fn routing(state: &State, out: &dyn Fn(Bytes) -> Result<(), Over>) -> Result<Res
         bytes += match &event {
             RoutingEvent::Exchange(exchange) => exchange.config.size() + claim_size(exchange.claim.as_ref()),
             RoutingEvent::Binding(record) => record.binding.size() + claim_size(record.claim.as_deref()),
+            RoutingEvent::VirtualHost(host) => host.size(),
             _ => 0,
         };
         piece.push(event);

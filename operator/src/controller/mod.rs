@@ -13,6 +13,7 @@ pub(crate) mod limits;
 pub mod mirror;
 mod parent;
 mod periodic;
+mod policies;
 mod status;
 pub mod topic;
 pub mod user;

@@ -49,6 +49,7 @@ const ORDER: &[&str] = &[
     "control",
     "queues",
     "exchanges",
+    "policies",
     "mirrors",
     "bucket",
     "health",

@@ -4,7 +4,11 @@ use std::ops::RangeInclusive;
 
 use tidemill_amqp_wire::{Exception, Table, Value, methods::QueueDeclare};
 use tidemill_broker_core::{
-    api::{DeclaredName, QueueDeclaration, QueueInfo, queue_keys as keys},
+    api::{
+        DeclaredName, QueueDeclaration, QueueInfo,
+        policies::{EXACT_TTL_MS, QUORUM_DELIVERY_LIMIT},
+        queue_keys as keys,
+    },
     limits::MAX_DELIVERIES,
 };
 use tidemill_types::Settings;
@@ -24,11 +28,6 @@ const MAX_PRIORITY: &str = "x-max-priority";
 const SINGLE_ACTIVE_CONSUMER: &str = "x-single-active-consumer";
 const DELIVERY_LIMIT: &str = "x-delivery-limit";
 const QUEUE_TYPE: &str = "x-queue-type";
-
-/// RabbitMQ's default `x-delivery-limit` of a quorum queue.
-const QUORUM_DELIVERY_LIMIT: i64 = 20;
-/// A shorter time to live gets a timer for each message. Otherwise messages expire up to a second late.
-const EXACT_TTL_MS: u64 = 60_000;
 
 enum Kind {
     Integer(RangeInclusive<i64>),
@@ -105,43 +104,37 @@ fn apply(arguments: &Settings, vhost: &VirtualHost, settings: &mut Settings) {
         settings.set(keys::DEAD_LETTER_NAMESPACE, Some(vhost.namespace().to_owned()));
     }
     let is_quorum = arguments.get(QUEUE_TYPE) == Some("quorum");
-    let limit = arguments.parse::<i64>(DELIVERY_LIMIT).or(is_quorum.then_some(QUORUM_DELIVERY_LIMIT));
+    let limit = arguments.parse::<i64>(DELIVERY_LIMIT).or(is_quorum.then_some(QUORUM_DELIVERY_LIMIT.into()));
     // A negative limit is none. So is one that the core cannot count to, because a lower one would drop messages too early.
     let limit = limit.filter(|limit| (0..i64::from(MAX_DELIVERIES)).contains(limit));
     settings.set(keys::MAX_DELIVERIES, limit.map(|limit| (limit + 1).to_string()));
 }
 
-/// The arguments that set no limit, because their lowest value in these tables is beyond what the core can count to.
-pub(crate) fn lifted_limits(tables: [&Table; 2]) -> Vec<&'static str> {
+/// The arguments that set no limit, because their value is beyond what the core can count to.
+pub(crate) fn lifted_limits(table: &Table) -> Vec<&'static str> {
     let is_lifted = |name: &&str| {
-        let values = tables.iter().filter_map(|table| u64::try_from(table.get(name)?.as_integer()?).ok());
-        values.min().is_some_and(|lowest| match *name {
-            DELIVERY_LIMIT => lowest >= u64::from(MAX_DELIVERIES),
-            _ => finite_ms(lowest).is_none(),
+        let value = table.get(name).and_then(|value| u64::try_from(value.as_integer()?).ok());
+        value.is_some_and(|limit| match *name {
+            DELIVERY_LIMIT => limit >= u64::from(MAX_DELIVERIES),
+            _ => finite_ms(limit).is_none(),
         })
     };
     [TTL, EXPIRES, CONSUMER_TIMEOUT, DELIVERY_LIMIT].into_iter().filter(is_lifted).collect()
 }
 
-/// What `queue.declare` asks the core for. `defaults` are arguments that apply where the method has none. Like a policy, they
-/// affect a new queue, and later declarations do not repeat them.
+/// What `queue.declare` asks the core for.
 ///
 /// # Errors
 /// An argument is invalid, or asks for a stream.
-pub fn queue_declaration(
-    vhost: &VirtualHost,
-    method: &QueueDeclare,
-    defaults: &Table,
-) -> Result<QueueDeclaration, Exception> {
+pub fn queue_declaration(vhost: &VirtualHost, method: &QueueDeclare) -> Result<QueueDeclaration, Exception> {
     let label = &vhost.label("queue", &method.queue);
     let given = Arguments { table: &method.arguments, label };
-    let (arguments, defaults) = (normalize(given)?, normalize(Arguments { table: defaults, label })?);
-    let effective: Settings = defaults.iter().chain(arguments.iter()).collect();
-    if effective.get(DEAD_LETTER_KEY).is_some() && effective.get(DEAD_LETTER_EXCHANGE).is_none() {
+    let arguments = normalize(given)?;
+    if arguments.get(DEAD_LETTER_KEY).is_some() && arguments.get(DEAD_LETTER_EXCHANGE).is_none() {
         return Err(given.invalid(DEAD_LETTER_KEY, "x-dead-letter-exchange as well"));
     }
     let mut settings = vhost.settings_for(&method.queue);
-    apply(&effective, vhost, &mut settings);
+    apply(&arguments, vhost, &mut settings);
     let mut declaration = QueueDeclaration {
         name: DeclaredName::Given(vhost.queue(&method.queue)),
         durable: method.durable,
@@ -187,24 +180,24 @@ pub fn declared_queue(queue: &QueueInfo) -> (VirtualHost, QueueDeclare) {
 mod tests {
     use super::*;
 
-    fn declare(arguments: Table, defaults: &Table) -> Result<QueueDeclaration, Exception> {
+    fn declare(arguments: Table) -> Result<QueueDeclaration, Exception> {
         let method = QueueDeclare { queue: "q".to_owned(), arguments, ..QueueDeclare::default() };
-        queue_declaration(&VirtualHost::new("shop"), &method, defaults)
+        queue_declaration(&VirtualHost::new("shop"), &method)
     }
 
     fn setting(name: &str, value: impl Into<Value>, key: &str) -> Option<String> {
-        let declaration = declare(Table::default().with(name, value), &Table::default()).unwrap();
+        let declaration = declare(Table::default().with(name, value)).unwrap();
         declaration.settings.get(key).map(str::to_owned)
     }
 
     #[test]
-    fn arguments_become_settings_and_defaults_are_not_compared() {
+    fn arguments_become_settings() {
         let arguments = Table::default()
             .with(TTL, Value::I16(500))
             .with(DEAD_LETTER_EXCHANGE, "dead")
             .with(QUEUE_TYPE, "classic")
             .with("x-custom", true);
-        let declaration = declare(arguments, &Table::default().with(TTL, 9).with(MAX_LENGTH, 3)).unwrap();
+        let declaration = declare(arguments).unwrap();
         assert_eq!(declaration.name, DeclaredName::Given("shop--q".to_owned()));
         assert_eq!(
             declaration.arguments.iter().collect::<Vec<_>>(),
@@ -216,7 +209,6 @@ mod tests {
                 ("amqp.vhost", "shop"),
                 ("queue.dead.letter.exchange", "shop--dead"),
                 ("queue.dead.letter.namespace", "shop"),
-                ("queue.max.length", "3"),
                 ("queue.max.priority", "0"),
                 ("queue.ttl.exact", "true"),
                 ("queue.ttl.ms", "500"),
@@ -243,7 +235,7 @@ mod tests {
             (DEAD_LETTER_KEY, "k".into(), "x-dead-letter-exchange as well"),
         ];
         for (name, value, allowed) in cases {
-            let error = declare(Table::default().with(name, value), &Table::default()).unwrap_err();
+            let error = declare(Table::default().with(name, value)).unwrap_err();
             let text = format!("invalid arg '{name}' for queue 'q' in vhost 'shop': expected {allowed}");
             assert_eq!((error.code.number(), error.text), (406, text));
         }

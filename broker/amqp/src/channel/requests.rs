@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_amqp_wire::{
-    Exception, Method, ReplyCode, Table,
+    Exception, Method, ReplyCode,
     methods::{
         AccessRequestOk, BasicCancelOk, BasicConsumeOk, ChannelFlowOk, QueueDeclare, QueueDeclareOk,
         QueueDeleteOk, QueuePurgeOk,
@@ -223,8 +223,7 @@ impl Channel {
         if method.queue == REPLY_TO {
             return Ok(QueueDeclareOk { queue: REPLY_TO.to_owned(), message_count: 0, consumer_count: 1 });
         }
-        let defaults = Table::default();
-        let (queue, state) = self.connection.topology(ctx).declare_queue(method, &defaults).await?;
+        let (queue, state) = self.connection.topology(ctx).declare_queue(method).await?;
         self.last_queue.clone_from(&queue);
         Ok(QueueDeclareOk {
             queue,

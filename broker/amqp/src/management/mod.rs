@@ -11,7 +11,7 @@ mod form;
 mod input;
 mod json;
 mod paging;
-mod pattern;
+mod policies;
 mod queues;
 mod rates;
 mod reply;
@@ -19,6 +19,7 @@ mod route;
 mod server;
 mod service;
 mod transfer;
+mod vhosts;
 
 use std::time::Duration;
 
@@ -33,7 +34,9 @@ const ROUTES: &[&[Route]] = &[
     // The first route that matches a request serves it.
     exchanges::ROUTES,
     queues::ROUTES,
+    policies::ROUTES,
     transfer::ROUTES,
+    vhosts::ROUTES,
 ];
 
 /// How long a request may take. In an import, each definition has this long.

@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use serde_json::{Value, json};
+use tidemill_broker_core::api::policies::Pattern;
 use tidemill_broker_core::quoted;
 
 use super::{
     error::{ApiError, Result},
     json::{JsonList, with_lists},
-    pattern::Pattern,
 };
 
 /// These are RabbitMQ's.

@@ -8,8 +8,6 @@ pub(super) const ROUTES: &[Route] = &[
     Route::list("ExportDefinitions", PATHS, |call, input| Box::pin(export(call, input))).one_at_a_time(),
     Route::post("ImportDefinitions", PATHS, |call, input| Box::pin(import(call, input)))
         .with_body_limit(body::MAX_BYTES),
-    // Every virtual host exists, and this is RabbitMQ's response for one that does.
-    Route::put("PutVhost", &["vhosts/{vhost}"], |_, _| Box::pin(async { Ok(Reply::no_content()) })),
 ];
 
 async fn export(call: Call<'_>, input: Input) -> Result<Reply> {

@@ -317,7 +317,7 @@ impl RequestContext {
 }
 
 /// Whether a grant applies to a name in the namespace with this prefix, which is empty for the root namespace.
-fn reaches_namespace(grant: &Grant, prefix: &str) -> bool {
+pub(super) fn reaches_namespace(grant: &Grant, prefix: &str) -> bool {
     let text = grant.pattern.text();
     let is_inside = if prefix.is_empty() { is_in_root_namespace(text) } else { text.starts_with(prefix) };
     let name = if is_inside { text } else { prefix };

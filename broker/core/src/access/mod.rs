@@ -16,6 +16,7 @@ mod config;
 mod context;
 mod logins;
 pub(crate) mod metrics;
+mod namespace;
 mod owner;
 mod pacing;
 mod password;

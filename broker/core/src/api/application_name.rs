@@ -14,9 +14,9 @@ pub struct ApplicationName {
 
 impl ApplicationName {
     /// The setting with the declared name, if the stored name is sanitised.
-    pub const NAME_KEY: &'static str = "amqp.name";
+    pub const NAME_KEY: &'static str = tidemill_routing::policy::NAME_KEY;
     /// The setting with the virtual host, unless that is the default one.
-    pub const VIRTUAL_HOST_KEY: &'static str = "amqp.vhost";
+    pub const VIRTUAL_HOST_KEY: &'static str = tidemill_routing::policy::VIRTUAL_HOST_KEY;
 
     /// Reads it from the settings of the object `stored`. Users can change those, so a name counts only if it leads to `stored`.
     #[must_use]

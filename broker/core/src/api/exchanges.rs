@@ -30,6 +30,8 @@ pub struct ExchangeInfo {
     pub bindings: usize,
     /// Who set its alternate. `None` if it has none, or authentication is off.
     pub alternate_owner: Option<OwnerInfo>,
+    /// The policy that matches it. The record has only its own alternate.
+    pub policies: super::policies::Applied,
 }
 
 /// A stored binding.

@@ -17,6 +17,7 @@ mod mirror_source;
 mod mirror_tools;
 mod mirrors;
 mod offload;
+pub mod policies;
 mod produce;
 mod queue;
 mod redrive;

@@ -41,7 +41,7 @@ pub struct QueueInfo {
     pub topics: Vec<QueueTopic>,
     /// As stored, without the internal ones.
     pub settings: Settings,
-    /// The settings, parsed and with defaults.
+    /// The settings, parsed and with defaults and the effect of policies.
     pub options: Arc<QueueOptions>,
     /// The version of its configuration.
     pub version: Version,
@@ -51,6 +51,10 @@ pub struct QueueInfo {
     pub paused: bool,
     /// Who set up its dead-lettering. `None` if it has none, or authentication is off.
     pub owner: Option<super::OwnerInfo>,
+    /// The policies that match it.
+    pub policies: super::policies::Applied,
+    /// The values that they put in place of its settings.
+    pub overrides: Settings,
 }
 
 impl QueueInfo {

@@ -55,6 +55,8 @@ impl Batchable for RoutingChanges {
                 binding.size() + replaces.as_ref().map_or(0, |old| old.size())
             }
             RoutingChange::Unbind(binding) => binding.size(),
+            // The limits of its fields keep it below this.
+            RoutingChange::VirtualHost(_) => 16 << 10,
             RoutingChange::ApplyBindings { claim, bindings, .. }
             | RoutingChange::ApplyQueueBindings { claim, bindings, .. } => {
                 claim_size(claim) + bindings.iter().map(|binding| binding.size()).sum::<usize>()
@@ -106,7 +108,7 @@ fn rejected(action: &str, rejection: &Rejection) -> RequestError {
 
 impl Exchanges {
     /// Applies an authorized change, and returns once every broker that can route has it. `action` names it in errors.
-    pub(super) fn change<'a>(
+    pub(crate) fn change<'a>(
         &'a self,
         ctx: &'a RequestContext,
         action: &'a str,

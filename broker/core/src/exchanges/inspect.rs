@@ -54,13 +54,19 @@ fn sees_binding(ctx: &RequestContext, binding: &Binding) -> bool {
 
 impl Exchanges {
     fn info(&self, ctx: &RequestContext, table: &MetaTable, exchange: &Exchange) -> ExchangeInfo {
-        let record = exchange.record();
+        let record = table.routing().effective(exchange);
+        let policies = table.routing().virtual_hosts().resolve(
+            record.name.as_str(),
+            &record.config.settings,
+            crate::api::policies::Target::Exchange,
+        );
         let alternate_owner = record.config.alternate.as_ref().and_then(|_| {
             let checked = self.sends.check_hop(table, Hop::Alternate(record));
             self.catalog.describe_owner(ctx, owner_in(&record.config.settings), checked)
         });
         ExchangeInfo {
-            record: record_without_owner(record),
+            record: record_without_owner(exchange.record()),
+            policies: policies.applied(),
             bindings: exchange.binding_count(),
             alternate_owner,
         }

@@ -86,6 +86,10 @@ impl Exchanges {
 
     fn exchange_records(&self) -> Vec<Arc<ExchangeRecord>> {
         let table = self.metadata.mirror().table();
-        table.routing().exchanges(Bound::Unbounded).map(|exchange| exchange.record().clone()).collect()
+        table
+            .routing()
+            .exchanges(Bound::Unbounded)
+            .map(|exchange| table.routing().effective(exchange).clone())
+            .collect()
     }
 }

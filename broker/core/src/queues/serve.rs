@@ -173,7 +173,10 @@ handle_requests! {
 
     GroupUsage => |GroupUsage(group)| { queues.configs().group_usage(ctx, &group).await }
 
-    CatchUp => |CatchUp(session)| { queues.calls().check_session(session) }
+    CatchUp => |CatchUp(session)| {
+        queues.temporary().follow_policies();
+        queues.calls().check_session(session)
+    }
 
     WriteMove => |request| { queues.sends().write_move_here(ctx, request).await }
 

@@ -55,6 +55,8 @@ fn info(topic: &TopicRecord) -> QueueInfo {
         created_ms: topic.created_ms,
         paused: false,
         owner: None,
+        policies: crate::api::policies::Applied::default(),
+        overrides: Settings::default(),
     }
 }
 

@@ -123,6 +123,7 @@ pub(crate) fn exchange(info: &ExchangeInfo) -> v1::Exchange {
         bindings: info.bindings as u64,
         version: record.version.0,
         created_ms: record.created_ms,
+        policies: super::policy::applied(&info.policies, &tidemill_types::Settings::default()),
         alternate_owner: info.alternate_owner.clone().map(super::owner),
     }
 }

@@ -15,6 +15,7 @@ pub(crate) mod messages;
 pub(crate) mod mirror;
 pub(crate) mod offload;
 pub(crate) mod offsets;
+pub(crate) mod policy;
 pub(crate) mod queue;
 pub(crate) mod record;
 pub(crate) mod statistics;

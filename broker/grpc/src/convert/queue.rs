@@ -45,6 +45,7 @@ pub(crate) fn queue(q: QueueInfo, accounts: Option<QueueAccounts>) -> v1::Queue 
         dead_letter_topic: q.options.dead_letter_topic.as_ref().map(ToString::to_string).unwrap_or_default(),
         counts: accounts.as_ref().map(counts),
         paused: q.paused,
+        policies: super::policy::applied(&q.policies, &q.overrides),
         owner: q.owner.map(super::owner),
     }
 }

@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use tidemill_broker_core::{
-    BrokerSlot, Exchanges as Core, RequestContext, RequestError, api::exchanges::ExchangeDeletion,
+    BrokerSlot, Exchanges as Core, RequestContext, RequestError,
+    api::{
+        exchanges::ExchangeDeletion,
+        policies::{HostChange, InvalidPolicy},
+    },
 };
 use tidemill_proto::v1::{self, exchanges_server::Exchanges};
 use tonic::{Request, Response, Status};
@@ -11,7 +15,7 @@ use tonic::{Request, Response, Status};
 use super::dispatch::Reply;
 use crate::{
     context,
-    convert::{exchange, messages::status, optional},
+    convert::{exchange, messages::status, optional, policy},
 };
 
 /// The service.
@@ -20,6 +24,16 @@ pub(crate) struct ExchangesService(pub(crate) BrokerSlot);
 impl ExchangesService {
     fn begin<Q>(&self, request: Request<Q>) -> Result<(&Arc<Core>, RequestContext, Q), Status> {
         Ok((self.0.get().map_err(status)?.exchanges(), context::of_admin(&request)?, request.into_inner()))
+    }
+
+    async fn change_host(
+        &self,
+        ctx: &RequestContext,
+        dry_run: bool,
+        change: Result<HostChange, InvalidPolicy>,
+    ) -> Reply<v1::RoutingResponse> {
+        let change = change.map_err(|invalid| status(invalid.into()))?;
+        reply(self.0.get().map_err(status)?.policies().change(ctx, change, dry_run).await.map(exchange::done))
     }
 }
 
@@ -139,5 +153,42 @@ impl Exchanges for ExchangesService {
         let (core, ctx, r) = self.begin(request)?;
         let destination = exchange::destination(r.destination.as_ref()).map_err(status)?;
         reply(core.release_bindings(&ctx, destination, r.claim_uid).await.map(exchange::done))
+    }
+
+    async fn list_policies(
+        &self,
+        request: Request<v1::ListPoliciesRequest>,
+    ) -> Reply<v1::ListPoliciesResponse> {
+        let (core, ctx) = (self.0.get().map_err(status)?.policies(), context::of_admin(&request)?);
+        reply(core.virtual_hosts(&ctx).await.map(|hosts| policy::list(core, &ctx, &hosts)))
+    }
+
+    async fn apply_policy(&self, request: Request<v1::ApplyPolicyRequest>) -> Reply<v1::RoutingResponse> {
+        let (_, ctx, r) = self.begin(request)?;
+        let given = r.policy.ok_or_else(|| status(RequestError::missing("policy", "a policy")))?;
+        self.change_host(&ctx, r.dry_run, given.try_into()).await
+    }
+
+    async fn delete_policy(&self, request: Request<v1::DeletePolicyRequest>) -> Reply<v1::RoutingResponse> {
+        let (_, ctx, r) = self.begin(request)?;
+        self.change_host(&ctx, r.dry_run, Ok(r.into())).await
+    }
+
+    async fn apply_virtual_host(
+        &self,
+        request: Request<v1::ApplyVirtualHostRequest>,
+    ) -> Reply<v1::RoutingResponse> {
+        let (_, ctx, r) = self.begin(request)?;
+        let given =
+            r.virtual_host.ok_or_else(|| status(RequestError::missing("virtual_host", "a virtual host")))?;
+        self.change_host(&ctx, r.dry_run, given.try_into()).await
+    }
+
+    async fn delete_virtual_host(
+        &self,
+        request: Request<v1::DeleteVirtualHostRequest>,
+    ) -> Reply<v1::RoutingResponse> {
+        let (_, ctx, r) = self.begin(request)?;
+        self.change_host(&ctx, r.dry_run, Ok(r.into())).await
     }
 }

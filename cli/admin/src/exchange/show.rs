@@ -87,6 +87,7 @@ fn row(exchange: &v1::Exchange) -> Row {
             "claimedBy": owner,
         }),
     };
+    crate::policy::add_to(&mut row.json, exchange.policies.as_ref());
     owner::add_to(&mut row.json, exchange.alternate_owner.as_ref());
     if let Some(declared) = declared {
         declared.add_to(&mut row.json);
@@ -183,6 +184,7 @@ pub(crate) async fn describe(
     if let Some(declared) = declared(exchange) {
         text.push_str(&format!("declared as: {}\n", escape(&declared.text())));
     }
+    text.push_str(&crate::policy::lines(exchange.policies.as_ref()));
     text.push_str(&owner::lines("alternate", exchange.alternate_owner.as_ref()));
     let bindings = fetch_bindings(exchanges, exchange.name.clone(), None).await?;
     let (columns, values): (Vec<_>, Vec<_>) =

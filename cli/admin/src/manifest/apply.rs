@@ -15,7 +15,7 @@ use tidemill_types::ErrorCode;
 use super::{
     bindings, cluster, exchanges, groups,
     kind::Kind,
-    mirrors, observe,
+    mirrors, observe, policies,
     read::{self, Manifest},
     read_only, take_over,
     topics::{self, Done},
@@ -48,8 +48,7 @@ pub(super) async fn apply(
             confirm.ask(last).await?;
         }
     }
-    let clusters = manifests.iter().filter(|m| m.kind() == Kind::Cluster).map(|m| (m, Done::Unchanged));
-    let mut done: Vec<(&Manifest, Done)> = clusters.collect();
+    let mut done = Box::pin(policies::apply(client, manifests, dry_run)).await?;
     done.extend(topics::apply(client, plans, dry_run, wait).await?);
     done.extend(groups::apply(client, manifests, group_plans, dry_run).await?);
     done.extend(Box::pin(exchanges::apply(client, manifests, dry_run)).await?);

@@ -1,4 +1,4 @@
-//! What of a Cluster means something without Kubernetes: defaults of topics, and nothing else.
+//! What of a Cluster means something without Kubernetes: defaults of topics, and virtual hosts.
 
 use serde_json::Value;
 use tidemill_cli_common::output;
@@ -25,7 +25,10 @@ pub(super) fn warn(manifests: &[Manifest]) {
 fn ignored(raw: &Value) -> Vec<String> {
     let spec = raw.get("spec").and_then(Value::as_object);
     let fields = spec.into_iter().flat_map(serde_json::Map::keys);
-    fields.filter(|k| *k != "topicDefaults").map(|k| format!("spec.{k}")).collect()
+    fields
+        .filter(|k| !["topicDefaults", "virtualHosts"].contains(&k.as_str()))
+        .map(|k| format!("spec.{k}"))
+        .collect()
 }
 
 /// The defaults of the Cluster that a Topic names, when that stands in the manifests too.

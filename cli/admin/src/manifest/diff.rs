@@ -9,7 +9,7 @@ use tidemill_cli_common::{
 use tidemill_client::Client;
 
 use super::{
-    apply, bindings, cluster, exchanges, groups, mirrors, observe,
+    apply, bindings, cluster, exchanges, groups, mirrors, observe, policies,
     read::Manifest,
     topics::{self, Done},
     users, warnings,
@@ -27,6 +27,7 @@ pub(super) async fn diff(client: &Client, manifests: &[Manifest]) -> Result<(), 
     done.extend(groups::apply(client, manifests, groups::Plans::default(), true).await.map_err(of_diff)?);
     done.extend(Box::pin(exchanges::apply(client, manifests, true)).await.map_err(of_diff)?);
     done.extend(Box::pin(mirrors::apply(client, manifests, true)).await.map_err(of_diff)?);
+    done.extend(Box::pin(policies::apply(client, manifests, true)).await.map_err(of_diff)?);
     done.extend(users::apply(client, manifests, true).await.map_err(of_diff)?);
     Box::pin(bindings::apply(client, &mut done, true)).await.map_err(of_diff)?;
     apply::note_paused(&done);

@@ -17,6 +17,7 @@ mod kind;
 mod mirrors;
 mod normalise;
 mod observe;
+mod policies;
 mod read;
 mod read_only;
 mod show;
@@ -32,11 +33,11 @@ use clap::Args;
 use tidemill_cli_common::{connect, error::CliError, global::Global, output, table::Output};
 
 pub use self::apply::apply_files;
+use self::kind::{Kind, Selector};
 pub(crate) use self::{
     foreign::{objects, validate},
     read::content,
 };
-use self::kind::{Kind, Selector};
 use crate::confirm::Confirm;
 
 /// How long a topic that is deleted by name keeps its records, unless --purge-after is given.

@@ -32,9 +32,17 @@ fn or_none(text: &str) -> String {
     if text.is_empty() { "none" } else { text }.to_owned()
 }
 
+/// Its own, or that of its policy.
+fn dead_letter_exchange(queue: &v1::Queue) -> Option<&String> {
+    queue
+        .settings
+        .get(DEAD_LETTER_EXCHANGE)
+        .or_else(|| queue.policies.as_ref()?.settings.get(DEAD_LETTER_EXCHANGE))
+}
+
 /// Where its dead letters go.
 pub(crate) fn dead_letters(queue: &v1::Queue) -> String {
-    match queue.settings.get(DEAD_LETTER_EXCHANGE).map(String::as_str) {
+    match dead_letter_exchange(queue).map(String::as_str) {
         Some("") => "the default exchange".to_owned(),
         Some(exchange) => format!("exchange {exchange}"),
         None => or_none(&queue.dead_letter_topic),
@@ -79,12 +87,13 @@ fn json_of(queue: &v1::Queue) -> Value {
         "leaseMs": queue.lease_ms,
         "maxDeliveries": (queue.max_deliveries > 0).then_some(queue.max_deliveries),
         "deadLetterTopic": (!queue.dead_letter_topic.is_empty()).then_some(&queue.dead_letter_topic),
-        "deadLetterExchange": queue.settings.get(DEAD_LETTER_EXCHANGE),
+        "deadLetterExchange": dead_letter_exchange(queue),
         "settings": queue.settings.iter().collect::<BTreeMap<_, _>>(),
     });
     if let Some(declared) = declared(queue) {
         declared.add_to(&mut value);
     }
+    crate::policy::add_to(&mut value, queue.policies.as_ref());
     crate::owner::add_to(&mut value, queue.owner.as_ref());
     if let Some(counts) = &queue.counts {
         value["state"] = json!(super::state::of(queue));
@@ -200,6 +209,7 @@ pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Resul
     if let Some(declared) = declared(queue) {
         text.push_str(&format!("declared as: {}\n", escape(&declared.text())));
     }
+    text.push_str(&crate::policy::lines(queue.policies.as_ref()));
     text.push_str(&crate::owner::lines("dead-lettering", queue.owner.as_ref()));
     if queue.paused {
         text.push_str("paused: yes, it delivers nothing until `tidemill queue resume`\n");

@@ -58,7 +58,10 @@ async fn fetch(client: &Client) -> Result<Vec<Route>, CliError> {
         listed => listed.map_err(|e| failed(&e))?,
     };
     for exchange in listed {
-        let to = format!("exchange {}", exchange.config.unwrap_or_default().alternate);
+        let to = match (exchange.config.unwrap_or_default().alternate.as_str(), exchange.policies) {
+            ("", Some(applied)) => format!("the alternate of policy {}", applied.policy),
+            (own, _) => format!("exchange {own}"),
+        };
         add("alternate", format!("exchange {}", exchange.name), to, String::new(), exchange.alternate_owner);
     }
     for (binding, _, owner) in exchanges::fetch_bindings(&client.exchanges(), String::new(), None).await? {

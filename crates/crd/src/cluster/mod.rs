@@ -13,6 +13,7 @@ mod status;
 mod storage;
 mod tls;
 mod updates;
+mod virtual_host;
 
 pub use backups::{BackupStatus, Backups, RestoreMetadata};
 pub use defaults::{default_brokers, default_meta};
@@ -32,3 +33,4 @@ pub use status::{ClusterStatus, Endpoint, MemberStatus, PlanStatus, PlanStep, Po
 pub use storage::{AutoGrow, Storage, StoragePolicy, WhenDeleted};
 pub use tls::{CaSource, ClusterIssuerRef, IssuerRef, SecurityStatus, Tls};
 pub use updates::{UpdateStrategy, Updates, Weekday, Window};
+pub use virtual_host::{Policy, PolicyDefinition, VirtualHost};

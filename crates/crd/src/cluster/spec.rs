@@ -124,6 +124,10 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 32)))]
     pub mirror_sources: Vec<MirrorSource>,
+    /// Virtual hosts with their policies. Removing an entry deletes its settings and policies, but no queue or exchange.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "kube", schemars(length(max = 256)))]
+    pub virtual_hosts: Vec<super::VirtualHost>,
     /// Pod placement.
     #[serde(default)]
     pub placement: Placement,

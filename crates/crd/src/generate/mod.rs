@@ -51,6 +51,7 @@ pub fn definitions() -> Result<Vec<Definition>, GenerateError> {
             ("spec.listeners", "name"),
             ("spec.mirrorSources", "name"),
             ("spec.security.delegations", "namespace"),
+            ("spec.virtualHosts", "name"),
             ("status.members", "uuid"),
             ("status.pools", "name"),
             ("status.endpoints", "name"),

@@ -16,6 +16,7 @@ mod gate;
 mod group;
 mod limits;
 mod mirror;
+mod policies;
 mod refusal;
 mod topic;
 
@@ -32,6 +33,7 @@ pub use mirror::{
     MirrorPlan, is_beside_its_cluster, mirror_blocked, mirror_conditions, mirror_verdict, plan_mirror,
     problem_text,
 };
+pub use policies::plan_policies;
 pub use refusal::{Refusal, refused};
 pub use topic::{
     Claim, Tombstone, TopicAction, TopicObject, TopicObserved, TopicPlan, TopicSeen, plan_topic,

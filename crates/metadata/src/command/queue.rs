@@ -33,7 +33,7 @@ impl State {
                     self.delete_queue(session, name, (*id, *version), *topic, out)
                 }
                 QueueChange::Configure { name, id, version, settings } => {
-                    self.configure_queue(name, (*id, *version), settings, out)
+                    self.configure_queue(session, name, (*id, *version), settings, out)
                 }
             });
         }
@@ -83,6 +83,7 @@ impl State {
 
     fn configure_queue(
         &mut self,
+        session: SessionId,
         name: &GroupName,
         (id, version): (u64, Version),
         settings: &Settings,
@@ -90,7 +91,10 @@ impl State {
     ) -> Result<(), Rejection> {
         let queue = self.find_queue(name, id, Some(version))?;
         let config = GroupConfig { settings: settings.clone(), ..queue.config.clone() };
-        if queue.is_temporary() || config.host_session().is_some() {
+        // The broker that holds a temporary queue records the effect of its policies.
+        let hosts = [queue.config.host_session(), config.host_session()];
+        let is_held = hosts == [Some(session); 2] && self.check_policies_level().is_ok();
+        if hosts != [None; 2] && !is_held {
             return Err(invalid("name", "the name of a stored queue"));
         }
         self.check_group(name, &config)?;

@@ -65,7 +65,8 @@ impl State {
 
     /// IDs of topics and ledgers are taken from the snapshot, so none may have been allocated here.
     fn check_unused(&self) -> Result<(), Rejection> {
-        let has_records = self.counters.next_topic > 1 || self.groups.len() > 0 || !self.routing.is_empty();
+        let has_records =
+            self.counters.next_topic > 1 || self.groups.len() > 0 || self.routing.exchanges.len() > 0;
         if has_records || self.restore.record.imported.is_some() {
             return Err(conflict("the cluster is already in use; only a new cluster can be restored"));
         }
@@ -109,6 +110,9 @@ impl State {
         if !from.routing.is_empty() {
             self.check_routing_level(from.routing.needed_level())?;
         }
+        if from.routing.hosts.len() > 0 {
+            self.check_policies_level()?;
+        }
         if !from.tenants.is_empty() {
             self.check_tenants_level()?;
         }
@@ -150,7 +154,9 @@ impl State {
         self.partitions = from.partitions;
         self.tiers = from.tiers;
         self.groups = from.groups;
-        self.routing = from.routing;
+        // The operator may have stored the new cluster's virtual hosts already.
+        let own = std::mem::replace(&mut self.routing, from.routing);
+        self.routing.overlay_hosts(&own);
         self.tenants.import(&from.tenants);
         self.mirrors.import(from.mirrors);
         self.restore = from.restore;

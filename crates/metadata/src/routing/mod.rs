@@ -2,6 +2,7 @@
 
 mod bindings;
 mod exchanges;
+mod hosts;
 pub(crate) mod levels;
 mod owners;
 mod removal;
@@ -12,6 +13,7 @@ use tidemill_types::exchange::{
     Binding, BindingRecord, Destination, ExchangeName, ExchangeRecord, InvalidRouting,
 };
 use tidemill_types::meta::{Change, ControlReply, Rejection, RoutingChange, RoutingDone, RoutingEvent};
+use tidemill_types::policy::VirtualHostRecord;
 use tidemill_types::{Claim, GroupMode};
 
 use crate::State;
@@ -25,6 +27,8 @@ pub(crate) struct Routing {
     pub(crate) exchanges: CowMap<ExchangeName, Arc<ExchangeRecord>>,
     /// Each binding with its claim, in order of source.
     pub(crate) bindings: CowMap<Arc<Binding>, Option<Arc<Claim>>>,
+    /// The virtual hosts by the prefix of their names.
+    pub(crate) hosts: CowMap<String, Arc<VirtualHostRecord>>,
     // What follows is derived, and rebuilt from a snapshot.
     by_destination: CowMap<(Destination, Arc<Binding>), ()>,
     /// The sum of the sizes of all exchanges and bindings.
@@ -37,7 +41,7 @@ fn refused(InvalidRouting { field, allowed }: InvalidRouting) -> Rejection {
 
 impl Routing {
     pub(crate) fn is_empty(&self) -> bool {
-        self.exchanges.len() == 0
+        self.exchanges.len() == 0 && self.hosts.len() == 0
     }
 
     pub(crate) fn rebuild_indexes(&mut self) {
@@ -100,6 +104,7 @@ impl Routing {
 
     /// Releases all claims, because their owners belonged to the cluster that a backup was taken from.
     pub(crate) fn release_all_claims(&mut self) {
+        self.release_hosts();
         let before = self.clone();
         for (_, exchange) in before.exchanges.iter().filter(|(_, exchange)| exchange.claim.is_some()) {
             self.put_exchange(
@@ -126,11 +131,12 @@ impl State {
         (self.routing.exchanges.len(), self.routing.bindings.len())
     }
 
-    /// The events that build all exchanges, and then all bindings, from nothing.
+    /// The events that build all virtual hosts and exchanges, and then all bindings, from nothing.
     pub fn routing_events(&self) -> impl Iterator<Item = RoutingEvent> {
         let exchanges =
             self.routing.exchanges.iter().map(|(_, record)| RoutingEvent::Exchange(record.clone()));
-        exchanges.chain(self.routing.bindings.iter().map(|(binding, claim)| {
+        let hosts = self.routing.hosts.iter().map(|(_, host)| RoutingEvent::VirtualHost(host.clone()));
+        hosts.chain(exchanges).chain(self.routing.bindings.iter().map(|(binding, claim)| {
             RoutingEvent::Binding(BindingRecord { binding: binding.clone(), claim: claim.clone() })
         }))
     }
@@ -178,6 +184,7 @@ impl State {
                 self.check_first_topic(destination, topic)?;
                 self.apply_bindings(destination, claim, bindings, out)
             }
+            RoutingChange::VirtualHost(change) => self.change_host(change, out),
             RoutingChange::ReleaseBindings { destination, uid } => {
                 Ok(self.routing.release_bindings(destination, uid, out))
             }

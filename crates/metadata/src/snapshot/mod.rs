@@ -64,6 +64,7 @@ const MIRRORS_VERSION: u8 = 60;
 const MIRRORS: u8 = 61;
 const MIRROR_TOPICS: u8 = 62;
 const REVERT_CURSORS: u8 = 66;
+const VIRTUAL_HOSTS: u8 = 70;
 
 /// The version that a state needs.
 fn version_of(state: &State) -> u16 {

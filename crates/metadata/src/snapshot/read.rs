@@ -302,6 +302,11 @@ impl State {
                 (super::REVERT_CURSORS, n) => {
                     state.mirrors.cursors = p.records(n, |(id, cursor)| (id, Arc::new(cursor)))?;
                 }
+                (super::VIRTUAL_HOSTS, n) => {
+                    state.routing.hosts = p.records(n, |h: tidemill_types::policy::VirtualHostRecord| {
+                        (tidemill_routing::policy::host_prefix(&h.name), Arc::new(h))
+                    })?;
+                }
                 _ => return Err(SnapshotError::Malformed("a section that is not known")),
             }
         }

@@ -50,6 +50,7 @@ enum At {
     Mirrors(Option<String>),
     MirrorTopics(Option<TopicId>),
     RevertCursors(Option<tidemill_types::PartitionId>),
+    VirtualHosts(Option<String>),
     End,
     Done,
 }
@@ -216,7 +217,7 @@ impl Pieces {
                 record(b, u.as_ref())
             })?
             .then_some(At::Exchanges(None)),
-            At::Exchanges(_) if state.routing.is_empty() => Some(At::Tenants(None)),
+            At::Exchanges(_) if state.routing.exchanges.len() == 0 => Some(At::Tenants(None)),
             At::Exchanges(after) => {
                 walk(buffer, full, super::EXCHANGES, &state.routing.exchanges, after, |_, e, b| {
                     record(b, e.as_ref())
@@ -269,17 +270,24 @@ impl Pieces {
                 })?
                 .then_some(At::MirrorTopics(None))
             }
-            At::MirrorTopics(_) if state.mirrors.topics.len() == 0 => Some(At::End),
+            At::MirrorTopics(_) if state.mirrors.topics.len() == 0 => Some(At::VirtualHosts(None)),
             At::MirrorTopics(after) => {
                 walk(buffer, full, super::MIRROR_TOPICS, &state.mirrors.topics, after, |_, t, b| {
                     record(b, t.as_ref())
                 })?
                 .then_some(At::RevertCursors(None))
             }
-            At::RevertCursors(_) if state.mirrors.cursors.len() == 0 => Some(At::End),
+            At::RevertCursors(_) if state.mirrors.cursors.len() == 0 => Some(At::VirtualHosts(None)),
             At::RevertCursors(after) => {
                 walk(buffer, full, super::REVERT_CURSORS, &state.mirrors.cursors, after, |id, c, b| {
                     record(b, &(id, c.as_ref()))
+                })?
+                .then_some(At::VirtualHosts(None))
+            }
+            At::VirtualHosts(_) if state.routing.hosts.len() == 0 => Some(At::End),
+            At::VirtualHosts(after) => {
+                walk(buffer, full, super::VIRTUAL_HOSTS, &state.routing.hosts, after, |_, h, b| {
+                    record(b, h.as_ref())
                 })?
                 .then_some(At::End)
             }

@@ -577,6 +577,14 @@ fn routing(s: &mut Samples) {
     s.lines.insert("snapshot/routing".into(), c.state.snapshot().encode().unwrap());
 }
 
+fn policies(s: &mut Samples) {
+    let (mut c, command) = (crate::policies::at_level(16), crate::policies::sample());
+    s.command("/policies", command.clone());
+    let watched = Watched { revision: Revision(500), changes: c.send(SessionId::NONE, command).changes };
+    s.add("change", "Routing/policies", &watched, encode_watched, decode_watched);
+    s.lines.insert("snapshot/policies".into(), c.state.snapshot().encode().unwrap());
+}
+
 fn tenants(s: &mut Samples) {
     let mut c = Cluster::new();
     c.control(ControlAction::RaiseFeatureLevel { level: 14 });
@@ -775,6 +783,7 @@ fn golden_bytes() {
     recoveries(&mut s);
     passwords(&mut s);
     routing(&mut s);
+    policies(&mut s);
     tenants(&mut s);
     mirrors(&mut s);
     queues(&mut s);

@@ -19,6 +19,7 @@ mod members;
 mod mirrors;
 mod nodes;
 mod ownership;
+mod policies;
 mod queries;
 mod queues;
 mod random;

@@ -95,6 +95,8 @@ pub const PAUSED: &str = "internal.paused";
 pub const DEAD_LETTER_REACH: &str = "internal.dead.letter.reach";
 /// The user who set up where the queue's dead letters come from and go to. Needs feature level 16.
 pub const OWNER: &str = "internal.owner";
+/// Followed by a key: the value that policies give it instead of the queue's own. An empty limit is none. Needs feature level 16.
+pub const OVERRIDE_PREFIX: &str = "internal.policy.";
 /// `true` if a member's subscription created the queue. Its readers may then add topics.
 pub const SUBSCRIBED: &str = "internal.subscribed";
 /// `true` if a topic had already lost its first records when the queue got it.

@@ -53,6 +53,12 @@ impl Options {
                 let _understood = options.set(key, value);
             }
         }
+        for (key, value) in crate::policy::stored_overrides(settings) {
+            if key == keys::MAX_DELIVERIES {
+                options.max_deliveries = None;
+            }
+            let _understood = options.set(key, value);
+        }
         options.id = settings.parse(keys::ID).unwrap_or(0);
         options.dedup_salt = settings.parse(keys::DEDUP_SALT).unwrap_or(options.id);
         options.earlier = settings.get(keys::EARLIER).map(EarlierLimits::parse).unwrap_or_default();

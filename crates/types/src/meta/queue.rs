@@ -40,7 +40,8 @@ pub enum QueueChange {
         version: Option<Version>,
     },
     /// Replaces the settings of a stored queue, and always gives it the next version. Versions start again with each queue,
-    /// so `ConfigureGroup` could change a later one with the name.
+    /// so `ConfigureGroup` could change a later one with the name. From feature level 16, a session can also configure its
+    /// temporary queues.
     Configure {
         /// The name of its group.
         name: GroupName,

@@ -8,6 +8,7 @@ use super::Adoption;
 use crate::{
     Claim, Version,
     exchange::{Binding, BindingRecord, Destination, ExchangeConfig, ExchangeName, ExchangeRecord},
+    policy::{HostChange, VirtualHostRecord},
 };
 
 /// One change to exchanges or bindings. It is applied completely or not at all.
@@ -94,6 +95,8 @@ pub enum RoutingChange {
         /// The name of the queue's first topic.
         topic: String,
     },
+    /// Changes a virtual host or one of its policies. Requires feature level 16.
+    VirtualHost(Box<HostChange>),
 }
 
 /// The effect of a [`RoutingChange`].
@@ -122,4 +125,8 @@ pub enum RoutingEvent {
     BindingRemoved(Arc<Binding>),
     /// A command changed nothing. With this event, watchers reach its revision at once.
     Unchanged,
+    /// New or changed virtual host, with all of its policies. From feature level 16.
+    VirtualHost(Arc<VirtualHostRecord>),
+    /// The virtual host with this name is no longer stored.
+    VirtualHostRemoved(String),
 }

@@ -8,6 +8,7 @@
 mod denials;
 mod mirrors;
 mod moves;
+mod policies;
 mod reverts;
 mod routing;
 
@@ -113,6 +114,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         check_headers(&set)?;
         denials::check(&set)?;
         routing::check(&set)?;
+        policies::check(&set)?;
         check_share_owner(&set)?;
         mirrors::check(&set)?;
         reverts::check(&set)?;
@@ -196,6 +198,7 @@ fn record(set: &Set<'_>, source: &mirrors::Source) -> Result<()> {
     record_headers(set)?;
     denials::create(set)?;
     routing::create(set)?;
+    policies::create(set)?;
     record_share_owner(set)?;
     mirrors::create(set, source)?;
     reverts::create(set, &source.cluster)?;

@@ -13,7 +13,7 @@ use crate::{
     apply::{ApplyError, Site, refused_expansions},
     certificates::Upkeep,
     context::Context,
-    controller::{DENIED, PassError, jittered, limits},
+    controller::{DENIED, PassError, jittered, limits, policies},
     metrics::KindLabel,
     names::{Names, Role},
     observe::{CertificatesView, HealthView, Observed, observe_kubernetes, observe_quorum},
@@ -66,6 +66,7 @@ async fn pass(cluster: &Cluster, context: &Arc<Context>) -> Result<Action, PassE
     let mut plan = decide(cluster, context, &names, &link, &mut observed).await;
     if matches!(observed.health, Some(HealthView::Reported(_))) {
         plan.conditions.extend(Box::pin(limits::of_cluster(context, cluster)).await);
+        plan.conditions.extend(Box::pin(policies::of_cluster(context, cluster)).await);
     }
     let actions = std::mem::take(&mut plan.actions);
     let site = Site { client: &context.client, names: &names, link: &link, observed: &observed };

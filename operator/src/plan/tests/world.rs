@@ -52,6 +52,7 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         backups: None,
         restore_metadata: None,
         mirror_sources: vec![],
+        virtual_hosts: vec![],
         placement: Default::default(),
         listeners: vec![],
         tls: None,

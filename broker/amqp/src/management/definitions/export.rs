@@ -1,16 +1,17 @@
 //! `GET /api/definitions`.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tidemill_amqp_wire::methods::{ExchangeDeclare, QueueDeclare};
 use tidemill_broker_core::{
     api::exchanges::{Binding, BindingQuery, Destination, ExchangeKind, HeaderFilter, HeaderTest, ValueTest},
+    api::policies::QueueType,
     names::{group_name, is_generated_queue_name},
 };
 
-use super::{SKIPPED_SECTION, report::skipped_entry};
+use super::{SKIPPED_SECTION, policy, report::skipped_entry};
 use crate::{
     VirtualHost,
     arguments::{binding_table, built_in_exchange, declared_exchange, declared_queue, header_filter},
@@ -18,6 +19,7 @@ use crate::{
         Call, covers,
         error::Result,
         json::{JsonList, from_table, to_table, with_lists},
+        vhosts,
     },
     text,
 };
@@ -66,7 +68,8 @@ pub(in crate::management) fn export<'a>(
     selected: Option<&'a VirtualHost>,
 ) -> BoxFuture<'a, Result<String>> {
     Box::pin(async move {
-        let [mut vhosts, mut queues, mut exchanges, mut bindings, mut skipped] = <[JsonList; 5]>::default();
+        let [mut listed_hosts, mut queues, mut exchanges, mut bindings, mut skipped] =
+            <[JsonList; 5]>::default();
         let add = |list: &mut JsonList, mut definition: Value| {
             if let (Some(_), Value::Object(fields)) = (selected, &mut definition) {
                 fields.remove("vhost");
@@ -75,7 +78,13 @@ pub(in crate::management) fn export<'a>(
         };
         let mut known: HashMap<Destination, Named> = HashMap::new();
         for queue in call.broker.queues().catalog().list_queues(call.ctx).await? {
-            let (vhost, method) = declared_queue(&queue);
+            let (vhost, mut method) = declared_queue(&queue);
+            // Otherwise an import would give it the default type.
+            if call.broker.policies().default_queue_type(vhost.name()) != QueueType::Classic
+                && method.arguments.get("x-queue-type").is_none()
+            {
+                method.arguments.insert("x-queue-type", QueueType::Classic.as_str().into());
+            }
             if covers(selected, &vhost) {
                 add(&mut queues, queue_definition(&vhost, &method))?;
             }
@@ -112,20 +121,26 @@ pub(in crate::management) fn export<'a>(
             }
             page_token = page.next_page_token;
         }
+        let mut hosts = vhosts::all(call).await?;
+        hosts.retain(|host| covers(selected, &VirtualHost::new(&host.name)));
+        let [policies, parameters] = policy::export(&hosts, &add, &mut skipped)?;
+        let mut head = versions();
+        if let (Some(_), Some(host)) = (selected, hosts.first()) {
+            head["metadata"] = vhosts::metadata(&host.config);
+        }
         let mut lists = vec![
+            policies,
+            parameters,
             ("queues", queues),
             ("exchanges", exchanges),
             ("bindings", bindings),
             (SKIPPED_SECTION, skipped),
         ];
         if selected.is_none() {
-            let names: BTreeSet<&str> = known.values().map(|named| named.vhost.name()).collect();
-            for name in names {
-                vhosts.try_push(&json!({ "name": name }))?;
-            }
-            lists.insert(0, ("vhosts", vhosts));
+            hosts.iter().try_for_each(|host| listed_hosts.try_push(&vhosts::definition(host)))?;
+            lists.insert(0, ("vhosts", listed_hosts));
         }
-        Ok(with_lists(&versions(), lists))
+        Ok(with_lists(&head, lists))
     })
 }
 

@@ -5,10 +5,11 @@ use tidemill_amqp_wire::{
     MAX_DEPTH, MAX_SHORT_STRING, Table, Value as Field,
     methods::{ExchangeDeclare, QueueDeclare},
 };
+use tidemill_broker_core::api::policies::PolicyKind;
 
 use super::{
     SKIPPED_SECTION,
-    policy::{Policy, PolicySpec},
+    policy::{Hosts, OPERATOR_POLICY},
     report::Report,
 };
 use crate::{
@@ -32,7 +33,7 @@ pub(super) struct File {
     pub(super) exchanges: Vec<(VirtualHost, ExchangeDeclare)>,
     pub(super) queues: Vec<QueueEntry>,
     pub(super) bindings: Vec<BindingEntry>,
-    pub(super) policies: Vec<Policy>,
+    pub(super) hosts: Hosts,
 }
 
 #[derive(Debug)]
@@ -176,17 +177,20 @@ impl<'a> Entry<'a> {
         })
     }
 
-    fn policy(self) -> Result<PolicySpec<'a>> {
-        let priority = &self.fields["priority"];
-        let priority = if priority.is_null() { Some(0) } else { priority.as_i64() };
-        Ok(PolicySpec {
-            vhost: self.vhost()?,
-            name: self.text("name")?,
-            pattern: self.fields["pattern"].as_str().ok_or_else(|| self.invalid("pattern", "a string"))?,
-            apply_to: self.optional_text("apply-to")?.unwrap_or("all"),
-            priority: priority.ok_or_else(|| self.invalid("priority", "an integer"))?,
-            definition: self.table("definition")?,
-        })
+    fn add_policy(self, kind: PolicyKind, hosts: &mut Hosts, report: &mut Report) -> Result<()> {
+        let fields = if kind == PolicyKind::Operator { &self.fields["value"] } else { self.fields };
+        let added = hosts.add_policy(self.vhost()?, (kind, &self.text("name")?), fields, report);
+        added.map_err(|error| self.invalid(&error.field, &error.allowed))
+    }
+
+    fn add_host(self, hosts: &mut Hosts, report: &mut Report) -> Result<()> {
+        let vhost = VirtualHost::new(&self.text("name")?);
+        check_limits(&vhost, self.fields, report);
+        if self.selected.is_some_and(|selected| *selected != vhost) {
+            report.skip("vhost", Some(&vhost), vhost.name(), "the request's path names another virtual host");
+            return Ok(());
+        }
+        hosts.add_host(vhost, self.fields).map_err(|error| self.invalid(&error.field, &error.allowed))
     }
 
     /// Reports an entry of a section that is not imported. Only its name is repeated: the rest can hold passwords.
@@ -196,9 +200,7 @@ impl<'a> Entry<'a> {
             "users" => ("user", "passwords cannot be imported: create the user with `tidemill user create`"),
             "permissions" => ("permission", "give the user grants instead"),
             "topic_permissions" => ("topic permission", "grants cover whole exchanges, not routing keys"),
-            "parameters" => {
-                ("parameter", "federation, shovels, operator policies and limits are not supported")
-            }
+            "parameters" => ("parameter", "federation, shovels and limits are not supported"),
             "global_parameters" => ("global parameter", "runtime parameters are not supported"),
             other => (shortened(other), "this section is not supported"),
         };
@@ -219,21 +221,7 @@ fn is_empty(value: &Value) -> bool {
         || value.as_object().is_some_and(Map::is_empty)
 }
 
-/// A virtual host needs no creation, so only its options are skipped.
-fn check_vhost(vhost: &VirtualHost, fields: &Value, report: &mut Report) {
-    let queue_type =
-        fields["default_queue_type"].as_str().or(fields["metadata"]["default_queue_type"].as_str());
-    if queue_type.is_some_and(|kind| !matches!(kind, "classic" | "undefined")) {
-        let reason = "default_queue_type is not supported: clients must declare the x-queue-type that their queues \
-                      have in the file";
-        report.skip("vhost", Some(vhost), vhost.name(), reason);
-    }
-    let has = |field: &str| {
-        [&fields[field], &fields["metadata"][field]].into_iter().any(|value| !is_empty(value) && *value != "")
-    };
-    if has("description") || has("tags") {
-        report.skip("vhost", Some(vhost), vhost.name(), "its description and tags are not stored");
-    }
+fn check_limits(vhost: &VirtualHost, fields: &Value, report: &mut Report) {
     if !is_empty(&fields["limits"]) {
         report.skip("vhost", Some(vhost), vhost.name(), "limits are not supported: use the quotas of users");
     }
@@ -257,10 +245,13 @@ impl File {
             );
             return Err(ApiError::too_large(reason));
         }
-        if let Some(vhost) = selected {
-            check_vhost(vhost, document, report);
-        }
         let mut file = Self::default();
+        if let Some(vhost) = selected {
+            check_limits(vhost, document, report);
+            if !is_empty(&document["metadata"]) {
+                file.hosts.add_host(vhost.clone(), document)?;
+            }
+        }
         for (section, value) in sections {
             let section = section.as_str();
             let is_imported = matches!(section, "vhosts" | "exchanges" | "queues" | "bindings" | "policies");
@@ -285,11 +276,14 @@ impl File {
 
     fn add(&mut self, entry: Entry<'_>, report: &mut Report) -> Result<()> {
         match entry.section {
-            "vhosts" => check_vhost(&VirtualHost::new(&entry.text("name")?), entry.fields, report),
+            "vhosts" => entry.add_host(&mut self.hosts, report)?,
             "exchanges" => self.exchanges.push(entry.exchange()?),
             "queues" => self.queues.push(entry.queue()?),
             "bindings" => self.bindings.push(entry.binding()?),
-            "policies" => self.policies.extend(Policy::new(entry.policy()?, report)),
+            "policies" => entry.add_policy(PolicyKind::Regular, &mut self.hosts, report)?,
+            "parameters" if entry.fields["component"] == OPERATOR_POLICY => {
+                entry.add_policy(PolicyKind::Operator, &mut self.hosts, report)?;
+            }
             _ => entry.skip(report),
         }
         Ok(())

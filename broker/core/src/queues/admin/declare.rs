@@ -225,8 +225,8 @@ impl QueueAdmin {
         authorize_or_manage(ctx, Permission::Manage, Resource::Topic(name.as_str()))?;
         let mut config = GroupConfig { mode: GroupMode::Queue, settings, ..GroupConfig::default() };
         authorize_config(ctx, name, None, &config)?;
-        self.catalog.mark_reach(ctx, None, &mut config);
-        self.catalog.mark_owner(ctx, name, None, &mut config).await?;
+        self.catalog.mark_policies(name, &mut config);
+        self.catalog.mark_route(ctx, name, None, &mut config).await?;
         self.configs.check_dead_letter_compaction(None, &config)?;
         if let Some(dead) = config.settings.get(keys::DEAD_LETTER_TOPIC) {
             self.metadata.existing_topic(ctx, keys::DEAD_LETTER_TOPIC, dead).await?;

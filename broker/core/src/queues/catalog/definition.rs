@@ -141,6 +141,13 @@ impl Definition {
             created_ms: created_ms.unwrap_or(0),
             paused: is_paused(&self.record),
             owner: None,
+            policies: super::policy::resolve(
+                &catalog.virtual_hosts(),
+                self.name(),
+                &self.record.config.settings,
+            )
+            .applied(),
+            overrides: tidemill_queue::policy::stored_overrides(&self.record.config.settings).collect(),
         }
     }
 }

@@ -81,7 +81,7 @@ impl Catalog {
             let mut all = self.list_queues(ctx).await?;
             let mut names: BTreeSet<GroupName> =
                 self.metadata.mirror().table().temporary_queues().map(|record| record.name.clone()).collect();
-            names.extend(self.hosted.all().iter().map(|hosted| hosted.record.name.clone()));
+            names.extend(self.hosted.all().iter().map(|hosted| hosted.name.clone()));
             names.retain(|name| may_describe(ctx, Resource::Group(name.as_str())));
             let temporary = names.iter().filter_map(|name| self.temporary_definition(name));
             all.extend(temporary.map(|queue| queue.info_for(ctx, self)));

@@ -7,6 +7,7 @@ mod levels;
 mod lookup;
 mod mirrored;
 mod owner;
+pub(super) mod policy;
 mod reach;
 mod read_only;
 pub(super) mod redact;

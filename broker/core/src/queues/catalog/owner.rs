@@ -132,7 +132,8 @@ impl Catalog {
         let is_allowed = || {
             with_needs(queue.name(), &queue.record.config.settings, &queue.options, |needs| ctx.meets(needs))
         };
-        if !queue.options.has_dead_letters() || queue.is_temporary() || !is_allowed() {
+        let is_of_policy = tidemill_queue::policy::has_policy_route(&queue.record.config.settings);
+        if !queue.options.has_dead_letters() || queue.is_temporary() || is_of_policy || !is_allowed() {
             return Ok(None);
         }
         let is_other =

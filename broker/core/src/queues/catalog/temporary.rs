@@ -90,8 +90,8 @@ impl Catalog {
             (None, Some(stored)) => (stored.config.host_session()?, stored.queue_id()),
             (None, None) => return None,
         };
-        if let Some(hosted) = self.hosted.get(name).filter(|hosted| hosted.options.id == id) {
-            let (record, options) = (hosted.record.clone(), hosted.options.clone());
+        if let Some(hosted) = self.hosted.get(name).filter(|hosted| hosted.id == id) {
+            let (record, options) = hosted.definition.lock().clone();
             return Some(Definition::temporary(record, options, Some(hosted), revision));
         }
         if !self.router.is_remote_session(session) {

@@ -77,8 +77,7 @@ impl GroupConfigs {
             }
             self.catalog.mark_trimmed(name, old_options, config);
             self.catalog.mark_newest(name, old_options, config);
-            self.catalog.mark_reach(ctx, old_options, config);
-            self.catalog.mark_owner(ctx, name, old_options, config).await?;
+            self.catalog.mark_route(ctx, name, old, config).await?;
             self.catalog.mark_read_only(ctx, name, old.map(|old| &*old.record), config).await?;
             Ok(affects_messages)
         })
@@ -102,7 +101,11 @@ impl GroupConfigs {
     }
 
     /// Returns once the coordinator acts on every earlier change of the metadata.
-    async fn update_coordinator(&self, ctx: &RequestContext, name: &GroupName) -> Result<(), RequestError> {
+    pub(super) async fn update_coordinator(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+    ) -> Result<(), RequestError> {
         let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
         self.metadata.refresh_metadata(ctx).await?;
         self.calls.call_queue(ctx, name, Forget).await
@@ -114,6 +117,7 @@ impl GroupConfigs {
         name: &GroupName,
         config: &mut GroupConfig,
     ) -> Result<(), RequestError> {
+        self.catalog.mark_policies(name, config);
         if self.metadata.feature_level(ctx).await? >= QUEUE_ID_LEVEL {
             config.settings.set(keys::ID, Some(self.catalog.unique_number().to_string()));
         } else if self.metadata.topic(state_topic::NAME).is_ok() {
@@ -136,6 +140,7 @@ impl GroupConfigs {
         for (key, value) in stored.settings.iter().filter(|(key, _)| is_kept(key)) {
             config.settings.set(key, Some(value.to_owned()));
         }
+        self.catalog.mark_policies(queue.name(), config);
         let (old, new) = (&*queue.options, Options::stored(&config.settings));
         self.check_bound_topic(queue, &new)?;
         Box::pin(self.check_new_limits(ctx, queue, &new)).await?;

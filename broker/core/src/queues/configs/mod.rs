@@ -3,6 +3,7 @@
 pub(super) mod change;
 pub(super) mod checks;
 mod groups;
+mod policies;
 mod take_over;
 
 use std::sync::Arc;

@@ -396,7 +396,7 @@ mod tests {
         let bytes = builder.finish(Compression::None, None).unwrap();
         let batch = StoredBatch { base_offset: Offset(0), append_time_ms: NOW.wall_ms, bytes };
         let mut selector = Selector { chunks: [Arc::new(Chunk::decode(&batch).unwrap())].into(), from: 0 };
-        let options = queue.hosted.options.clone();
+        let options = queue.hosted.options();
         let step =
             Step { from: 0, log_start: 0, selections: selector.step(options.id, &options), next: Some(1) };
         let feed = Feed {

@@ -65,8 +65,9 @@ impl SteppedQueue {
         let queue_id = generated_id(&name);
         let record = Arc::new(record(&name, queue_id, session, sharing, Settings::default()));
         let hosted = Arc::new(Hosted {
-            options: Arc::new(Options::stored(&record.config.settings)),
-            record,
+            name: name.clone(),
+            id: queue_id,
+            definition: Mutex::new((record.clone(), Arc::new(Options::stored(&record.config.settings)))),
             session,
             owner: None,
             is_recorded: AtomicBool::new(false),

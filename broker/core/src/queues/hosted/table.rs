@@ -28,7 +28,7 @@ struct Table {
     queues: BTreeMap<GroupName, Arc<Hosted>>,
     /// The exclusive queues of each connection that has a `QueueOwner`.
     owned: BTreeMap<Connection, BTreeSet<GroupName>>,
-    /// The queues that have ended since the coordinator last looked.
+    /// The queues that have ended or changed since the coordinator last looked.
     ended: Vec<GroupName>,
 }
 
@@ -40,6 +40,11 @@ impl HostedQueues {
     /// A queue on this broker, even if the quorum has not granted its name yet.
     pub(in crate::queues) fn get(&self, name: &GroupName) -> Option<Arc<Hosted>> {
         self.table.lock().queues.get(name).cloned()
+    }
+
+    /// Makes the coordinator read the queue's definition again.
+    pub(in crate::queues) fn note_changed(&self, name: &GroupName) {
+        self.table.lock().ended.push(name.clone());
     }
 
     pub(in crate::queues) fn take_ended(&self) -> Vec<GroupName> {
@@ -108,8 +113,10 @@ impl HostedQueues {
 
 /// A temporary queue on this broker. Its leases and counts are in the coordinator's store.
 pub(in crate::queues) struct Hosted {
-    pub(in crate::queues) record: Arc<GroupRecord>,
-    pub(in crate::queues) options: Arc<Options>,
+    pub(in crate::queues) name: GroupName,
+    pub(in crate::queues) id: u64,
+    /// Its record, and the options in that. Only policies change them.
+    pub(in crate::queues) definition: Mutex<(Arc<GroupRecord>, Arc<Options>)>,
     pub(in crate::queues) session: SessionId,
     /// Set if the queue is exclusive.
     pub(in crate::queues) owner: Option<Connection>,
@@ -122,12 +129,20 @@ pub(in crate::queues) struct Hosted {
 
 impl Hosted {
     pub(in crate::queues) fn name(&self) -> &GroupName {
-        &self.record.name
+        &self.name
+    }
+
+    pub(in crate::queues) fn record(&self) -> Arc<GroupRecord> {
+        self.definition.lock().0.clone()
+    }
+
+    pub(in crate::queues) fn options(&self) -> Arc<Options> {
+        self.definition.lock().1.clone()
     }
 
     /// Stands for its only partition.
     pub(in crate::queues) fn partition(&self) -> PartitionId {
-        PartitionId { topic: topic_id(self.options.id), index: 0 }
+        PartitionId { topic: topic_id(self.id), index: 0 }
     }
 }
 

@@ -301,7 +301,7 @@ impl QueueMachine {
         for name in &changed {
             let Some(queue) = self.store.queue(name) else { continue };
             let record = match self.is_temporary {
-                true => self.catalog.hosted().get(name).map(|hosted| hosted.record.clone()),
+                true => self.catalog.hosted().get(name).map(|hosted| hosted.record()),
                 false => table.group(name).filter(|record| is_queue(record)).cloned(),
             };
             match &record {

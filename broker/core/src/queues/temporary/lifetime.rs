@@ -44,7 +44,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest pause between two sweeps.
 const SWEEP_PAUSE: Duration = Duration::from_millis(50);
 /// How long the end of a queue waits for its record to be deleted.
-const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the coordinator of this broker's temporary queues until it is dropped.
 pub(in crate::queues) async fn run(temporary: &Arc<TemporaryQueues>) {
@@ -52,6 +52,8 @@ pub(in crate::queues) async fn run(temporary: &Arc<TemporaryQueues>) {
         loop {
             let _is_signalled = tokio::time::timeout(SWEEP_INTERVAL, temporary.orphaned.notified()).await;
             temporary.delete_orphans().await;
+            temporary.follow_policies();
+            temporary.update_records().await;
             tokio::time::sleep(SWEEP_PAUSE).await;
         }
     };
@@ -145,8 +147,9 @@ impl TemporaryQueues {
             })?;
             let record = Arc::new(record(name, id, session, sharing, settings));
             let hosted = Arc::new(Hosted {
-                options: Arc::new(Options::stored(&record.config.settings)),
-                record,
+                name: name.clone(),
+                id,
+                definition: Mutex::new((record.clone(), Arc::new(Options::stored(&record.config.settings)))),
                 session,
                 owner: ctx.connection.filter(|_| sharing != Sharing::Shared),
                 is_recorded: AtomicBool::new(false),
@@ -171,6 +174,8 @@ impl TemporaryQueues {
                 (changes, ())
             });
             open.await?;
+            // A policy may have changed before the queue was in the table.
+            self.apply_policies(&hosted);
             if generated.is_none() && !self.store_record(ctx, &hosted).await? {
                 return Ok(false);
             }
@@ -183,7 +188,7 @@ impl TemporaryQueues {
     async fn store_record(&self, ctx: &RequestContext, hosted: &Hosted) -> Result<bool, RequestError> {
         hosted.is_recorded.store(true, Ordering::SeqCst);
         let (name, action) = (hosted.name().clone(), format!("create queue {}", hosted.name()));
-        let change = QueueChange::Create { name, config: hosted.record.config.clone(), topic: None };
+        let change = QueueChange::Create { name, config: hosted.record().config.clone(), topic: None };
         match self.catalog.change_queue(ctx, &action, change).await? {
             Ok(()) => Ok(true),
             Err(Rejection::Exists { .. }) => Ok(false),
@@ -229,7 +234,7 @@ impl TemporaryQueues {
     pub(super) fn remove_record<'a>(&'a self, hosted: &'a Hosted) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             if hosted.is_recorded.load(Ordering::SeqCst) {
-                self.delete_record(hosted.name().clone(), hosted.options.id).await;
+                self.delete_record(hosted.name().clone(), hosted.id).await;
             }
         })
     }
@@ -253,7 +258,7 @@ impl TemporaryQueues {
         let records: Vec<_> = self.metadata.mirror().table().temporary_queues().cloned().collect();
         for record in records.iter().filter(|record| record.config.host_session() == Some(session)) {
             let id = record.queue_id();
-            if self.catalog.hosted().get(&record.name).is_none_or(|hosted| hosted.options.id != id) {
+            if self.catalog.hosted().get(&record.name).is_none_or(|hosted| hosted.id != id) {
                 deletions.push(self.delete_record(record.name.clone(), id));
             }
         }
@@ -268,15 +273,15 @@ impl TemporaryQueues {
         delete: DeleteTemporary,
     ) -> Result<u64, RequestError> {
         let activity = self.machines.temporary_activity(name)?;
-        let hosted = activity.storage.hosted().cloned().filter(|hosted| hosted.options.id == delete.id);
+        let hosted = activity.storage.hosted().cloned().filter(|hosted| hosted.id == delete.id);
         let hosted = hosted.ok_or_else(|| unknown_queue(name))?;
-        if hosted.options.has_dead_letters() {
+        if hosted.options().has_dead_letters() {
             self.calls.await_dead_letters(ctx, name).await;
         }
         let (temporary, ending) = (self.clone(), hosted.clone());
         let deleted = activity.update(ctx.deadline, move |store, name, now| {
             let queue = store.queue_mut(name).ok_or_else(|| unknown_queue(name))?;
-            queue.advance(&ending.options, now);
+            queue.advance(&ending.options(), now);
             let stats = accounts(Some(&*queue), std::iter::empty()).stats;
             let waiting = check_deletion(name, delete.conditions, &stats, queue.consumer_count() as u64)?;
             temporary.end_temporary(&ending);

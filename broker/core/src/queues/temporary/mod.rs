@@ -3,10 +3,13 @@
 
 pub(super) mod lifetime;
 mod owner;
+mod policies;
 mod put;
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use tidemill_routing::policy::VirtualHosts;
 use tokio::sync::Notify;
 
 pub use self::owner::QueueOwner;
@@ -23,6 +26,8 @@ pub struct TemporaryQueues {
     machines: Arc<Machines>,
     /// Signals that a queue has ended, and that its record is left in the metadata.
     orphaned: Notify,
+    /// The policies that all queues were last compared with.
+    followed: Mutex<VirtualHosts>,
 }
 
 impl TemporaryQueues {
@@ -34,6 +39,15 @@ impl TemporaryQueues {
         calls: Arc<QueueCalls>,
         machines: Arc<Machines>,
     ) -> Self {
-        Self { orphaned: Notify::new(), node, metadata, tenants, catalog, calls, machines }
+        Self {
+            orphaned: Notify::new(),
+            followed: Mutex::default(),
+            node,
+            metadata,
+            tenants,
+            catalog,
+            calls,
+            machines,
+        }
     }
 }

@@ -58,7 +58,10 @@ impl QueueOwner {
 
     fn with_dead_letters(&self) -> Vec<GroupName> {
         let owned = self.temporary.catalog.hosted().owned_by(self.connection).into_iter();
-        owned.filter(|hosted| hosted.options.has_dead_letters()).map(|hosted| hosted.name().clone()).collect()
+        owned
+            .filter(|hosted| hosted.options().has_dead_letters())
+            .map(|hosted| hosted.name().clone())
+            .collect()
     }
 
     fn end_queues(&self) -> Vec<Arc<Hosted>> {

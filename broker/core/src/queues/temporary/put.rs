@@ -20,7 +20,7 @@ use crate::{
 impl Hosted {
     /// How many of the first records fit the length limits, or go to a consumer at once.
     fn admit(&self, queue: &mut Queue, records: &[Record], now: Now) -> Result<usize, Full> {
-        let options = &self.options;
+        let options = &*self.options();
         if options.on_overflow().is_none_or(|overflow| overflow == Overflow::DropHead) {
             return Ok(records.len());
         }
@@ -39,8 +39,9 @@ impl Hosted {
     /// Adds records until one exceeds the length limits, and offers them to the consumers. Returns the offset of the first, and
     /// how many were added. With `reject-publish-dlx`, the others become dead letters. After an error it has added none.
     fn put(&self, queue: &mut Queue, mut records: Vec<Record>, now: Now) -> Result<(u64, u64), RequestError> {
+        let options = self.options();
         let added = self.admit(queue, &records, now).map_err(|cause| temporary_full(self.name(), cause))?;
-        if self.options.on_overflow() == Some(Overflow::Reject) {
+        if options.on_overflow() == Some(Overflow::Reject) {
             records.truncate(added);
         }
         let mut held = self.messages.lock();
@@ -48,18 +49,18 @@ impl Hosted {
         let partition = partition.ok_or_else(|| unknown_queue(self.name()))?;
         let (first, mut indexed) = (held.end(), Vec::with_capacity(records.len()));
         for (i, record) in records.iter().enumerate() {
-            let message = headers::message(record, first + i as u64, self.options.id, &self.options);
+            let message = headers::message(record, first + i as u64, options.id, &options);
             indexed.extend(message.map(|mut message| {
                 message.refused = i >= added;
                 // A timer of its own is exact, while the queue's time to live acts up to a second late.
-                message.ttl_ms = message.ttl_ms.into_iter().chain(self.options.ttl_ms).min();
+                message.ttl_ms = message.ttl_ms.into_iter().chain(options.ttl_ms).min();
                 message
             }));
         }
         held.push(records, now.mono).map_err(|cause| temporary_full(self.name(), cause))?;
-        partition.index(&indexed, now.wall_ms, held.end(), &self.options, now);
+        partition.index(&indexed, now.wall_ms, held.end(), &options, now);
         drop(held);
-        queue.dispatch(&self.options, now);
+        queue.dispatch(&options, now);
         Ok((first, added as u64))
     }
 }
@@ -73,7 +74,7 @@ impl TemporaryQueues {
         put: Put,
     ) -> Result<(u64, u64), RequestError> {
         let activity = self.machines.temporary_activity(name)?;
-        let hosted = activity.storage.hosted().cloned().filter(|hosted| hosted.options.id == put.id);
+        let hosted = activity.storage.hosted().cloned().filter(|hosted| hosted.id == put.id);
         let hosted = hosted.ok_or_else(|| unknown_queue(name))?;
         let now_ms = self.node.clock().realtime_ms();
         let records: Vec<_> = put.records.into_iter().map(|record| messages::copy(record, now_ms)).collect();
@@ -83,7 +84,7 @@ impl TemporaryQueues {
         let added = activity.update(ctx.deadline, move |store, name, now| {
             // A queue for replies keeps no backlog.
             let queue = store.queue_mut(name).filter(|queue| !is_reply || queue.consumer_count() > 0)?;
-            waiting.report(queue, &hosted.options);
+            waiting.report(queue, &hosted.options());
             Some(hosted.put(queue, records, now))
         });
         added.await?.ok_or_else(|| unknown_queue(name))?

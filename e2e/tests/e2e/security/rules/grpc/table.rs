@@ -188,8 +188,14 @@ fn exchanges() -> Vec<Rule> {
     let destination = Some(v1::Destination { kind: "topic".into(), name: "orders".into() });
     let binding = v1::Binding { source: "events".into(), destination: destination.clone(), key: "a".into(), ..Default::default() };
     let claim = Some(v1::RoutingClaim { uid: "u".into(), owner: "test".into() });
+    let whole_host = ["manage:group:depot--*", "manage:topic:depot--*", "manage:exchange:depot--*"];
     let (manage, bind) = (["manage:exchange:events"], ["read:exchange:events", "write:topic:orders"]);
     vec![
+        rule("v1.Exchanges/ApplyVirtualHost", &whole_host, Succeeds, &v1::ApplyVirtualHostRequest { virtual_host: Some(v1::VirtualHost { name: "depot".into(), ..Default::default() }), dry_run: false }),
+        rule("v1.Exchanges/ApplyPolicy", &whole_host, Succeeds, &v1::ApplyPolicyRequest { policy: Some(v1::Policy { virtual_host: "depot".into(), name: "bounded".into(), ..Default::default() }), dry_run: false }),
+        rule("v1.Exchanges/ListPolicies", &["describe:group:depot--*"], Lists("bounded"), &()),
+        rule("v1.Exchanges/DeletePolicy", &whole_host, Succeeds, &v1::DeletePolicyRequest { virtual_host: "depot".into(), name: "bounded".into(), ..Default::default() }),
+        rule("v1.Exchanges/DeleteVirtualHost", &whole_host, Succeeds, &v1::DeleteVirtualHostRequest { name: "depot".into(), ..Default::default() }),
         rule("v1.Exchanges/CreateExchange", &manage, Succeeds, &v1::CreateExchangeRequest { name: "events".into(), config: None }),
         rule("v1.Exchanges/DescribeExchange", &["describe:exchange:events"], Succeeds, &v1::DescribeExchangeRequest { name: "events".into() }),
         rule("v1.Exchanges/ListExchanges", &["describe:exchange:events"], Lists("events"), &()),

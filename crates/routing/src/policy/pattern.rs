@@ -1,24 +1,27 @@
 //! The regular expressions of list requests and of policies.
 
 use regex::bytes::{Regex, RegexBuilder};
+use tidemill_types::policy::MAX_TEXT_LEN;
 
-const MAX_PATTERN_BYTES: usize = 1_024;
 /// The memory of a compiled expression, and that of its cache.
 const MAX_COMPILED_BYTES: usize = 64 << 10;
 
 /// As in RabbitMQ, it matches the bytes of a name, anywhere unless it is anchored. Matching takes linear time, so the only
 /// look-around is the common `^(?!EXCLUDED)REST`.
 #[derive(Debug)]
-pub(super) struct Pattern {
+pub struct Pattern {
     wanted: Regex,
     excluded: Option<Regex>,
 }
 
 impl Pattern {
-    /// The error says what is wrong with `pattern`.
-    pub(super) fn new(pattern: &str, ignores_case: bool) -> Result<Self, String> {
-        if pattern.len() > MAX_PATTERN_BYTES {
-            return Err(format!("it is longer than {MAX_PATTERN_BYTES} bytes"));
+    /// Compiles `pattern`.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn new(pattern: &str, ignores_case: bool) -> Result<Self, String> {
+        if pattern.len() > MAX_TEXT_LEN {
+            return Err(format!("it is longer than {MAX_TEXT_LEN} bytes"));
         }
         let compile = |text: &str| {
             RegexBuilder::new(text)
@@ -41,7 +44,9 @@ impl Pattern {
         })
     }
 
-    pub(super) fn matches(&self, name: &str) -> bool {
+    /// Whether it matches `name`.
+    #[must_use]
+    pub fn matches(&self, name: &str) -> bool {
         let name = name.as_bytes();
         self.wanted.is_match(name) && !self.excluded.as_ref().is_some_and(|excluded| excluded.is_match(name))
     }

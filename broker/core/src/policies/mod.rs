@@ -1,0 +1,178 @@
+//! Stored virtual hosts, and the policies that apply to their queues and exchanges.
+//!
+//! An exchange looks its policy up when it routes. A queue stores the effect of its policies, so that its earlier messages can
+//! keep their limits. `docs/protocol/exchanges.md` describes the rules.
+
+mod follow;
+mod grants;
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tidemill_routing::policy::{changed_host, host_prefix};
+use tidemill_types::{
+    ErrorCode,
+    meta::{RoutingChange, RoutingDone},
+    policy::POLICIES_LEVEL,
+    user::ResourceKind,
+};
+
+pub(crate) use self::follow::run;
+use crate::{
+    access::{Permission, RequestContext, Resource, Work, permits, require_caller},
+    api::{
+        OwnerInfo,
+        policies::{
+            Applied, HostAction, HostChange, Pattern, PolicyRecord, QueueType, Target, VirtualHostRecord,
+        },
+    },
+    error::RequestError,
+    exchanges::Exchanges,
+    metadata::Metadata,
+    node::Node,
+    queues::Queues,
+    routing::with_retry_deadline,
+};
+
+/// Manages virtual hosts and policies, and keeps the queues in step with them.
+pub struct Policies {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    queues: Arc<Queues>,
+    exchanges: Arc<Exchanges>,
+}
+
+impl Policies {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        queues: Arc<Queues>,
+        exchanges: Arc<Exchanges>,
+    ) -> Self {
+        Self { node, metadata, queues, exchanges }
+    }
+
+    /// The type of a durable queue that is declared without one in this virtual host.
+    #[must_use]
+    pub fn default_queue_type(&self, host: &str) -> QueueType {
+        self.queues
+            .catalog()
+            .virtual_hosts()
+            .get(host)
+            .map(|host| host.config.default_queue_type)
+            .unwrap_or_default()
+    }
+
+    /// The policies that match what the clients of a virtual host call `name`. No grant is checked.
+    #[must_use]
+    pub fn matching(&self, host: &str, name: &str, target: Target) -> Applied {
+        self.queues.catalog().virtual_hosts().resolve_in(host, name, target).applied()
+    }
+
+    /// The stored virtual hosts in which the caller has a grant, in order of name. One has its policies only if the caller may
+    /// describe all of its queues.
+    ///
+    /// # Errors
+    /// The quorum is unavailable.
+    pub fn virtual_hosts<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<VirtualHostRecord>, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            self.metadata.refresh_metadata(ctx).await?;
+            let mut visible = Vec::new();
+            for host in self.queues.catalog().virtual_hosts().iter() {
+                let (prefix, host) = (host_prefix(&host.name), VirtualHostRecord::clone(host));
+                if ctx.permits_all(Permission::Describe, ResourceKind::Group, &prefix) {
+                    visible.push(host);
+                } else if ctx.permits_any(&prefix) {
+                    visible.push(VirtualHostRecord { policies: Vec::new(), ..host });
+                }
+            }
+            ctx.principal.charge_work(Work::Items(visible.iter().map(|host| 1 + host.policies.len()).sum()));
+            visible.sort_by(|a, b| a.name.cmp(&b.name));
+            Ok(visible)
+        })
+    }
+
+    /// What the caller may know about the owner of a policy. Its queues and exchanges show whether the owner lacks a grant.
+    #[must_use]
+    pub fn owner_of(&self, ctx: &RequestContext, record: &PolicyRecord) -> Option<OwnerInfo> {
+        let (catalog, owner) = (self.queues.catalog(), record.owner.as_deref());
+        catalog.describe_owner(ctx, owner, catalog.access().check_owner(owner, &[]))
+    }
+
+    /// Changes a virtual host or a policy, and returns once that is in effect on every broker. With `dry_run` it only returns what
+    /// it would do. The caller becomes the owner of a policy that it sets.
+    ///
+    /// # Errors
+    /// An invalid field, a length limit that would drop messages, `FEATURE_LEVEL_TOO_LOW`, or `TOPIC_CLAIMED` if a manifest manages
+    /// the object. If the change is stored despite `OUTCOME_UNKNOWN`, the brokers complete it.
+    pub fn change<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        mut change: HostChange,
+        dry_run: bool,
+    ) -> BoxFuture<'a, Result<RoutingDone, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            change.check()?;
+            grants::authorize_change(ctx, &change)?;
+            let (ctx, action, prefix) =
+                (&with_retry_deadline(ctx), change.to_string(), host_prefix(&change.host));
+            match &mut change.action {
+                HostAction::PutPolicy(policy) => {
+                    let allowed = "a regular expression without backreferences or look-around, except a leading ^(?!..)";
+                    Pattern::new(&policy.pattern, false).map_err(|why| {
+                        RequestError::field(ErrorCode::InvalidArgument, "pattern", &why, allowed)
+                    })?;
+                }
+                HostAction::Delete { with_operator_policies } => {
+                    *with_operator_policies = permits(ctx, Permission::Manage, Resource::Cluster);
+                }
+                HostAction::Configure(_) | HostAction::DeletePolicy(..) => {}
+            }
+            self.metadata.check_level(ctx, "policies and stored virtual hosts", POLICIES_LEVEL).await?;
+            change.owner = self.queues.catalog().new_owner(ctx).await?;
+            self.check_effect(ctx, &action, &change).await?;
+            let affects_queues = !dry_run && !matches!(change.action, HostAction::Configure(_));
+            let done = self
+                .exchanges
+                .change(ctx, &action, RoutingChange::VirtualHost(Box::new(change)), dry_run)
+                .await?;
+            if affects_queues {
+                self.complete(&ctx.elevated(), &prefix).await.map_err(|error| {
+                    RequestError::outcome_unknown(format!(
+                        "{action}: the change is stored, and the brokers go on applying it: {error}"
+                    ))
+                })?;
+            }
+            Ok(done)
+        })
+    }
+
+    /// Refuses a change that would drop the messages of a stored queue.
+    async fn check_effect(
+        &self,
+        ctx: &RequestContext,
+        action: &str,
+        change: &HostChange,
+    ) -> Result<(), RequestError> {
+        self.metadata.refresh_metadata(ctx).await?;
+        let mut hosts = self.queues.catalog().virtual_hosts();
+        let changed = changed_host(hosts.get(&change.host).map(AsRef::as_ref), change);
+        let (record, _) = changed.map_err(|rejection| RequestError::rejected(action, &rejection))?;
+        hosts.set(&change.host, record.map(Arc::new));
+        let (names, system) = (self.queue_names(Some(&host_prefix(&change.host))), &ctx.elevated());
+        ctx.principal.charge_work(Work::Items(names.len()));
+        follow::for_each(&names, &|name| self.queues.configs().check_policies(system, name, &hosts)).await
+    }
+
+    async fn complete(&self, ctx: &RequestContext, prefix: &str) -> Result<(), RequestError> {
+        self.queues.temporary().follow_policies();
+        self.apply_to_queues(ctx, Some(prefix)).await?;
+        // Senders read length limits from their own broker's mirror.
+        self.queues.calls().wait_for_brokers(ctx.deadline).await
+    }
+}
