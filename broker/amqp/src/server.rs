@@ -15,9 +15,12 @@ use crate::{connection, metrics::AmqpMetrics};
 /// AMQP's usual port.
 pub const DEFAULT_PORT: u16 = 5672;
 
-const NAME: ListenerName = ListenerName("amqp");
+/// The version of RabbitMQ whose behaviour this front follows. Clients and tools read it to choose their requests.
+pub(crate) const RABBITMQ_VERSION: &str = "4.2.0";
+
+pub(crate) const NAME: ListenerName = ListenerName("amqp");
 /// Open connections. Further ones are closed at once.
-const MAX_CONNECTIONS: usize = 10_000;
+pub(crate) const MAX_CONNECTIONS: usize = 10_000;
 
 const TRANSPORT: Transport = Transport {
     tls: Protocol::Amqp,
@@ -67,6 +70,8 @@ fn requests() -> Vec<MethodId> {
 pub(crate) struct Shared {
     pub(crate) slot: BrokerSlot,
     pub(crate) metrics: AmqpMetrics,
+    /// The broker's name, and the listener's port.
+    pub(crate) endpoint: (String, u16),
     operations: Vec<(MethodId, Operation)>,
 }
 
@@ -97,6 +102,7 @@ pub fn front(socket: net::Listener, config: &BrokerConfig) -> Front {
             metrics: AmqpMetrics::register(&context.metrics, &member),
             operations: requests().into_iter().map(|id| (id, listener.operation(&id.to_string()))).collect(),
             slot: context.slot,
+            endpoint: (member, socket.local_addr().port()),
         });
         listener.serve(socket, TRANSPORT, move |session, socket| {
             connection::serve(session, socket, shared.clone()).boxed()

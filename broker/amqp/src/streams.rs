@@ -6,7 +6,10 @@ use tidemill_types::{ErrorCode, Settings, TopicName};
 
 use crate::{
     Topology,
-    arguments::stream::{FILTER_SIZE, stream_arguments, stream_retention},
+    arguments::{
+        queue_settings,
+        stream::{FILTER_SIZE, stream_arguments, stream_retention},
+    },
     exceptions::{exception, inequivalent, queue_exception},
     names::RESERVED_PREFIX,
 };
@@ -56,7 +59,7 @@ impl Topology<'_> {
             return Ok(None);
         }
         let received = stream_arguments(self.vhost, method)?;
-        let mut settings = self.vhost.settings_for(name);
+        let mut settings = queue_settings(self.vhost, method);
         for (argument, value) in received.iter() {
             settings.set(&format!("{DECLARED_ARGUMENT}{argument}"), Some(value.to_owned()));
         }

@@ -11,6 +11,7 @@ use tidemill_broker_core::api::{
 use super::{
     Arguments,
     hash::{self, kind_named, type_name},
+    ignored,
 };
 use crate::{
     VirtualHost,
@@ -47,6 +48,14 @@ pub fn built_in_exchange(name: &str) -> Option<ExchangeDeclare> {
     Some(ExchangeDeclare { exchange, kind, durable: true, ..ExchangeDeclare::default() })
 }
 
+fn is_ignored(name: &str, value: &Value) -> bool {
+    match name {
+        ALTERNATE => value.as_str() == Some(""),
+        ON_REFUSAL_ARGUMENT => value.as_str() == Some("fail"),
+        _ => name != DELAYED_TYPE && !hash::HASH_ARGUMENTS.contains(&name),
+    }
+}
+
 /// What `exchange.declare` asks the core for.
 ///
 /// # Errors
@@ -67,6 +76,7 @@ pub fn exchange_config(vhost: &VirtualHost, method: &ExchangeDeclare) -> Result<
     };
     let alternate = arguments.text(ALTERNATE)?.filter(|name| !name.is_empty());
     let mut settings = vhost.settings_for(&method.exchange);
+    ignored::store(&method.arguments, is_ignored, &mut settings);
     settings.set(DECLARED_DURABLE, Some(method.durable.to_string()));
     settings.set(ON_REFUSAL, arguments.one_of(ON_REFUSAL_ARGUMENT, &["fail", "skip"])?.map(str::to_owned));
     settings.set(HASH_HEADER, hash::hashed_header(kind, arguments)?);
@@ -112,7 +122,7 @@ pub fn declared_exchange(exchange: &ExchangeRecord) -> (VirtualHost, ExchangeDec
         durable: config.settings.parse(DECLARED_DURABLE).unwrap_or(true),
         auto_delete: config.auto_delete,
         internal: config.internal,
-        arguments,
+        arguments: ignored::restore(&config.settings, is_ignored, arguments),
         ..ExchangeDeclare::default()
     };
     (vhost, method)

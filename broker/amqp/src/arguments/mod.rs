@@ -6,6 +6,7 @@ mod binding;
 mod consumer;
 mod exchange;
 mod hash;
+mod ignored;
 mod queue;
 pub(crate) mod stream;
 
@@ -17,7 +18,7 @@ use tidemill_broker_core::limits::MAX_TIME_TO_LIVE_MS;
 pub(crate) use self::consumer::consumer_spec;
 pub(crate) use self::exchange::{ON_REFUSAL_ARGUMENT, POLICY_ALTERNATE_KEY};
 pub(crate) use self::hash::HASH_ARGUMENTS;
-pub(crate) use self::queue::lifted_limits;
+pub(crate) use self::queue::{lifted_limits, queue_settings};
 pub use self::{
     binding::{binding_arguments, binding_table, header_filter},
     exchange::{

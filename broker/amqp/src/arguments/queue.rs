@@ -13,7 +13,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::Settings;
 
-use super::{Arguments, finite_ms};
+use super::{Arguments, finite_ms, ignored};
 use crate::{VirtualHost, names::GENERATED_PREFIX};
 
 const TTL: &str = "x-message-ttl";
@@ -122,6 +122,17 @@ pub(crate) fn lifted_limits(table: &Table) -> Vec<&'static str> {
     [TTL, EXPIRES, CONSUMER_TIMEOUT, DELIVERY_LIMIT].into_iter().filter(is_lifted).collect()
 }
 
+fn is_ignored(name: &str, value: &Value) -> bool {
+    KNOWN.iter().all(|(known, _)| *known != name) || (name == QUEUE_TYPE && value.as_str() == Some("classic"))
+}
+
+/// The settings that keep a queue's name and its ignored arguments.
+pub(crate) fn queue_settings(vhost: &VirtualHost, method: &QueueDeclare) -> Settings {
+    let mut settings = vhost.settings_for(&method.queue);
+    ignored::store(&method.arguments, is_ignored, &mut settings);
+    settings
+}
+
 /// What `queue.declare` asks the core for.
 ///
 /// # Errors
@@ -133,7 +144,7 @@ pub fn queue_declaration(vhost: &VirtualHost, method: &QueueDeclare) -> Result<Q
     if arguments.get(DEAD_LETTER_KEY).is_some() && arguments.get(DEAD_LETTER_EXCHANGE).is_none() {
         return Err(given.invalid(DEAD_LETTER_KEY, "x-dead-letter-exchange as well"));
     }
-    let mut settings = vhost.settings_for(&method.queue);
+    let mut settings = queue_settings(vhost, method);
     apply(&arguments, vhost, &mut settings);
     let mut declaration = QueueDeclaration {
         name: DeclaredName::Given(vhost.queue(&method.queue)),
@@ -170,7 +181,11 @@ pub fn declared_queue(queue: &QueueInfo) -> (VirtualHost, QueueDeclare) {
         queue: vhost.client_name(&queue.name, &queue.settings),
         durable: queue.settings.parse(keys::DECLARED_DURABLE).unwrap_or(true),
         auto_delete: queue.options.auto_delete,
-        arguments: Table(queue.declared_arguments().filter_map(value).collect()),
+        arguments: ignored::restore(
+            &queue.settings,
+            is_ignored,
+            Table(queue.declared_arguments().filter_map(value).collect()),
+        ),
         ..QueueDeclare::default()
     };
     (vhost, method)
@@ -206,6 +221,10 @@ mod tests {
         assert_eq!(
             declaration.settings.iter().collect::<Vec<_>>(),
             [
+                (
+                    "amqp.arguments",
+                    r#"{"amqp:type:x-custom":"boolean","x-custom":"true","x-queue-type":"classic"}"#
+                ),
                 ("amqp.vhost", "shop"),
                 ("queue.dead.letter.exchange", "shop--dead"),
                 ("queue.dead.letter.namespace", "shop"),

@@ -139,6 +139,7 @@ impl Deliveries {
         self.reply.take_if(|(consumer, _)| *consumer == id);
         let Consumer { tag, .. } = self.consumers.remove(&id)?;
         self.by_tag.remove(&tag);
+        self.connection.listing.remove_consumer(self.number, &tag);
         Some(tag)
     }
 

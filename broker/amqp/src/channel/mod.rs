@@ -2,6 +2,7 @@
 
 mod consume;
 mod deliveries;
+mod listing;
 mod outcomes;
 mod publish;
 mod requests;
@@ -143,6 +144,7 @@ impl Channel {
         Box::pin(async move {
             let worked = self.work(mailbox).await;
             is_closing.store(true, Relaxed);
+            self.connection.listing.remove_channel(self.number);
             if let Err(exception) = &worked
                 && exception.code.closes_connection()
             {
@@ -225,6 +227,7 @@ impl Channel {
         let result = match (self.admit(&mut request, id, bytes).await, command) {
             (Ok(admitted), Some((received, share))) => self.execute(admitted, *received, share).await,
             (Ok(_), None) => {
+                self.update_listing(&Method::ChannelOpen, None);
                 self.send(&Method::ChannelOpenOk);
                 Ok(())
             }

@@ -74,6 +74,7 @@ impl Channel {
                 }
                 tokio::time::sleep(RETRY_DELAY).await;
             };
+            self.update_listing(&method, response.as_ref());
             if let Some(response) = response.filter(|_| !is_silent(&method)) {
                 self.send(&response);
             }

@@ -15,9 +15,14 @@ use tidemill_types::ErrorCode;
 use super::{
     End,
     input::Input,
+    listing::client_properties,
     output::{Sink, write_all},
 };
-use crate::{VirtualHost, exceptions::exception, server::Shared};
+use crate::{
+    VirtualHost,
+    exceptions::exception,
+    server::{RABBITMQ_VERSION, Shared},
+};
 
 /// How long a new connection waits for a broker that is starting. It is below the time that a client has to authenticate.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,6 +38,9 @@ pub(crate) struct Client {
     /// Whether it understands `connection.blocked`.
     pub(super) takes_blocks: bool,
     pub(super) limits: ConnectionTuneOk,
+    pub(super) mechanism: String,
+    pub(super) properties: Vec<(String, String)>,
+    pub(super) connected_ms: i64,
 }
 
 impl Client {
@@ -83,7 +91,10 @@ impl Handshake<'_> {
         }
         let has_certificate = matches!(self.session.info().peer, Peer::Client(Some(_)));
         let mechanisms = if has_certificate { "PLAIN AMQPLAIN EXTERNAL" } else { "PLAIN AMQPLAIN" };
-        self.send(ConnectionStart::offer(env!("CARGO_PKG_VERSION"), mechanisms).into()).await?;
+        // Libraries compare `version` with RabbitMQ's releases, whatever the product is.
+        let mut offer = ConnectionStart::offer(RABBITMQ_VERSION, mechanisms);
+        offer.server_properties.insert("product_version", env!("CARGO_PKG_VERSION").into());
+        self.send(offer.into()).await?;
         let start = match self.receive().await? {
             Method::ConnectionStartOk(start) => start,
             other => return Err(unexpected(&other, ConnectionStartOk::ID)),
@@ -114,6 +125,9 @@ impl Handshake<'_> {
             takes_cancels,
             takes_blocks: start.has_capability("connection.blocked"),
             limits,
+            mechanism: start.mechanism.clone(),
+            properties: client_properties(&start.client_properties),
+            connected_ms: broker.node().now_ms(),
         };
         Ok(Opened { broker, client, session_end })
     }

@@ -95,6 +95,7 @@ async fn run(
         owner: owner.connection(),
         output: Output::new(client.limits.frame_max),
         backlog: super::Backlog::new(session.memory().for_requests()),
+        listing: super::Listing::default(),
         failure: Mutex::default(),
         failed: CancellationToken::new(),
         blocks: Mutex::default(),
@@ -104,6 +105,7 @@ async fn run(
         broker,
         client,
     });
+    connection.session.set_managed(connection);
     input.tune(connection);
     let ((start, started), ending) = (mpsc::unbounded_channel(), &Ending::default());
     // They are polled in this order, so that busy channels cannot use up the task's budget before the writer has had its turn.

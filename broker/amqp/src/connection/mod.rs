@@ -4,6 +4,7 @@ mod backlog;
 mod handshake;
 mod input;
 mod lifetime;
+mod listing;
 mod output;
 mod reader;
 
@@ -21,7 +22,7 @@ use tidemill_amqp_wire::{DecodeError, Exception, Method, methods::ConnectionBloc
 use tidemill_broker_core::{Broker, RequestContext, api, listener::Session};
 use tokio_util::sync::CancellationToken;
 
-use self::{backlog::Backlog, handshake::Client, output::Output};
+use self::{backlog::Backlog, handshake::Client, listing::Listing, output::Output};
 pub(crate) use self::{backlog::Share, lifetime::serve, output::Receipt};
 use crate::{Topology, server::Shared};
 
@@ -71,6 +72,7 @@ pub(crate) struct Connection {
     /// Identifies the owner of its exclusive queues.
     pub(crate) owner: api::Connection,
     pub(crate) output: Output,
+    pub(crate) listing: Listing,
     backlog: Arc<Backlog>,
     /// The first exception that closes it.
     failure: Mutex<Option<Exception>>,

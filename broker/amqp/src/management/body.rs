@@ -54,10 +54,12 @@ pub(super) async fn read_json(
     let bytes = bytes?;
     charge.unwatch();
     meter.charge_body(bytes.len());
-    let (needed, max) = (parsed_size(&bytes), memory.max_decoded_bytes());
+    let text = form::content(content_type, &bytes)?;
+    let (needed, max) = (parsed_size(text), memory.max_decoded_bytes());
     if needed > max {
-        let reason =
-            format!("the file needs up to {needed} bytes of memory, and this broker allows {max}: split it");
+        let reason = format!(
+            "the request body needs up to {needed} bytes of memory, and this broker allows {max}: split it"
+        );
         return Err(ApiError::too_large(reason));
     }
     let mut decoded = memory.reserve_decoded(needed).await?;
@@ -66,7 +68,7 @@ pub(super) async fn read_json(
     if bytes.is_empty() {
         return Ok((Value::Null, decoded));
     }
-    let document = json::parse(form::content(content_type, &bytes)?)?;
+    let document = json::parse(text)?;
     if !document.is_object() {
         return Err(ApiError::bad_request("the request body must be a JSON object"));
     }
@@ -75,10 +77,15 @@ pub(super) async fn read_json(
 
 /// A parsed value takes many times the memory of its text, so values are counted before they are parsed.
 fn parsed_size(text: &[u8]) -> usize {
-    let size = |byte: &u8| match byte {
-        b'{' => OBJECT_BYTES,
-        b'[' | b',' => VALUE_BYTES,
-        _ => 2,
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    let size = |byte: &u8| {
+        is_in_string ^= *byte == b'"' && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        match byte {
+            b'{' if !is_in_string => OBJECT_BYTES,
+            b'[' | b',' if !is_in_string => VALUE_BYTES,
+            _ => 2,
+        }
     };
     text.iter().map(size).sum()
 }
@@ -118,11 +125,18 @@ pub(super) async fn discard(body: Body) {
 }
 
 /// The body of a response, which holds its share of the memory until hyper has written it.
-pub(super) async fn charged(session: &Session, text: String) -> Result<Body> {
+pub(super) async fn charged(
+    session: &Session,
+    text: String,
+    reserved: Option<ResponseCharge>,
+) -> Result<Body> {
     if text.len() <= UNCHARGED_BYTES {
         return Ok(text.into());
     }
-    let charge = session.memory().reserve_response(text.capacity()).await?;
+    let charge = match reserved {
+        Some(charge) => charge,
+        None => session.memory().reserve_response(text.capacity()).await?,
+    };
     Ok(Bytes::from_owner(Charged { text, _charge: charge }).into())
 }
 

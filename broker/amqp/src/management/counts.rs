@@ -70,13 +70,22 @@ async fn count_once(call: Call<'_>, names: &[&str]) -> Result<Vec<Counted>, Requ
     Ok(counted)
 }
 
+/// The state of the queue or the stream with this stored name.
+pub(super) async fn state(call: Call<'_>, name: &str) -> Result<QueueState, RequestError> {
+    let queues = call.broker.queues();
+    match queues.streams().find_stream(call.ctx, name).await? {
+        Some(_) => queues.streams().stream_state(call.ctx, name).await,
+        None => queues.admin().queue_state(call.ctx, name).await,
+    }
+}
+
 fn count_queue<'a>(
     call: Call<'a>,
     index: usize,
     name: &'a str,
 ) -> BoxFuture<'a, Result<Counted, RequestError>> {
     Box::pin(async move {
-        let state = call.broker.queues().admin().queue_state(call.ctx, name).await?;
+        let state = state(call, name).await?;
         let (stats, totals) = (&state.accounts.stats, totals(&state));
         let rates = call.rates.record((name, state.info.options.id), totals, Instant::now());
         let counts = Counts {

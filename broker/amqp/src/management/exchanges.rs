@@ -1,52 +1,129 @@
-//! `GET /api/exchanges`.
+//! Lists, declares and deletes exchanges.
 
 use std::collections::BTreeSet;
 
-use tidemill_amqp_wire::methods::ExchangeDeclare;
+use serde_json::Value;
+use tidemill_amqp_wire::methods::{ExchangeDeclare, ExchangeDelete};
+use tidemill_broker_core::api::exchanges::ExchangeInfo;
+use tidemill_types::Subcode;
 
 use super::{
     Call, covers,
     definitions::exchange_definition,
     error::Result,
+    input::Input,
     json::JsonList,
     paging::{Page, Paging},
+    reply::Reply,
     route::Route,
 };
 use crate::{
     VirtualHost,
     arguments::{BUILT_IN_EXCHANGES, built_in_exchange, declared_exchange},
+    exceptions::exchange_exception,
 };
 
-pub(super) const ROUTES: &[Route] =
-    &[Route::list("ListExchanges", &["exchanges", "exchanges/{vhost}"], |call, input| {
-        Box::pin(async move { Ok(list(call, input.selected().as_ref(), &input.query).await?.into()) })
-    })];
+const ONE: &[&str] = &["exchanges/{vhost}/{name}"];
 
-type Listed = (VirtualHost, ExchangeDeclare);
+pub(super) const ROUTES: &[Route] = &[
+    Route::list("ListExchanges", &["exchanges", "exchanges/{vhost}"], |call, input| {
+        Box::pin(list(call, input))
+    }),
+    Route::get("GetExchange", ONE, |call, input| Box::pin(one(call, input))),
+    Route::put("PutExchange", ONE, |call, input| Box::pin(put(call, input))),
+    Route::delete("DeleteExchange", ONE, |call, input| Box::pin(delete(call, input))),
+];
+
+/// With the name of its policy.
+type Listed = (VirtualHost, ExchangeDeclare, Option<String>);
+
+fn listed(exchange: ExchangeInfo) -> Listed {
+    let (vhost, method) = declared_exchange(&exchange.record);
+    (vhost, method, exchange.policies.policy)
+}
 
 fn name(exchange: &Listed) -> &str {
     &exchange.1.exchange
 }
 
+/// The exchange that a segment of a path names. The default exchange's own name is empty.
+pub(super) fn named(segment: &str) -> &str {
+    if segment == "amq.default" { "" } else { segment }
+}
+
+fn default_exchange() -> ExchangeDeclare {
+    ExchangeDeclare { kind: "direct".to_owned(), durable: true, ..ExchangeDeclare::default() }
+}
+
+fn render((vhost, method, policy): &Listed) -> Value {
+    let mut exchange = exchange_definition(vhost, method);
+    if let Some(policy) = policy {
+        exchange["policy"] = policy.as_str().into();
+    }
+    exchange
+}
+
 /// The default and built-in exchanges are listed whether they are stored or not.
-pub(super) async fn list(call: Call<'_>, vhost: Option<&VirtualHost>, query: &str) -> Result<String> {
-    let paging = Paging::parse(query)?;
+async fn list(call: Call<'_>, input: Input) -> Result<Reply> {
+    let (paging, selected) = (Paging::parse(&input.query)?, input.selected());
     let stored = call.broker.exchanges().list_exchanges(call.ctx).await?;
-    let declared = stored.iter().map(|exchange| declared_exchange(&exchange.record));
-    let mut exchanges: Vec<Listed> = declared.filter(|(own, _)| covers(vhost, own)).collect();
-    let mut vhosts: BTreeSet<String> = exchanges.iter().map(|(own, _)| own.name().to_owned()).collect();
-    vhosts.insert(vhost.map_or("/", VirtualHost::name).to_owned());
-    exchanges.retain(|exchange| built_in_exchange(name(exchange)).is_none());
+    let declared = stored.into_iter().map(listed);
+    let mut exchanges: Vec<Listed> = declared.filter(|(own, ..)| covers(selected.as_ref(), own)).collect();
+    let mut vhosts: BTreeSet<String> = exchanges.iter().map(|(own, ..)| own.name().to_owned()).collect();
+    vhosts.insert(input.vhost().name().to_owned());
     for own in &vhosts {
-        let default =
-            ExchangeDeclare { kind: "direct".to_owned(), durable: true, ..ExchangeDeclare::default() };
         let built_in = BUILT_IN_EXCHANGES.iter().filter_map(|(name, _)| built_in_exchange(name));
-        exchanges.extend(built_in.chain([default]).map(|method| (VirtualHost::new(own), method)));
+        exchanges
+            .extend(built_in.chain([default_exchange()]).map(|method| (VirtualHost::new(own), method, None)));
     }
     exchanges.sort_by(|a, b| (a.0.name(), name(a)).cmp(&(b.0.name(), name(b))));
+    exchanges.dedup_by(|a, b| a.0 == b.0 && name(a) == name(b));
     let (page, mut items) = (Page::select(paging.as_ref(), &mut exchanges, name)?, JsonList::default());
-    for (own, method) in &exchanges {
-        items.try_push(&exchange_definition(own, method))?;
+    for exchange in &exchanges {
+        items.try_push(&render(exchange))?;
     }
-    Ok(page.render(items))
+    Ok(page.render(items).into())
+}
+
+async fn find(call: Call<'_>, input: &Input) -> Result<Listed> {
+    let (vhost, name) = (input.vhost(), named(input.path("name")));
+    if name.is_empty() {
+        call.ctx.require_namespace(vhost.namespace())?;
+        return Ok((vhost, default_exchange(), None));
+    }
+    let described = call.broker.exchanges().describe_exchange(call.ctx, &vhost.exchange(name)).await;
+    match (described, built_in_exchange(name)) {
+        (Ok(exchange), _) => Ok(listed(exchange)),
+        (Err(error), Some(built_in)) if error.has_subcode(Subcode::UNKNOWN_EXCHANGE) => {
+            Ok((vhost, built_in, None))
+        }
+        (Err(error), _) => Err(exchange_exception(&error, &vhost, name).into()),
+    }
+}
+
+async fn one(call: Call<'_>, input: Input) -> Result<Reply> {
+    Ok(render(&find(call, &input).await?).into())
+}
+
+async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
+    let fields = input.fields();
+    let method = ExchangeDeclare {
+        exchange: named(input.path("name")).to_owned(),
+        kind: fields.optional_text("type")?.unwrap_or("direct").to_owned(),
+        durable: fields.flag("durable", false)?,
+        auto_delete: fields.flag("auto_delete", false)?,
+        internal: fields.flag("internal", false)?,
+        arguments: fields.table("arguments")?,
+        ..ExchangeDeclare::default()
+    };
+    Ok(Reply::stored(call.topology(&input.vhost()).declare_exchange(&method).await?))
+}
+
+async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
+    let (exchange, if_unused) = (named(input.path("name")).to_owned(), input.switch("if-unused")?);
+    // Unlike in AMQP, a missing exchange is an error.
+    find(call, &input).await?;
+    let method = ExchangeDelete { exchange, if_unused, ..ExchangeDelete::default() };
+    call.topology(&input.vhost()).delete_exchange(&method).await?;
+    Ok(Reply::no_content())
 }

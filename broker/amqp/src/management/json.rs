@@ -73,6 +73,10 @@ impl JsonList {
         Err(ApiError::bad_request(reason))
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
     pub(super) fn finish(mut self) -> String {
         self.0.insert(0, '[');
         self.0.push(']');
@@ -90,6 +94,13 @@ pub(super) fn with_lists(head: &Json, lists: Vec<(&str, JsonList)>) -> String {
     }
     text.push('}');
     text
+}
+
+/// Adds the fields of one object to another.
+pub(super) fn merge(object: &mut Json, fields: Json) {
+    if let (Json::Object(object), Json::Object(fields)) = (object, fields) {
+        object.extend(fields);
+    }
 }
 
 pub(super) fn from_table(table: &Table) -> Json {

@@ -2,16 +2,23 @@
 //!
 //! `server` and `service` handle HTTP and credentials. Each kind of object has a module with its routes, listed in [`ROUTES`].
 
+mod bindings;
 mod body;
+mod cluster;
+mod connections;
 mod counts;
 mod definitions;
 mod error;
 mod exchanges;
 mod form;
+mod get;
+mod health;
 mod input;
 mod json;
 mod paging;
 mod policies;
+mod properties;
+mod publish;
 mod queues;
 mod rates;
 mod reply;
@@ -21,18 +28,24 @@ mod service;
 mod transfer;
 mod vhosts;
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
-use tidemill_broker_core::{Broker, RequestContext};
+use tidemill_broker_core::{Broker, RequestContext, listener::Session};
 
 pub use self::server::{MANAGEMENT_PORT, management_front};
 use self::{rates::Rates, route::Route};
-use crate::VirtualHost;
+use crate::{Topology, VirtualHost};
 
 /// The operations of all modules.
 const ROUTES: &[&[Route]] = &[
     // The first route that matches a request serves it.
+    bindings::ROUTES,
+    cluster::ROUTES,
+    connections::ROUTES,
     exchanges::ROUTES,
+    get::ROUTES,
+    health::ROUTES,
+    publish::ROUTES,
     queues::ROUTES,
     policies::ROUTES,
     transfer::ROUTES,
@@ -52,6 +65,14 @@ struct Call<'a> {
     rates: &'a Rates,
     /// The broker's name.
     node: &'a str,
+    listeners: &'a [(&'static str, SocketAddr)],
+    session: &'a Session,
+}
+
+impl<'a> Call<'a> {
+    fn topology(self, vhost: &'a VirtualHost) -> Topology<'a> {
+        Topology { broker: self.broker, vhost, ctx: self.ctx }
+    }
 }
 
 /// Whether a request for the virtual host `selected`, or for all, covers `vhost`.

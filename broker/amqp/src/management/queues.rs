@@ -1,113 +1,176 @@
-//! `GET /api/queues` and `GET /api/overview`.
+//! Lists, declares, purges and deletes queues, including streams.
 
-use serde_json::{Value, json};
-use tidemill_amqp_wire::{Exception, ReplyCode, Value as Field, methods::QueueDeclare};
-use tidemill_broker_core::api::QueueInfo;
+use serde_json::Value;
+use tidemill_amqp_wire::{
+    Value as Field,
+    methods::{QueueDeclare, QueueDelete},
+};
+use tidemill_broker_core::api::{ConnectionFilter, QueueInfo, QueueState, policies::Applied};
+use tidemill_types::user::ResourceKind;
 
 use super::{
-    Call,
-    counts::{Counted, Counts, count},
+    Call, connections,
+    counts::{Counted, count, state},
     covers,
-    definitions::{queue_definition, versions},
-    error::Result,
-    json::JsonList,
+    definitions::queue_definition,
+    error::{ApiError, Result},
+    input::Input,
+    json::{JsonList, merge, with_lists},
     paging::{Page, Paging},
+    policies,
+    reply::Reply,
     route::Route,
 };
 use crate::{VirtualHost, arguments::declared_queue, exceptions::queue_exception};
 
+const ONE: &[&str] = &["queues/{vhost}/{name}"];
+
 pub(super) const ROUTES: &[Route] = &[
-    Route::list("ListQueues", &["queues", "queues/{vhost}"], |call, input| {
-        Box::pin(async move { Ok(list(call, input.selected().as_ref(), &input.query).await?.into()) })
-    }),
-    Route::get("GetQueue", &["queues/{vhost}/{name}"], |call, input| {
-        Box::pin(async move { Ok(one(call, &input.vhost(), input.path("name")).await?.into()) })
-    }),
-    Route::list("GetOverview", &["overview"], |call, _| {
-        Box::pin(async move { Ok(overview(call, call.node).await?.into()) })
+    Route::list("ListQueues", &["queues", "queues/{vhost}"], |call, input| Box::pin(list(call, input))),
+    Route::get("GetQueue", ONE, |call, input| Box::pin(one(call, input))),
+    Route::put("PutQueue", ONE, |call, input| Box::pin(put(call, input))),
+    Route::delete("DeleteQueue", ONE, |call, input| Box::pin(delete(call, input))),
+    Route::delete("PurgeQueue", &["queues/{vhost}/{name}/contents"], |call, input| {
+        Box::pin(purge(call, input))
     }),
 ];
 
 /// A queue in RabbitMQ's terms.
-struct Listed {
+pub(super) struct Listed {
     stored: String,
-    vhost: VirtualHost,
+    pub(super) vhost: VirtualHost,
     method: QueueDeclare,
+    max_deliveries: Option<u32>,
+    policies: Applied,
 }
 
 impl Listed {
     fn of(queue: QueueInfo) -> Self {
         let (vhost, method) = declared_queue(&queue);
-        Self { stored: queue.name, vhost, method }
+        Self {
+            stored: queue.name,
+            vhost,
+            method,
+            max_deliveries: queue.options.max_deliveries,
+            policies: queue.policies,
+        }
     }
 
-    fn name(&self) -> &str {
+    pub(super) fn name(&self) -> &str {
         &self.method.queue
     }
 
-    fn render(&self, counted: &Counted) -> Value {
+    fn render(&self, counted: Option<&Counted>) -> Value {
         let mut queue = queue_definition(&self.vhost, &self.method);
-        if let Value::Object(messages) = counted.counts.messages() {
-            for (name, count) in messages {
-                queue[name] = count;
-            }
-        }
-        queue["type"] =
-            self.method.arguments.get("x-queue-type").and_then(Field::as_str).unwrap_or("classic").into();
+        let kind = self.method.arguments.get("x-queue-type").and_then(Field::as_str).unwrap_or("classic");
+        merge(&mut queue, policies::fields(&self.policies).into());
+        queue["type"] = kind.into();
         queue["state"] = "running".into();
-        queue["exclusive"] = counted.is_exclusive.into();
-        queue["consumers"] = counted.counts.consumers.into();
-        queue["message_stats"] = counted.counts.stats();
+        if kind == "quorum" {
+            let redeliveries = self.max_deliveries.map(|deliveries| deliveries.saturating_sub(1));
+            queue["delivery_limit"] = redeliveries.map_or_else(|| "unlimited".into(), Value::from);
+        }
+        if let Some(counted) = counted {
+            merge(&mut queue, counted.counts.messages());
+            queue["exclusive"] = counted.is_exclusive.into();
+            queue["consumers"] = counted.counts.consumers.into();
+            queue["message_stats"] = counted.counts.stats();
+        }
         queue
     }
 }
 
 /// The queues that the caller may describe, in order of virtual host and name.
-async fn visible(call: Call<'_>, vhost: Option<&VirtualHost>) -> Result<Vec<Listed>> {
-    let all = call.broker.queues().catalog().list_all_queues(call.ctx).await?;
+pub(super) async fn visible(call: Call<'_>, vhost: Option<&VirtualHost>) -> Result<Vec<Listed>> {
+    let mut all = call.broker.queues().catalog().list_all_queues(call.ctx).await?;
+    all.extend(call.broker.queues().streams().known_streams(call.ctx));
     let mut queues: Vec<Listed> =
         all.into_iter().map(Listed::of).filter(|queue| covers(vhost, &queue.vhost)).collect();
     queues.sort_by(|a, b| (a.vhost.name(), a.name()).cmp(&(b.vhost.name(), b.name())));
     Ok(queues)
 }
 
-fn stored_names(queues: &[Listed]) -> Vec<&str> {
+pub(super) fn stored_names(queues: &[Listed]) -> Vec<&str> {
     queues.iter().map(|queue| queue.stored.as_str()).collect()
 }
 
-pub(super) async fn list(call: Call<'_>, vhost: Option<&VirtualHost>, query: &str) -> Result<String> {
-    let paging = Paging::parse(query)?;
-    let mut queues = visible(call, vhost).await?;
+fn wants_counts(input: &Input) -> Result<bool> {
+    Ok(!input.switch("disable_stats")? || input.switch("enable_queue_totals")?)
+}
+
+async fn list(call: Call<'_>, input: Input) -> Result<Reply> {
+    let paging = Paging::parse(&input.query)?;
+    let (mut queues, mut items) = (visible(call, input.selected().as_ref()).await?, JsonList::default());
     let page = Page::select(paging.as_ref(), &mut queues, Listed::name)?;
-    let (names, mut items) = (stored_names(&queues), JsonList::default());
-    for counted in count(call, &names).await? {
-        items.try_push(&queues[counted.index].render(&counted))?;
+    if wants_counts(&input)? {
+        for counted in count(call, &stored_names(&queues)).await? {
+            items.try_push(&queues[counted.index].render(Some(&counted)))?;
+        }
+    } else {
+        queues.iter().try_for_each(|queue| items.try_push(&queue.render(None)))?;
     }
-    Ok(page.render(items))
+    Ok(page.render(items).into())
 }
 
-pub(super) async fn one(call: Call<'_>, vhost: &VirtualHost, name: &str) -> Result<String> {
-    let stored = vhost.queue(name);
-    // Only the coordinator has the settings of every temporary queue.
-    let found = call.broker.queues().admin().queue_state(call.ctx, &stored).await;
-    let queue = Listed::of(found.map_err(|error| queue_exception(&error, vhost, name))?.info);
-    let counted = count(call, &[stored.as_str()]).await?.pop();
-    let deleted = || Exception::new(ReplyCode::NotFound, format!("no {}", vhost.label("queue", name)));
-    Ok(queue.render(&counted.ok_or_else(deleted)?).to_string())
+/// Only the coordinator has the settings of every temporary queue.
+async fn find(call: Call<'_>, input: &Input) -> Result<QueueState> {
+    let (vhost, name) = (input.vhost(), input.path("name"));
+    Ok(state(call, &vhost.queue(name)).await.map_err(|error| queue_exception(&error, &vhost, name))?)
 }
 
-/// The totals cover what the caller may describe. `node` is the broker's name.
-pub(super) async fn overview(call: Call<'_>, node: &str) -> Result<String> {
-    let exchanges = call.broker.exchanges().list_exchanges(call.ctx).await?.len();
-    let queues = visible(call, None).await?;
-    let counted = count(call, &stored_names(&queues)).await?;
-    let (mut overview, sum) = (versions(), Counts::sum(&counted));
-    overview["management_version"] = overview["rabbitmq_version"].clone();
-    overview["cluster_name"] = call.broker.node().cluster_id().to_string().into();
-    overview["node"] = node.into();
-    overview["object_totals"] =
-        json!({ "queues": counted.len(), "exchanges": exchanges, "consumers": sum.consumers });
-    overview["queue_totals"] = sum.messages();
-    overview["message_stats"] = sum.stats();
-    Ok(overview.to_string())
+async fn one(call: Call<'_>, input: Input) -> Result<Reply> {
+    let queue = Listed::of(find(call, &input).await?.info);
+    if !wants_counts(&input)? {
+        return Ok(queue.render(None).into());
+    }
+    let deleted = || ApiError::not_found(format!("no {}", queue.vhost.label("queue", queue.name())));
+    let counted = count(call, &[queue.stored.as_str()]).await?.pop().ok_or_else(deleted)?;
+    let object = queue.render(Some(&counted));
+    let filter = ConnectionFilter {
+        queue: Some(queue.stored),
+        with_channels: true,
+        with_consumers: true,
+        ..ConnectionFilter::default()
+    };
+    // A stream has no coordinator that counts its consumers.
+    let is_unused = counted.counts.consumers == 0 && object["type"] != "stream";
+    let found = if is_unused { Some(Vec::new()) } else { connections::find_quickly(call, filter).await };
+    let Some(found) = found else { return Ok(object.into()) };
+    Ok(with_lists(&object, vec![("consumer_details", connections::consumers(call, &found)?)]).into())
+}
+
+async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
+    let fields = input.fields();
+    if fields.flag("exclusive", false)? {
+        return Err(ApiError::invalid("exclusive", "false, because such a queue needs an AMQP connection"));
+    }
+    let method = QueueDeclare {
+        queue: input.path("name").to_owned(),
+        durable: fields.flag("durable", false)?,
+        auto_delete: fields.flag("auto_delete", false)?,
+        arguments: fields.table("arguments")?,
+        ..QueueDeclare::default()
+    };
+    let (_, state) = call.topology(&input.vhost()).declare_queue(&method).await?;
+    Ok(Reply::stored(state.created))
+}
+
+async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
+    let method = QueueDelete {
+        queue: input.path("name").to_owned(),
+        if_unused: input.switch("if-unused")?,
+        if_empty: input.switch("if-empty")?,
+        ..QueueDelete::default()
+    };
+    // Unlike in AMQP, a missing queue is an error.
+    find(call, &input).await?;
+    call.topology(&input.vhost()).delete_queue(&method).await?;
+    Ok(Reply::no_content())
+}
+
+async fn purge(call: Call<'_>, input: Input) -> Result<Reply> {
+    let (vhost, name) = (input.vhost(), input.path("name"));
+    call.topology(&vhost).purge_queue(name).await?;
+    call.ctx.audit_read(ResourceKind::Group, &vhost.queue(name));
+    Ok(Reply::no_content())
 }

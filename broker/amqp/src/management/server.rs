@@ -14,7 +14,7 @@ use tidemill_broker_core::{
 };
 use tidemill_runtime::net::{self, tls::Protocol};
 
-use super::{route::Route, service::Service};
+use super::{cluster, route::Route, service::Service};
 
 /// The port of RabbitMQ's management API.
 pub const MANAGEMENT_PORT: u16 = 15_672;
@@ -36,7 +36,7 @@ const TRANSPORT: Transport = Transport {
 /// Serves RabbitMQ's management API on `socket` for the broker that `config` describes.
 #[must_use]
 pub fn management_front(socket: net::Listener, config: &BrokerConfig) -> Front {
-    let node = config.name.clone();
+    let (node, listeners) = (config.name.clone(), cluster::listeners(config, socket.local_addr()));
     Front::new("AMQP management server", move |context: FrontContext| {
         let operation = |name: &str| (name.to_owned(), Traffic { reads: true, ..Traffic::default() });
         let names: BTreeSet<&str> = Route::all().map(|route| route.name).collect();
@@ -47,7 +47,7 @@ pub fn management_front(socket: net::Listener, config: &BrokerConfig) -> Front {
             quota: QuotaPolicy::Refuse,
             operations: names.into_iter().map(operation).collect(),
         };
-        let service = Arc::new(Service::new(context.slot.clone(), node));
+        let service = Arc::new(Service::new(context.slot.clone(), node, listeners));
         Listener::new(policy, &context).serve(socket, TRANSPORT, move |session, socket| {
             connection(service.clone(), session, socket).boxed()
         })

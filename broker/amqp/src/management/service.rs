@@ -1,6 +1,6 @@
 //! Authenticates a request, runs its operation, and turns the outcome into a response.
 
-use std::sync::Arc;
+use std::{net::SocketAddr, sync::Arc};
 
 use axum::{
     body::Body,
@@ -29,13 +29,14 @@ pub(super) struct Service {
     slot: BrokerSlot,
     /// The broker's name.
     node: String,
+    listeners: Vec<(&'static str, SocketAddr)>,
     rates: Rates,
     lists: Semaphore,
 }
 
 impl Service {
-    pub(super) fn new(slot: BrokerSlot, node: String) -> Self {
-        Self { slot, node, rates: Rates::default(), lists: Semaphore::new(MAX_LISTS.into()) }
+    pub(super) fn new(slot: BrokerSlot, node: String, listeners: Vec<(&'static str, SocketAddr)>) -> Self {
+        Self { slot, node, listeners, rates: Rates::default(), lists: Semaphore::new(MAX_LISTS.into()) }
     }
 
     pub(super) fn handle(
@@ -95,12 +96,19 @@ impl Service {
         let Ok(Ok(_turn)) = ctx.deadline.bound(self.lists.acquire_many(route.places.into())).await else {
             return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "too many lists are being built"));
         };
-        let call = Call { broker, ctx: &ctx, rates: &self.rates, node: &self.node };
+        let call = Call {
+            broker,
+            ctx: &ctx,
+            rates: &self.rates,
+            node: &self.node,
+            listeners: &self.listeners,
+            session,
+        };
         let query = head.uri.query().unwrap_or_default().to_owned();
         let input = Input { parameters, query, headers: head.headers.clone(), body };
         let reply = (route.handler)(call, input).await?;
         meter.charge_response(reply.text.len());
-        let mut response = response(reply.status, body::charged(session, reply.text).await?);
+        let mut response = response(reply.status, body::charged(session, reply.text, reply.charge).await?);
         if let Some(location) = reply.location.and_then(|path| HeaderValue::try_from(path).ok()) {
             response.headers_mut().insert(header::LOCATION, location);
         }

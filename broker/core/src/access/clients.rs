@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     sync::{
-        Arc, OnceLock,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -16,7 +16,7 @@ use tidemill_runtime::net::{ConnectionInfo, tls::Peer};
 use tidemill_types::GroupName;
 use tokio::time::Instant;
 
-use super::{ListenerName, RequestContext};
+use super::{ListenerName, RequestContext, channels::ManagedConnection};
 
 /// How long a connection stays a queue's worker after its last receive. A worker may be busy with a message meanwhile.
 const WORKER_IDLE: Duration = Duration::from_secs(15 * 60);
@@ -44,6 +44,7 @@ pub(crate) struct Client {
     opened: Instant,
     is_broker: AtomicBool,
     name: OnceLock<String>,
+    managed: OnceLock<Weak<dyn ManagedConnection>>,
     users: Mutex<BTreeSet<String>>,
     receives: Mutex<BTreeMap<Worker, Receives>>,
 }
@@ -90,6 +91,7 @@ impl Clients {
             opened: Instant::now(),
             is_broker: AtomicBool::new(false),
             name: OnceLock::new(),
+            managed: OnceLock::new(),
             users: Mutex::default(),
             receives: Mutex::default(),
         });
@@ -103,6 +105,17 @@ impl Clients {
 
     fn all(&self) -> Vec<Arc<Client>> {
         self.open.lock().values().cloned().collect()
+    }
+
+    pub(crate) fn count(&self, listener: ListenerName) -> usize {
+        self.open.lock().values().filter(|client| client.listener == listener).count()
+    }
+
+    /// The connections that can be inspected and closed: all, or those that have authenticated as `owner`.
+    pub(crate) fn managed(&self, owner: Option<&str>) -> Vec<Arc<dyn ManagedConnection>> {
+        let mut clients = self.all();
+        clients.retain(|client| owner.is_none_or(|owner| client.users.lock().contains(owner)));
+        clients.iter().filter_map(|client| client.managed.get()?.upgrade()).collect()
     }
 
     /// A row for each user of each connection, and one for each connection that has no user yet.
@@ -146,6 +159,10 @@ impl Receives {
 impl Client {
     pub(crate) fn add_user(&self, name: &str) {
         self.users.lock().insert(name.to_owned());
+    }
+
+    pub(crate) fn set_managed(&self, connection: Weak<dyn ManagedConnection>) {
+        self.managed.get_or_init(|| connection);
     }
 
     /// Keeps the first name that is not empty.

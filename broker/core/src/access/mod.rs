@@ -11,6 +11,7 @@ mod audit;
 mod authenticate;
 mod authorize;
 mod binding;
+pub(crate) mod channels;
 mod clients;
 mod config;
 mod context;

@@ -2,6 +2,7 @@
 
 mod admin;
 mod application_name;
+mod brokers;
 mod browse_queue;
 mod consumer;
 mod control;
@@ -30,8 +31,8 @@ mod users;
 pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
-    admin::*, application_name::*, browse_queue::*, consumer::*, control::*, declare::*, fetch::*,
-    group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*, mirror_source::*,
+    admin::*, application_name::*, brokers::*, browse_queue::*, consumer::*, control::*, declare::*,
+    fetch::*, group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*, mirror_source::*,
     mirror_tools::*, mirrors::*, offload::*, produce::*, queue::*, redrive::*, share::*, statistics::*,
     stream::*, transactions::*, users::*,
 };

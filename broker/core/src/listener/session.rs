@@ -91,6 +91,12 @@ impl Session {
         self.client.set_name(name);
     }
 
+    /// Lets administrators inspect and close the connection through any broker.
+    pub fn set_managed(&self, connection: &Arc<impl crate::api::ManagedConnection + 'static>) {
+        let connection = Arc::downgrade(connection);
+        self.client.set_managed(connection);
+    }
+
     /// Verifies credentials.
     #[must_use]
     pub fn access(&self) -> &Access {

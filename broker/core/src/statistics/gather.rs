@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Timeout for the other brokers. It leaves each of them time to report without a broker that hangs.
-const PEER_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const PEER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The reports of all brokers that responded, by name.
 pub(super) struct Gathered {

@@ -8,6 +8,8 @@
 
 mod backlog;
 mod backlog_history;
+mod brokers;
+mod channels;
 mod connections;
 mod gather;
 mod history;
@@ -56,6 +58,7 @@ pub struct Statistics {
     /// When each other broker last had a session. One that has stopped since is missing from the history.
     last_seen: Mutex<BTreeMap<String, Instant>>,
     latest: Opaque<Latest>,
+    started: Instant,
 }
 
 impl Statistics {
@@ -77,6 +80,7 @@ impl Statistics {
             commits: Mutex::default(),
             last_seen: Mutex::default(),
             latest: Opaque::new(Latest::default()),
+            started: Instant::now(),
             node,
             access,
             metadata,

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     access::{ClientReport, RequestContext, require_broker},
-    api::QueueStats,
+    api::{BrokerLoad, ConnectionDetails, ConnectionFilter, QueueStats},
     deadline::Deadline,
     error::RequestError,
     groups::figures::GroupFigures,
@@ -89,6 +89,21 @@ impl Appended {
 declare_requests! {
     service = Service::Statistics, scope_tag = [];
     pub(super) fn dispatch(statistics: &Statistics, ctx, scope: ());
+
+    /// Describes a broker's connections that have channels. With an `owner`, it covers only those of that user.
+    DescribeConnections { filter: ConnectionFilter, owner: Option<String> } -> Vec<ConnectionDetails>
+    where tag = [100], target = AnyBroker, level = 16, repeatable = true
+    { statistics.describe_own(&filter, owner.as_deref()) }
+
+    /// Closes such connections, and returns their names.
+    CloseConnections { filter: ConnectionFilter, owner: Option<String>, reason: String } -> Vec<String>
+    where tag = [101], target = AnyBroker, level = 16, repeatable = false
+    { Ok(statistics.close_own(&filter, owner.as_deref(), &reason)) }
+
+    /// Asks for a broker's memory and uptime.
+    AskLoad -> BrokerLoad
+    where tag = [102], target = AnyBroker, level = 16, repeatable = true
+    { Ok(statistics.load()) }
 
     /// Asks for a broker's figures. The variant of the question takes the place of a tag, so keep this request last.
     Ask(question: Question) -> Report

@@ -21,11 +21,9 @@ use crate::{
         json::{JsonList, from_table, to_table, with_lists},
         vhosts,
     },
+    server::RABBITMQ_VERSION,
     text,
 };
-
-/// The version of RabbitMQ whose behaviour this API follows. Tools read it to choose their requests.
-const RABBITMQ_VERSION: &str = "4.2.0";
 
 /// A queue or an exchange as its clients know it.
 struct Named {
