@@ -6,7 +6,7 @@ use tidemill_types::meta::{Change, MAX_BATCH, Rejection, Reply};
 use tidemill_types::recovery::RECOVERY_LEVEL;
 use tidemill_types::restore::{IMPORT_PIECE_LEN, ImportId, ImportScope, RestoreCommand};
 use tidemill_types::tier::Garbage;
-use tidemill_types::user::{MAX_USERS, UserRecord};
+use tidemill_types::user::{EVERYONE, MAX_GRANTS, MAX_USERS, UserName, UserRecord};
 
 use crate::State;
 use crate::cow::CowMap;
@@ -175,6 +175,7 @@ impl State {
             self.users.version = self.users.version.max(from.version);
         }
         let taken: Vec<_> = self.users.records.iter().flat_map(|(_, user)| user.identities.clone()).collect();
+        let lost_denials = self.denials_not_imported(from);
         for (name, user) in from.records.iter() {
             if self.users.records.contains(name) || self.users.records.len() >= MAX_USERS {
                 continue;
@@ -182,8 +183,22 @@ impl State {
             self.users.version += 1;
             let mut user = UserRecord { version: self.users.version, ..UserRecord::clone(user) };
             user.identities.retain(|identity| !taken.contains(identity));
+            if let Some(everyone) = &lost_denials {
+                user.inherit(everyone);
+                if user.grants.len() > MAX_GRANTS {
+                    user.grants.clear();
+                }
+            }
             self.users.records.insert(name.clone(), Arc::new(user));
         }
+    }
+
+    /// The old user `*`, with only those of its denials that this cluster's own `*` lacks. A restore must not widen access.
+    fn denials_not_imported(&self, from: &Users) -> Option<UserRecord> {
+        let name = UserName::new(EVERYONE).ok()?;
+        let (own, mut old) = (self.users.records.get(&name)?, UserRecord::clone(from.records.get(&name)?));
+        old.grants.retain(|grant| grant.is_denial() && !own.grants.contains(grant));
+        Some(old)
     }
 
     fn import_quorum(&mut self, mut from: Self) -> Result<(), Rejection> {

@@ -160,8 +160,14 @@ fn the_denials_for_all_users_are_restored() {
     let (mut old, grants) = (Cluster::new(), Grant::parse("deny:read:topic:payroll").unwrap());
     raise(&mut old);
     old.control(users::put(UserRecord { grants: grants.clone(), ..users::plain("*") }));
+    old.control(users::put(users::plain("app")));
     old.state.prepare_restore("s3://old", Vec::new());
     assert_eq!(users::get(&import(&old.state, raise).state, "*").unwrap().grants, grants);
+    let with_its_own = import(&old.state, |c| {
+        raise(c);
+        c.control(users::put(users::plain("*")));
+    });
+    assert_eq!(users::get(&with_its_own.state, "app").unwrap().grants, grants);
 }
 
 #[test]
