@@ -259,7 +259,11 @@ pub fn lookup_failed(e: &ClientError, needed: &str) -> CliError {
 
 /// Several causes share one code, so the reason selects the help.
 fn security_help(why: &str) -> Option<&'static str> {
-    const HELP: [(&str, &str); 10] = [
+    const HELP: [(&str, &str); 11] = [
+        (
+            " is denied by deny:",
+            "no grant overrides a denial; an administrator removes it from this user or from `*` with `tidemill user alter NAME --revoke DENIAL`",
+        ),
         (
             "connections to this broker",
             "close another connection of this user, or have an administrator run `tidemill user alter NAME --quota-connections N`",

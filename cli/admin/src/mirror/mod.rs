@@ -37,7 +37,8 @@ pub enum MirrorCommand {
     Check(Box<check::CheckArgs>),
     /// Create users from a Kafka cluster's ACLs and quotas or from Strimzi's manifests, or print them as manifests.
     ///
-    /// It only adds grants and denials, and is safe to repeat. It exits with 4 and imports nothing if an ACL cannot be expressed.
+    /// It adds to the grants and denials of existing users, and replaces the quotas and passwords that it is given.
+    /// It exits with 4 and imports nothing if an ACL cannot be expressed.
     Import(Box<import::ImportArgs>),
     /// The commands for the mirrors of a cluster.
     #[command(flatten)]

@@ -177,7 +177,12 @@ async fn execute(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
         });
     }
     for (name, password) in passwords {
-        plan::user_of(&mut users, Principal { name, identity: None }).password = Some(password);
+        let user = plan::user_of(&mut users, Principal { name, identity: None });
+        user.password = Some(password);
+        if user.grants.is_empty() {
+            let message = "it is in the password file and gets no ACL of its own; check its spelling";
+            findings.add(Severity::Warning, "UserWithoutAcls", user.principal.name.as_str(), message);
+        }
     }
     if !topics.is_empty() {
         let message = "only users are stored; a mirror creates the topics, and --manifests prints them";

@@ -109,7 +109,7 @@ pub(in crate::mirror) fn users(access: &Access, findings: &mut Findings) -> Sour
         findings.add(Warning, "AnonymousUser", ANONYMOUS, message);
     }
     if users.contains_key(ADMIN) {
-        let message = "a cluster's built-in administrator has this name; give its applications another user";
+        let message = "`tidemill up --secure` and auth-admin-token-file reserve this name; with those, use another";
         findings.add(Warning, "ReservedUser", ADMIN, message);
     }
     if matches!(access.acls, Err(Unread::Disabled)) && !users.is_empty() {
