@@ -1855,6 +1855,229 @@ spec:
                 minLength: 1
                 pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]*$
                 type: string
+              virtualHosts:
+                description: >-
+                  Virtual hosts with their policies. Removing an entry deletes its settings and
+                  policies, but no queue or exchange.
+                items:
+                  description: A virtual host with its policies.
+                  properties:
+                    defaultQueueType:
+                      description: "The type of a durable queue that is declared without one: classic (default), quorum or stream."
+                      maxLength: 7
+                      pattern: ^(classic|quorum|stream)$
+                      type: string
+                    description:
+                      description: Text without effect.
+                      maxLength: 1024
+                      type: string
+                    name:
+                      description: Its name for clients, such as `/` or `shop`.
+                      maxLength: 255
+                      minLength: 1
+                      type: string
+                    operatorPolicies:
+                      description: >-
+                        Limits that policies and arguments cannot raise. They cannot set exchanges,
+                        routing keys, consumer-timeout or max-age.
+                      items:
+                        description: Settings for the queues and exchanges whose names match a pattern.
+                        properties:
+                          applyTo:
+                            description: "What it can match: all (default), exchanges, queues, `classic_queues`, `quorum_queues` or streams."
+                            maxLength: 14
+                            pattern: ^(all|exchanges|queues|classic_queues|quorum_queues|streams)$
+                            type: string
+                          definition:
+                            description: What it sets.
+                            properties:
+                              alternate-exchange:
+                                description: The exchange that gets the messages which match no binding.
+                                maxLength: 255
+                                type: string
+                              consumer-timeout:
+                                description: Milliseconds for which a consumer may hold a message.
+                                format: int64
+                                minimum: 1
+                                type: integer
+                              dead-letter-exchange:
+                                description: The exchange that gets dead letters. Empty is the default exchange.
+                                maxLength: 255
+                                type: string
+                              dead-letter-routing-key:
+                                description: The routing key of dead letters.
+                                maxLength: 255
+                                type: string
+                              delivery-limit:
+                                description: >-
+                                  Redeliveries before a message is given up, or -1. A policy with it matches only
+                                  quorum queues.
+                                format: int64
+                                type: integer
+                              expires:
+                                description: >-
+                                  Milliseconds after which an unused queue is deleted, if an AMQP client declared
+                                  it.
+                                format: int64
+                                minimum: 1
+                                type: integer
+                              max-age:
+                                description: >-
+                                  How long a stream keeps messages, such as 7D. A policy with it matches only
+                                  streams.
+                                maxLength: 20
+                                pattern: ^[0-9]+[YMDhms]$
+                                type: string
+                              max-length:
+                                description: The most messages that may wait.
+                                format: int64
+                                minimum: 0
+                                type: integer
+                              max-length-bytes:
+                                description: The same for the bytes of their bodies.
+                                format: int64
+                                minimum: 0
+                                type: integer
+                              message-ttl:
+                                description: Milliseconds after which a message expires.
+                                format: int64
+                                minimum: 0
+                                type: integer
+                              overflow:
+                                description: "What happens at a length limit: drop-head, reject-publish or reject-publish-dlx."
+                                maxLength: 18
+                                pattern: ^(drop-head|reject-publish|reject-publish-dlx)$
+                                type: string
+                            type: object
+                          name:
+                            description: Its name.
+                            maxLength: 255
+                            minLength: 1
+                            type: string
+                          pattern:
+                            description: A regular expression, which matches anywhere in a name unless it is anchored.
+                            maxLength: 1024
+                            type: string
+                          priority:
+                            description: The highest one wins. Defaults to 0.
+                            format: int32
+                            type: integer
+                        required:
+                        - definition
+                        - name
+                        - pattern
+                        type: object
+                      maxItems: 256
+                      type: array
+                    policies:
+                      description: >-
+                        Settings for the queues and exchanges whose names match. Only the one with the
+                        highest priority applies.
+                      items:
+                        description: Settings for the queues and exchanges whose names match a pattern.
+                        properties:
+                          applyTo:
+                            description: "What it can match: all (default), exchanges, queues, `classic_queues`, `quorum_queues` or streams."
+                            maxLength: 14
+                            pattern: ^(all|exchanges|queues|classic_queues|quorum_queues|streams)$
+                            type: string
+                          definition:
+                            description: What it sets.
+                            properties:
+                              alternate-exchange:
+                                description: The exchange that gets the messages which match no binding.
+                                maxLength: 255
+                                type: string
+                              consumer-timeout:
+                                description: Milliseconds for which a consumer may hold a message.
+                                format: int64
+                                minimum: 1
+                                type: integer
+                              dead-letter-exchange:
+                                description: The exchange that gets dead letters. Empty is the default exchange.
+                                maxLength: 255
+                                type: string
+                              dead-letter-routing-key:
+                                description: The routing key of dead letters.
+                                maxLength: 255
+                                type: string
+                              delivery-limit:
+                                description: >-
+                                  Redeliveries before a message is given up, or -1. A policy with it matches only
+                                  quorum queues.
+                                format: int64
+                                type: integer
+                              expires:
+                                description: >-
+                                  Milliseconds after which an unused queue is deleted, if an AMQP client declared
+                                  it.
+                                format: int64
+                                minimum: 1
+                                type: integer
+                              max-age:
+                                description: >-
+                                  How long a stream keeps messages, such as 7D. A policy with it matches only
+                                  streams.
+                                maxLength: 20
+                                pattern: ^[0-9]+[YMDhms]$
+                                type: string
+                              max-length:
+                                description: The most messages that may wait.
+                                format: int64
+                                minimum: 0
+                                type: integer
+                              max-length-bytes:
+                                description: The same for the bytes of their bodies.
+                                format: int64
+                                minimum: 0
+                                type: integer
+                              message-ttl:
+                                description: Milliseconds after which a message expires.
+                                format: int64
+                                minimum: 0
+                                type: integer
+                              overflow:
+                                description: "What happens at a length limit: drop-head, reject-publish or reject-publish-dlx."
+                                maxLength: 18
+                                pattern: ^(drop-head|reject-publish|reject-publish-dlx)$
+                                type: string
+                            type: object
+                          name:
+                            description: Its name.
+                            maxLength: 255
+                            minLength: 1
+                            type: string
+                          pattern:
+                            description: A regular expression, which matches anywhere in a name unless it is anchored.
+                            maxLength: 1024
+                            type: string
+                          priority:
+                            description: The highest one wins. Defaults to 0.
+                            format: int32
+                            type: integer
+                        required:
+                        - definition
+                        - name
+                        - pattern
+                        type: object
+                      maxItems: 256
+                      type: array
+                    tags:
+                      description: Labels without effect.
+                      items:
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      maxItems: 32
+                      type: array
+                  required:
+                  - name
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
             required:
             - bookiePools
             type: object
