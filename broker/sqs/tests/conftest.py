@@ -138,3 +138,25 @@ def create(sqs):
         return Queue(sqs, name, sqs.create_queue(QueueName=name, Attributes=attributes)["QueueUrl"])
 
     return create
+
+
+@pytest.fixture(scope="session")
+def connect_sns(cluster, sessions):
+    """Return a function that creates an SNS client. It does not validate, so that bad input reaches the broker."""
+
+    def client(address=cluster.sqs, attempts=10):
+        config = Config(parameter_validation=False, retries={"total_max_attempts": attempts, "mode": "standard"})
+        session = boto3.Session(botocore_session=sessions["json"])
+        return session.client("sns", endpoint_url=f"http://{address}", config=config)
+
+    return client
+
+
+@pytest.fixture(scope="session")
+def sns(connect_sns):
+    return connect_sns()
+
+
+@pytest.fixture
+def topic(sns):
+    return sns.create_topic(Name=f"t-{uuid.uuid4().hex}")["TopicArn"]

@@ -68,6 +68,18 @@ def bodies(messages):
     return [message["Body"] for message in messages]
 
 
+def subscribe(sns, topic, queue, **attributes):
+    return sns.subscribe(TopicArn=topic, Protocol="sqs", Endpoint=queue.arn, Attributes=attributes)["SubscriptionArn"]
+
+
+def drain(queue):
+    """Return the bodies of all messages that have been stored, in order."""
+    messages = []
+    while received := queue.receive():
+        messages += received
+    return bodies(messages)
+
+
 def redrive_policy(target, count):
     return json.dumps({"deadLetterTargetArn": target.arn, "maxReceiveCount": count})
 

@@ -2,12 +2,11 @@
 
 import json
 import re
-import uuid
 
-import boto3
 import pytest
-from botocore.config import Config
-from support import Queue, bodies, fails, finish_request, start_request, string
+from aws_lambda_powertools.utilities.parser.models import SnsNotificationModel
+from cluster import CheckError
+from support import Queue, drain, fails, finish_request, start_request, string, subscribe
 
 PREFIX = "arn:aws:sns:us-east-1:000000000000:"
 
@@ -15,40 +14,6 @@ PREFIX = "arn:aws:sns:us-east-1:000000000000:"
 @pytest.fixture(scope="module")
 def sqs(connect):
     return connect("json")
-
-
-@pytest.fixture(scope="module")
-def client(cluster, sessions):
-    """Return a function that creates an SNS client. It does not validate, so that bad input reaches the broker."""
-
-    def client(address=cluster.sqs, attempts=10):
-        config = Config(parameter_validation=False, retries={"total_max_attempts": attempts, "mode": "standard"})
-        session = boto3.Session(botocore_session=sessions["json"])
-        return session.client("sns", endpoint_url=f"http://{address}", config=config)
-
-    return client
-
-
-@pytest.fixture(scope="module")
-def sns(client):
-    return client()
-
-
-@pytest.fixture
-def topic(sns):
-    return sns.create_topic(Name=f"t-{uuid.uuid4().hex}")["TopicArn"]
-
-
-def subscribe(sns, topic, queue, **attributes):
-    return sns.subscribe(TopicArn=topic, Protocol="sqs", Endpoint=queue.arn, Attributes=attributes)["SubscriptionArn"]
-
-
-def drain(queue):
-    """Return the bodies of all messages that have been stored, in order."""
-    messages = []
-    while received := queue.receive():
-        messages += received
-    return bodies(messages)
 
 
 def listed(sns, action, key, **parameters):
@@ -68,6 +33,9 @@ def test_each_subscription_gets_the_envelope_or_the_raw_message(sns, topic, crea
     assert message["Attributes"]["MessageGroupId"] == "g"
     [message] = wrapped.take(1, MessageAttributeNames=["All"])
     assert "MessageAttributes" not in message
+    parsed = SnsNotificationModel.model_validate_json(message["Body"])
+    assert (parsed.Message, parsed.MessageAttributes["n"].Value) == (text, "7")
+    assert parsed.UnsubscribeUrl.host == parsed.SigningCertUrl.host == "sns.invalid"
     envelope = json.loads(message["Body"])
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", envelope.pop("Timestamp"))
     assert envelope == {
@@ -76,6 +44,10 @@ def test_each_subscription_gets_the_envelope_or_the_raw_message(sns, topic, crea
         "TopicArn": topic,
         "Subject": "News",
         "Message": text,
+        "SignatureVersion": "1",
+        "Signature": "dW5zaWduZWQ=",
+        "SigningCertURL": str(parsed.SigningCertUrl),
+        "UnsubscribeURL": str(parsed.UnsubscribeUrl),
         "MessageAttributes": {"n": {"Type": "Number", "Value": "7"}, "b": {"Type": "Binary", "Value": "AP8="}},
     }
 
@@ -109,6 +81,74 @@ def test_filter_policies(sns, topic, create):
     entries = [{"Id": name, "Message": name, "MessageAttributes": value} for name, value in messages.items()]
     assert sns.publish_batch(TopicArn=topic, PublishBatchRequestEntries=entries)["Failed"] == []
     assert [drain(queue) for queue in queues] == [expected for _, expected in cases]
+
+
+def test_alternatives_and_arrays_of_numbers(sns, topic, create):
+    messages = {
+        "cheap": {"prices": string("[1, 2.5]", "Number.Array"), "colour": string("RED")},
+        "dear": {"prices": string("[1, 300]", "Number.Array")},
+        "single": {"prices": string("200", "Number.Array"), "colour": string("blue")},
+        "bare": {},
+    }
+    cases = [
+        ({"prices": [{"numeric": [">", 100]}]}, ["dear", "single"]),
+        ({"$or": [{"colour": [{"equals-ignore-case": "red"}]}, {"prices": [300]}]}, ["cheap", "dear"]),
+        ({"colour": [{"wildcard": "b*e"}, {"exists": False}]}, ["dear", "single"]),
+    ]
+    queues = [create() for _ in cases]
+    for queue, (policy, _) in zip(queues, cases, strict=True):
+        subscribe(sns, topic, queue, RawMessageDelivery="true", FilterPolicy=json.dumps(policy))
+    for name, attributes in messages.items():
+        sns.publish(TopicArn=topic, Message=name, MessageAttributes=attributes)
+    assert [drain(queue) for queue in queues] == [expected for _, expected in cases]
+
+
+def test_a_filter_on_the_body(cluster, sns, topic, create):
+    queue, policy = create(), '{"order": {"state": ["paid"]}, "a": [{"exists": false}]}'
+    arn = subscribe(sns, topic, queue, RawMessageDelivery="true", FilterPolicy=policy, FilterPolicyScope="MessageBody")
+    assert subscribe(sns, topic, queue, FilterPolicy=json.dumps(json.loads(policy), sort_keys=True)) == arn
+
+    def change(name, value):
+        sns.set_subscription_attributes(SubscriptionArn=arn, AttributeName=name, AttributeValue=value)
+
+    with fails("InvalidParameter", "nested"):
+        change("FilterPolicyScope", "MessageAttributes")
+    with fails("InvalidParameter", "150 combinations"):
+        change("FilterPolicy", json.dumps({"a": list(range(151))}))
+    attributes = sns.get_subscription_attributes(SubscriptionArn=arn)["Attributes"]
+    assert (attributes["FilterPolicy"], attributes["FilterPolicyScope"]) == (policy, "MessageBody")
+
+    paid = '{"order": {"state": "paid"}}'
+    for text in [paid, '{"order": {"state": "new"}}', "paid"]:
+        sns.publish(TopicArn=topic, Message=text)
+        cluster.cli("exchange", "publish", topic.removeprefix(PREFIX), text)
+    assert drain(queue) == [paid, paid]
+
+    change("FilterPolicy", '{"a": ["x"]}')
+    for scope, expected in [("MessageAttributes", "attribute"), ("MessageBody", '{"a": "x"}')]:
+        change("FilterPolicyScope", scope)
+        sns.publish(TopicArn=topic, Message='{"a": "x"}')
+        sns.publish(TopicArn=topic, Message="attribute", MessageAttributes={"a": string("x")})
+        assert drain(queue) == [expected]
+
+
+def test_a_topic_has_at_most_200_patterns(cluster, sns, topic, create, tmp_path):
+    def bind(*patterns):
+        bindings = [{"exchange": topic.removeprefix(PREFIX), "headers": {"tidemill-match:body": p}} for p in patterns]
+        manifest = {"apiVersion": "tidemill.dev/v1alpha1", "kind": "Exchange", "metadata": {"name": "patterns"}}
+        manifest["spec"] = {"clusterRef": {"name": "demo"}, "bindings": bindings}
+        (tmp_path / "exchange.yaml").write_text(json.dumps(manifest))
+        cluster.cli("apply", "-f", str(tmp_path / "exchange.yaml"))
+
+    with pytest.raises(CheckError, match=r"filter\.pattern"):
+        bind('{"n": 1}')
+    for key in "ab":
+        bind(*(json.dumps({key: [n]}) for n in range(199)))
+    attributes = {"FilterPolicyScope": "MessageBody", "FilterPolicy": '{"a": [1]}'}
+    arn = subscribe(sns, topic, create(), **attributes)
+    sns.set_subscription_attributes(SubscriptionArn=arn, AttributeName="FilterPolicy", AttributeValue='{"a": [2]}')
+    with fails("InvalidParameter", "at most 200"):
+        subscribe(sns, topic, create(), **attributes)
 
 
 def test_the_life_of_a_topic(sns):
@@ -187,10 +227,10 @@ def test_the_life_of_a_subscription(sns, topic, create):
         sns.get_subscription_attributes(SubscriptionArn=arn)
 
 
-def test_a_subscription_applies_at_once_on_every_broker(sns, client, topic, create, second_broker):
+def test_a_subscription_applies_at_once_on_every_broker(sns, connect_sns, topic, create, second_broker):
     queue = create()
     subscribe(sns, topic, queue, RawMessageDelivery="true")
-    client(second_broker[0]).publish(TopicArn=topic, Message="a")
+    connect_sns(second_broker[0]).publish(TopicArn=topic, Message="a")
     assert drain(queue) == ["a"]
 
 
@@ -231,8 +271,8 @@ def test_what_is_not_supported_is_refused(cluster, sns, topic, create):
         ("Only sqs", {"Protocol": "email", "Endpoint": "a@example.test"}),
         ("queue that exists", {"Endpoint": queue.arn + "-missing"}),
         ("FIFO", {"Endpoint": create(fifo=True).arn}),
-        ("MessageAttributes", {"Attributes": {"FilterPolicyScope": "MessageBody"}}),
-        ("are supported", {"Attributes": {"FilterPolicy": '{"a": [{"equals-ignore-case": "x"}]}'}}),
+        ("MessageAttributes", {"Attributes": {"FilterPolicyScope": "Subject"}}),
+        ("one of anything-but", {"Attributes": {"FilterPolicy": '{"a": [{"regex": "x"}]}'}}),
         ("JSON object", {"Attributes": {"FilterPolicy": "[1]"}}),
         ("levels", {"Attributes": {"FilterPolicy": '{"a":' * 1000}}),
     ]:
@@ -250,6 +290,7 @@ def test_what_is_not_supported_is_refused(cluster, sns, topic, create):
         ("InvalidParameter", "default", {"Message": "{}", "MessageStructure": "json"}),
         ("InvalidParameter", "FIFO", {"MessageDeduplicationId": "1"}),
         ("InvalidParameter", "at most 1000", {"MessageAttributes": {"a": many}}),
+        ("ParameterValueInvalid", "array of numbers", {"MessageAttributes": {"a": string('["1"]', "Number.Array")}}),
         ("ParameterValueInvalid", "number", {"MessageAttributes": {"a": string("x", "Number")}}),
     ]:
         with fails(code, text):
@@ -258,10 +299,10 @@ def test_what_is_not_supported_is_refused(cluster, sns, topic, create):
     assert status == 400 and "<Code>InvalidAction</Code>" in text
 
 
-def test_a_full_queue_misses_a_message_and_the_others_get_it_once(cluster, sqs, client, topic, create):
+def test_a_full_queue_misses_a_message_and_the_others_get_it_once(cluster, sqs, connect_sns, topic, create):
     limit = ["--set=queue.max.length=1", "--set=queue.overflow=reject-publish"]
     cluster.cli("queue", "create", "full-subscriber", *limit)
-    sns, full, other = client(attempts=1), Queue(sqs, "full-subscriber", "full-subscriber"), create()
+    sns, full, other = connect_sns(attempts=1), Queue(sqs, "full-subscriber", "full-subscriber"), create()
     for queue in [full, other]:
         subscribe(sns, topic, queue, RawMessageDelivery="true")
     sns.publish(TopicArn=topic, Message="a")
@@ -271,8 +312,8 @@ def test_a_full_queue_misses_a_message_and_the_others_get_it_once(cluster, sqs, 
     assert (drain(full), drain(other)) == (["a"], ["a", "b", "c"])
 
 
-def test_a_read_only_queue_misses_a_message_and_the_others_get_it_once(cluster, client, topic, create):
-    sns, frozen, other = client(attempts=1), create(), create()
+def test_a_read_only_queue_misses_a_message_and_the_others_get_it_once(cluster, connect_sns, topic, create):
+    sns, frozen, other = connect_sns(attempts=1), create(), create()
     for queue in [frozen, other]:
         subscribe(sns, topic, queue, RawMessageDelivery="true")
     cluster.cli("topic", "alter", frozen.name, "--config=read.only=true")

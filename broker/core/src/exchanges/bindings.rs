@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tidemill_routing::with_owner;
 use tidemill_types::{
     Claim, ErrorCode,
-    exchange::{Binding, Destination},
+    exchange::{Binding, BindingRecord, Destination},
     meta::{RoutingChange, RoutingDone},
 };
 
@@ -85,7 +85,8 @@ impl Exchanges {
                 admit_source(ctx, old)?;
                 self.admit_destination(ctx, &old.destination, false).await?;
             }
-            self.check_patterns(ctx, vec![&binding], replaces.as_ref()).await?;
+            let is_replaced = |old: &BindingRecord| replaces == Some(with_owner(&old.binding, None));
+            self.check_patterns(ctx, vec![&binding], &is_replaced).await?;
             if let Err(full) = self.metadata.check_memory_for("bindings") {
                 // Applications repeat their bindings whenever they connect.
                 let table = self.metadata.mirror().table();
@@ -143,7 +144,9 @@ impl Exchanges {
             RequestError::check_count("bindings", bindings.len(), 0, limits::MAX_CONTROL_ITEMS)?;
             let bindings: BTreeSet<Binding> = bindings.into_iter().collect();
             bindings.iter().try_for_each(|binding| admit_source(ctx, binding))?;
-            self.check_patterns(ctx, bindings.iter().collect(), None).await?;
+            let is_replaced =
+                |old: &BindingRecord| old.claim.as_ref().is_some_and(|held| held.uid == claim.uid);
+            self.check_patterns(ctx, bindings.iter().collect(), &is_replaced).await?;
             let adds = !bindings.is_empty() && !dry_run;
             let action = format!("apply the bindings to {destination}");
             let owner = self.catalog.new_owner(ctx).await?;

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
-use tidemill_routing::{MAX_PATTERNS, PATTERNS_LEVEL, Pattern};
+use tidemill_routing::{MAX_PATTERNS, PATTERNS_LEVEL, Pattern, with_owner};
 use tidemill_types::{
     ErrorCode,
-    exchange::{Binding, CONSISTENT_HASH_LEVEL, ExchangeConfig, ExchangeKind, HASH_HEADER, MAX_KEY_LEN},
+    exchange::{
+        Binding, BindingRecord, CONSISTENT_HASH_LEVEL, ExchangeConfig, ExchangeKind, HASH_HEADER, MAX_KEY_LEN,
+    },
 };
 
 use super::{Exchanges, changes::invalid};
@@ -49,12 +51,12 @@ impl Exchanges {
         }
     }
 
-    /// Checks the patterns of bindings that are to be added. Concurrent requests can exceed the limit of an exchange together.
+    /// Checks the patterns of bindings to one destination. Concurrent requests can exceed the limit of an exchange together.
     pub(super) async fn check_patterns(
         &self,
         ctx: &RequestContext,
         mut bindings: Vec<&Binding>,
-        replaces: Option<&Binding>,
+        is_replaced: &(dyn Fn(&BindingRecord) -> bool + Sync),
     ) -> Result<(), RequestError> {
         bindings.retain(|binding| Pattern::is_in(&binding.filter));
         if bindings.is_empty() {
@@ -66,15 +68,20 @@ impl Exchanges {
         self.metadata.check_level(ctx, "filters on the body or with these operators", PATTERNS_LEVEL).await?;
         self.metadata.refresh_metadata(ctx).await?;
         let (table, mut counts) = (self.metadata.mirror().table(), BTreeMap::new());
-        for binding in bindings {
-            let source = table.routing().exchange(binding.source.as_str());
-            let Some(source) = source.filter(|source| !source.has_binding(binding)) else { continue };
-            if replaces.is_some_and(|old| old.source == binding.source && Pattern::is_in(&old.filter)) {
-                continue;
-            }
-            let count = counts.entry(&binding.source).or_insert(source.pattern_count());
+        for binding in &bindings {
+            let Some(source) = table.routing().exchange(binding.source.as_str()) else { continue };
+            let count = counts.entry(&binding.source).or_insert_with(|| {
+                let old = source
+                    .bindings(Some(&binding.destination), None)
+                    .filter(|old| Pattern::is_in(&old.binding.filter));
+                let is_counted_again =
+                    |old: &BindingRecord| bindings.contains(&&with_owner(&old.binding, None));
+                source
+                    .pattern_count()
+                    .saturating_sub(old.filter(|old| is_replaced(old) || is_counted_again(old)).count())
+            });
             *count += 1;
-            if *count > MAX_PATTERNS {
+            if *count > MAX_PATTERNS.max(source.pattern_count()) {
                 let why = format!("exchange {} has too many bindings with a pattern", binding.source);
                 return Err(RequestError::field(
                     ErrorCode::InvalidArgument,

@@ -160,6 +160,35 @@ fn exchanges_need_their_feature_level() {
 }
 
 #[test]
+fn a_consistent_hash_exchange_needs_its_feature_level_also_in_a_restore() {
+    let config = ExchangeConfig { kind: ExchangeKind::ConsistentHash, ..ExchangeConfig::default() };
+    let changes = vec![apply("x", config, None, Adoption::Fail), bind("x", topic(), "3")];
+    let mut old = Cluster::controlled();
+    old.control(ControlAction::RaiseFeatureLevel { level: 16 });
+    done(&mut old, changes.clone());
+    assert!(refused(&mut old, bind("x", topic(), "1000001")).to_string().contains("a weight"));
+    let mut backup = State::decode(&old.state.snapshot().encode().unwrap()).unwrap();
+    backup.prepare_restore("s3://b/p", Vec::new());
+    let bytes = backup.snapshot().encode().unwrap();
+    let id = ImportId::of(&bytes);
+
+    let mut c = Cluster::empty();
+    c.lead(Command::Init { cluster: CLUSTER });
+    c.control(ControlAction::RaiseFeatureLevel { level: 15 });
+    let create =
+        Command::Control(ControlCommand { epoch: None, action: ControlAction::ChangeRouting(changes) });
+    assert_eq!(tidemill_metadata::needed_level(&create), 16);
+    let too_low = Rejection::FeatureLevel { needed: 16, level: 15 };
+    assert_eq!(c.no(SessionId::NONE, create), too_low);
+    c.lead(Command::Restore(RestoreCommand::Piece { id, index: 0, bytes }));
+    let finish = Command::Restore(RestoreCommand::Finish { id, scope: ImportScope::Data });
+    assert_eq!(c.no(SessionId::NONE, finish.clone()), too_low);
+    c.control(ControlAction::RaiseFeatureLevel { level: 16 });
+    c.lead(finish);
+    assert_eq!(records(&c.state), ["x", "x>t:3"]);
+}
+
+#[test]
 fn a_binding_needs_both_ends_and_valid_fields() {
     let mut c = Cluster::controlled();
     let missing = |what: &str| Rejection::NotFound { what: what.to_owned() };

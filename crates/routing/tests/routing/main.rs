@@ -4,6 +4,8 @@
 
 mod deaths;
 mod graphs;
+mod hashing;
 mod matching;
 mod namespaces;
+mod patterns;
 mod support;

@@ -7,6 +7,7 @@ use tidemill_broker_core::{
     quoted,
 };
 use tidemill_types::Settings;
+use uuid::Uuid;
 
 use super::filter;
 use crate::{
@@ -26,6 +27,8 @@ pub(super) const CONTENT_BASED: &str = "sns.attribute.ContentBasedDeduplication"
 /// It is set if IDs are compared only within a message group.
 pub(super) const THROUGHPUT_SCOPE: &str = "sns.attribute.FifoThroughputScope";
 pub(super) const SIGNATURE_VERSION: &str = "sns.attribute.SignatureVersion";
+/// A random ID that tells a FIFO topic from an earlier one with its name.
+pub(super) const TOPIC_ID: &str = "sns.id";
 const MAX_SIZE: &str = "sns.attribute.MaximumMessageSize";
 /// The argument that makes a binding a subscription.
 pub(super) const PROTOCOL: &str = "sns.protocol";
@@ -84,7 +87,12 @@ pub(super) fn of_new_topic(name: &str, fifo_topic: &str) -> Result<Settings> {
     if is_fifo != name.ends_with(FIFO_SUFFIX) {
         return Err(SqsError::invalid("Name", quoted(name), FIFO_RULE));
     }
-    Ok(is_fifo.then_some((FIFO, "true")).into_iter().collect())
+    let id = Uuid::new_v4().to_string();
+    Ok(if is_fifo {
+        [(FIFO, "true"), (TOPIC_ID, id.as_str())].into_iter().collect()
+    } else {
+        Settings::default()
+    })
 }
 
 /// As [`set_for_topic`], for several attributes. The filter policy and its scope together also become the binding's filter.

@@ -12,7 +12,7 @@ use tidemill_broker_core::{
     quoted,
 };
 
-use super::attributes::{CONTENT_BASED, THROUGHPUT_SCOPE, is_fifo};
+use super::attributes::{CONTENT_BASED, THROUGHPUT_SCOPE, TOPIC_ID, is_fifo};
 use crate::error::{Kind, Result, SqsError};
 
 /// Checks a message's group and deduplication ID against the type of its topic. `None` for a standard topic.
@@ -34,8 +34,8 @@ pub(super) fn deduplication(
         return Err(SqsError::new(Kind::InvalidParameterValue, message));
     }
     let group = if settings.get(THROUGHPUT_SCOPE).is_some() { group } else { "" };
-    // The time tells the topic from an earlier one with its name.
-    Ok(Some(Deduplication { scope: format!("{} {} {group}", topic.name, topic.created_ms), id }))
+    let topic_id = settings.get(TOPIC_ID).unwrap_or_default();
+    Ok(Some(Deduplication { scope: format!("{} {topic_id} {group}", topic.name), id }))
 }
 
 /// The time in nanoseconds, made strictly increasing within this process. It has 20 digits, like a queue's sequence number.

@@ -60,7 +60,7 @@ pub(super) fn routing_headers(attributes: &Attributes) -> Result<Vec<Header>> {
                     headers.extend(items.iter().map(|item| header(scalar_text(item).map(Bytes::from))));
                 }
                 _ if attribute.data_type == "Number.Array" && !attribute.value.contains(&b'[') => {
-                    headers.push(header(Some(attribute.value.clone())))
+                    headers.push(header(Some(attribute.value.clone())));
                 }
                 _ => headers.push(header(None)),
             }
