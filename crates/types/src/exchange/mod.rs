@@ -109,7 +109,7 @@ pub enum ExchangeKind {
     Topic,
     /// The binding's filter matches the message's headers.
     Headers,
-    /// One binding matches, chosen by a hash of the routing key or of [a header](HASH_HEADER). Its key is its weight.
+    /// One binding matches, chosen by a hash of the routing key or of a header. Its key is its weight.
     ConsistentHash,
 }
 
