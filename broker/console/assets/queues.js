@@ -78,6 +78,7 @@ export function queue(name) {
       ["Dead-lettered", [count(q.deadLettered), deadLetterTarget(q), stopped(q.deadLettersStopped)]],
       ["Dropped", [count(q.dropped), q.overflowed > 0 && ` (${count(q.overflowed)} over the length limit, or missed from an exchange)`]],
       ["Length limit", lengthLimit(q)],
+      ["Policy", [q.policy, q.operatorPolicy && `${q.operatorPolicy} (operator)`].filter(Boolean).join(", ") || "none"],
       ["AMQP consumers", count(q.consumers)],
       ["Lease", duration(q.leaseMs)],
       ["Delivery limit", q.maxDeliveries ?? "none"],
