@@ -9,7 +9,7 @@ use tidemill_routing::{policy::VirtualHosts, prefix_of};
 use tidemill_types::{GroupMode, GroupName, MemberRole, Revision};
 
 use super::Policies;
-use crate::{access::RequestContext, deadline::Deadline, error::RequestError};
+use crate::{access::RequestContext, deadline::Deadline, error::RequestError, metadata::streams::is_stream};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The next round continues one that takes longer.
@@ -34,12 +34,15 @@ pub(super) async fn for_each<'a>(
 }
 
 impl Policies {
-    /// The stored queues of the virtual host with this prefix, or all.
+    /// The stored queues and the streams of the virtual host with this prefix, or all.
     pub(super) fn queue_names(&self, prefix: Option<&str>) -> Vec<GroupName> {
         let table = self.metadata.mirror().table();
         let names =
             table.groups().filter(|group| group.config.mode != GroupMode::Stream).map(|queue| &queue.name);
-        names.filter(|name| prefix.is_none_or(|prefix| prefix_of(name.as_str()) == prefix)).cloned().collect()
+        let streams = table.topics().filter(|topic| is_stream(&topic.config));
+        let names =
+            names.cloned().chain(streams.filter_map(|topic| GroupName::new(topic.name.as_str()).ok()));
+        names.filter(|name| prefix.is_none_or(|prefix| prefix_of(name.as_str()) == prefix)).collect()
     }
 
     /// Updates the stored queues of the virtual host with this prefix, or all.
@@ -52,7 +55,8 @@ impl Policies {
     }
 
     async fn apply_to(&self, ctx: &RequestContext, names: &[GroupName]) -> Result<(), RequestError> {
-        for_each(names, &|name| self.queues.configs().apply_policies(ctx, name)).await
+        let streams = for_each(names, &|name| self.queues.streams().apply_policies(ctx, name)).await;
+        for_each(names, &|name| self.queues.configs().apply_policies(ctx, name)).await.and(streams)
     }
 
     /// Whether this is the live broker with the lowest ID. Two brokers that both think so only repeat each other's work.
@@ -62,12 +66,12 @@ impl Policies {
         live.map(|broker| broker.id).min() == Some(self.node.member())
     }
 
-    /// The groups that have changed after a revision, unless the mirror no longer knows.
+    /// The groups and topics that have changed after a revision, unless the mirror no longer knows.
     fn changed_since(&self, revision: Revision) -> Option<Vec<GroupName>> {
         let table = self.metadata.mirror().table();
         let names = table.changed_since(revision)?.filter_map(|changed| match changed {
             Changed::Group(name) => Some(name.clone()),
-            Changed::Topic(..) => None,
+            Changed::Topic(_, name) => GroupName::new(name.as_str()).ok(),
         });
         Some(names.collect())
     }

@@ -166,6 +166,7 @@ impl Policies {
         hosts.set(&change.host, record.map(Arc::new));
         let (names, system) = (self.queue_names(Some(&host_prefix(&change.host))), &ctx.elevated());
         ctx.principal.charge_work(Work::Items(names.len()));
+        follow::for_each(&names, &|name| self.queues.streams().check_policies(system, name, &hosts)).await?;
         follow::for_each(&names, &|name| self.queues.configs().check_policies(system, name, &hosts)).await
     }
 

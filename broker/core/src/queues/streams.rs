@@ -1,10 +1,16 @@
 //! Creates, describes and deletes streams. A stream is only a topic with annotations, and needs the grants of a queue.
 
+mod policies;
+
 use std::{collections::HashMap, sync::Arc};
 
 use futures::future::BoxFuture;
 use tidemill_queue::Options;
-use tidemill_types::{ErrorCode, GroupName, PartitionId, Settings, TopicName, TopicRecord};
+use tidemill_routing::policy::VirtualHosts;
+use tidemill_types::{
+    ErrorCode, GroupName, PartitionId, Settings, TopicName, TopicRecord,
+    policy::{QueueType, Target},
+};
 
 use super::{admin::QueueAdmin, catalog::Catalog};
 use crate::{
@@ -43,32 +49,26 @@ fn retention_config(retention: StreamRetention) -> HashMap<String, String> {
     ])
 }
 
-fn info(topic: &TopicRecord) -> QueueInfo {
+fn info(topic: &TopicRecord, hosts: &VirtualHosts) -> QueueInfo {
     let all = topic.config.settings.iter();
+    let settings = all.filter_map(|(key, value)| Some((key.strip_prefix(STREAM_SETTING)?, value))).collect();
     QueueInfo {
         name: topic.name.to_string(),
         fifo: false,
         topics: vec![QueueTopic { name: topic.name.to_string(), id: topic.id, partitions: 1 }],
-        settings: all.filter_map(|(key, value)| Some((key.strip_prefix(STREAM_SETTING)?, value))).collect(),
+        policies: hosts.resolve(topic.name.as_str(), &settings, Target::Queue(QueueType::Stream)).applied(),
+        settings,
         options: Arc::new(Options { id: topic.id.0, ..Options::default() }),
         version: topic.version,
         created_ms: topic.created_ms,
         paused: false,
         owner: None,
-        policies: crate::api::policies::Applied::default(),
         overrides: Settings::default(),
     }
 }
 
-fn state(topic: &TopicRecord, accounts: &QueueAccounts, created: bool) -> QueueState {
-    QueueState {
-        info: info(topic),
-        created,
-        temporary: false,
-        exclusive: false,
-        accounts: *accounts,
-        consumers: 0,
-    }
+fn state(info: QueueInfo, accounts: &QueueAccounts, created: bool) -> QueueState {
+    QueueState { info, created, temporary: false, exclusive: false, accounts: *accounts, consumers: 0 }
 }
 
 impl Streams {
@@ -88,7 +88,7 @@ impl Streams {
         let topic = self.catalog.stream(&GroupName::new(name).ok()?).ok()?;
         let resources = [Resource::Group(name), Resource::Topic(name)];
         (require_caller(ctx).is_ok() && resources.into_iter().all(|r| may_describe(ctx, r)))
-            .then(|| info(&topic))
+            .then(|| info(&topic, &self.catalog.virtual_hosts()))
     }
 
     /// As [`Self::known_stream`], but it asks the quorum unless this broker knows a queue with the name.
@@ -161,7 +161,8 @@ impl Streams {
             };
             self.metadata.refresh_metadata(ctx).await?;
             let topic = self.catalog.stream(group).map_err(|_| taken("a topic that is not a stream"))?;
-            Ok(state(&topic, &QueueAccounts::default(), is_created))
+            self.apply_policies(ctx, group).await?;
+            Ok(state(info(&topic, &self.catalog.virtual_hosts()), &QueueAccounts::default(), is_created))
         })
     }
 
@@ -186,7 +187,7 @@ impl Streams {
                 accounts.stats.available = (end.0 - start.0).max(0).unsigned_abs();
                 accounts.tally.accepted = end.0.unsigned_abs();
             }
-            Ok(state(&topic, &accounts, false))
+            Ok(state(info(&topic, &self.catalog.virtual_hosts()), &accounts, false))
         })
     }
 

@@ -1,0 +1,98 @@
+//! Gives streams the retention of their policies. As in RabbitMQ, a policy replaces the stream's own limit, even a lower one.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tidemill_routing::policy::VirtualHosts;
+use tidemill_types::{
+    ErrorCode, GroupName, Settings, TopicConfig, TopicRecord, meta::Command, policy::max_age_ms,
+};
+
+use super::{Streams, info};
+use crate::{access::RequestContext, error::RequestError, limits::MAX_MS, queues::configs::change::ATTEMPTS};
+
+/// The stream's own limits, while a policy replaces them.
+const OWN_AGE: &str = "annotation.stream.own.retention.ms";
+const OWN_BYTES: &str = "annotation.stream.own.retention.bytes";
+
+/// Returns the limit that applies, and saves or restores the own one under `key`.
+fn replace(settings: &mut Settings, key: &str, current: Option<u64>, policy: Option<u64>) -> Option<u64> {
+    let own =
+        settings.get(key).map_or(current, |own| own.parse().ok().filter(|n| (1..=u64::MAX >> 1).contains(n)));
+    settings.set(key, policy.map(|_| own.map_or_else(|| "none".to_owned(), |own| own.to_string())));
+    policy.or(own)
+}
+
+fn with_policy(mut config: TopicConfig, definition: &Settings) -> TopicConfig {
+    let age = definition.get("max-age").and_then(max_age_ms).map(|ms| ms.min(MAX_MS));
+    let bytes = definition.parse::<u64>("max-length-bytes").map(|bytes| bytes.max(1));
+    let current_age = config.retention_ms.map(i64::cast_unsigned);
+    config.retention_ms = replace(&mut config.settings, OWN_AGE, current_age, age).map(u64::cast_signed);
+    config.retention_bytes = replace(&mut config.settings, OWN_BYTES, config.retention_bytes, bytes);
+    config
+}
+
+impl Streams {
+    /// The new configuration of a stream under `hosts`, or else under the current policies. A manifest's topic has none.
+    async fn plan(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        hosts: Option<&VirtualHosts>,
+    ) -> Result<Option<(Arc<TopicRecord>, TopicConfig)>, RequestError> {
+        let Ok(topic) = self.catalog.stream(name) else { return Ok(None) };
+        // They are read after the topic, so they are never older than those that it has.
+        let current = self.catalog.virtual_hosts();
+        let config =
+            with_policy(topic.config.clone(), &info(&topic, hosts.unwrap_or(&current)).policies.definition);
+        let is_claimed =
+            self.metadata.mirror().table().topic_control(topic.id).is_some_and(|c| c.claim.is_some());
+        if is_claimed || config == topic.config {
+            return Ok(None);
+        }
+        self.admin.check_queues(ctx, &topic.name, Some(&topic), (1, &config)).await?;
+        Ok(Some((topic, config)))
+    }
+
+    /// Fails if the policies in `hosts` would endanger the messages of a queue that reads the stream's topic.
+    pub(crate) fn check_policies<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        hosts: &'a VirtualHosts,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move { self.plan(ctx, name, Some(hosts)).await.map(drop) })
+    }
+
+    /// Updates the stream with this name, if there is one. No grant is checked.
+    pub(crate) fn apply_policies<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let mut attempts = 0;
+            while let Some((old, config)) = self.plan(ctx, name, None).await? {
+                attempts += 1;
+                let command = Command::AlterTopic {
+                    topic: old.id,
+                    version: Some(old.version),
+                    partitions: None,
+                    config: Some(config),
+                };
+                let result = self
+                    .metadata
+                    .propose(ctx, &format!("apply the policies of stream {name}"), command)
+                    .await;
+                self.metadata.refresh_metadata(ctx).await?;
+                match result {
+                    Err(e)
+                        if matches!(e.code(), ErrorCode::Conflict | ErrorCode::UnknownTopic)
+                            && attempts < ATTEMPTS => {}
+                    result => return result.map(drop),
+                }
+            }
+            Ok(())
+        })
+    }
+}
