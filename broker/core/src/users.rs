@@ -2,6 +2,7 @@
 //! still the same.
 
 mod edit;
+mod rabbitmq;
 
 use std::sync::Arc;
 
@@ -50,7 +51,7 @@ fn check_owner(user: &UserRecord, owner: Option<&str>) -> Result<(), RequestErro
 }
 
 fn is_unchanged(user: &UserRecord, expected: &UserInfo) -> bool {
-    let UserInfo { spec, credential_id, password_id: _ } = user.clone().into();
+    let UserInfo { spec, credential_id, .. } = user.clone().into();
     spec == expected.spec && credential_id == expected.credential_id
 }
 
@@ -117,6 +118,9 @@ impl Users {
                 }
                 let kept = current.filter(|_| action == CredentialAction::Keep);
                 let mut credential = kept.map_or(&generated, |user| &user.credential).clone();
+                if let Some(access) = current.and_then(|user| user.credential.rabbitmq()) {
+                    credential.set_rabbitmq(access.clone());
+                }
                 match password {
                     PasswordAction::Keep => {}
                     PasswordAction::Set(new) => password::set(&mut credential, new)?,
@@ -253,7 +257,9 @@ impl Users {
             let after = change(before.as_ref())?;
             after.check()?;
             if after.needed_level() > USERS_LEVEL {
-                let what = if after.needed_level() == tidemill_types::user::DENIALS_LEVEL {
+                let what = if after.credential.rabbitmq().is_some() {
+                    "users and permissions from RabbitMQ"
+                } else if after.needed_level() == tidemill_types::user::DENIALS_LEVEL {
                     "denials, the user *, certificate subjects, and configure, inspect and replicate on cluster:self"
                 } else if after.needed_level() == tidemill_types::exchange::EXCHANGES_LEVEL {
                     "grants on exchanges"

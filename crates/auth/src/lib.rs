@@ -7,6 +7,7 @@ mod http;
 pub mod jwt;
 pub mod login;
 pub mod password;
+pub mod rabbitmq;
 pub mod scram;
 pub mod scram_client;
 pub mod sigv4;

@@ -6,6 +6,7 @@ use tidemill_types::user::{Password, ScramHash, ScramKeys, UserCredentials};
 use crate::{
     AuthError,
     credential::{self, SCRAM_ITERATIONS},
+    rabbitmq,
 };
 
 fn matches(hash: ScramHash, keys: &ScramKeys, password: &str) -> bool {
@@ -18,8 +19,21 @@ fn matches(hash: ScramHash, keys: &ScramKeys, password: &str) -> bool {
 /// Whether `password` is a chosen password of the user. It takes milliseconds of CPU time.
 #[must_use]
 pub fn verify(credentials: &UserCredentials, password: &str) -> bool {
+    if let Some(imported) = credentials.imported() {
+        return rabbitmq::matches(&imported.hash, password);
+    }
     // HMAC pads its key with zeros, so zeros at the end would be ignored.
     !password.ends_with('\0') && credentials.chosen().any(|(hash, keys)| matches(hash, keys, password))
+}
+
+/// Replaces an imported hash with keys if `password` matches it, and returns whether it did.
+pub fn replace_imported(credentials: &mut UserCredentials, password: &str) -> bool {
+    let matching = credentials.imported().filter(|imported| rabbitmq::matches(&imported.hash, password));
+    let Some(salt) = matching.map(|imported| imported.scram_salt) else { return false };
+    for hash in ScramHash::ALL {
+        credentials.set_scram(hash, Some(credential::scram_keys(hash, SCRAM_ITERATIONS, password, &salt)));
+    }
+    true
 }
 
 /// Sets the password of every mechanism. Keys that already match it stay, so that no connection ends.
@@ -27,6 +41,9 @@ pub fn verify(credentials: &UserCredentials, password: &str) -> bool {
 /// # Errors
 /// As [`credential::random`].
 pub fn set(credentials: &mut UserCredentials, password: &Password) -> Result<(), AuthError> {
+    if replace_imported(credentials, password.expose()) {
+        return Ok(());
+    }
     // The same salt for both, as the decoys of an unknown user have.
     let (salt, password) = (credential::random::<24>()?, password.expose());
     for hash in ScramHash::ALL {
@@ -41,7 +58,10 @@ pub fn set(credentials: &mut UserCredentials, password: &Password) -> Result<(),
 /// The public name of the user's chosen passwords, if it has any. It depends only on the salts, so it cannot test a guess.
 #[must_use]
 pub fn id(credentials: &UserCredentials) -> Option<String> {
-    let salts: Vec<u8> = credentials.chosen().flat_map(|(_, keys)| &keys.salt).copied().collect();
+    let salts: Vec<u8> = match credentials.imported() {
+        Some(imported) => imported.scram_salt.repeat(ScramHash::ALL.len()),
+        None => credentials.chosen().flat_map(|(_, keys)| &keys.salt).copied().collect(),
+    };
     (!salts.is_empty()).then(|| {
         credential::mac(&salts, b"password id")[..8].iter().map(|byte| format!("{byte:02x}")).collect()
     })
@@ -50,7 +70,9 @@ pub fn id(credentials: &UserCredentials) -> Option<String> {
 /// A fast hash of the arguments of [`verify`], under which its result can be kept in memory. Never store it.
 #[must_use]
 pub fn fingerprint(credentials: &UserCredentials, password: &str) -> [u8; 32] {
-    let keys: Vec<u8> = credentials.chosen().flat_map(|(_, keys)| &keys.stored_key).copied().collect();
+    let imported = credentials.imported().into_iter().flat_map(|imported| &imported.scram_salt);
+    let keys: Vec<u8> =
+        credentials.chosen().flat_map(|(_, keys)| &keys.stored_key).chain(imported).copied().collect();
     credential::mac(&keys, password.as_bytes())
 }
 

@@ -6,7 +6,7 @@ use std::{ops::Bound, sync::Arc};
 use tidemill_types::{
     Version,
     meta::{ControlReply, Rejection},
-    user::{MAX_USERS, ScramHash, USERS_LEVEL, UserName, UserPage, UserRecord},
+    user::{MAX_TEXT, MAX_USERS, ScramHash, USERS_LEVEL, UserName, UserPage, UserRecord},
 };
 
 use crate::{
@@ -43,6 +43,7 @@ impl Users {
             }
             let passwords = ScramHash::ALL.into_iter().filter_map(|hash| user.credential.scram(hash)).count();
             items += 1 + user.grants.len() + user.identities.len() + passwords;
+            items += user.credential.rabbitmq().map_or(0, |access| 1 + access.bytes() / MAX_TEXT);
             page.users.push(user.as_ref().clone());
         }
         page

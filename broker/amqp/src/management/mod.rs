@@ -26,6 +26,7 @@ mod route;
 mod server;
 mod service;
 mod transfer;
+mod users;
 mod vhosts;
 
 use std::{net::SocketAddr, time::Duration};
@@ -49,6 +50,8 @@ const ROUTES: &[&[Route]] = &[
     queues::ROUTES,
     policies::ROUTES,
     transfer::ROUTES,
+    users::ROUTES,
+    users::permissions::ROUTES,
     vhosts::ROUTES,
 ];
 

@@ -79,6 +79,7 @@ impl Service {
         let (broker, session) = (self.slot.get()?, pending.session());
         authenticate(pending, head).await?;
         let Admitted { ctx, meter, .. } = pending.admit(0, Deadline::within(TIMEOUT)).await?;
+        ctx.require_management_tag()?;
         let (route, parameters) = route?;
         let (body, _charge) = if route.max_body_bytes == 0 {
             (Value::Null, None)

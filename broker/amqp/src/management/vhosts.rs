@@ -192,6 +192,7 @@ async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
         }
         try_join_all(deletions).await?;
     }
-    broker.policies().change(ctx, change, false).await?;
+    super::users::permissions::remove_all(call, vhost).await?;
+    broker.policies().change(&broker.users().continued(ctx), change, false).await?;
     Ok(Reply::no_content())
 }

@@ -16,13 +16,15 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
         }
     }
     let (users, total) = call.page(all, |user| user.spec.name.as_str())?;
-    let row = |UserInfo { spec, credential_id, password_id }: &UserInfo| {
+    let row = |UserInfo { spec, credential_id, password_id, rabbitmq, .. }: &UserInfo| {
+        let permissions =
+            rabbitmq.as_ref().map(tidemill_types::user::rabbitmq::RabbitAccess::lines).unwrap_or_default();
         json!({
             "name": spec.name.as_str(),
             "identities": spec.identities.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "hasToken": credential_id.is_some(),
             "hasPassword": password_id.is_some(),
-            "grants": spec.grants.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "grants": spec.grants.iter().map(ToString::to_string).chain(permissions).collect::<Vec<_>>(),
             "bytesIn": spec.quotas.bytes_in_per_second,
             "bytesOut": spec.quotas.bytes_out_per_second,
             "requests": spec.quotas.requests_per_second,

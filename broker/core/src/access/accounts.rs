@@ -139,7 +139,7 @@ pub(super) struct Accounts {
     pub(super) built_in: Option<UserRecord>,
     metrics: AccessMetrics,
     table: RwLock<Table>,
-    quorum: OnceLock<MetaClient>,
+    pub(super) quorum: OnceLock<MetaClient>,
     /// When the last read began, and its result. It is locked during a read.
     last_read: tokio::sync::Mutex<Option<(Instant, Result<(), RequestError>)>>,
 }

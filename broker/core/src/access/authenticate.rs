@@ -21,6 +21,7 @@ use super::{
     logins::Logins,
     metrics::AccessMetrics,
     principal::{Kind, Method, Principal, SYSTEM, Trusted},
+    rehash::Rehashes,
 };
 use crate::{
     config::{AuthMode, BrokerConfig, ConfigError},
@@ -59,6 +60,7 @@ pub struct Access {
     auditor: Auditor,
     clients: Clients,
     pub(super) logins: Logins,
+    pub(super) rehashes: Arc<Rehashes>,
     /// The names of the listeners that accept passwords in plain text.
     pub(super) passwords_without_tls: Vec<String>,
 }
@@ -99,6 +101,7 @@ impl Access {
             auditor: Auditor::new(metrics),
             clients: Clients::default(),
             logins: Logins::default(),
+            rehashes: Arc::default(),
             passwords_without_tls: config.auth_passwords_without_tls.clone(),
         })
     }

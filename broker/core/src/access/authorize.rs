@@ -67,7 +67,7 @@ impl<'a> Resource<'a> {
         matches!(self, Self::Group(name) | Self::Topic(name) if crate::names::is_generated_queue_name(name))
     }
 
-    fn in_grants(self) -> (ResourceKind, &'a str) {
+    pub(super) fn in_grants(self) -> (ResourceKind, &'a str) {
         match self {
             Self::Cluster | Self::User(_) => (ResourceKind::Cluster, ""),
             Self::Topic(name) => (ResourceKind::Topic, name),
@@ -178,7 +178,10 @@ pub(crate) fn authorize_or_manage(
     permission: Permission,
     resource: Resource<'_>,
 ) -> Result<(), RequestError> {
-    if permits(ctx, Permission::Manage, resource) && !ctx.is_denied(permission, resource) {
+    if permits(ctx, Permission::Manage, resource)
+        && !ctx.is_denied(permission, resource)
+        && !(permission == Permission::Write && ctx.only_configures(resource))
+    {
         require_caller(ctx)
     } else {
         authorize(ctx, permission, resource)
@@ -293,7 +296,7 @@ impl RequestContext {
         require_caller(self)?;
         let Kind::User(caller) = &self.principal.0 else { return Ok(()) };
         let (user, prefix) = (caller.account.record(), namespace_prefix(namespace));
-        if user.grants.iter().any(|grant| reaches_namespace(grant, &prefix)) {
+        if self.permits_any(&prefix) {
             return Ok(());
         }
         let names = if prefix.is_empty() {

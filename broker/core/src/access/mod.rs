@@ -24,7 +24,9 @@ mod password;
 mod principal;
 mod producers;
 mod quota;
+mod rabbitmq;
 mod read_turn;
+mod rehash;
 mod scram;
 mod signature;
 #[cfg(test)]

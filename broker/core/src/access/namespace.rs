@@ -39,6 +39,8 @@ impl RequestContext {
     /// Whether [`Self::require_namespace`] would accept an authenticated caller. Nothing is audited.
     pub(crate) fn permits_any(&self, prefix: &str) -> bool {
         let Kind::User(caller) = &self.principal.0 else { return true };
-        caller.account.record().grants.iter().any(|grant| super::authorize::reaches_namespace(grant, prefix))
+        let user = caller.account.record();
+        user.credential.rabbitmq().is_some_and(|access| access.hosts.contains_key(prefix))
+            || user.grants.iter().any(|grant| super::authorize::reaches_namespace(grant, prefix))
     }
 }

@@ -38,8 +38,12 @@ impl<'a> Need<'a> {
             resource.is_granted(user, *permission)
                 || (resource.is_generated_queue() && !is_denied(permission))
         };
+        let is_destination = || {
+            permissions == Self::write_or_manage(resource).0
+                && user.credential.rabbitmq().is_some_and(|access| access.binds_to(resource.in_grants().1))
+        };
         // Managing a resource does not stand in for a use of it that is denied.
-        permissions.iter().any(is_held)
+        (permissions.iter().any(is_held) || is_destination())
             && !permissions
                 .iter()
                 .filter(|permission| permission.basic() != Permission::Manage)

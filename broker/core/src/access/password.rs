@@ -73,13 +73,19 @@ impl Access {
         {
             return Ok(Some(user));
         }
-        if stored.chosen().next().is_none() {
+        if stored.chosen().next().is_none() && stored.imported().is_none() {
             return Ok(None);
         }
-        let (fingerprint, record, given) =
+        let (fingerprint, record, text) =
             (password::fingerprint(stored, given), user.record.clone(), given.to_owned());
-        let verify = move || password::verify(&record.credential, &given);
+        let verify = move || password::verify(&record.credential, &text);
         let is_right = self.logins.check_password(source(ctx, &user), fingerprint, verify).await?;
+        if is_right
+            && stored.imported().is_some()
+            && let Some(quorum) = self.accounts.quorum.get()
+        {
+            self.rehashes.clone().start(quorum.clone(), user.record.name.clone(), given.to_owned());
+        }
         Ok(is_right.then_some(user))
     }
 }

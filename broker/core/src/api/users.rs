@@ -2,7 +2,10 @@
 
 use tidemill_types::{
     Claim,
-    user::{Grant, Identity, Password, Quotas, ScramHash, Secret, UserName, UserRecord},
+    user::{
+        Grant, Identity, Password, Quotas, ScramHash, Secret, UserName, UserRecord,
+        rabbitmq::{RabbitAccess, RabbitHash},
+    },
 };
 
 /// The desired state of a user.
@@ -29,6 +32,34 @@ pub struct UserInfo {
     pub credential_id: Option<String>,
     /// The public name of its chosen password.
     pub password_id: Option<String>,
+    /// Whether that password is still stored as RabbitMQ's hash.
+    pub has_imported_hash: bool,
+    /// Its tags and permissions, if it is from RabbitMQ.
+    pub rabbitmq: Option<RabbitAccess>,
+}
+
+/// A user as RabbitMQ defines it.
+#[derive(Clone, Debug)]
+pub struct RabbitUser {
+    /// Its name.
+    pub name: UserName,
+    /// Its password.
+    pub password: RabbitPassword,
+    /// Its tags and permissions.
+    pub access: RabbitAccess,
+}
+
+/// What to do with the chosen password of a user from RabbitMQ.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RabbitPassword {
+    /// Nothing.
+    Keep,
+    /// Remove it.
+    Remove,
+    /// Set it.
+    Plain(Password),
+    /// Store this hash until the first login.
+    Hash(RabbitHash),
 }
 
 /// What to do with a user's generated credential.
@@ -106,6 +137,8 @@ impl From<UserRecord> for UserInfo {
             spec: UserSpec { name, identities, grants, quotas, claim },
             credential_id: credential.token().map(|c| c.id.clone()),
             password_id: tidemill_auth::password::id(&credential),
+            has_imported_hash: credential.imported().is_some(),
+            rabbitmq: credential.rabbitmq().cloned(),
         }
     }
 }

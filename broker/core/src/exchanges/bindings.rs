@@ -15,13 +15,14 @@ use super::{
     changes::{check_unreserved, invalid},
 };
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize, authorize_or_manage},
+    access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
     limits,
 };
 
 fn admit_source(ctx: &RequestContext, binding: &Binding) -> Result<(), RequestError> {
     authorize(ctx, Permission::Read, Resource::Exchange(binding.source.as_str()))?;
+    ctx.authorize_generated_destination(binding.source.as_str(), binding.destination.name())?;
     check_unreserved("arguments", &binding.arguments)?;
     binding.check().map_err(|e| invalid(&e))
 }
@@ -38,10 +39,10 @@ impl Exchanges {
         match destination {
             Destination::Queue(name) => self.sends.admit_binding(ctx, name, adds).await,
             Destination::Topic(name) => {
-                authorize_or_manage(ctx, Permission::Write, Resource::Topic(name.as_str())).map(|()| None)
+                ctx.authorize_destination(Resource::Topic(name.as_str())).map(|()| None)
             }
             Destination::Exchange(name) => {
-                authorize_or_manage(ctx, Permission::Write, Resource::Exchange(name.as_str())).map(|()| None)
+                ctx.authorize_destination(Resource::Exchange(name.as_str())).map(|()| None)
             }
         }
     }

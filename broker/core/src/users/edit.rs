@@ -174,7 +174,7 @@ impl Users {
     }
 
     /// Returns the user before the change. A missing user is created only if the change gives it something.
-    async fn edit_user(
+    pub(super) async fn edit_user(
         &self,
         ctx: &RequestContext,
         permission: Permission,

@@ -160,11 +160,13 @@ fn info(user: v1::User) -> Result<UserInfo, RequestError> {
     Ok(UserInfo {
         credential_id: optional(user.credential_id.clone()),
         password_id: optional(user.password_id.clone()),
+        has_imported_hash: false,
+        rabbitmq: None,
         spec: spec(user)?,
     })
 }
 
-fn user(UserInfo { spec, credential_id, password_id }: UserInfo) -> v1::User {
+fn user(UserInfo { spec, credential_id, password_id, rabbitmq, .. }: UserInfo) -> v1::User {
     v1::User {
         name: spec.name.to_string(),
         identities: spec.identities.into_iter().map(Into::into).collect(),
@@ -173,5 +175,6 @@ fn user(UserInfo { spec, credential_id, password_id }: UserInfo) -> v1::User {
         claim: spec.claim.map(|claim| v1::UserClaim { uid: claim.uid, owner: claim.owner }),
         credential_id: credential_id.unwrap_or_default(),
         password_id: password_id.unwrap_or_default(),
+        rabbitmq_permissions: rabbitmq.map(|access| access.lines()).unwrap_or_default(),
     }
 }

@@ -18,6 +18,7 @@ const LISTED_GRANTS: usize = 3;
 pub(super) fn all(users: &[v1::User], form: Output) -> Result<(), CliError> {
     let row = |user: &v1::User| {
         let mut grants: Vec<String> = user.grants.iter().take(LISTED_GRANTS).cloned().collect();
+        grants.extend((!user.rabbitmq_permissions.is_empty()).then(|| "(RabbitMQ)".to_owned()));
         if user.grants.len() > LISTED_GRANTS {
             grants.push(format!("+{}", user.grants.len() - LISTED_GRANTS));
         }
@@ -98,6 +99,11 @@ fn description(user: &v1::User) -> String {
         + &field("Identities", &identities(user))
         + &field("Grants", &user.grants)
         + &field("Quotas", &quotas(user.quotas));
+    let text = if user.rabbitmq_permissions.is_empty() {
+        text
+    } else {
+        text + &field("From RabbitMQ", &user.rabbitmq_permissions)
+    };
     if user.claim.is_some() { text + &field("Owner", &owner(user)) } else { text }
 }
 
@@ -167,6 +173,7 @@ fn document(user: &v1::User) -> Value {
         "credentialId": Some(&user.credential_id).filter(|id| !id.is_empty()),
         "passwordId": Some(&user.password_id).filter(|id| !id.is_empty()),
         "grants": user.grants,
+        "rabbitmqPermissions": user.rabbitmq_permissions,
         "quotas": quotas_document(user.quotas),
         "owner": user.claim.as_ref().map(|claim| &claim.owner),
     })

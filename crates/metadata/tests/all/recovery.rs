@@ -171,6 +171,22 @@ fn the_denials_for_all_users_are_restored() {
 }
 
 #[test]
+fn a_user_from_rabbitmq_is_restored_and_reaches_only_its_virtual_host() {
+    use tidemill_types::user::{Permission, ResourceKind, rabbitmq::RabbitAccess};
+    let raise =
+        |c: &mut Cluster| drop(c.control(ControlAction::RaiseFeatureLevel { level: RabbitAccess::LEVEL }));
+    let mut old = Cluster::new();
+    raise(&mut old);
+    old.control(users::put(users::from_rabbitmq()));
+    old.state.prepare_restore("s3://old", Vec::new());
+    let user = users::get(&import(&old.state, raise).state, "rabbit").unwrap();
+    assert_eq!(user.credential, users::from_rabbitmq().credential);
+    for name in ["jobs", "shop--jobs", "__offsets", "amq.gen-@7.x1", "*", ""] {
+        assert_eq!(user.allows(Permission::Read, ResourceKind::Topic, name), name == "jobs", "{name}");
+    }
+}
+
+#[test]
 fn users_are_restored_whole_and_do_not_replace_those_of_the_new_cluster() {
     let mut old = Cluster::new();
     old.control(ControlAction::RaiseFeatureLevel { level: RECOVERY_LEVEL });

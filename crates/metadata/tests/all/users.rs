@@ -277,6 +277,23 @@ fn passwords_and_narrow_grants_need_level_12() {
     assert_eq!(get(&c.state, "a").unwrap().credential, users[0].credential);
 }
 
+/// The user `rabbit`, with an imported hash and a permission.
+pub(crate) fn from_rabbitmq() -> UserRecord {
+    use tidemill_types::user::rabbitmq::{
+        HostPermission, ImportedPassword, NameSet, RabbitAccess, RabbitHash, RabbitHashing,
+    };
+    let (mut user, mut access) = (plain("rabbit"), RabbitAccess::default());
+    let all = || NameSet { expression: ".*".into(), included: vec!["*".into()], excluded: Vec::new() };
+    access.hosts.insert(
+        String::new(),
+        HostPermission { host: "/".into(), configure: all(), write: all(), read: all() },
+    );
+    let hash = RabbitHash { function: RabbitHashing::Md5, salt: [1; 4], digest: Secret(vec![2; 16]) };
+    user.credential.set_rabbitmq(access);
+    user.credential.set_imported(ImportedPassword { hash, scram_salt: [3; 24] });
+    user
+}
+
 #[test]
 fn denials_subjects_and_the_user_for_all_need_level_16() {
     let granted = |name, grant| UserRecord { grants: Grant::parse(grant).unwrap(), ..plain(name) };
@@ -286,6 +303,7 @@ fn denials_subjects_and_the_user_for_all_need_level_16() {
         granted("a", "deny:read:exchange:x"),
         granted("b", "inspect:cluster:self"),
         UserRecord { identities, ..plain("c") },
+        from_rabbitmq(),
     ];
     let mut c = Cluster::new();
     c.control(ControlAction::RaiseFeatureLevel { level: 15 });

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{InvalidUser, ScramKeys, Secret, StoredCredential};
+use super::{
+    InvalidUser, ScramKeys, Secret, StoredCredential,
+    rabbitmq::{ImportedPassword, RabbitAccess},
+};
 
 /// The hash function of a SCRAM mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -43,6 +46,17 @@ pub enum UserCredentials {
         /// The keys of the passwords.
         scram: BTreeMap<ScramHash, Secret<ScramKeys>>,
     },
+    /// A user from RabbitMQ. Its permissions are here because a user's record cannot get another field. Requires feature level 16.
+    RabbitMq {
+        /// The generated token. Its own SCRAM keys are not used.
+        token: Option<StoredCredential>,
+        /// The keys of the passwords.
+        scram: BTreeMap<ScramHash, Secret<ScramKeys>>,
+        /// Its password, until it has keys.
+        imported: Option<ImportedPassword>,
+        /// Its tags and permissions.
+        access: Box<RabbitAccess>,
+    },
 }
 
 impl UserCredentials {
@@ -55,7 +69,7 @@ impl UserCredentials {
         match self {
             Self::None => None,
             Self::Token(token) => Some(token),
-            Self::Passwords { token, .. } => token.as_ref(),
+            Self::Passwords { token, .. } | Self::RabbitMq { token, .. } => token.as_ref(),
         }
     }
 
@@ -65,12 +79,21 @@ impl UserCredentials {
         match self {
             Self::None => None,
             Self::Token(token) => (hash == ScramHash::Sha512).then_some(&token.scram.0),
-            Self::Passwords { scram, .. } => scram.get(&hash).map(|keys| &keys.0),
+            Self::Passwords { scram, .. } | Self::RabbitMq { scram, .. } => {
+                scram.get(&hash).map(|keys| &keys.0)
+            }
         }
     }
 
-    /// Sets the password for one mechanism, or removes it. The token and the other password stay.
+    /// Sets the password for one mechanism, or removes it. The token and the other password stay. New keys replace an
+    /// imported hash.
     pub fn set_scram(&mut self, hash: ScramHash, mut keys: Option<ScramKeys>) {
+        if let Self::RabbitMq { scram, imported, .. } = self {
+            imported.take_if(|_| keys.is_some());
+            scram.remove(&hash);
+            scram.extend(keys.map(|keys| (hash, Secret(keys))));
+            return;
+        }
         let mut new = |of: ScramHash| if of == hash { keys.take() } else { self.scram(of).cloned() };
         let scram: BTreeMap<_, _> =
             ScramHash::ALL.into_iter().filter_map(|of| Some((of, Secret(new(of)?)))).collect();
@@ -79,16 +102,60 @@ impl UserCredentials {
             if token.is_none() && scram.is_empty() { Self::None } else { Self::Passwords { token, scram } };
     }
 
+    /// The user's tags and permissions, if it is from RabbitMQ.
+    #[must_use]
+    pub fn rabbitmq(&self) -> Option<&RabbitAccess> {
+        if let Self::RabbitMq { access, .. } = self { Some(access) } else { None }
+    }
+
+    /// Sets the tags and permissions. All secrets stay.
+    pub fn set_rabbitmq(&mut self, access: RabbitAccess) {
+        *self = self.with(self.imported().cloned(), access);
+    }
+
+    /// The password hash from RabbitMQ, until it is replaced.
+    #[must_use]
+    pub fn imported(&self) -> Option<&ImportedPassword> {
+        if let Self::RabbitMq { imported, .. } = self { imported.as_ref() } else { None }
+    }
+
+    /// Replaces the chosen passwords with a hash from RabbitMQ.
+    pub fn set_imported(&mut self, password: ImportedPassword) {
+        self.remove_chosen();
+        *self = self.with(Some(password), self.rabbitmq().cloned().unwrap_or_default());
+    }
+
+    fn with(&self, imported: Option<ImportedPassword>, access: RabbitAccess) -> Self {
+        let scram =
+            ScramHash::ALL.into_iter().filter_map(|of| Some((of, Secret(self.scram(of)?.clone())))).collect();
+        Self::RabbitMq { token: self.token().cloned(), scram, imported, access: Box::new(access) }
+    }
+
+    /// Whether it has this hash, or the keys that have replaced it.
+    #[must_use]
+    pub fn accepts(&self, password: &ImportedPassword) -> bool {
+        let is_replaced = |hash| self.scram(hash).is_some_and(|keys| keys.salt == password.scram_salt);
+        self.imported() == Some(password) || ScramHash::ALL.into_iter().all(is_replaced)
+    }
+
     /// Whether every secret that `earlier` accepts is still accepted.
     #[must_use]
     pub fn includes(&self, earlier: &Self) -> bool {
         let is_kept = |hash: ScramHash| earlier.scram(hash).is_none_or(|keys| self.scram(hash) == Some(keys));
         earlier.token().is_none_or(|token| self.token() == Some(token))
-            && ScramHash::ALL.into_iter().all(is_kept)
+            && match earlier.imported() {
+                // Beside a hash there are only the token's keys, and the token is still valid when they are replaced.
+                Some(password) => {
+                    self.accepts(password)
+                        && (self.imported().is_none() || ScramHash::ALL.into_iter().all(is_kept))
+                }
+                None => ScramHash::ALL.into_iter().all(is_kept),
+            }
     }
 
     pub(super) fn check(&self) -> Result<(), InvalidUser> {
-        let Self::Passwords { scram, .. } = self else { return Ok(()) };
+        let (Self::Passwords { scram, .. } | Self::RabbitMq { scram, .. }) = self else { return Ok(()) };
+        self.rabbitmq().map_or(Ok(()), RabbitAccess::check)?;
         for (hash, Secret(keys)) in scram {
             let key_bytes = hash.output_bytes();
             for (field, bytes, min, max) in [

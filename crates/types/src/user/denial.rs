@@ -145,6 +145,13 @@ impl UserRecord {
     pub fn keeps_grants_of(&self, earlier: &Self) -> bool {
         let is_kept = |old: &Grant| old.is_denial() || self.grants.iter().any(|wider| wider.covers(old));
         let is_new_denial = |new: &Grant| new.is_denial() && !earlier.grants.contains(new);
+        if earlier
+            .credential
+            .rabbitmq()
+            .is_some_and(|old| self.credential.rabbitmq().is_none_or(|new| !new.covers(old)))
+        {
+            return false;
+        }
         self.grants == earlier.grants
             || (earlier.grants.iter().all(is_kept) && !self.grants.iter().any(is_new_denial))
     }

@@ -5,6 +5,7 @@ mod denial;
 mod grant;
 mod identity;
 mod password;
+pub mod rabbitmq;
 #[cfg(test)]
 mod tests;
 
@@ -181,15 +182,21 @@ pub struct UserRecord {
 }
 
 impl UserRecord {
-    /// Whether a grant allows `permission` on the named resource, and no denial refuses it. The name of the cluster is ignored.
+    /// Whether a grant or a permission from RabbitMQ allows `permission` on the named resource, and no denial refuses it.
+    /// The name of the cluster is ignored.
     #[must_use]
     pub fn allows(&self, permission: Permission, kind: ResourceKind, name: &str) -> bool {
         is_allowed(&self.grants, permission, kind, name)
+            || (self.credential.rabbitmq().is_some_and(|access| access.allows(permission, kind, name))
+                && !self.grants.iter().any(|grant| grant.denies(permission, kind, name)))
     }
 
     /// The feature level from which the quorum can store this record.
     #[must_use]
     pub fn needed_level(&self) -> u32 {
+        if self.credential.rabbitmq().is_some() {
+            return rabbitmq::RabbitAccess::LEVEL;
+        }
         if self.needs_denials_level() {
             return DENIALS_LEVEL;
         }

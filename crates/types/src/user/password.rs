@@ -58,6 +58,9 @@ impl UserCredentials {
 
     /// Removes the chosen passwords. A token is the password for SCRAM-SHA-512 again; no other keys are stored with it.
     pub fn remove_chosen(&mut self) {
+        if let Self::RabbitMq { imported, .. } = self {
+            *imported = None;
+        }
         let chosen: Vec<_> = self.chosen().map(|(hash, _)| hash).collect();
         for hash in chosen {
             let token = self.token().filter(|_| hash == ScramHash::Sha512);

@@ -6,13 +6,14 @@
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
 mod denials;
+mod logins;
 mod mirrors;
 mod moves;
 mod policies;
 mod reverts;
 mod routing;
 
-use std::path::Path;
+use std::{net::SocketAddr, path::Path};
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -113,6 +114,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         let set = Set { secure: &secure, prefix };
         check_headers(&set)?;
         denials::check(&set)?;
+        logins::check(&set)?;
         routing::check(&set)?;
         policies::check(&set)?;
         check_share_owner(&set)?;
@@ -193,10 +195,11 @@ fn record_share_owner(set: &Set<'_>) -> Result<()> {
     Ok(())
 }
 
-fn record(set: &Set<'_>, source: &mirrors::Source) -> Result<()> {
+fn record(set: &Set<'_>, source: &mirrors::Source, management: SocketAddr) -> Result<()> {
     record_owners(set)?;
     record_headers(set)?;
     denials::create(set)?;
+    logins::create(set, management)?;
     routing::create(set)?;
     policies::create(set)?;
     record_share_owner(set)?;
@@ -210,11 +213,13 @@ fn record(set: &Set<'_>, source: &mirrors::Source) -> Result<()> {
 fn record_feature_level_16() -> Result<()> {
     FIXTURE.check_absent()?;
     let source = mirrors::Source::start()?;
-    let node = |prefix| [format!("bookie-0.node={prefix}-node"), source.setting()];
+    let management = tidemill_e2e::free()?;
+    let node =
+        |prefix| [format!("bookie-0.node={prefix}-node"), source.setting(), logins::setting(management)];
     let mut secure = SecureCluster::start(with_three_bookies(options_with(node(IN_SNAPSHOT), true)))?;
     let data = secure.cluster.data();
 
-    record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source)?;
+    record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source, management)?;
     mirrors::settle(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source)?;
     force_snapshot(&secure, &Runtime::new()?, "last-change")?;
     secure.cluster.stop()?;
@@ -222,7 +227,7 @@ fn record_feature_level_16() -> Result<()> {
     *secure.cluster.options_mut() =
         Options { processes: true, ..with_three_bookies(options_with(node(IN_LOG), false)) };
     secure.cluster.up()?;
-    record(&Set { secure: &secure, prefix: IN_LOG }, &source)?;
+    record(&Set { secure: &secure, prefix: IN_LOG }, &source, management)?;
     moves::record(&secure)?;
     mirrors::settle(&Set { secure: &secure, prefix: IN_LOG }, &source)?;
     secure.cluster.kill_all()?;

@@ -40,6 +40,7 @@ impl<'a> StoredUser<'a> {
             }),
             credential_id: String::new(),
             password_id: String::new(),
+            rabbitmq_permissions: Vec::new(),
         };
         let action = match (&current, self.user.secret_name()) {
             (Some(current), Some(_)) if current.password_id.is_empty() => {

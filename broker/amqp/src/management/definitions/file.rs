@@ -27,6 +27,8 @@ const MAX_POLICIES: usize = 1_000;
 /// The arguments of one definition, and the keys of one policy.
 const MAX_ARGUMENTS: usize = 128;
 
+const NO_USERS: &str = "an import into one virtual host has no users: use /api/definitions";
+
 /// The definitions that can be imported.
 #[derive(Debug, Default)]
 pub(super) struct File {
@@ -197,9 +199,9 @@ impl<'a> Entry<'a> {
     fn skip(self, report: &mut Report) {
         let text = |field: &str| self.fields[field].as_str().map(shortened);
         let (kind, reason) = match self.section {
-            "users" => ("user", "passwords cannot be imported: create the user with `tidemill user create`"),
-            "permissions" => ("permission", "give the user grants instead"),
-            "topic_permissions" => ("topic permission", "grants cover whole exchanges, not routing keys"),
+            "users" => ("user", NO_USERS),
+            "permissions" => ("permission", NO_USERS),
+            "topic_permissions" => ("topic permission", NO_USERS),
             "parameters" => ("parameter", "federation, shovels and limits are not supported"),
             "global_parameters" => ("global parameter", "runtime parameters are not supported"),
             other => (shortened(other), "this section is not supported"),
@@ -258,6 +260,7 @@ impl File {
             let is_checked = selected.is_some() && matches!(section, "metadata" | "limits");
             match value {
                 _ if is_empty(value) || is_checked || section == SKIPPED_SECTION => {}
+                _ if selected.is_none() && super::users::SECTIONS.contains(&section) => {}
                 Value::Array(entries) => {
                     for (index, fields) in entries.iter().enumerate() {
                         file.add(Entry { section, index, fields, selected }, report)?;

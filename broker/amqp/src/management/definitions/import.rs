@@ -12,6 +12,7 @@ use super::{
     differences,
     file::{BindingEntry, File, QueueEntry},
     report::{Kind, Report},
+    users::Users,
 };
 use crate::{
     Topology, VirtualHost,
@@ -98,7 +99,7 @@ pub(in crate::management) fn import<'a>(
     Box::pin(async move {
         let mut report = Report::default();
         let file = File::parse(&document, selected, &mut report)?;
-        drop(document);
+        let users = selected.is_none().then_some(document).map(Users::parse).transpose()?;
         file.hosts.import(call, &mut report).await?;
         for chunk in file.exchanges.chunks(CONCURRENCY) {
             let mut batch = Batch::default();
@@ -121,6 +122,8 @@ pub(in crate::management) fn import<'a>(
             }
             batch.run(Kind::Binding, &mut report).await?;
         }
+        // Last, so that no application logs in before its policies and bindings exist.
+        users.unwrap_or_default().import(call, &mut report).await?;
         Ok(report.render())
     })
 }

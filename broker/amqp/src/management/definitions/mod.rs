@@ -6,6 +6,7 @@ mod file;
 mod import;
 mod policy;
 mod report;
+mod users;
 
 pub(super) use self::{
     export::{exchange_definition, export, queue_definition, versions},

@@ -30,6 +30,8 @@ impl Kind {
 pub(super) struct Report {
     created: [u64; 3],
     existing: [u64; 3],
+    created_users: u64,
+    existing_users: u64,
     changed: JsonList,
     skipped: JsonList,
 }
@@ -45,6 +47,11 @@ impl Report {
         counts[kind as usize] += 1;
     }
 
+    pub(super) fn count_user(&mut self, is_created: bool) {
+        let count = if is_created { &mut self.created_users } else { &mut self.existing_users };
+        *count += 1;
+    }
+
     pub(super) fn skip(&mut self, kind: &str, vhost: Option<&VirtualHost>, name: &str, reason: &str) {
         self.skipped.push(&skipped_entry(kind, vhost, name, reason));
     }
@@ -56,7 +63,8 @@ impl Report {
 
     pub(super) fn render(self) -> String {
         let counts = |[exchanges, queues, bindings]: [u64; 3]| json!({ "exchanges": exchanges, "queues": queues, "bindings": bindings });
-        let head = json!({ "created": counts(self.created), "existing": counts(self.existing) });
+        let mut head = json!({ "created": counts(self.created), "existing": counts(self.existing) });
+        head["users"] = json!({ "created": self.created_users, "existing": self.existing_users });
         with_lists(&head, vec![("changed", self.changed), ("skipped", self.skipped)])
     }
 }

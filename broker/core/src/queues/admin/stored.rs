@@ -369,6 +369,7 @@ impl QueueAdmin {
         source: &str,
         destination: Option<&str>,
     ) -> Result<Option<GroupName>, RequestError> {
+        ctx.authorize_diversion(source)?;
         let Some(destination) = destination else { return Ok(None) };
         if destination == source {
             return Err(RequestError::invalid("destination", quoted(destination), "another queue"));

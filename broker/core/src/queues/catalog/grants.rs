@@ -188,6 +188,7 @@ pub(in crate::queues) fn authorize_config(
     let routing =
         [keys::DEAD_LETTER_EXCHANGE, keys::DEAD_LETTER_KEY, keys::DEAD_LETTER_NAMESPACE, keys::TOPICS];
     if new.get(keys::DEAD_LETTER_EXCHANGE).is_some() && !routing.into_iter().all(is_kept) {
+        ctx.authorize_diversion(name.as_str())?;
         authorize_dead_letter_exchange(ctx, &Options::stored(&new))?;
     }
     match new.get(keys::DEAD_LETTER_TOPIC) {
@@ -195,6 +196,7 @@ pub(in crate::queues) fn authorize_config(
             if is_kept(keys::DEAD_LETTER_TOPIC) {
                 check_visible(ctx, name, Permission::Write, dead)?;
             }
+            ctx.authorize_diversion(name.as_str())?;
             authorize_or_manage(ctx, Permission::Write, Resource::Topic(dead))
         }
         _ => Ok(()),

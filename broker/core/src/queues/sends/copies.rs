@@ -11,7 +11,7 @@ use tidemill_types::{ErrorCode, GroupName, exchange::Destination};
 
 use super::{Sends, checks::marks_messages, send::max_message_bytes};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize, authorize_or_manage},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{Header, OutgoingMessage, Record},
     error::RequestError,
     limits,
@@ -260,14 +260,13 @@ impl Sends {
             ctx.require_queue(Permission::Write, name.as_str())?;
             let queue = match self.catalog.find_queue(ctx, name.as_str()).await {
                 Err(error) if error.code() == ErrorCode::UnknownQueue && !adds => {
-                    return authorize_or_manage(ctx, Permission::Write, Resource::Topic(name.as_str()))
-                        .map(|()| None);
+                    return ctx.authorize_destination(Resource::Topic(name.as_str())).map(|()| None);
                 }
                 found => found?,
             };
             let topic = queue.options.topics.first().map_or(name.as_str(), |topic| topic.as_str());
             check_visible(ctx, name, Permission::Write, topic)?;
-            authorize_or_manage(ctx, Permission::Write, Resource::Topic(topic))?;
+            ctx.authorize_destination(Resource::Topic(topic))?;
             queue.check_owner(ctx)?;
             if !adds {
                 return Ok(None);

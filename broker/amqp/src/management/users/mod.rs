@@ -1,0 +1,126 @@
+//! Users in RabbitMQ's form. No response has a password hash.
+
+mod expression;
+pub(super) mod permissions;
+pub(super) mod read;
+
+use serde_json::{Value, json};
+use tidemill_broker_core::{RequestError, api::UserInfo, quoted};
+use tidemill_types::{
+    ErrorCode,
+    user::{Grant, Permission, UserName, rabbitmq::RabbitAccess},
+};
+
+use super::{
+    Call,
+    error::{ApiError, Result},
+    input::Input,
+    json::JsonList,
+    paging::{Page, Paging},
+    reply::Reply,
+    route::Route,
+};
+
+const ONE: &[&str] = &["users/{user}"];
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::get("WhoAmI", &["whoami"], |call, _| Box::pin(async move { Ok(who_am_i(call).into()) })),
+    Route::list("ListUsers", &["users"], |call, input| Box::pin(list(call, input, |_| true))),
+    Route::list("ListUsersWithoutPermissions", &["users/without-permissions"], |call, input| {
+        Box::pin(list(call, input, has_no_access))
+    }),
+    Route::get("GetUser", ONE, |call, input| {
+        Box::pin(async move { Ok(describe(&find(call, &input).await?).into()) })
+    }),
+    Route::put("PutUser", ONE, |call, input| Box::pin(put(call, input))),
+    Route::delete("DeleteUser", ONE, |call, input| Box::pin(delete(call, input))),
+];
+
+fn user_error(error: RequestError) -> ApiError {
+    match error.code() {
+        ErrorCode::UnknownUser => ApiError::not_found(error.to_string()),
+        ErrorCode::UserClaimed | ErrorCode::UserExists => ApiError::bad_request(error.to_string()),
+        _ => error.into(),
+    }
+}
+
+/// The placeholder `{user}`, for a user that must exist.
+fn name(input: &Input) -> Result<UserName> {
+    let text = input.path("user");
+    let name = UserName::new(text).ok().filter(|name| !name.is_everyone());
+    name.ok_or_else(|| ApiError::not_found(format!("user {} does not exist", quoted(text))))
+}
+
+async fn find(call: Call<'_>, input: &Input) -> Result<UserInfo> {
+    call.broker.users().describe_user(call.ctx, &name(input)?).await.map_err(user_error)
+}
+
+/// Visits the stored users in order of name.
+async fn each_user(call: Call<'_>, visit: &mut (dyn FnMut(&UserInfo) -> Result<()> + Send)) -> Result<()> {
+    let mut after = None;
+    loop {
+        let (page, has_more) = call.broker.users().list_users(call.ctx, after).await?;
+        page.iter().filter(|user| !user.spec.name.is_everyone()).try_for_each(&mut *visit)?;
+        after = page.last().map(|user| user.spec.name.clone());
+        if !has_more {
+            return Ok(());
+        }
+    }
+}
+
+/// The tag that describes a user that is not from RabbitMQ.
+fn implied_tags(grants: &[Grant]) -> Vec<String> {
+    let tags = [(Permission::Manage, "administrator"), (Permission::Describe, "monitoring")];
+    let found = tags.into_iter().find(|(permission, _)| grants.contains(&Grant::cluster(*permission)));
+    vec![found.map_or("management", |(_, tag)| tag).to_owned()]
+}
+
+fn who_am_i(call: Call<'_>) -> Value {
+    let profile = call.ctx.principal().profile();
+    json!({ "name": profile.name, "tags": call.ctx.rabbitmq_tags().unwrap_or_else(|| implied_tags(&profile.grants)) })
+}
+
+fn has_no_access(user: &UserInfo) -> bool {
+    user.spec.grants.iter().all(Grant::is_denial)
+        && user.rabbitmq.iter().all(|access| access.hosts.is_empty())
+}
+
+fn describe(user: &UserInfo) -> Value {
+    json!({
+        "name": user.spec.name.as_str(),
+        "tags": user.rabbitmq.as_ref().map_or_else(|| implied_tags(&user.spec.grants), |access| access.tags.clone()),
+        // Some clients require these two fields.
+        "password_hash": "",
+        "hashing_algorithm": "rabbit_password_hashing_sha256",
+        "limits": {},
+        "tidemill_grants": user.spec.grants.iter().map(Grant::to_string).collect::<Vec<_>>(),
+        "tidemill_has_imported_hash": user.has_imported_hash,
+    })
+}
+
+async fn list(call: Call<'_>, input: Input, is_listed: fn(&UserInfo) -> bool) -> Result<Reply> {
+    let (paging, mut users) = (Paging::parse(&input.query)?, Vec::new());
+    each_user(call, &mut |user| {
+        users.extend(is_listed(user).then(|| describe(user)));
+        Ok(())
+    })
+    .await?;
+    let page = Page::select(paging.as_ref(), &mut users, |user| user["name"].as_str().unwrap_or_default())?;
+    let mut list = JsonList::default();
+    users.iter().try_for_each(|user| list.try_push(user))?;
+    Ok(page.render(list).into())
+}
+
+async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
+    let name = read::login_name(input.path("user"))?;
+    let (password, tags) = (read::password(input.fields())?, read::tags(input.fields())?);
+    let tags = tags.ok_or_else(|| ApiError::invalid("tags", "a list or a string, which may be empty"))?;
+    let edit = |access: &mut RabbitAccess| access.tags.clone_from(&tags);
+    let before = call.broker.users().edit_rabbitmq_user(call.ctx, &name, &password, &edit).await;
+    Ok(Reply::stored(before.map_err(user_error)?.is_none()))
+}
+
+async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
+    call.broker.users().delete_user(call.ctx, &name(&input)?, None).await.map_err(user_error)?;
+    Ok(Reply::no_content())
+}

@@ -1,0 +1,86 @@
+//! Stores users, tags and permissions in RabbitMQ's form. Grants, tokens, identities and quotas stay as they are.
+
+use futures::future::BoxFuture;
+use tidemill_auth::{password, rabbitmq};
+use tidemill_types::{
+    ErrorCode,
+    user::{UserName, UserRecord, rabbitmq::RabbitAccess},
+};
+
+use super::{Users, unknown_user};
+use crate::{
+    access::{Permission, RequestContext},
+    api::{RabbitPassword, RabbitUser},
+    error::RequestError,
+};
+
+fn is_stored(user: &UserRecord) -> bool {
+    user.version != 0
+}
+
+fn set_password(user: &mut UserRecord, new: &RabbitPassword) -> Result<(), RequestError> {
+    match new {
+        RabbitPassword::Keep => {}
+        RabbitPassword::Remove => user.credential.remove_chosen(),
+        RabbitPassword::Plain(text) => password::set(&mut user.credential, text)?,
+        RabbitPassword::Hash(hash) => rabbitmq::set(user, hash),
+    }
+    Ok(())
+}
+
+impl Users {
+    /// Creates a user with all its permissions in one step. Returns false if it exists in this state.
+    ///
+    /// # Errors
+    /// `USER_EXISTS` if it exists in another state, which stays; `USER_CLAIMED`, `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`.
+    pub fn import_rabbitmq_user<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        new: &'a RabbitUser,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            let edit = |user: &mut UserRecord| {
+                let before = user.credential.clone();
+                user.credential.set_rabbitmq(new.access.clone());
+                set_password(user, &new.password)?;
+                let difference = match before.rabbitmq() {
+                    _ if !is_stored(user) || before == user.credential => return Ok(()),
+                    None => "and is not from RabbitMQ",
+                    Some(access) if *access == new.access => "with another password",
+                    Some(_) => "with other tags or permissions",
+                };
+                let why = format!("user \"{}\" exists {difference}, and an import changes no user", new.name);
+                Err(RequestError::new(ErrorCode::UserExists, why))
+            };
+            Ok(self.edit_user(ctx, Permission::Alter, &new.name, None, &edit).await?.is_none())
+        })
+    }
+
+    /// Changes a user's password, tags and permissions atomically. `edit` may run more than once. A missing user is created,
+    /// unless its password is to be kept. Returns the earlier tags and permissions, or `None` for a new user.
+    ///
+    /// # Errors
+    /// `UNKNOWN_USER`, `USER_CLAIMED`, `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`.
+    pub fn edit_rabbitmq_user<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a UserName,
+        password: &'a RabbitPassword,
+        edit: &'a (dyn Fn(&mut RabbitAccess) + Sync),
+    ) -> BoxFuture<'a, Result<Option<RabbitAccess>, RequestError>> {
+        Box::pin(async move {
+            let access_of = |user: &UserRecord| user.credential.rabbitmq().cloned().unwrap_or_default();
+            let edit = |user: &mut UserRecord| {
+                let mut access = access_of(user);
+                edit(&mut access);
+                match password {
+                    RabbitPassword::Keep if !is_stored(user) => return Err(unknown_user(name)),
+                    RabbitPassword::Keep if access == access_of(user) => return Ok(()),
+                    _ => user.credential.set_rabbitmq(access),
+                }
+                set_password(user, password)
+            };
+            Ok(self.edit_user(ctx, Permission::Alter, name, None, &edit).await?.as_ref().map(access_of))
+        })
+    }
+}
