@@ -8,7 +8,7 @@ use tidemill_broker_core::{
     names::{group_name, is_generated_queue_name},
     quoted,
 };
-use tidemill_types::{Settings, Subcode, entry::crc32c};
+use tidemill_types::{Settings, Subcode, entry::crc32c, user::ResourceKind};
 
 use super::{
     Call, covers,
@@ -189,9 +189,15 @@ async fn one(call: Call<'_>, input: Input) -> Result<Reply> {
     Ok(find(call, &input).await?.1.into())
 }
 
+/// The core audits only what needs `manage`, which a change of a binding does not.
+fn audit(call: Call<'_>, input: &Input) {
+    call.ctx.audit_read(ResourceKind::Exchange, &input.vhost().exchange(input.path("source")));
+}
+
 async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
     let (binding, _) = find(call, &input).await?;
     call.broker.exchanges().unbind(call.ctx, binding).await?;
+    audit(call, &input);
     Ok(Reply::no_content())
 }
 
@@ -205,6 +211,7 @@ async fn create(call: Call<'_>, input: Input) -> Result<Reply> {
     call.topology(&input.vhost())
         .bind(BindingSpec { source: named(input.path("source")), target, key, arguments })
         .await?;
+    audit(call, &input);
     let key = properties_key(key, &binding_arguments(arguments));
     let [name, key] = [name, &key].map(|segment| utf8_percent_encode(segment, ESCAPED_IN_PATH));
     Ok(Reply { location: Some(format!("{name}/{key}")), ..Reply::stored(true) })

@@ -2,13 +2,16 @@
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
-use tidemill_amqp_wire::Properties;
+use tidemill_amqp_wire::{FRAME_MAX, Properties, Value as Field};
 
 use super::{
     error::{ApiError, Result},
     input::Fields,
     json::from_table,
 };
+
+/// A consumer gets all properties in one frame, and the others take less than 4 KiB.
+const MAX_HEADER_BYTES: usize = FRAME_MAX as usize - (4 << 10);
 
 fn texts(properties: &mut Properties) -> [(&'static str, &mut Option<Bytes>); 10] {
     [
@@ -39,6 +42,9 @@ pub(super) fn parse(object: &Value) -> Result<Properties> {
         headers: (!object["headers"].is_null()).then(|| fields.table("headers")).transpose()?,
         ..Properties::default()
     };
+    if properties.headers.clone().is_some_and(|table| Field::Table(table).encode().len() > MAX_HEADER_BYTES) {
+        return Err(ApiError::invalid("headers", &format!("at most {MAX_HEADER_BYTES} bytes")));
+    }
     for (name, value) in texts(&mut properties) {
         *value = fields.optional_text(name)?.map(|text| text.to_owned().into());
     }
