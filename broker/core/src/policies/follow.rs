@@ -45,16 +45,11 @@ impl Policies {
         names.filter(|name| prefix.is_none_or(|prefix| prefix_of(name.as_str()) == prefix)).collect()
     }
 
-    /// Updates the stored queues of the virtual host with this prefix, or all.
-    pub(super) async fn apply_to_queues(
+    pub(super) async fn apply_to(
         &self,
         ctx: &RequestContext,
-        prefix: Option<&str>,
+        names: &[GroupName],
     ) -> Result<(), RequestError> {
-        self.apply_to(ctx, &self.queue_names(prefix)).await
-    }
-
-    async fn apply_to(&self, ctx: &RequestContext, names: &[GroupName]) -> Result<(), RequestError> {
         let streams = for_each(names, &|name| self.queues.streams().apply_policies(ctx, name)).await;
         for_each(names, &|name| self.queues.configs().apply_policies(ctx, name)).await.and(streams)
     }
@@ -97,12 +92,12 @@ pub(crate) async fn run(policies: Arc<Policies>) {
             last.filter(|(old, _)| old.is_same(&hosts)).and_then(|(_, since)| policies.changed_since(since));
         let result = match changed {
             Some(names) => policies.apply_to(&ctx, &names).await,
-            None => policies.apply_to_queues(&ctx, None).await,
+            None => policies.apply_to(&ctx, &policies.queue_names(None)).await,
         };
         match &result {
             Ok(()) => applied = Some((hosts, revision)),
             Err(error) if is_failing => {
-                tracing::debug!(%error, "still cannot apply the policies to every queue")
+                tracing::debug!(%error, "still cannot apply the policies to every queue");
             }
             Err(error) => tracing::warn!(%error, "cannot apply the policies to every queue; will retry"),
         }

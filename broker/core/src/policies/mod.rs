@@ -9,9 +9,9 @@ mod grants;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_routing::policy::{changed_host, host_prefix};
+use tidemill_routing::policy::{VirtualHosts, changed_host, host_prefix};
 use tidemill_types::{
-    ErrorCode,
+    ErrorCode, GroupName,
     meta::{RoutingChange, RoutingDone},
     policy::POLICIES_LEVEL,
     user::ResourceKind,
@@ -40,6 +40,24 @@ pub struct Policies {
     metadata: Arc<Metadata>,
     queues: Arc<Queues>,
     exchanges: Arc<Exchanges>,
+}
+
+/// The virtual host of a change, with only the policies that it adds, replaces or deletes.
+fn touched_by(hosts: &VirtualHosts, change: &HostChange) -> VirtualHosts {
+    let old = hosts.get(&change.host).cloned().unwrap_or_default();
+    let policies = match &change.action {
+        HostAction::Configure(_) => Vec::new(),
+        HostAction::Delete { .. } => old.policies.clone(),
+        HostAction::DeletePolicy(kind, name) => old.policy(*kind, name).cloned().into_iter().collect(),
+        HostAction::PutPolicy(policy) => {
+            let new = Arc::new(PolicyRecord { policy: policy.clone(), owner: None, managed_by: None });
+            old.policy(policy.kind, &policy.name).cloned().into_iter().chain([new]).collect()
+        }
+    };
+    let record = VirtualHostRecord { name: change.host.clone(), policies, ..VirtualHostRecord::default() };
+    let mut touched = VirtualHosts::default();
+    touched.set(&change.host, Some(Arc::new(record)));
+    touched
 }
 
 impl Policies {
@@ -135,14 +153,14 @@ impl Policies {
             }
             self.metadata.check_level(ctx, "policies and stored virtual hosts", POLICIES_LEVEL).await?;
             change.owner = self.queues.catalog().new_owner(ctx).await?;
-            self.check_effect(ctx, &action, &change).await?;
+            let touched = self.check_effect(ctx, &action, &change).await?;
             let affects_queues = !dry_run && !matches!(change.action, HostAction::Configure(_));
             let done = self
                 .exchanges
                 .change(ctx, &action, RoutingChange::VirtualHost(Box::new(change)), dry_run)
                 .await?;
             if affects_queues {
-                self.complete(&ctx.elevated(), &prefix).await.map_err(|error| {
+                self.complete(&ctx.elevated(), &prefix, &touched).await.map_err(|error| {
                     RequestError::outcome_unknown(format!(
                         "{action}: the change is stored, and the brokers go on applying it: {error}"
                     ))
@@ -152,27 +170,41 @@ impl Policies {
         })
     }
 
-    /// Refuses a change that would drop the messages of a stored queue.
+    /// Refuses a change that would drop the messages of a stored queue. Returns the policies that it touches.
     async fn check_effect(
         &self,
         ctx: &RequestContext,
         action: &str,
         change: &HostChange,
-    ) -> Result<(), RequestError> {
+    ) -> Result<VirtualHosts, RequestError> {
         self.metadata.refresh_metadata(ctx).await?;
         let mut hosts = self.queues.catalog().virtual_hosts();
         let changed = changed_host(hosts.get(&change.host).map(AsRef::as_ref), change);
         let (record, _) = changed.map_err(|rejection| RequestError::rejected(action, &rejection))?;
+        let touched = touched_by(&hosts, change);
         hosts.set(&change.host, record.map(Arc::new));
-        let (names, system) = (self.queue_names(Some(&host_prefix(&change.host))), &ctx.elevated());
+        let (names, system) = (self.affected(&host_prefix(&change.host), &touched), &ctx.elevated());
         ctx.principal.charge_work(Work::Items(names.len()));
         follow::for_each(&names, &|name| self.queues.streams().check_policies(system, name, &hosts)).await?;
-        follow::for_each(&names, &|name| self.queues.configs().check_policies(system, name, &hosts)).await
+        follow::for_each(&names, &|name| self.queues.configs().check_policies(system, name, &hosts)).await?;
+        Ok(touched)
     }
 
-    async fn complete(&self, ctx: &RequestContext, prefix: &str) -> Result<(), RequestError> {
+    /// Leaves out the queues that none of the `touched` policies matches, so that they are not matched against all others.
+    fn affected(&self, prefix: &str, touched: &VirtualHosts) -> Vec<GroupName> {
+        let mut names = self.queue_names(Some(prefix));
+        names.retain(|name| !self.queues.catalog().is_unmatched(touched, name));
+        names
+    }
+
+    async fn complete(
+        &self,
+        ctx: &RequestContext,
+        prefix: &str,
+        touched: &VirtualHosts,
+    ) -> Result<(), RequestError> {
         self.queues.temporary().follow_policies();
-        self.apply_to_queues(ctx, Some(prefix)).await?;
+        self.apply_to(ctx, &self.affected(prefix, touched)).await?;
         // Senders read length limits from their own broker's mirror.
         self.queues.calls().wait_for_brokers(ctx.deadline).await
     }

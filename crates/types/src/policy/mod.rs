@@ -92,7 +92,7 @@ pub struct Policy {
     pub apply_to: ApplyTo,
     /// The highest one wins, and then the first name.
     pub priority: i32,
-    /// Its [keys](PolicyKey) and their values.
+    /// The keys that it sets and their values.
     pub definition: Settings,
 }
 

@@ -155,6 +155,8 @@ pub(super) fn snapshot(types: &Types, bytes: &[u8]) -> anyhow::Result<()> {
             60 => "Version",
             61 => "MirrorRecord",
             62 => "MirrorTopic",
+            66 => "(PartitionId, RevertCursor)",
+            70 => "VirtualHostRecord",
             other => bail!("section {other}"),
         };
         for _ in 0..count {

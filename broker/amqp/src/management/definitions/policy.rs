@@ -106,7 +106,12 @@ impl Hosts {
             let differs = find(&vhost).is_some_and(|old| old.config != config);
             match vhosts::store(Call { ctx, ..call }, &vhost, config).await {
                 Ok(_) if differs => {
-                    report.change("vhost", &vhost, vhost.name(), "it existed, and its settings were replaced")
+                    report.change(
+                        "vhost",
+                        &vhost,
+                        vhost.name(),
+                        "it existed, and its settings were replaced",
+                    );
                 }
                 Ok(_) => {}
                 Err(error) => refused(report, "vhost", &vhost, vhost.name(), &error)?,

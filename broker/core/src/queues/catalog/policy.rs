@@ -10,7 +10,10 @@ use tidemill_routing::{
 };
 use tidemill_types::{GroupConfig, GroupName, GroupRecord, Settings, policy::Target};
 
-use super::{Catalog, definition::Definition};
+use super::{
+    Catalog,
+    definition::{Definition, is_queue},
+};
 use crate::{access::RequestContext, error::RequestError};
 
 /// A queue on other topics has no policies, because those topics need not belong to its virtual host.
@@ -48,6 +51,15 @@ impl Catalog {
     /// The virtual hosts in this broker's mirror.
     pub(crate) fn virtual_hosts(&self) -> VirtualHosts {
         self.metadata.mirror().table().routing().virtual_hosts().clone()
+    }
+
+    /// Whether `name` is a stored queue that no policy in `hosts` matches.
+    pub(crate) fn is_unmatched(&self, hosts: &VirtualHosts, name: &GroupName) -> bool {
+        let queue = self.metadata.mirror().table().group(name).filter(|group| is_queue(group)).cloned();
+        queue.is_some_and(|queue| {
+            let found = resolve(hosts, name, &queue.config.settings);
+            found.regular.is_none() && found.operator.is_none()
+        })
     }
 
     /// Gives `config` the effect of the current policies.
