@@ -3,7 +3,9 @@
 import json
 import os
 import pty
+import signal
 import subprocess
+import time
 
 from cluster import wait_until
 from confluent_kafka import TopicPartition
@@ -13,6 +15,7 @@ from mirroring import (
     MIRROR,
     committed,
     kafka_source,
+    mirror_of,
     partitions,
     promote,
     records,
@@ -26,12 +29,12 @@ from test_mirror import Shop, write_every_codec, write_until_compacted
 
 TOPICS = ["bulk", "codecs", "customers", "orders", "purged", "written"]
 REVERTED = TOPICS[:-1]
-USAGE, CONFLICT, TIMED_OUT = 2, 4, 5
+USAGE, CONFLICT, TIMED_OUT, INTERRUPTED = 2, 4, 5, 130
 
 
-def launch(target, verb, *args):
+def launch(target, verb, *args, stderr=None):
     command = [BINARY, "--server", ",".join(target.servers), "mirror", verb, MIRROR, *args, "-o", "json"]
-    return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
+    return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=stderr, text=True)
 
 
 def finish(process, code=0):
@@ -117,11 +120,12 @@ def check_refusals(source, target):
 
 def interrupt(source, target, kill):
     before = watermarks(source, "bulk")
-    with launch(target, "revert", *REVERTED, "--yes") as process:
+    with launch(target, "revert", *REVERTED, "--yes", stderr=subprocess.PIPE) as process:
         wait_until("more records", lambda: process.poll() is not None or watermarks(source, "bulk") != before)
         kill(process)
-        process.communicate(timeout=WAIT)
-    print("interrupted at", watermarks(source, "bulk"))
+        _, errors = process.communicate(timeout=WAIT)
+    print("interrupted at", watermarks(source, "bulk"), errors)
+    assert "h2 protocol" not in errors
 
 
 def test_applications_continue_on_kafka_after_an_interrupted_revert(tmp_path):
@@ -237,6 +241,10 @@ def test_another_user_reverts_to_tidemill_and_the_topic_is_mirrored_again(tmp_pa
             assert reasons(finish(launch(target, "revert", "--yes"), CONFLICT), "error") == {("NotPromoted", None)}
             source.cli("topic", "alter", "table", "--config=read.only=true")
             target.cli("mirror", "promote", MIRROR, "--force")
+            # Without new records, the user needs no permission to write.
+            assert reasons(finish(launch(target, "revert", "--yes"), CONFLICT), "error") == {
+                ("SourceReadOnly", "table")
+            }
             update(target, a="a2", c="c1")
             update(target, a="a3", d="d1")
             commit(target, "readers", "table", 7)
@@ -277,3 +285,105 @@ def test_another_user_reverts_to_tidemill_and_the_topic_is_mirrored_again(tmp_pa
             resync(target, "table")
             wait_until("the new copy", lambda: copied_ends(target) == [8])
             assert len(finish(launch(target, "compare"))["offsets"]) == 2
+
+
+def mirror_command(target, verb, *args):
+    return [BINARY, "--server", target.servers[0], "mirror", verb, MIRROR, *args]
+
+
+def messages(target, code, *args):
+    """Run a mirror command that must exit with this code, and return its standard error."""
+    result = subprocess.run(mirror_command(target, *args), capture_output=True, text=True, timeout=WAIT, check=False)
+    print(result.stderr)
+    assert result.returncode == code
+    return result.stderr
+
+
+def problems(target, topic):
+    found = {problem["reason"] for problem in status(target)["problems"] if problem["topic"] == topic}
+    return found - {"SettingsSkipped", "SettingsChanged"}
+
+
+def write_one(cluster, topic, **fields):
+    producer = cluster.producer()
+    producer.produce(topic, "odd", **fields)
+    assert producer.flush(WAIT) == 0
+
+
+def check_blocked_promotion(source, target):
+    wait(source.admin.delete_topics(["deleted"]))
+    wait_until("the deletion", lambda: "SourceDeleted" in problems(target, "deleted"))
+    wait_until("the stop", lambda: "UnsupportedBatch" in problems(target, "headers"))
+    _, error = messages(target, TIMED_OUT, "promote", "--yes", "--wait=1ms").split("timed out")
+    assert "topic headers: it has stopped" in error
+    assert "SourceDeleted" not in error
+    with subprocess.Popen(mirror_command(target, "promote", "--yes"), stderr=subprocess.PIPE, text=True) as process:
+        assert any(line.startswith("waiting") for line in process.stderr)
+        process.send_signal(signal.SIGINT)
+        assert "--cancel" in process.stderr.read()
+    assert process.returncode == INTERRUPTED
+    target.cli("mirror", "promote", MIRROR, "--cancel")
+
+
+def check_skipped_batch(target):
+    target.cli("mirror", "skip", MIRROR, "headers", "--partition=0", "--offset=1", "--yes")
+    wait_until("the later records", lambda: watermarks(target, "headers") == [(0, 4)])
+    report = finish(launch(target, "compare", "headers"), CONFLICT)
+    assert reasons(report, "error") == {("BatchSkipped", "headers")}
+    assert report["topics"][0]["equal"] == 3
+
+
+def check_abandoned_revert(target):
+    producer = target.producer(transactional_id="open")
+    producer.init_transactions(WAIT)
+    producer.begin_transaction()
+    producer.produce("events", "held")
+    assert producer.flush(WAIT) == 0
+    assert "read.only=false" in messages(target, TIMED_OUT, "revert", "events", "--yes", "--wait=1ms")
+    producer.commit_transaction(WAIT)
+    assert problems(target, "events") == {"RevertUnfinished"}
+    assert "unfinished revert" in messages(target, USAGE, "resync", "events", "--yes")
+    assert "has not finished" in messages(target, CONFLICT, "promote", "events", "--yes")
+    target.cli("topic", "alter", "events", "--config=read.only=false")
+    assert problems(target, "events") == set()
+    wait_until("a writable topic", lambda: accepts(target, "events", None, "after"))
+
+
+def check_timestamp_limit(source, target):
+    write_one(target, "events", timestamp=int(time.time() + 86_400) * 1_000)
+    report = finish(launch(target, "revert", "events", "--dry-run"), CONFLICT)
+    assert reasons(report, "error") == {("TimestampOutOfRange", "events")}
+    configure(source, "events", "message.timestamp.after.max.ms", "90000000")
+
+
+def test_a_migration_with_obstacles_reports_each_and_loses_nothing(tmp_path):
+    with kafka_source(tmp_path) as source:
+        for topic in ["deleted", "events", "headers"]:
+            source.create(topic)
+        source.write("events", ["old"] * 100)
+        source.write("headers", ["before"])
+        write_one(source, "headers", headers=[("h", b"")] * 1_500)
+        source.write("headers", ["after"] * 2)
+        with mirror_of(source, tmp_path) as target:
+            wait_until("the copy", lambda: 100 in copied_ends(target) and len(status(target)["topics"]) == 3)
+            check_blocked_promotion(source, target)
+            check_skipped_batch(target)
+            target.cli("mirror", "promote", MIRROR, "--force")
+            check_abandoned_revert(target)
+            check_timestamp_limit(source, target)
+
+            # Soon after a promotion, a copied offset is stored like one that was committed here.
+            groups = {"stayed": (5, 100), "moved": (50, 5), "beyond": (101, 500)}
+            for group, (here, there) in groups.items():
+                commit(target, group, "events", here)
+                commit(source, group, "events", there)
+            report = finish(launch(target, "compare", "events"), CONFLICT)
+            assert reasons(report, "error") == {("OffsetsDiffer", "events")}
+            (warning,) = messages(target, 0, "revert", "events", "--dry-run", "-q").splitlines()
+            assert "group stayed keeps offset 100" in warning
+            report = finish(launch(target, "revert", "events", "--yes"))
+            assert reasons(report, "warning") == {("GroupAheadAtSource", "events"), ("GroupRewound", "events")}
+            assert [committed(source, group, "events") for group in groups] == [[100], [50], [101]]
+            assert contents(source, "events") == contents(target, "events")
+            assert problems(target, "events") == {"Reverted"}
+            assert "was reverted" in messages(target, CONFLICT, "promote", "--yes")

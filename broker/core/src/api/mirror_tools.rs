@@ -72,7 +72,7 @@ pub struct JobPosition {
     pub offset: Option<Offset>,
     /// The consumer's metadata.
     pub metadata: String,
-    /// Whether the mirror stored it, and not a consumer.
+    /// Whether the mirror stored it, and not a consumer. It is cleared soon after a promotion, and means nothing from then on.
     pub is_copied: bool,
     /// Whether the group has members, or offsets in an open transaction.
     pub is_active: bool,

@@ -71,6 +71,10 @@ pub enum MirrorProblemKind {
     TopicSkipped,
     /// The source responds, but lacks the protocol of Kafka 2.1.
     SourceTooOld,
+    /// A revert of a topic is running, or has failed.
+    RevertUnfinished,
+    /// A topic has gone back to the source, and is read-only here.
+    Reverted,
 }
 
 impl MirrorProblemKind {
@@ -104,6 +108,8 @@ impl MirrorProblemKind {
             Self::GroupAhead => "GroupAhead",
             Self::GroupNotFound => "GroupNotFound",
             Self::PromotionSplits => "PromotionSplits",
+            Self::RevertUnfinished => "RevertUnfinished",
+            Self::Reverted => "Reverted",
         }
     }
 
@@ -123,6 +129,7 @@ impl MirrorProblemKind {
                 | Self::GroupAhead
                 | Self::GroupNotFound
                 | Self::PromotionSplits
+                | Self::Reverted
         )
     }
 

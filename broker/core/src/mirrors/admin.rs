@@ -28,8 +28,14 @@ fn admit(ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
     Ok(check_mirror_name(name)?)
 }
 
-fn is_named(patterns: &[NamePattern], topic: &TopicName) -> bool {
+pub(super) fn is_named(patterns: &[NamePattern], topic: &TopicName) -> bool {
     patterns.iter().any(|pattern| pattern.matches(topic.as_str()))
+}
+
+/// Names a topic in an error, if the caller may describe it.
+pub(super) fn mention(ctx: &RequestContext, topic: &TopicName) -> String {
+    let is_visible = may_describe(ctx, Resource::Topic(topic.as_str()));
+    if is_visible { format!("topic {topic}") } else { "one of the topics".to_owned() }
 }
 
 impl Mirrors {
@@ -87,7 +93,7 @@ impl Mirrors {
     ///
     /// # Errors
     /// `UNKNOWN_MIRROR`, or `INVALID_ARGUMENT` if a pattern matches no topic of the mirror. `WRONG_STATE` if the promotion is
-    /// planned and a pattern matches a selected topic that was never copied.
+    /// planned and a pattern matches a selected topic that was never copied, or if a revert keeps a topic read-only.
     pub fn promote<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -98,6 +104,9 @@ impl Mirrors {
         Box::pin(async move {
             admit(ctx, name)?;
             check_patterns("topics", &topics, 1)?;
+            if mode.is_some() {
+                Box::pin(self.check_not_reverted(ctx, name, &topics)).await?;
+            }
             match mode {
                 Some(PromotionMode::Planned) => Box::pin(self.check_copied(ctx, name, &topics)).await?,
                 Some(PromotionMode::Forced) => {}
@@ -128,8 +137,7 @@ impl Mirrors {
         let system = RequestContext::system(ctx.deadline);
         let uncopied = self.describe_mirror(&system, name).await?.uncopied_topics;
         let Some(topic) = uncopied.iter().find(|topic| is_named(topics, topic)) else { return Ok(()) };
-        let is_visible = may_describe(ctx, Resource::Topic(topic.as_str()));
-        let topic = if is_visible { format!("topic {topic}") } else { "one of the topics".to_owned() };
+        let topic = mention(ctx, topic);
         Err(RequestError::new(ErrorCode::WrongState, format!("cannot promote {topic}: {NEVER_COPIED}")))
     }
 

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{
     ErrorCode, OFFSETS_TOPIC, Offset, PartitionId, TopicName,
-    meta::{ControlAction, ControlAnswer, ControlQuery, ControlReply},
+    meta::{ControlAction, ControlReply},
     mirror::{
         MirrorChange, MirrorRecord,
         revert::{RevertChange, RevertCursor},
@@ -187,13 +187,7 @@ impl MirrorJob {
 
     /// How far a partition is reverted.
     pub fn cursor(&self, id: PartitionId) -> Reply<'_, Option<RevertCursor>> {
-        Box::pin(async move {
-            let (action, query) = ("read the progress of a revert", ControlQuery::RevertCursor(id));
-            match self.mirrors.metadata.control_query(&round_context(), action, query).await? {
-                (ControlAnswer::RevertCursor(cursor), _) => Ok(cursor.map(|cursor| *cursor)),
-                _ => Err(RequestError::unexpected_response(action)),
-            }
-        })
+        Box::pin(async move { self.mirrors.revert_cursor(&round_context(), id).await })
     }
 
     /// Stores a step of a revert. Returns false if the cursor has changed meanwhile.

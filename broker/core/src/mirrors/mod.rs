@@ -25,6 +25,7 @@ mod owner;
 mod plan;
 mod positions;
 mod promotion;
+mod reverts;
 mod settings;
 mod skip;
 mod status;

@@ -113,7 +113,8 @@ impl Mirrors {
         let has_details = self.metadata.feature_level(ctx).await? >= mirror::CUTOVER_LEVEL;
         let gathered = Box::pin(self.gather(ctx, name, has_details)).await;
         for mirror in wanted {
-            let mut status = self.status(&table, &mirror, &gathered);
+            let reverts = Box::pin(self.revert_problems(ctx, &table, &mirror.name)).await?;
+            let mut status = self.status(&table, &mirror, &gathered, reverts);
             redact(ctx, &mut status);
             keep_some_of_each_kind(&mut status.problems);
             all.push(status);
@@ -233,9 +234,15 @@ impl Mirrors {
         Ok(())
     }
 
-    fn status(&self, table: &Table, mirror: &MirrorRecord, gathered: &Gathered) -> MirrorStatus {
+    fn status(
+        &self,
+        table: &Table,
+        mirror: &MirrorRecord,
+        gathered: &Gathered,
+        mut problems: Vec<MirrorProblem>,
+    ) -> MirrorStatus {
         let lead = gathered.leads.get(&mirror.name);
-        let mut problems = lead.map(|lead| lead.problems.clone()).unwrap_or_default();
+        problems.extend(lead.into_iter().flat_map(|lead| lead.problems.clone()));
         let (mut counts, mut topics, mut has_all_partitions) =
             (MirrorTopicCounts::default(), Vec::new(), true);
         for topic in self.topics_of(table, &mirror.name) {
@@ -321,7 +328,8 @@ fn add_topic_problems(
     if lost > 0 {
         let why =
             "the source had deleted or lost their records, they hold redriven messages, or they were skipped";
-        add(Kind::RecordsLost, &format!("{lost} offsets were not copied: {why}"));
+        let offsets = if lost == 1 { "offset was" } else { "offsets were" };
+        add(Kind::RecordsLost, &format!("{lost} {offsets} not copied: {why}"));
     }
     let blocker = match (&copy.state, mirror.promotion_of(&topic.record.name, copy)) {
         (MirrorState::Promoted(_), _) => {
@@ -346,7 +354,7 @@ fn add_topic_problems(
             Some(LeadReport { contact: Some(Err(_)), .. }) => "the source is unreachable",
             _ => lead
                 .and_then(|lead| lead.blockers.get(&id))
-                .map_or("it waits for the next round", String::as_str),
+                .map_or("the source has not been checked since the request", String::as_str),
         },
     };
     // The topics that are ready share one problem, so that they do not crowd out those that are not.

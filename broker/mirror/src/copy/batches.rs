@@ -37,7 +37,7 @@ pub(crate) struct Selected {
 pub(crate) struct Unsupported {
     pub(crate) offset: i64,
     /// The offset after it, as far as that is known.
-    pub(super) next: Offset,
+    pub(crate) next: Offset,
     pub(crate) why: String,
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn select(end: Offset, fetched: &FetchedPartition) -> Result<Option<S
 }
 
 /// [`select`], which also refuses a batch that consumers or compaction could not process.
-pub(super) fn select_readable(
+pub(crate) fn select_readable(
     end: Offset,
     fetched: &FetchedPartition,
     is_compacted: bool,

@@ -27,8 +27,7 @@ use parking_lot::Mutex;
 use tidemill_broker_core::{Broker, Mirrors, Node, api::MirrorWork};
 use tokio::{sync::watch, time::Instant};
 
-pub(crate) use self::batches::select;
-pub(crate) use self::batches::why_uncopyable;
+pub(crate) use self::batches::{select, select_readable, why_uncopyable};
 use self::rate::Rate;
 use crate::{
     Timing,

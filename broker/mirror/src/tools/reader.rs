@@ -10,9 +10,12 @@ use tidemill_types::{ErrorCode, Offset};
 
 use super::{
     remote::{PAGE_BYTES, Remote},
-    run::{Result, span, unavailable},
+    run::{Result, counted, span, unavailable},
 };
-use crate::{client::Bound, copy::select};
+use crate::{
+    client::Bound,
+    copy::{select, select_readable},
+};
 
 /// Responses limit the size of a batch.
 pub(super) const LIMITS: Limits = Limits { batch: usize::MAX, ..Limits::DEFAULT };
@@ -136,9 +139,9 @@ impl<'a> Reader<'a> {
                 let found = run.job.read(topic, self.index, from, PAGE_BYTES.unsigned_abs()).await?;
                 if let Some(gap) = found.gap.filter(|gap| gap.kind == GapKind::DataLoss) {
                     let why = format!(
-                        "{} offsets of partition {} from {} on are lost here",
-                        span(gap.from, gap.to),
+                        "partition {} has lost {} here, from {} on",
                         self.index,
+                        counted(span(gap.from, gap.to), "offset"),
                         gap.from
                     );
                     run.warn("RecordsLost", Some(&topic.record.name), why).await;
@@ -159,11 +162,27 @@ impl<'a> Reader<'a> {
             let log_start = self.remote.offset(self.index, Bound::LogStart).await?;
             return Ok(Page { batches: VecDeque::new(), next: log_start, log_start });
         };
-        let (batches, next) = match select(from, &found).map_err(|bad| self.unreadable(from, &bad.why))? {
-            Some(selected) => (selected.batches, selected.next),
+        let Remote { run, topic, .. } = self.remote;
+        let gaps = topic.copy.lost.iter().find(|lost| lost.partition == self.index);
+        let lost_end = gaps.map_or(Offset(0), |lost| lost.end);
+        // Only before that offset can the copy have skipped a batch, and finding it decodes the records twice.
+        let selected =
+            if from < lost_end { select_readable(from, &found, false) } else { select(from, &found) };
+        let (batches, next) = match selected {
+            Ok(Some(selected)) => (selected.batches, selected.next),
             // What follows is not committed yet.
-            None if (0..=from.0).contains(&found.last_stable_offset) => (Vec::new(), self.end),
-            None => (Vec::new(), from),
+            Ok(None) if (0..=from.0).contains(&found.last_stable_offset) => (Vec::new(), self.end),
+            Ok(None) => (Vec::new(), from),
+            Err(bad) if bad.offset < lost_end.0 => {
+                let offsets = counted(span(Offset(bad.offset), bad.next), "offset");
+                let why = format!(
+                    "partition {} lacks {offsets} here, from {} on: {}",
+                    self.index, bad.offset, bad.why
+                );
+                run.error("BatchSkipped", Some(&topic.record.name), why).await;
+                (Vec::new(), bad.next)
+            }
+            Err(bad) => return Err(self.unreadable(from, &bad.why)),
         };
         let batches = batches.into_iter().map(|batch| (batch.header.base_offset, batch.bytes)).collect();
         Ok(Page { batches, next, log_start: Offset(found.log_start) })

@@ -29,9 +29,12 @@ pub(super) struct Remote<'a> {
     leaders: Mutex<Leaders>,
 }
 
-const SETTINGS: [&str; 6] = [
+const SETTINGS: [&str; 9] = [
     "cleanup.policy",
     "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.difference.max.ms",
     "message.timestamp.type",
     "segment.bytes",
     "read.only",

@@ -69,6 +69,11 @@ pub(super) fn span(from: Offset, to: Offset) -> u64 {
     to.0.saturating_sub(from.0).max(0).unsigned_abs()
 }
 
+/// A number with its noun, such as `1 offset` or `2 offsets`.
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 /// Kafka's form of a partition's index.
 pub(super) fn wire_index(index: u32) -> i32 {
     i32::try_from(index).unwrap_or(i32::MAX)

@@ -48,12 +48,12 @@ fn not_compared(error: CliError) -> CliError {
     if error.exit == Exit::Conflict { error.exit(Exit::Failed) } else { error }
 }
 
-pub(super) async fn run(client: &Client, args: CompareArgs) -> Result<(), CliError> {
+pub(super) async fn run(client: &Client, args: CompareArgs, quiet: bool) -> Result<(), CliError> {
     let CompareArgs { name, topics, output: form } = args;
     let help = format!("`tidemill mirror describe {name}` shows the mirror's problems");
     let request = v1::CompareMirrorRequest { name: name.clone(), topics };
     let events = client.compare_mirror(request).await.map_err(|e| not_compared(failed(&e)))?;
-    let report = Report::follow(events, &[]).await.map_err(|e| not_compared(e).help(&help))?;
+    let report = Report::follow(events, &[], quiet).await.map_err(|e| not_compared(e).help(&help))?;
     let mut text = table::columns(&HEADS, report.topics.iter().map(row).collect());
     if matches!(form, Output::Wide) {
         text += &report.offsets_table();
@@ -64,6 +64,8 @@ pub(super) async fn run(client: &Client, args: CompareArgs) -> Result<(), CliErr
             CliError::new(format!("compare mirror {name}"), "the two sides differ", ErrorCode::WrongState);
         return Err(error.list(&report.errors()).help(help));
     }
-    output::note(&format!("no differences ({})", report.totals()));
+    if !quiet {
+        output::note(&format!("no differences ({})", report.totals()));
+    }
     Ok(())
 }

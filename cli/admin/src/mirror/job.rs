@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use futures::StreamExt;
 use serde_json::{Value, json};
 use tidemill_cli_common::{connect::failed, error::CliError, output, table};
-use tidemill_client::{ErrorCode, MirrorEvents, v1};
+use tidemill_client::{ClientError, ErrorCode, MirrorEvents, v1};
+
+use super::show::offsets;
 
 /// Everything that a job has reported.
 #[derive(Default)]
@@ -23,22 +25,31 @@ fn finding_text(finding: &v1::MirrorToolFinding) -> String {
 
 fn progress_text(v1::MirrorToolProgress { activity, done, total }: v1::MirrorToolProgress) -> String {
     match (u128::from(done) * 100).checked_div(total.into()) {
-        Some(percent) => format!("{activity}: {percent}% of {total} offsets"),
+        Some(percent) => format!("{activity}: {percent}% of {}", offsets(total)),
         None => activity,
     }
 }
 
+/// An error without a code comes from the transport, whose own text does not help the user.
+fn stream_failed(error: &ClientError) -> CliError {
+    match error.code {
+        Some(_) => failed(error),
+        None => CliError { why: "the connection to the broker was lost".to_owned(), ..failed(error) },
+    }
+}
+
 impl Report {
-    /// Prints the progress, and the warnings that are not among those already `shown`.
+    /// Prints the progress unless `quiet`, and the warnings that are not among those already `shown`.
     pub(super) async fn follow(
         mut events: MirrorEvents,
         shown: &[v1::MirrorToolFinding],
+        quiet: bool,
     ) -> Result<Self, CliError> {
         let (mut report, mut last) = (Self::default(), String::new());
         while let Some(event) = events.next().await {
             let v1::MirrorToolEvent { progress, finding, topic, offset, outcome } =
-                event.map_err(|e| failed(&e))?;
-            if let Some(text) = progress.map(progress_text).filter(|text| *text != last) {
+                event.map_err(|e| stream_failed(&e))?;
+            if let Some(text) = progress.map(progress_text).filter(|text| !quiet && *text != last) {
                 output::note(&text);
                 last = text;
             }

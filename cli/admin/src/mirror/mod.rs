@@ -16,7 +16,7 @@ mod source_login;
 use clap::Subcommand;
 use tidemill_cli_common::{
     connect::{self, failed},
-    error::CliError,
+    error::{CliError, Exit},
     global::Global,
     output,
     table::Output,
@@ -241,7 +241,7 @@ async fn delete(mirrors: &Mirrors, name: String, yes: bool) -> Result<(), CliErr
     output::print(&format!("mirror {name} deleted\n"))
 }
 
-async fn execute(client: Client, command: ManageCommand) -> Result<(), CliError> {
+async fn execute(client: Client, command: ManageCommand, quiet: bool) -> Result<(), CliError> {
     let mirrors = client.mirrors();
     match command {
         ManageCommand::Create { name, source, settings, output } => {
@@ -254,11 +254,23 @@ async fn execute(client: Client, command: ManageCommand) -> Result<(), CliError>
             show::describe(output, &mirrors.describe(&name).await.map_err(|e| failed(&e))?)
         }
         ManageCommand::Promote(args) => promote::run(&client, args).await,
-        ManageCommand::Compare(args) => compare::run(&client, args).await,
-        ManageCommand::Revert(args) => revert::run(&client, args).await,
+        ManageCommand::Compare(args) => compare::run(&client, args, quiet).await,
+        ManageCommand::Revert(args) => revert::run(&client, args, quiet).await,
         ManageCommand::Resync { name, topics, id, yes } => resync(&client, name, topics, id, yes).await,
         ManageCommand::Skip(args) => skip::run(&mirrors, args).await,
         ManageCommand::Delete { name, yes } => delete(&mirrors, name, yes).await,
+    }
+}
+
+fn manage(global: &Global, command: ManageCommand) -> Result<(), CliError> {
+    let help = match &command {
+        ManageCommand::Promote(args) => args.help_if_interrupted(),
+        ManageCommand::Revert(args) => args.help_if_interrupted(),
+        _ => None,
+    };
+    match (connect::run(global, |client| Box::pin(execute(client, command, global.quiet))), help) {
+        (Err(error), Some(help)) if error.exit == Exit::Interrupted => Err(error.help(help)),
+        (result, _) => result,
     }
 }
 
@@ -267,6 +279,6 @@ pub fn run(global: &Global, command: MirrorCommand) -> Result<(), CliError> {
     match command {
         MirrorCommand::Check(args) => check::run(global, &args),
         MirrorCommand::Import(args) => import::run(global, &args),
-        MirrorCommand::Manage(command) => connect::run(global, |client| Box::pin(execute(client, *command))),
+        MirrorCommand::Manage(command) => manage(global, *command),
     }
 }

@@ -12,7 +12,7 @@ use tidemill_types::{mirror::READ_ONLY, units::parse_duration};
 use tokio::time::Instant;
 
 use self::scope::Scope;
-use super::{confirm_unless, look_up};
+use super::{confirm_unless, look_up, show::offsets};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 const PROMOTED: &str = "Promoted";
@@ -46,6 +46,19 @@ pub struct PromoteArgs {
     /// Do not ask for confirmation.
     #[arg(long, short)]
     yes: bool,
+}
+
+impl PromoteArgs {
+    /// What the user must know after interrupting the command.
+    pub(super) fn help_if_interrupted(&self) -> Option<String> {
+        (!self.cancel).then(|| request_stays(&self.name))
+    }
+}
+
+fn request_stays(name: &str) -> String {
+    format!(
+        "a requested promotion still takes place once nothing blocks it; `tidemill mirror promote {name} --cancel` withdraws the request"
+    )
 }
 
 pub(super) fn named(topics: &[&str]) -> String {
@@ -118,7 +131,7 @@ async fn warn_of_read_only(client: &Client, topics: &[&str]) -> Result<(), Clien
 
 fn outcome(topic: &v1::MirrorTopic) -> String {
     let left = match (topic.promotion.as_str(), topic.uncopied_offsets) {
-        (FORCED, Some(offsets)) => format!(" by force; the source was last seen {offsets} offsets ahead"),
+        (FORCED, Some(count)) => format!(" by force; the source was last seen {} ahead", offsets(count)),
         (FORCED, None) => " by force; how far the source is ahead is unknown".to_owned(),
         _ => String::new(),
     };
@@ -184,7 +197,9 @@ fn blockers(status: &v1::MirrorStatus, chosen: &BTreeSet<&str>) -> Result<Option
         let affected = if p.reason == PROMOTION_BLOCKED { &pending } else { &planned };
         // A planned promotion also waits for the topics of other requests.
         let is_shared = p.reason == PROMOTION_BLOCKED && !planned.is_empty();
+        // A topic that the source has deleted is promoted as it is.
         !p.warning
+            && p.reason != "SourceDeleted"
             && (is_shared
                 || affected.contains(p.topic.as_str())
                 || (p.topic.is_empty() && !affected.is_empty()))
@@ -243,10 +258,8 @@ async fn wait_for(
             output::note(&format!("waiting: {text}"));
         }
         if started.elapsed() >= limit {
-            let why = waiting.first().map_or_else(String::new, |text| format!(": {text}"));
-            return Err(CliError::new("promote", format!("timed out{why}"), ErrorCode::DeadlineExceeded).help(format!(
-                "the promotion still takes place once nothing blocks it; `tidemill mirror promote {name} --cancel` withdraws the request"
-            )));
+            let error = CliError::new("promote", "timed out", ErrorCode::DeadlineExceeded);
+            return Err(error.list(&waiting).help(request_stays(name)));
         }
         printed = waiting;
         tokio::time::sleep(INTERVAL).await;
@@ -306,6 +319,7 @@ mod tests {
                 topics: vec![topic("a", "Mirroring", promotion)],
                 problems: vec![
                     problem("SourceUnreachable", ""),
+                    problem("SourceDeleted", "a"),
                     problem("CopyFailed", "a"),
                     problem(PROMOTION_BLOCKED, "a"),
                 ],

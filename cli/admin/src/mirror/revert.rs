@@ -17,6 +17,9 @@ use super::job::Report;
 use crate::confirm;
 
 const READY: &str = "Ready";
+const UNFINISHED: &str = "repeat the command once nothing is in its way: it continues without duplicates. Until then, do not \
+                          use the source. To abandon the revert, run `tidemill topic alter TOPIC --config read.only=false` \
+                          for each topic";
 
 /// The arguments of `tidemill mirror revert`.
 #[derive(Debug, Args)]
@@ -43,17 +46,25 @@ pub struct RevertArgs {
     output: Output,
 }
 
+impl RevertArgs {
+    /// What the user must know after interrupting the command.
+    pub(super) fn help_if_interrupted(&self) -> Option<String> {
+        (!self.dry_run).then(|| UNFINISHED.to_owned())
+    }
+}
+
 async fn follow(
     client: &Client,
     request: v1::RevertMirrorRequest,
     shown: &[v1::MirrorToolFinding],
+    quiet: bool,
 ) -> Result<Report, CliError> {
+    let help = if request.dry_run { "this run has changed nothing; repeat the command" } else { UNFINISHED };
     let events = client.revert_mirror(request).await.map_err(|e| failed(&e))?;
-    let help = "fix the cause and repeat the command, which continues without duplicates; until then, do not use the source";
-    Report::follow(events, shown).await.map_err(|error| error.help(help))
+    Report::follow(events, shown, quiet).await.map_err(|error| error.help(help))
 }
 
-pub(super) async fn run(client: &Client, args: RevertArgs) -> Result<(), CliError> {
+pub(super) async fn run(client: &Client, args: RevertArgs, quiet: bool) -> Result<(), CliError> {
     let RevertArgs { name, topics, source, dry_run, wait, yes, output: form } = args;
     let (what, asks) = (format!("revert mirror {name}"), !yes && !dry_run);
     if asks && !confirm::is_interactive() {
@@ -66,13 +77,14 @@ pub(super) async fn run(client: &Client, args: RevertArgs) -> Result<(), CliErro
     let (source, wait_ms) = (source.unwrap_or_default(), u32::try_from(wait.as_millis()).unwrap_or(u32::MAX));
     let request =
         v1::RevertMirrorRequest { name: name.clone(), topics, source, dry_run: dry_run || asks, wait_ms };
-    let mut report = follow(client, request.clone(), &[]).await?;
+    let mut report = follow(client, request.clone(), &[], quiet).await?;
     if asks && report.outcome == READY {
         topics_table(&report).lines().for_each(output::note);
         let consequence = "this makes these topics read-only, and writes their records and the groups' positions to the source";
         confirm::ask_async(format!("{consequence} ({})", report.totals())).await?;
         report =
-            follow(client, v1::RevertMirrorRequest { dry_run: false, ..request }, &report.findings).await?;
+            follow(client, v1::RevertMirrorRequest { dry_run: false, ..request }, &report.findings, quiet)
+                .await?;
     }
     let text = if report.topics.is_empty() {
         String::new()
@@ -86,6 +98,7 @@ pub(super) async fn run(client: &Client, args: RevertArgs) -> Result<(), CliErro
         &report.json(|topic| json!({"name": topic.name, "records": topic.records})),
     )?;
     output::note(match report.outcome.as_str() {
+        READY | "AlreadyReverted" if quiet => return Ok(()),
         READY => "the revert can start; nothing was changed",
         "Reverted" => {
             "reverted; offsets since the promotion can differ at the source, so delete Kafka Streams' state \
@@ -97,7 +110,7 @@ pub(super) async fn run(client: &Client, args: RevertArgs) -> Result<(), CliErro
                 CliError::new(what, "it is refused, and this run has changed nothing", ErrorCode::WrongState);
             return Err(error
                 .list(&report.errors())
-                .help("fix these causes and repeat the command, or name other topics"));
+                .help("fix these causes and repeat the command, or name other topics; read.only=false on a topic abandons its earlier revert"));
         }
     });
     Ok(())

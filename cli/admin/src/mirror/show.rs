@@ -35,6 +35,10 @@ fn lag(ms: u64) -> String {
     span(Duration::from_millis(ms))
 }
 
+pub(super) fn offsets(count: u64) -> String {
+    format!("{count} offset{}", if count == 1 { "" } else { "s" })
+}
+
 fn seconds(ms: u64) -> f64 {
     Duration::from_millis(ms).as_secs_f64()
 }
@@ -232,7 +236,7 @@ fn header(mirror: &v1::Mirror, status: &v1::MirrorStatus) -> String {
     let (config, verdict) = (mirror.config.clone().unwrap_or_default(), mirror_verdict(status));
     let lag = status.counts.is_some_and(|counts| counts.mirroring > 0).then(|| {
         let side = if status.lag_within_limit { "within" } else { "above" };
-        format!("{}, {} offsets ({side} the limit)", lag(status.lag_ms), status.lag_offsets)
+        format!("{}, {} ({side} the limit)", lag(status.lag_ms), offsets(status.lag_offsets))
     });
     let lines = [
         ("name", mirror.name.clone()),

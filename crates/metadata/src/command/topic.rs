@@ -176,6 +176,7 @@ impl State {
             self.add_partitions(old.id, old.partitions..new.partitions, out);
             if !tidemill_types::mirror::refuses_writes(&new.config) {
                 self.mirrors.cancel_resync(old.id);
+                self.mirrors.reopen_revert(old.id);
             }
         }
         Ok(new)

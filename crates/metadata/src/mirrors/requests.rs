@@ -191,6 +191,8 @@ impl State {
         let other = copy.and_then(|copy| copy.mirror.as_ref()).filter(|name| **name != record.name);
         let why = if !mirror::refuses_writes(&topic.config) {
             "is writable; set read.only=true first, because a resync deletes its records".to_owned()
+        } else if self.mirrors.has_unfinished_revert(topic.id) {
+            "has an unfinished revert, so the source may lack its records; finish the revert, or delete the topic to discard them".to_owned()
         } else if let Some(other) = other {
             format!("belongs to mirror {other}")
         } else if copy.is_some_and(|copy| matches!(copy.state, MirrorState::Promoting(_))) {

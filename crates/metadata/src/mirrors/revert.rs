@@ -1,9 +1,9 @@
 //! Stores how far a revert has come, so that any broker can continue it.
 
-use std::{ops::Bound, sync::Arc};
+use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 use tidemill_types::{
-    PartitionId, TopicId, TopicRecord, Version,
+    Offset, PartitionId, TopicId, TopicRecord, Version,
     meta::{Change, ControlReply, Rejection},
     mirror::{
         self, MirrorState, READ_ONLY,
@@ -21,12 +21,49 @@ use crate::{
 };
 
 impl Mirrors {
+    fn cursors_of(&self, topic: TopicId) -> Vec<(PartitionId, Arc<RevertCursor>)> {
+        let first = PartitionId { topic, index: 0 };
+        let own = self.cursors.range(Bound::Included(&first)).take_while(|(id, _)| id.topic == topic);
+        own.map(|(id, cursor)| (*id, cursor.clone())).collect()
+    }
+
     /// A cursor belongs to one promotion of its topic.
     pub(super) fn forget_cursors(&mut self, topic: TopicId) {
-        let first = PartitionId { topic, index: 0 };
-        let ids = self.cursors.range(Bound::Included(&first)).map(|(id, _)| *id);
-        for id in ids.take_while(|id| id.topic == topic).collect::<Vec<_>>() {
+        for (id, _) in self.cursors_of(topic) {
             self.cursors.remove(&id);
+        }
+    }
+
+    pub(super) fn has_unfinished_revert(&self, topic: TopicId) -> bool {
+        self.cursors_of(topic).iter().any(|(_, cursor)| !cursor.is_finished)
+    }
+
+    /// A topic that is writable again can get records that the source lacks.
+    pub(crate) fn reopen_revert(&mut self, topic: TopicId) {
+        for (id, cursor) in self.cursors_of(topic).into_iter().filter(|(_, cursor)| cursor.is_finished) {
+            self.put_cursor(id, RevertCursor { is_finished: false, ..RevertCursor::clone(&cursor) });
+        }
+    }
+
+    /// Gives the first partition a cursor, so that a revert is known before it appends anything. No run has stored that cursor,
+    /// so its version is 0.
+    fn mark_revert(&mut self, topic: TopicId) {
+        let first = PartitionId { topic, index: 0 };
+        if let Some(MirrorState::Promoted(promoted)) = self.topics.get(&topic).map(|copy| &copy.state)
+            && !self.cursors.contains(&first)
+        {
+            let end = promoted.ends.first().map_or(Offset(0), |partition| partition.end);
+            let cursor = RevertCursor {
+                version: Version(0),
+                local: end,
+                source: end,
+                producer: None,
+                attempts: Vec::new(),
+                positions: BTreeMap::new(),
+                end: None,
+                is_finished: false,
+            };
+            self.cursors.insert(first, Arc::new(cursor));
         }
     }
 
@@ -97,15 +134,11 @@ impl State {
     fn begin_revert(&mut self, mut topics: Vec<TopicRecord>, out: &mut Vec<Change>) -> Result<(), Rejection> {
         // A claimed topic's configuration belongs to its resource.
         topics.iter().filter(|topic| self.is_claimed(topic.id)).try_for_each(check_read_only)?;
+        for topic in &topics {
+            self.mirrors.mark_revert(topic.id);
+        }
         topics.retain(|topic| !mirror::is_set_read_only(&topic.config));
         for mut topic in topics {
-            // It has been in use since an earlier revert, so its groups may have moved.
-            for id in (0..topic.partitions).map(|index| PartitionId { topic: topic.id, index }) {
-                if let Some(cursor) = self.mirrors.cursors.get(&id) {
-                    let open = RevertCursor { is_finished: false, ..RevertCursor::clone(cursor) };
-                    self.mirrors.put_cursor(id, open);
-                }
-            }
             topic.config.settings.set(READ_ONLY, Some("true".to_owned()));
             topic.version.0 += 1;
             self.put_topic(topic, out);

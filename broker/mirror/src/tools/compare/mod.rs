@@ -6,13 +6,13 @@ mod offsets;
 use std::ops::Range;
 
 use tidemill_broker_core::api::{JobCounts, JobEvent, JobTopic};
-use tidemill_types::{ErrorCode, Offset, TopicName, mirror::MirrorState};
+use tidemill_types::{ErrorCode, Offset, TopicName, Version, mirror::MirrorState};
 
 use self::merge::{KEY_BYTES, Merge};
 use super::{
     reader::{Reader, Side},
     remote::Remote,
-    run::{Result, Run, source_failed, span},
+    run::{Result, Run, counted, source_failed, span},
 };
 use crate::client::Bound;
 
@@ -41,7 +41,9 @@ pub(super) async fn run(run: &Run<'_>) -> Result<&'static str> {
                 continue;
             }
         };
-        let is_reverted = run.retry(|| run.job.cursor(topic.partition(0))).await?.is_some();
+        let cursor = run.retry(|| run.job.cursor(topic.partition(0))).await?;
+        // A revert that has only begun has not changed the source.
+        let is_reverted = cursor.is_some_and(|cursor| cursor.version > Version(0));
         with_groups.extend((!is_reverted).then_some(topic));
         let counts = Box::pin(compare_topic(&remote, &ranges, is_reverted)).await?;
         run.job.report(JobEvent::Topic(name.clone(), counts)).await;
@@ -118,9 +120,13 @@ async fn compare_topic(
         counts = merge.counts;
     }
     if counts.unverified > 0 {
-        let why = "their tombstones may have expired, or their keys exceed the broker's memory";
-        run.warn("Unverified", name, format!("{} records are on one side only; {why}", counts.unverified))
-            .await;
+        let why = "tombstones may have expired, or the keys exceed the broker's memory";
+        run.warn(
+            "Unverified",
+            name,
+            format!("one side lacks {}; {why}", counted(counts.unverified, "record")),
+        )
+        .await;
     }
     if is_reverted {
         run.warn("Reverted", name, "only its records before the promotion are compared".to_owned()).await;

@@ -13,7 +13,7 @@ use crate::tools::run::{Result, Run};
 struct Pair {
     source: Offset,
     here: Option<Offset>,
-    /// Whether a consumer has committed `here`.
+    /// Whether a consumer has committed `here`. That is known only until the promotion.
     is_own: bool,
     /// The end of the copied records.
     end: Offset,
@@ -32,7 +32,7 @@ enum Verdict {
 fn verdict(first: Pair, now: Pair) -> Verdict {
     let (a, b) = (first.source.min(first.end), now.source.min(now.end));
     match now.here {
-        Some(_) if now.is_own && now.is_promoted => Verdict::Follows,
+        Some(here) if now.is_promoted && here >= b => Verdict::Follows,
         Some(here) if (a.min(b)..=a.max(b)).contains(&here) => Verdict::Follows,
         Some(here) if now.is_own && here > b => Verdict::Ahead,
         _ => Verdict::Differs,
@@ -119,7 +119,9 @@ mod tests {
             (at(10), Verdict::Differs),
             (Pair { is_own: true, ..at(10) }, Verdict::Ahead),
             (Pair { is_own: true, ..at(4) }, Verdict::Differs),
-            (Pair { is_own: true, is_promoted: true, ..at(4) }, Verdict::Follows),
+            (Pair { is_own: true, is_promoted: true, ..at(4) }, Verdict::Differs),
+            (Pair { is_promoted: true, ..at(4) }, Verdict::Differs),
+            (Pair { is_own: true, is_promoted: true, ..at(30) }, Verdict::Follows),
         ] {
             assert_eq!(verdict(first, now), expected, "{now:?}");
         }

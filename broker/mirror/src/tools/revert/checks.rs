@@ -15,13 +15,14 @@ use super::{
     batch::oversize,
     cursor::Cuts,
     partition::{Partition, batch_limit},
+    timestamps,
 };
 use crate::{
     client::{Bound, metadata_request},
     tools::{
         reader::{Reader, Side},
         remote::Remote,
-        run::{Result, Run, source_failed, span},
+        run::{Result, Run, counted, source_failed, span},
     },
 };
 
@@ -86,12 +87,15 @@ pub(super) async fn plan<'a>(run: &'a Run<'a>, topic: &'a JobTopic) -> Result<Op
     if let Some(owner) = topic.owner.as_ref().filter(|_| !is_read_only) {
         run.error("TopicClaimed", name, format!("{owner} manages it; set spec.readOnly there first")).await;
     }
-    check_source(&remote).await?;
+    check_source(&remote).await;
+    if (0..).zip(&bounds).any(|(index, b)| !b.is_empty() && Some(b.end) > topic.promoted_end(index)) {
+        check_may_write(&remote).await?;
+    }
     warn_of_changes(&remote).await;
     find_positions(remote, &bounds).await.map(Some)
 }
 
-async fn check_source(remote: &Remote<'_>) -> Result<()> {
+async fn check_source(remote: &Remote<'_>) {
     let (run, record) = (remote.run, &remote.topic.record);
     let name = Some(&record.name);
     if remote.partitions < record.partitions {
@@ -110,6 +114,10 @@ async fn check_source(remote: &Remote<'_>) -> Result<()> {
         run.error("SourceReadOnly", name, "it has read.only=true at the source; remove that".to_owned())
             .await;
     }
+}
+
+async fn check_may_write(remote: &Remote<'_>) -> Result<()> {
+    let (run, name) = (remote.run, Some(&remote.topic.record.name));
     let request = MetadataRequest {
         include_topic_operations: true,
         ..metadata_request(Some(vec![remote.name().to_owned()]))
@@ -173,7 +181,10 @@ async fn find_positions<'a>(remote: Remote<'a>, bounds: &[Range<Offset>]) -> Res
         }
     }
     if deleted > 0 {
-        let why = format!("{deleted} offsets since the promotion were deleted here, and are not appended");
+        let why = format!(
+            "the revert leaves out what was deleted here since the promotion: {}",
+            counted(deleted, "offset")
+        );
         run.warn("RecordsDeleted", name, why).await;
     }
     Ok(Plan { remote, left, records: appended })
@@ -184,12 +195,17 @@ pub(super) async fn scan(plan: &Plan<'_>) -> Result<u64> {
     let (remote, run) = (&plan.remote, plan.remote.run);
     let (name, limit, needs_keys) = (Some(&remote.topic.record.name), batch_limit(remote), remote.compacts());
     let (mut count, mut largest, mut keyless, mut has_odd_names) = (0, None, None, false);
+    let (mut oldest, mut newest) = (None, None);
     for (index, left) in (0..).zip(&plan.left) {
         let (mut reader, mut from) = (Reader::new(remote, index, Side::Here, left.end), left.start);
         while let Some(item) = reader.at(from).await? {
             largest = largest
                 .max(oversize(item, limit).map_err(unpackable)?.map(|size| (size, index, item.offset)));
             keyless = keyless.or((needs_keys && item.record.key.is_none()).then_some((index, item.offset)));
+            if timestamps::is_checked(item.record.timestamp) {
+                let dated = Some((item.record.timestamp, index, item.offset));
+                (oldest, newest) = (oldest.or(dated).min(dated), newest.max(dated));
+            }
             has_odd_names |= item.record.headers.iter().any(|header| str::from_utf8(&header.key).is_err());
             (count, from) = (count + 1, Offset(item.offset.0 + 1));
         }
@@ -204,6 +220,12 @@ pub(super) async fn scan(plan: &Plan<'_>) -> Result<u64> {
         let what =
             format!("offset {offset} of partition {index} has no key, and the source compacts the topic");
         run.error("KeyMissing", name, format!("{what}; change cleanup.policy there")).await;
+    }
+    for (timestamp, index, offset) in oldest.into_iter().chain(newest.filter(|_| newest != oldest)) {
+        if let Some(why) = timestamps::refusal(|key| remote.setting(key), timestamp, run.job.now_ms()) {
+            run.error("TimestampOutOfRange", name, format!("offset {offset} of partition {index} {why}"))
+                .await;
+        }
     }
     if has_odd_names {
         run.warn("HeadersChange", name, "bytes in header names that are not UTF-8 become U+FFFD".to_owned())

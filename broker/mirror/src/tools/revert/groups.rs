@@ -11,7 +11,7 @@ use tidemill_kafka_wire::{
     messages::{CommitPartition, CommitTopic, DescribeGroupsRequest},
     unescape_group_id,
 };
-use tidemill_types::{GroupName, Offset, TopicId, mirror::revert::RevertCursor};
+use tidemill_types::{GroupName, Offset, PartitionId, TopicId, mirror::revert::RevertCursor};
 
 use super::{cursor, writer};
 use crate::tools::{
@@ -29,6 +29,10 @@ const PARTITIONS_PER_COMMIT: usize = 200;
 pub(super) struct Groups {
     /// What is to be committed, in order of group and partition.
     pub(super) moved: BTreeMap<TopicId, Vec<JobPosition>>,
+    /// The positions that are not committed, because their groups have read further at the source.
+    kept: BTreeMap<TopicId, Vec<JobPosition>>,
+    /// The source's offsets for both kinds.
+    at_source: BTreeMap<(GroupName, PartitionId), Offset>,
     pub(super) active_here: BTreeSet<GroupName>,
     pub(super) active_at_source: BTreeSet<GroupName>,
     /// The local groups that the mirror does not select.
@@ -42,9 +46,8 @@ impl Groups {
     pub(super) async fn read(run: &Run<'_>, topics: &[&JobTopic]) -> Result<Self> {
         let (mut local, memory) = run.retry(|| run.job.positions()).await?;
         let source = run.source_groups(topics).await?;
-        let names: BTreeMap<_, _> =
-            topics.iter().map(|topic| (topic.record.id, &topic.record.name)).collect();
-        local.retain(|p| names.contains_key(&p.partition.topic));
+        let by_id: BTreeMap<_, _> = topics.iter().map(|topic| (topic.record.id, *topic)).collect();
+        local.retain(|p| by_id.contains_key(&p.partition.topic));
         let unselected = local
             .extract_if(.., |p| !run.job.record.spec.groups.matches(p.group.as_str()))
             .map(|p| p.group)
@@ -56,20 +59,50 @@ impl Groups {
         let absent =
             used().filter(|g| !g.is_queue && !here.contains(&g.name)).map(|g| g.name.clone()).collect();
         let active_here = local.iter().filter(|p| p.is_active).map(|p| p.group.clone()).collect();
-        let at_source: BTreeSet<_> = source
+        let committed: BTreeMap<_, _> = source
             .values()
-            .flat_map(|g| g.offsets.iter().map(|o| (&g.name, &o.topic, o.partition)))
+            .flat_map(|g| g.offsets.iter().map(|o| ((&g.name, &o.topic, o.partition), o)))
             .collect();
-        // A group that has never committed here may have read on at the source.
-        local.retain(|p| {
-            let is_known = |name: &_| at_source.contains(&(&p.group, *name, p.partition.index));
-            p.offset.is_some() && !(p.is_copied && names.get(&p.partition.topic).is_some_and(is_known))
-        });
-        let mut moved = BTreeMap::<_, Vec<_>>::new();
+        let (mut moved, mut kept, mut at_source) =
+            (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new(), BTreeMap::new());
         for position in local {
-            moved.entry(position.partition.topic).or_default().push(position);
+            let id = position.partition;
+            let Some((topic, here)) = by_id.get(&id.topic).zip(position.offset) else { continue };
+            let there = committed.get(&(&position.group, &topic.record.name, id.index)).copied();
+            // Up to the promotion, both sides have the same offsets, and this one may be only the mirror's last copy.
+            let list = match there.filter(|_| Some(here) <= topic.promoted_end(id.index)) {
+                Some(there) if there.offset > here => &mut kept,
+                Some(there) if there.offset == here && there.metadata == position.metadata => continue,
+                _ => &mut moved,
+            };
+            at_source.extend(there.map(|there| ((position.group.clone(), id), there.offset)));
+            list.entry(id.topic).or_default().push(position);
         }
-        Ok(Self { moved, active_here, active_at_source, unselected, absent, _memory: memory })
+        Ok(Self {
+            moved,
+            kept,
+            at_source,
+            active_here,
+            active_at_source,
+            unselected,
+            absent,
+            _memory: memory,
+        })
+    }
+
+    fn source_offset(&self, position: &JobPosition) -> Option<Offset> {
+        self.at_source.get(&(position.group.clone(), position.partition)).copied()
+    }
+
+    pub(super) async fn warn_of_kept(&self, run: &Run<'_>, topic: &JobTopic) {
+        for position in self.kept.get(&topic.record.id).map_or(&[][..], Vec::as_slice) {
+            let Some((here, there)) = position.offset.zip(self.source_offset(position)) else { continue };
+            let why = format!(
+                "group {} keeps offset {there} in partition {} at the source, which is ahead of its {here} here",
+                position.group, position.partition.index
+            );
+            run.warn("GroupAheadAtSource", Some(&topic.record.name), why).await;
+        }
     }
 
     pub(super) fn of(&self, topic: &JobTopic) -> &[JobPosition] {
@@ -150,13 +183,10 @@ async fn translate(
 }
 
 /// Commits the positions in one topic. `cursors` has the final cursor of each partition.
-pub(super) async fn commit(
-    remote: &Remote<'_>,
-    cursors: &[RevertCursor],
-    positions: &[JobPosition],
-) -> Result<()> {
+pub(super) async fn commit(remote: &Remote<'_>, cursors: &[RevertCursor], groups: &Groups) -> Result<()> {
     let run = remote.run;
-    let chunks: Vec<_> = positions
+    let chunks: Vec<_> = groups
+        .of(remote.topic)
         .chunk_by(|a, b| a.group == b.group)
         .flat_map(|all| all.chunks(PARTITIONS_PER_COMMIT))
         .collect();
@@ -167,6 +197,14 @@ pub(super) async fn commit(
             let Some((cursor, here)) = cursors.get(index as usize).zip(position.offset) else { continue };
             let (source, metadata) =
                 (translate(remote, cursor, position, here).await?, Some(position.metadata.clone()));
+            // The group has read new records here, so keeping the source's offset could skip some.
+            if let Some(before) = groups.source_offset(position).filter(|before| *before > source) {
+                let why = format!(
+                    "group {} goes back from offset {before} to {source} in partition {index} at the source",
+                    position.group
+                );
+                run.warn("GroupRewound", Some(&remote.topic.record.name), why).await;
+            }
             partitions.push(CommitPartition {
                 index: wire_index(index),
                 offset: source.0,

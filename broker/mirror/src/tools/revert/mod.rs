@@ -8,6 +8,7 @@ mod groups;
 mod partition;
 #[cfg(test)]
 mod tests;
+mod timestamps;
 mod writer;
 
 use std::time::Duration;
@@ -23,7 +24,7 @@ use tidemill_types::{
 use tokio::time::Instant;
 
 use self::{checks::Plan, groups::Groups, partition::Partition};
-use super::run::{Result, Run, refused, span};
+use super::run::{Result, Run, counted, refused, span};
 
 const REFUSED: &str = "Refused";
 
@@ -54,6 +55,9 @@ pub(super) async fn run(run: &Run<'_>, options: &RevertOptions) -> Result<&'stat
         return Ok(REFUSED);
     }
     if options.dry_run {
+        for topic in &topics {
+            groups.warn_of_kept(run, topic).await;
+        }
         for group in &groups.active_here {
             run.warn(
                 "GroupActiveHere",
@@ -68,8 +72,10 @@ pub(super) async fn run(run: &Run<'_>, options: &RevertOptions) -> Result<&'stat
     idle_groups(run, &topics, options.wait).await?;
     // The scan and the wait can take long.
     check_unwritten(&plans).await?;
-    // Kafka before 2.8 has a permission of its own for this.
-    run.retry(|| writer::new_producer(&run.pool)).await?;
+    if plans.iter().any(|plan| plan.records > 0) {
+        // Kafka before 2.8 has a permission of its own for this.
+        run.retry(|| writer::new_producer(&run.pool)).await?;
+    }
     Box::pin(carry_out(run, &mut plans, &topics, options.wait)).await.map(|()| "Reverted")
 }
 
@@ -122,7 +128,8 @@ async fn carry_out(
         }
         // Once another run has finished, the groups belong to the source.
         if !checks::is_reverted(run, remote.topic, left).await? {
-            groups::commit(remote, cursors, groups.of(remote.topic)).await?;
+            groups.warn_of_kept(run, remote.topic).await;
+            groups::commit(remote, cursors, &groups).await?;
         }
     }
     run.retry(|| run.job.store(RevertChange::Finish(versions.clone()))).await?;
@@ -141,8 +148,8 @@ async fn append_topic(plan: &Plan<'_>, groups: &Groups) -> Result<Vec<RevertCurs
     }
     if records < plan.records {
         let why = format!(
-            "retention or compaction has removed {} records before they were appended",
-            plan.records - records
+            "retention or compaction has removed {} during the revert",
+            counted(plan.records - records, "record")
         );
         plan.remote.run.warn("RecordsDeleted", Some(&topic.record.name), why).await;
     }

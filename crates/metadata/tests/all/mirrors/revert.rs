@@ -105,3 +105,30 @@ fn a_cursor_outlasts_its_mirror_but_not_its_topic_its_promotion_or_its_records()
     adopt(&mut c, "a", true).unwrap();
     assert_eq!(stored(&c.state), None);
 }
+
+#[test]
+fn a_resync_is_refused_from_the_start_of_a_revert_until_it_has_finished() {
+    let assert_refused = |c: &mut Cluster| {
+        let manifest = put(MirrorSpec { resync: Some(resync("refused", "a")), ..spec() });
+        for change in [MirrorChange::Resync(resync("refused", "a")), manifest] {
+            assert!(request(c, change).unwrap_err().to_string().contains("unfinished revert"));
+        }
+    };
+    let (mut c, _) = sample_cluster();
+    c.control(ControlAction::RaiseFeatureLevel { level: REVERT_LEVEL });
+    request(&mut c, put(spec())).unwrap();
+    alter(&mut c, "a", None, &[(READ_ONLY, "true")]).unwrap();
+    request(&mut c, MirrorChange::Resync(resync("earlier", "a"))).unwrap();
+    send(&mut c, begin_a).unwrap();
+    assert_refused(&mut c);
+    assert_invalid(&recreate(&mut c, "a", 2).unwrap_err(), "resync.topics");
+    for index in 0..2 {
+        send(&mut c, |c| advance(c, index)).unwrap();
+    }
+    assert_refused(&mut c);
+    send(&mut c, finish_a).unwrap();
+    request(&mut c, MirrorChange::Resync(resync("later", "a"))).unwrap();
+    alter(&mut c, "a", None, &[]).unwrap();
+    alter(&mut c, "a", None, &[(READ_ONLY, "true")]).unwrap();
+    assert_refused(&mut c);
+}
