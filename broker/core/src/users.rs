@@ -259,6 +259,8 @@ impl Users {
             if after.needed_level() > USERS_LEVEL {
                 let what = if after.credential.rabbitmq().is_some() {
                     "users and permissions from RabbitMQ"
+                } else if after.grants.iter().any(|g| g.kind == tidemill_types::user::ResourceKind::Subject) {
+                    "grants on subjects"
                 } else if after.needed_level() == tidemill_types::user::DENIALS_LEVEL {
                     "denials, the user *, certificate subjects, and configure, inspect and replicate on cluster:self"
                 } else if after.needed_level() == tidemill_types::exchange::EXCHANGES_LEVEL {

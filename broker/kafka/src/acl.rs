@@ -24,7 +24,7 @@ pub(crate) fn authorized(wanted: bool, ctx: &RequestContext, kind: ResourceKind,
         ResourceKind::Cluster => {
             &[CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE]
         }
-        ResourceKind::Exchange => &[],
+        ResourceKind::Exchange | ResourceKind::Subject => &[],
     };
     let is_allowed =
         |operation: &&i8| permission(kind, **operation).is_some_and(|p| ctx.permits(p, kind, name));

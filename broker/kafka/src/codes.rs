@@ -27,7 +27,9 @@ pub(crate) fn denied(kind: ResourceKind) -> Code {
         ResourceKind::Topic => Code::TOPIC_AUTHORIZATION_FAILED,
         ResourceKind::Group => Code::GROUP_AUTHORIZATION_FAILED,
         ResourceKind::Transaction => Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-        ResourceKind::Cluster | ResourceKind::Exchange => Code::CLUSTER_AUTHORIZATION_FAILED,
+        ResourceKind::Cluster | ResourceKind::Exchange | ResourceKind::Subject => {
+            Code::CLUSTER_AUTHORIZATION_FAILED
+        }
     }
 }
 

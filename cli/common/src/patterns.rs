@@ -20,6 +20,8 @@ pub enum Names {
     Users,
     /// Transactional ids.
     Transactions,
+    /// Subjects of the schema registry.
+    Subjects,
 }
 
 impl Names {
@@ -30,6 +32,7 @@ impl Names {
             Self::Groups => "group",
             Self::Users => "user",
             Self::Transactions => "transactional id",
+            Self::Subjects => "subject",
         }
     }
 
@@ -38,7 +41,7 @@ impl Names {
             Self::Topics | Self::Exchanges => c.is_ascii_alphanumeric() || "._-".contains(c),
             Self::Users => c.is_ascii_alphanumeric() || "._-@".contains(c),
             Self::Groups => c.is_ascii_graphic(),
-            Self::Transactions => true,
+            Self::Transactions | Self::Subjects => true,
         }
     }
 
@@ -78,6 +81,7 @@ pub fn grant_problems(grants: &[Grant]) -> Vec<String> {
             ResourceKind::Group => Names::Groups,
             ResourceKind::Exchange => Names::Exchanges,
             ResourceKind::Transaction => Names::Transactions,
+            ResourceKind::Subject => Names::Subjects,
             ResourceKind::Cluster => return None,
         };
         names.problem(&grant.pattern.to_string())

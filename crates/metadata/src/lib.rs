@@ -16,6 +16,7 @@ mod mirrors;
 mod reject;
 mod restore;
 mod routing;
+mod schemas;
 mod snapshot;
 mod state;
 mod tenants;
@@ -27,5 +28,6 @@ pub use codec::{
     encode_view, encode_watched,
 };
 pub use restore::{MovedOffset, NotSaved, decode_offsets, decode_point, encode_point};
+pub use schemas::SchemaTable;
 pub use snapshot::{Pieces, SNAPSHOT_PIECE_LEN, SNAPSHOT_VERSION, Snapshot, SnapshotError};
 pub use state::{Applied, FEATURE_LEVEL, State, StateRules, needed_level, unknown_level};

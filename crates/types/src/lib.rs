@@ -26,6 +26,7 @@ pub mod recovery;
 pub mod restore;
 pub mod role;
 mod safety_rules;
+pub mod schema;
 pub mod settings;
 pub mod subcode;
 pub mod tenant;

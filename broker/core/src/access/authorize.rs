@@ -20,6 +20,8 @@ pub(crate) enum Resource<'a> {
     Topic(&'a str),
     Group(&'a str),
     Exchange(&'a str),
+    /// A subject of the schema registry.
+    Subject(&'a str),
     /// A transactional id.
     Transaction(&'a str),
     /// A user. It needs a grant on the cluster.
@@ -33,6 +35,7 @@ impl<'a> Resource<'a> {
             ResourceKind::Topic => Self::Topic(name),
             ResourceKind::Group => Self::Group(name),
             ResourceKind::Exchange => Self::Exchange(name),
+            ResourceKind::Subject => Self::Subject(name),
             ResourceKind::Transaction => Self::Transaction(name),
         }
     }
@@ -73,6 +76,7 @@ impl<'a> Resource<'a> {
             Self::Topic(name) => (ResourceKind::Topic, name),
             Self::Group(name) => (ResourceKind::Group, name),
             Self::Exchange(name) => (ResourceKind::Exchange, name),
+            Self::Subject(name) => (ResourceKind::Subject, name),
             Self::Transaction(name) => (ResourceKind::Transaction, name),
         }
     }

@@ -14,7 +14,7 @@ use super::show;
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 pub struct Additions {
     /// Grant PERMISSION:KIND:NAME, such as write:topic:orders or 'read:group:billing-*'. Permissions: describe, read, write,
-    /// manage, all. Kinds: topic, group, queue, exchange, transaction, and cluster without a name. Repeat the flag for
+    /// manage, all. Kinds: topic, group, queue, exchange, subject, transaction, and cluster without a name. Repeat the flag for
     /// each grant: commas separate only permissions, as in read,write:topic:orders. [default: none]
     #[arg(long, value_name = "GRANT", value_parser = grants)]
     allow: Vec<Grants>,

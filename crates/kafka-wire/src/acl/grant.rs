@@ -43,11 +43,11 @@ pub fn permission(kind: ResourceKind, operation: i8) -> Option<Permission> {
     }
 }
 
-/// The operations as which a grant is listed. A grant on exchanges has none, so ACLs neither show nor delete it.
+/// The operations as which a grant is listed. A grant on exchanges or subjects has none, so ACLs neither show nor delete it.
 #[must_use]
 pub fn operations(grant: &Grant) -> &'static [i8] {
     match (grant.permission.without_denial(), grant.kind) {
-        (_, ResourceKind::Exchange) | (Permission::Deny(_), _) => &[],
+        (_, ResourceKind::Exchange | ResourceKind::Subject) | (Permission::Deny(_), _) => &[],
         (Permission::Describe, _) => &[DESCRIBE],
         (Permission::Read, _) => &[READ],
         (Permission::Write, ResourceKind::Cluster) => &[IDEMPOTENT_WRITE],

@@ -67,7 +67,7 @@ impl State {
     fn check_unused(&self) -> Result<(), Rejection> {
         let has_records =
             self.counters.next_topic > 1 || self.groups.len() > 0 || self.routing.exchanges.len() > 0;
-        if has_records || self.restore.record.imported.is_some() {
+        if has_records || !self.schemas.is_empty() || self.restore.record.imported.is_some() {
             return Err(conflict("the cluster is already in use; only a new cluster can be restored"));
         }
         Ok(())
@@ -106,7 +106,7 @@ impl State {
         if ImportId::of(&bytes) != id {
             return Err(conflict("the stored pieces are not this snapshot; another import may have started"));
         }
-        let from = Self::decode(&bytes).map_err(|e| invalid("snapshot", e))?;
+        let mut from = Self::decode(&bytes).map_err(|e| invalid("snapshot", e))?;
         if !from.routing.is_empty() {
             self.check_routing_level(from.routing.needed_level())?;
         }
@@ -118,6 +118,13 @@ impl State {
         }
         if !from.mirrors.is_empty() {
             self.check_mirrors_level()?;
+        }
+        if !from.schemas.is_empty() {
+            self.check_schemas_level()?;
+        }
+        // The old cluster may have registered its first schema after the backup.
+        if from.check_schemas_level().and(self.check_schemas_level()).is_ok() {
+            from.schemas.skip_lost_ids();
         }
         match scope {
             ImportScope::Data => self.import_data(from)?,
@@ -159,6 +166,7 @@ impl State {
         self.routing.overlay_hosts(&own);
         self.tenants.import(&from.tenants);
         self.mirrors.import(from.mirrors);
+        self.schemas = from.schemas;
         self.restore = from.restore;
         // Members of an earlier level import no users.
         if self.counters.feature_level >= RECOVERY_LEVEL {

@@ -65,6 +65,8 @@ const MIRRORS: u8 = 61;
 const MIRROR_TOPICS: u8 = 62;
 const REVERT_CURSORS: u8 = 66;
 const VIRTUAL_HOSTS: u8 = 70;
+const SCHEMA_COUNTERS: u8 = 80;
+const SCHEMA_ROWS: u8 = 81;
 
 /// The version that a state needs.
 fn version_of(state: &State) -> u16 {
@@ -72,7 +74,7 @@ fn version_of(state: &State) -> u16 {
     let plain = plain && state.tiers.len() == 0 && state.garbage.len() == 0 && state.users.version == 0;
     let plain = plain && state.bucket_url.is_none();
     let plain = plain && state.routing.is_empty() && state.tenants.is_empty() && state.mirrors.is_empty();
-    let plain = plain && state.restore.writer_tokens.is_empty();
+    let plain = plain && state.restore.writer_tokens.is_empty() && state.schemas.is_empty();
     if plain && state.restore.is_empty() { PLAIN_VERSION } else { SNAPSHOT_VERSION }
 }
 

@@ -307,6 +307,15 @@ impl State {
                         (tidemill_routing::policy::host_prefix(&h.name), Arc::new(h))
                     })?;
                 }
+                (super::SCHEMA_COUNTERS, 1) => {
+                    (state.schemas.position, state.schemas.last_id) = p.record()?
+                }
+                (super::SCHEMA_ROWS, n) => {
+                    type Stored = (tidemill_types::Version, tidemill_types::schema::SchemaRow);
+                    for (at, row) in p.records(n, |stored: Stored| stored)?.iter() {
+                        state.schemas.insert(*at, row.clone());
+                    }
+                }
                 _ => return Err(SnapshotError::Malformed("a section that is not known")),
             }
         }

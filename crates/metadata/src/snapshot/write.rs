@@ -51,6 +51,8 @@ enum At {
     MirrorTopics(Option<TopicId>),
     RevertCursors(Option<tidemill_types::PartitionId>),
     VirtualHosts(Option<String>),
+    SchemaCounters,
+    SchemaRows(Option<tidemill_types::Version>),
     End,
     Done,
 }
@@ -284,10 +286,24 @@ impl Pieces {
                 })?
                 .then_some(At::VirtualHosts(None))
             }
-            At::VirtualHosts(_) if state.routing.hosts.len() == 0 => Some(At::End),
+            At::VirtualHosts(_) if state.routing.hosts.len() == 0 => Some(At::SchemaCounters),
             At::VirtualHosts(after) => {
                 walk(buffer, full, super::VIRTUAL_HOSTS, &state.routing.hosts, after, |_, h, b| {
                     record(b, h.as_ref())
+                })?
+                .then_some(At::SchemaCounters)
+            }
+            At::SchemaCounters => {
+                if !state.schemas.is_empty() {
+                    section(buffer, super::SCHEMA_COUNTERS, 1);
+                    record(buffer, &(state.schemas.position, state.schemas.last_id))?;
+                }
+                Some(At::SchemaRows(None))
+            }
+            At::SchemaRows(_) if state.schemas.rows.len() == 0 => Some(At::End),
+            At::SchemaRows(after) => {
+                walk(buffer, full, super::SCHEMA_ROWS, &state.schemas.rows, after, |at, row, b| {
+                    record(b, &(at, row))
                 })?
                 .then_some(At::End)
             }

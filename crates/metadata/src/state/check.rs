@@ -18,6 +18,7 @@ impl State {
         self.check_tiers()?;
         self.check_routing()?;
         self.check_mirrors()?;
+        self.schemas.check()?;
         let mut linked = BTreeSet::new();
         for p in self.partitions() {
             self.check_chain(p)?;

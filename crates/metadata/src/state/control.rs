@@ -45,6 +45,7 @@ impl State {
             ControlQuery::RevertCursor(id) => ControlAnswer::RevertCursor(
                 self.mirrors.cursors.get(id).map(|cursor| Box::new(cursor.as_ref().clone())),
             ),
+            ControlQuery::Schemas(after) => ControlAnswer::Schemas(self.schemas.page(*after)),
             ControlQuery::User(name) => ControlAnswer::User(self.users.get(name).map(Box::new)),
             ControlQuery::Users { after, unless_version } => {
                 ControlAnswer::Users(self.users.page(after.as_ref(), *unless_version))

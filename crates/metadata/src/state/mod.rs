@@ -53,6 +53,7 @@ pub struct State {
     pub(crate) routing: crate::routing::Routing,
     pub(crate) tenants: crate::tenants::Tenants,
     pub(crate) mirrors: crate::mirrors::Mirrors,
+    pub(crate) schemas: crate::SchemaTable,
     pub(crate) operator: OperatorEpoch,
     /// Of partitions that have objects in object storage.
     pub(crate) tiers: CowMap<PartitionId, Arc<TierRecord>>,
@@ -185,6 +186,9 @@ pub fn needed_level(command: &Command) -> u32 {
         }
         Command::Control(ControlCommand { action: ControlAction::SetNode { .. }, .. }) => {
             tidemill_types::NODES_LEVEL
+        }
+        Command::Control(ControlCommand { action: ControlAction::ChangeSchemas(_), .. }) => {
+            tidemill_types::schema::SCHEMAS_LEVEL
         }
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,

@@ -66,13 +66,14 @@ names!(name_of_answer, Answer: ; Cluster Members Topic Topics Partition Ledger L
     Groups Control Partitions Tier Restore; );
 names!(name_of_action, ControlAction:
     CheckEpoch;
-    ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims SetBucket PutUser ChangeRouting ChangeTenants;
+    ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims SetBucket PutUser ChangeRouting ChangeTenants
+        ChangeSchemas;
     AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser ChangeMirror SetNode);
 names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel Mirror; Routing);
 names!(name_of_control_query, ControlQuery: Operator Bucket Listeners; TopicsNamed Try BookieStanding User Tenants
-    RevertCursor; Topics Users Mirrors);
+    RevertCursor Schemas; Topics Users Mirrors);
 names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Bucket Listeners User Users Tenants
-    Mirrors RevertCursor; );
+    Mirrors RevertCursor Schemas; );
 names!(name_of_outcome, RepairOutcome: Filled Abandoned; ; Replaced Grown);
 
 /// How many variants there are of each, so that none goes without a sample.
@@ -84,10 +85,10 @@ const VARIANTS: [(&str, usize); 11] = [
     ("query", 17),
     ("answer", 14),
     ("outcome", 4),
-    ("action", 17),
+    ("action", 18),
     ("control-reply", 9),
-    ("control-query", 12),
-    ("control-answer", 11),
+    ("control-query", 13),
+    ("control-answer", 12),
 ];
 
 struct Samples {
@@ -621,6 +622,17 @@ fn mirrors(s: &mut Samples) {
     s.lines.insert("snapshot/revert".into(), c.state.snapshot().encode().unwrap());
 }
 
+fn schemas(s: &mut Samples) {
+    let (c, commands) = crate::schemas::samples();
+    for (name, command) in commands {
+        s.command(name, command);
+    }
+    let query = Query::Control(ControlQuery::Schemas(tidemill_types::schema::SchemaPosition::default()));
+    s.add("control-query", "Schemas", &query, encode_query, decode_query);
+    s.add("control-answer", "Schemas", &c.state.query(&query), encode_answer, decode_answer);
+    s.lines.insert("snapshot/schemas".into(), c.state.snapshot().encode().unwrap());
+}
+
 fn restores(s: &mut Samples) {
     use tidemill_types::restore::{ImportId, ImportScope, RestoreCommand, RestoreQuery};
     let id = ImportId::of(b"ab");
@@ -786,6 +798,7 @@ fn golden_bytes() {
     policies(&mut s);
     tenants(&mut s);
     mirrors(&mut s);
+    schemas(&mut s);
     queues(&mut s);
     controls(&mut s, c.state.topic(TopicId(1)).unwrap());
     for (kind, count) in VARIANTS {

@@ -27,6 +27,7 @@ mod recovery;
 mod repair;
 mod restore;
 mod routing;
+mod schemas;
 mod sessions;
 mod size;
 mod snapshot;

@@ -87,6 +87,8 @@ pub enum ControlAction {
         /// The node, at most 253 bytes; empty when unknown.
         node: String,
     },
+    /// Changes the schema registry. Requires feature level 16.
+    ChangeSchemas(Box<crate::schema::SchemaChange>),
 }
 
 /// The policy for a topic that already exists and is unclaimed.
@@ -261,6 +263,8 @@ pub enum ControlQuery {
     },
     /// How far a partition is reverted. Requires feature level 16.
     RevertCursor(crate::PartitionId),
+    /// The rows of the schema registry after a position. Requires feature level 16.
+    Schemas(crate::schema::SchemaPosition),
 }
 
 /// The response to a control query.
@@ -288,6 +292,8 @@ pub enum ControlAnswer {
     Mirrors(crate::mirror::MirrorPage),
     /// `RevertCursor`; `None`: no revert has reached the partition.
     RevertCursor(Option<Box<crate::mirror::revert::RevertCursor>>),
+    /// `Schemas`.
+    Schemas(crate::schema::SchemaPage),
 }
 
 /// Counts from the ledger records about a bookie and its peers.

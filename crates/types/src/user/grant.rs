@@ -120,11 +120,14 @@ pub enum ResourceKind {
     Cluster,
     /// Exchanges. Grants on them require feature level 13.
     Exchange,
+    /// Subjects of the schema registry. Grants on them require feature level 16.
+    Subject,
 }
 
 impl ResourceKind {
     /// All kinds.
-    pub const ALL: [Self; 5] = [Self::Topic, Self::Group, Self::Transaction, Self::Cluster, Self::Exchange];
+    pub const ALL: [Self; 6] =
+        [Self::Topic, Self::Group, Self::Transaction, Self::Cluster, Self::Exchange, Self::Subject];
 
     /// Its name in a grant.
     #[must_use]
@@ -135,6 +138,7 @@ impl ResourceKind {
             Self::Transaction => "transaction",
             Self::Cluster => "cluster",
             Self::Exchange => "exchange",
+            Self::Subject => "subject",
         }
     }
 }
@@ -230,7 +234,7 @@ impl Grant {
             (_, Some(kind)) => vec![kind],
             ("queue", None) => vec![ResourceKind::Topic, ResourceKind::Group],
             _ => {
-                let allowed = "the kind topic, group, queue, exchange, transaction or cluster";
+                let allowed = "the kind topic, group, queue, exchange, subject, transaction or cluster";
                 return Err(InvalidUser::new("grant", text, allowed));
             }
         };

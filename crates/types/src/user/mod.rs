@@ -197,6 +197,9 @@ impl UserRecord {
         if self.credential.rabbitmq().is_some() {
             return rabbitmq::RabbitAccess::LEVEL;
         }
+        if self.grants.iter().any(|grant| grant.kind == ResourceKind::Subject) {
+            return crate::schema::SCHEMAS_LEVEL;
+        }
         if self.needs_denials_level() {
             return DENIALS_LEVEL;
         }

@@ -148,7 +148,7 @@ fn convert(ty: &syn::Type) -> Of {
         _ => None,
     };
     let Some(segment) = segment else { return Of::Name("<unsupported>".to_owned()) };
-    let name = segment.ident.to_string();
+    let name = if segment.ident == "str" { "String".to_owned() } else { segment.ident.to_string() };
     let PathArguments::AngleBracketed(generics) = &segment.arguments else { return Of::Name(name) };
     let mut parts = generics.args.iter().filter_map(|argument| match argument {
         GenericArgument::Type(ty) => Some(Box::new(convert(ty))),

@@ -157,6 +157,8 @@ pub(super) fn snapshot(types: &Types, bytes: &[u8]) -> anyhow::Result<()> {
             62 => "MirrorTopic",
             66 => "(PartitionId, RevertCursor)",
             70 => "VirtualHostRecord",
+            80 => "(SchemaPosition, SchemaId)",
+            81 => "(Version, SchemaRow)",
             other => bail!("section {other}"),
         };
         for _ in 0..count {

@@ -73,6 +73,7 @@ impl State {
             ControlAction::SetNode { bookie, incarnation, node } => {
                 self.set_node(*bookie, *incarnation, node, out)
             }
+            ControlAction::ChangeSchemas(change) => self.change_schemas(change),
             ControlAction::PutUser(user) => self.put_user(user),
             ControlAction::DeleteUser { name, version } => self.delete_user(name, *version),
         }

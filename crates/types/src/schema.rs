@@ -1,0 +1,255 @@
+//! The rows of the schema registry, and the commands that change them (feature level 16).
+
+use std::{fmt, sync::Arc};
+
+use serde::{Deserialize, Serialize};
+
+use crate::Version;
+
+/// The feature level from which the quorum stores schemas and grants on subjects.
+pub const SCHEMAS_LEVEL: u32 = 16;
+/// The highest schema id and version number. Clients store both as signed 32-bit integers.
+pub const MAX_NUMBER: u32 = i32::MAX.unsigned_abs();
+/// Bytes of a schema's text and metadata.
+pub const MAX_SCHEMA_BYTES: usize = 512 << 10;
+/// Bytes of all schemas and subject names.
+pub const MAX_REGISTRY_BYTES: usize = 64 << 20;
+/// Versions of all subjects, including deleted ones. It also limits the subjects.
+pub const MAX_VERSIONS: usize = 100_000;
+/// References of a schema, including indirect ones.
+pub const MAX_REFERENCES: usize = 100;
+/// Bytes of the name of a subject or a reference. It fits a topic's name together with a record's.
+pub const MAX_NAME_BYTES: usize = 512;
+/// The subject whose settings apply to all subjects without their own. It has no versions.
+pub const GLOBAL: &str = "";
+
+/// Whether this can be the name of a subject or a reference.
+#[must_use]
+pub fn is_valid_name(name: &str) -> bool {
+    (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.chars().any(char::is_control)
+}
+
+/// The number by which records refer to their schema. It is never assigned twice.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct SchemaId(pub u32);
+
+impl fmt::Display for SchemaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The language of a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SchemaType {
+    /// Apache Avro.
+    Avro,
+    /// Protocol Buffers.
+    Protobuf,
+    /// JSON Schema.
+    Json,
+}
+
+/// What a new version of a subject is checked against.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Compatibility {
+    /// Nothing.
+    None,
+    /// It can read the records of the latest version.
+    #[default]
+    Backward,
+    /// It can read the records of all versions.
+    BackwardTransitive,
+    /// The latest version can read its records.
+    Forward,
+    /// All versions can read its records.
+    ForwardTransitive,
+    /// Both `Backward` and `Forward`.
+    Full,
+    /// Both `BackwardTransitive` and `ForwardTransitive`.
+    FullTransitive,
+}
+
+/// The changes that a subject accepts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SubjectMode {
+    /// New versions, whose ids the quorum assigns.
+    #[default]
+    ReadWrite,
+    /// Only a change of the mode.
+    ReadOnly,
+    /// New versions that bring their ids from another registry.
+    Import,
+}
+
+/// The settings of a subject. One that is absent has its global value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubjectSettings {
+    /// The compatibility level.
+    pub compatibility: Option<Compatibility>,
+    /// The mode.
+    pub mode: Option<SubjectMode>,
+}
+
+/// Names a version of a subject.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct VersionKey {
+    /// The subject.
+    pub subject: Arc<str>,
+    /// The version's number, from 1.
+    pub number: u32,
+}
+
+impl fmt::Display for VersionKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "version {} of subject {:?}", self.number, self.subject)
+    }
+}
+
+/// A schema that another one uses.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SchemaReference {
+    /// The import path, type name or URL by which it is used.
+    pub name: String,
+    /// Where it is registered.
+    pub version: VersionKey,
+}
+
+/// What a client registers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SchemaContent {
+    /// Its language.
+    pub schema_type: SchemaType,
+    /// Its definition.
+    pub text: String,
+    /// The schemas that it uses directly.
+    pub references: Vec<SchemaReference>,
+    /// The client's tags and properties as JSON, or empty.
+    pub metadata: String,
+}
+
+impl SchemaContent {
+    /// What it counts towards the size of the registry.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        // Each reference also has an entry in an index.
+        let references = self.references.iter().map(|r| 128 + r.name.len() + r.version.subject.len());
+        self.text.len() + self.metadata.len() + references.sum::<usize>()
+    }
+}
+
+/// A parsed schema. It never changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SchemaRecord {
+    /// The id by which record headers refer to it.
+    pub guid: [u8; 16],
+    /// SHA-256 of its type, canonical form, references and metadata. Schemas with the same fingerprint are the same.
+    pub fingerprint: [u8; 32],
+    /// The schema as it was first registered.
+    pub content: SchemaContent,
+}
+
+/// How far the deletion of a version has gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum VersionState {
+    /// Not deleted.
+    Live,
+    /// Listed only on request, and ignored by compatibility checks.
+    SoftDeleted,
+    /// Permanently deleted. It is kept only so that stored records stay readable.
+    Purged,
+}
+
+/// A version of a subject.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubjectVersion {
+    /// Its subject and number.
+    pub key: VersionKey,
+    /// Its schema.
+    pub id: SchemaId,
+    /// Whether it is deleted.
+    pub state: VersionState,
+}
+
+/// A row of the registry. It replaces the row with the same id, key or name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SchemaRow {
+    /// A schema.
+    Schema {
+        /// Its id.
+        id: SchemaId,
+        /// The schema.
+        record: Arc<SchemaRecord>,
+    },
+    /// A version.
+    Version(SubjectVersion),
+    /// A subject. The row is written again whenever one of its versions changes.
+    Subject {
+        /// Its name; empty for the global settings.
+        name: Arc<str>,
+        /// Its settings.
+        settings: SubjectSettings,
+    },
+}
+
+/// A point in the history of the registry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SchemaPosition {
+    /// The version at which rows were last removed or restored. A reader of another generation starts again.
+    pub generation: Version,
+    /// Incremented for every row that is written.
+    pub version: Version,
+}
+
+impl Default for SchemaPosition {
+    fn default() -> Self {
+        Self { generation: Version(0), version: Version(0) }
+    }
+}
+
+/// The rows that were written after a position.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SchemaPage {
+    /// The rows, each with the version at which it was written, in that order.
+    pub rows: Vec<(Version, SchemaRow)>,
+    /// The position from which to continue.
+    pub next: SchemaPosition,
+    /// Whether more rows follow.
+    pub more: bool,
+}
+
+/// A change of the registry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SchemaChange {
+    /// The subject; empty for the global settings and for `Erase`.
+    pub subject: Arc<str>,
+    /// What the broker had read. The change is rejected if the subject or the global settings have changed since.
+    pub seen: SchemaPosition,
+    /// What to do.
+    pub action: SchemaAction,
+}
+
+/// What a change of the registry does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SchemaAction {
+    /// Adds a version.
+    Register {
+        /// Its schema.
+        record: Arc<SchemaRecord>,
+        /// An imported id. Without one, it gets the id of the same schema, or else the next one.
+        id: Option<SchemaId>,
+        /// An imported version number. Without one, it gets the next one.
+        number: Option<u32>,
+    },
+    /// Deletes versions. A subject loses its settings with its last live version.
+    Delete {
+        /// Their numbers.
+        numbers: Vec<u32>,
+        /// Whether they are purged instead of soft-deleted.
+        permanent: bool,
+    },
+    /// Replaces the settings.
+    Configure(SubjectSettings),
+    /// Removes a schema and its versions, which must be purged and not referenced.
+    Erase(SchemaId),
+}
