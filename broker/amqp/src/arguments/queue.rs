@@ -52,7 +52,7 @@ static KNOWN: [(&str, Kind); 21] = [
     (MAX_PRIORITY, Kind::Integer(0..=255)),
     (SINGLE_ACTIVE_CONSUMER, Kind::Flag),
     (DELIVERY_LIMIT, Kind::Integer(i64::MIN..=i64::MAX)),
-    (QUEUE_TYPE, Kind::OneOf(&["classic", "quorum"])),
+    (QUEUE_TYPE, Kind::OneOf(&["classic", "quorum", "stream"])),
     ("x-queue-mode", Kind::Text),
     ("x-queue-version", COUNT),
     ("x-queue-leader-locator", Kind::Text),
@@ -136,7 +136,7 @@ pub(crate) fn queue_settings(vhost: &VirtualHost, method: &QueueDeclare) -> Sett
 /// What `queue.declare` asks the core for.
 ///
 /// # Errors
-/// An argument is invalid, or asks for a stream.
+/// An argument is invalid. The caller handles streams.
 pub fn queue_declaration(vhost: &VirtualHost, method: &QueueDeclare) -> Result<QueueDeclaration, Exception> {
     let label = &vhost.label("queue", &method.queue);
     let given = Arguments { table: &method.arguments, label };
@@ -249,7 +249,7 @@ mod tests {
         let cases: [(&str, Value, &str); 5] = [
             (TTL, "5".into(), "an integer of at least 0"),
             (MAX_PRIORITY, Value::I32(256), "an integer from 0 to 255"),
-            (QUEUE_TYPE, "stream".into(), "one of classic, quorum"),
+            (QUEUE_TYPE, "lazy".into(), "one of classic, quorum, stream"),
             (SINGLE_ACTIVE_CONSUMER, Value::I32(1), "a boolean"),
             (DEAD_LETTER_KEY, "k".into(), "x-dead-letter-exchange as well"),
         ];

@@ -7,7 +7,7 @@ use tidemill_amqp_wire::{
     methods::{BasicConsume, QueueDeclare},
 };
 use tidemill_broker_core::api::{StreamConsumerSpec, StreamRetention, StreamStart};
-use tidemill_types::{Offset, Settings};
+use tidemill_types::{Offset, Settings, policy::max_age_ms};
 
 use super::Arguments;
 use crate::{VirtualHost, exceptions::precondition_failed};
@@ -50,20 +50,6 @@ const REFUSED: [&str; 16] = [
     "x-max-in-memory-bytes",
 ];
 
-fn interval_ms(text: &str) -> Option<u64> {
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
-    let seconds = match unit {
-        "Y" => 365 * 86_400,
-        "M" => 30 * 86_400,
-        "D" => 86_400,
-        "h" => 3_600,
-        "m" => 60,
-        "s" => 1,
-        _ => return None,
-    };
-    Some(number.parse::<u64>().ok().filter(|n| *n > 0)?.saturating_mul(seconds * 1_000))
-}
-
 fn refuse(arguments: Arguments<'_>, names: &[&str]) -> Result<(), Exception> {
     let Some(name) = names.iter().find(|name| arguments.table.get(name).is_some()) else { return Ok(()) };
     let label = arguments.label;
@@ -86,7 +72,7 @@ pub(crate) fn stream_arguments(vhost: &VirtualHost, method: &QueueDeclare) -> Re
     }
     let arguments = Arguments { table: &method.arguments, label };
     refuse(arguments, &REFUSED)?;
-    if method.arguments.get(MAX_AGE).is_some_and(|age| age.as_str().and_then(interval_ms).is_none()) {
+    if method.arguments.get(MAX_AGE).is_some_and(|age| age.as_str().and_then(max_age_ms).is_none()) {
         return Err(arguments.invalid(MAX_AGE, INTERVAL));
     }
     let mut known: Settings = [("x-queue-type", "stream")].into_iter().collect();
@@ -110,7 +96,7 @@ pub(super) fn stream_value(name: &str, text: &str) -> Option<Value> {
 /// What the result of [`stream_arguments`] asks to keep.
 pub(crate) fn stream_retention(arguments: &Settings) -> StreamRetention {
     StreamRetention {
-        max_age_ms: arguments.get(MAX_AGE).and_then(interval_ms),
+        max_age_ms: arguments.get(MAX_AGE).and_then(max_age_ms),
         max_bytes: arguments.parse(MAX_BYTES),
         segment_bytes: arguments.parse(SEGMENT_BYTES),
     }
@@ -124,7 +110,7 @@ fn start(value: &Value) -> Option<StreamStart> {
         Some("first") => Some(StreamStart::First),
         Some("last") => Some(StreamStart::Last),
         Some("next") => Some(StreamStart::Next),
-        Some(text) => interval_ms(text).map(|ms| StreamStart::Ago(Duration::from_millis(ms))),
+        Some(text) => max_age_ms(text).map(|ms| StreamStart::Ago(Duration::from_millis(ms))),
         None => value.as_integer().map(|offset| StreamStart::Offset(Offset(offset))),
     }
 }

@@ -1,13 +1,18 @@
 //! Asks the coordinators of queues for their counts, and renders those under RabbitMQ's names.
 
+use std::collections::HashMap;
+
 use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
-use tidemill_broker_core::{RequestError, Work, api::QueueState};
+use tidemill_broker_core::{
+    RequestError, Work,
+    api::{ConnectionFilter, QueueState},
+};
 use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::{
-    CONCURRENCY, Call,
+    CONCURRENCY, Call, connections,
     paging::MAX_PAGE_SIZE,
     rates::{MIN_INTERVAL, Totals},
 };
@@ -67,7 +72,28 @@ async fn count_once(call: Call<'_>, names: &[&str]) -> Result<Vec<Counted>, Requ
             }
         }
     }
+    count_stream_consumers(call, names, &mut counted).await;
     Ok(counted)
+}
+
+/// A stream has no coordinator, so its consumers are found on the connections that the caller may see.
+async fn count_stream_consumers(call: Call<'_>, names: &[&str], counted: &mut [Counted]) {
+    let mut streams: HashMap<&str, &mut u64> = counted
+        .iter_mut()
+        .map(|queue| (names[queue.index], &mut queue.counts.consumers))
+        .filter(|(name, _)| call.broker.queues().streams().known_stream(call.ctx, name).is_some())
+        .collect();
+    let Some(first) = streams.keys().next() else { return };
+    let queue = (streams.len() == 1).then(|| (*first).to_owned());
+    let filter =
+        ConnectionFilter { queue, with_channels: true, with_consumers: true, ..ConnectionFilter::default() };
+    let found = connections::find_quickly(call, filter).await;
+    let channels = found.iter().flatten().flat_map(|connection| &connection.channels);
+    for consumer in channels.flat_map(|channel| &channel.consumers) {
+        if let Some(count) = streams.get_mut(consumer.stored_queue.as_str()) {
+            **count += 1;
+        }
+    }
 }
 
 /// The state of the queue or the stream with this stored name.

@@ -25,7 +25,7 @@ fn a_declaration_must_repeat_the_known_arguments() {
     }
     assert!(
         client
-            .refusal(queue_with("s", Table::default().with("x-queue-type", "stream")))
+            .refusal(queue_with("s", Table::default().with("x-queue-type", "unknown")))
             .starts_with("channel 406")
     );
 

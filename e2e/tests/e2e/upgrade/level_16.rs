@@ -12,6 +12,7 @@ mod moves;
 mod policies;
 mod reverts;
 mod routing;
+mod streams;
 
 use std::{net::SocketAddr, path::Path};
 
@@ -27,6 +28,7 @@ use tokio::runtime::Runtime;
 use super::{
     fixture::{
         Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options, options_with,
+        options_with_amqp,
     },
     kafka::Kafka,
     level_11::Set,
@@ -95,7 +97,8 @@ fn check_share_owner(set: &Set<'_>) -> Result<()> {
 
 #[test]
 fn data_of_feature_level_16_opens_whole() -> Result<()> {
-    let mut secure = FIXTURE.open_secure(with_three_bookies(options()))?;
+    let amqp = tidemill_e2e::free()?;
+    let mut secure = FIXTURE.open_secure(with_three_bookies(options_with_amqp(amqp, false)))?;
     check_metadata_snapshot(&secure.cluster.data())?;
     secure.cluster.up()?;
     for prefix in [IN_SNAPSHOT, IN_LOG] {
@@ -116,6 +119,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         denials::check(&set)?;
         logins::check(&set)?;
         routing::check(&set)?;
+        streams::check(&set, amqp)?;
         policies::check(&set)?;
         check_share_owner(&set)?;
         mirrors::check(&set)?;
@@ -214,11 +218,19 @@ fn record_feature_level_16() -> Result<()> {
     FIXTURE.check_absent()?;
     let source = mirrors::Source::start()?;
     let management = tidemill_e2e::free()?;
-    let node =
-        |prefix| [format!("bookie-0.node={prefix}-node"), source.setting(), logins::setting(management)];
+    let amqp = tidemill_e2e::free()?;
+    let node = |prefix| {
+        [
+            format!("bookie-0.node={prefix}-node"),
+            source.setting(),
+            logins::setting(management),
+            format!("broker.amqp-listen={amqp}"),
+        ]
+    };
     let mut secure = SecureCluster::start(with_three_bookies(options_with(node(IN_SNAPSHOT), true)))?;
     let data = secure.cluster.data();
 
+    streams::create(&Set { secure: &secure, prefix: IN_SNAPSHOT }, amqp)?;
     record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source, management)?;
     mirrors::settle(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source)?;
     force_snapshot(&secure, &Runtime::new()?, "last-change")?;
@@ -227,6 +239,7 @@ fn record_feature_level_16() -> Result<()> {
     *secure.cluster.options_mut() =
         Options { processes: true, ..with_three_bookies(options_with(node(IN_LOG), false)) };
     secure.cluster.up()?;
+    streams::create(&Set { secure: &secure, prefix: IN_LOG }, amqp)?;
     record(&Set { secure: &secure, prefix: IN_LOG }, &source, management)?;
     moves::record(&secure)?;
     mirrors::settle(&Set { secure: &secure, prefix: IN_LOG }, &source)?;

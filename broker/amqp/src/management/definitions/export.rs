@@ -8,7 +8,7 @@ use tidemill_amqp_wire::methods::{ExchangeDeclare, QueueDeclare};
 use tidemill_broker_core::{
     api::exchanges::{Binding, BindingQuery, Destination, ExchangeKind, HeaderFilter, HeaderTest, ValueTest},
     api::policies::QueueType,
-    names::{group_name, is_generated_queue_name},
+    names::{group_name, is_generated_queue_name, topic_name},
 };
 
 use super::{SKIPPED_SECTION, policy, report::skipped_entry};
@@ -89,6 +89,14 @@ pub(in crate::management) fn export<'a>(
             let stored = Destination::Queue(group_name(&queue.name)?);
             known.insert(stored, Named { vhost, name: method.queue, is_headers_exchange: false });
         }
+        for stream in call.broker.queues().streams().known_streams(call.ctx) {
+            let (vhost, method) = declared_queue(&stream);
+            if covers(selected, &vhost) {
+                add(&mut queues, queue_definition(&vhost, &method))?;
+            }
+            let stored = Destination::Topic(topic_name(&stream.name)?);
+            known.insert(stored, Named { vhost, name: method.queue, is_headers_exchange: false });
+        }
         for exchange in call.broker.exchanges().list_exchanges(call.ctx).await? {
             let (vhost, method) = declared_exchange(&exchange.record);
             if covers(selected, &vhost) && built_in_exchange(&method.exchange).is_none() {
@@ -157,7 +165,8 @@ fn binding_definition(
     source: &Named,
     target: Option<&Named>,
 ) -> Result<Value, &'static str> {
-    if matches!(binding.destination, Destination::Topic(_)) {
+    let is_topic = matches!(binding.destination, Destination::Topic(_));
+    if is_topic && target.is_none() {
         return Err("RabbitMQ has no topics");
     }
     let target = target.ok_or("temporary queues are not exported")?;
@@ -174,7 +183,7 @@ fn binding_definition(
         "source": source.name,
         "vhost": source.vhost.name(),
         "destination": target.name,
-        "destination_type": binding.destination.kind(),
+        "destination_type": if is_topic { "queue" } else { binding.destination.kind() },
         "routing_key": binding.key,
         "arguments": arguments,
     }))

@@ -22,7 +22,7 @@ use crate::{
 /// The pause after a failed fetch.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long fetched records are kept for a reader that is not ready for them.
-const KEEP: Duration = Duration::from_secs(30);
+const KEEP: Duration = Duration::from_secs(10);
 /// One read returns about this much, or one larger record.
 const READ_BYTES: usize = 64 << 10;
 /// The last record is looked for among this many offsets in turn, because markers and aborted records can follow it.
@@ -42,7 +42,7 @@ pub(crate) struct Cursor {
 
 impl Cursor {
     /// How long it keeps memory that others wait for.
-    pub(crate) const YIELD_AFTER: Duration = Duration::from_millis(250);
+    pub(crate) const YIELD_AFTER: Duration = Duration::from_millis(50);
 
     /// Fails with a retryable error while the partition has no owner.
     pub(crate) async fn open(
