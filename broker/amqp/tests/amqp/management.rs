@@ -100,7 +100,10 @@ fn flower_lists_the_queues_of_a_virtual_host() {
     assert_eq!(listed("/api/queues//"), all[..1]);
     assert_eq!(listed("/api/queues/shop"), all[1..]);
     let overview = get(&node, "/api/overview");
-    assert_eq!(overview["object_totals"], json!({ "queues": 3, "exchanges": 0, "consumers": 1 }));
+    assert_eq!(
+        overview["object_totals"],
+        json!({ "queues": 3, "exchanges": 0, "consumers": 1, "connections": 2, "channels": 2 })
+    );
     assert_eq!((&overview["queue_totals"]["messages"], &overview["node"]), (&json!(1), &json!("a")));
 }
 
@@ -178,11 +181,11 @@ fn an_import_stores_policies_and_reports_all_that_it_skips() {
         "parameter shovel move federation, shovels",
         "policy all these keys have no effect: ha-mode",
         "policy work invalid definition.overflow",
-        "user guest passwords cannot be imported",
         "policy odd not imported: pattern: look-around",
         "exchange hash not imported: unknown exchange type 'x-modulus-hash'",
         "queue work these arguments have no effect: x-queue-mode",
         "queue reply not imported: it would be a temporary queue",
+        "user guest not imported: RabbitMQ accepts guest only",
     ];
     let skipped = rows(&report["skipped"], &["kind", "name", "reason"]);
     assert_eq!(skipped.len(), expected.len(), "{skipped:#?}");
