@@ -195,6 +195,9 @@ impl State {
                 user.inherit(everyone);
                 if user.grants.len() > MAX_GRANTS {
                     user.grants.clear();
+                    if user.credential.rabbitmq().is_some() {
+                        user.credential.set_rabbitmq(tidemill_types::user::rabbitmq::RabbitAccess::default());
+                    }
                 }
             }
             self.users.records.insert(name.clone(), Arc::new(user));

@@ -187,6 +187,22 @@ fn a_user_from_rabbitmq_is_restored_and_reaches_only_its_virtual_host() {
 }
 
 #[test]
+fn a_restored_user_without_room_for_its_denials_loses_its_permissions_from_rabbitmq() {
+    use tidemill_types::user::{DENIALS_LEVEL, Grant, MAX_GRANTS, Permission, ResourceKind, UserRecord};
+    let deny_all = |c: &mut Cluster, grants| {
+        c.control(ControlAction::RaiseFeatureLevel { level: DENIALS_LEVEL });
+        c.control(users::put(UserRecord { grants, ..users::plain("*") }));
+    };
+    let mut old = Cluster::new();
+    deny_all(&mut old, Grant::parse("deny:read:topic:payroll").unwrap());
+    let grants = (0..MAX_GRANTS).flat_map(|n| Grant::parse(&format!("read:topic:{n}")).unwrap()).collect();
+    old.control(users::put(UserRecord { grants, ..users::from_rabbitmq() }));
+    old.state.prepare_restore("s3://old", Vec::new());
+    let user = users::get(&import(&old.state, |c| deny_all(c, Vec::new())).state, "rabbit").unwrap();
+    assert!(!user.allows(Permission::Read, ResourceKind::Topic, "payroll"));
+}
+
+#[test]
 fn users_are_restored_whole_and_do_not_replace_those_of_the_new_cluster() {
     let mut old = Cluster::new();
     old.control(ControlAction::RaiseFeatureLevel { level: RECOVERY_LEVEL });

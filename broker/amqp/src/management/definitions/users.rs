@@ -179,7 +179,7 @@ impl Users {
                 match outcome {
                     Ok(is_created) => count(user, is_created, report),
                     Err(error) if is_refusal(error.code()) => {
-                        entries.skip(user.name.as_str(), &error.to_string(), report)
+                        entries.skip(user.name.as_str(), &error.to_string(), report);
                     }
                     Err(error) => {
                         let ApiError { status, reason } = error.into();
