@@ -742,6 +742,7 @@ spec:
                       - SQS
                       - Kafka
                       - AMQP
+                      - SchemaRegistry
                       type: string
                     tls:
                       description: Not supported. All listeners use the certificate of `spec.tls`.
@@ -1626,8 +1627,9 @@ spec:
                       - kafka-external
                       - amqp
                       - amqp-management
+                      - schema-registry
                       type: string
-                    maxItems: 4
+                    maxItems: 5
                     type: array
                 type: object
               storagePolicy:
@@ -1896,6 +1898,7 @@ spec:
                               consumer-timeout:
                                 description: Milliseconds for which a consumer may hold a message.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 1
                                 type: integer
                               dead-letter-exchange:
@@ -1911,12 +1914,15 @@ spec:
                                   Redeliveries before a message is given up, or -1. A policy with it matches only
                                   quorum queues.
                                 format: int64
+                                maximum: 999
+                                minimum: -1
                                 type: integer
                               expires:
                                 description: >-
                                   Milliseconds after which an unused queue is deleted, if an AMQP client declared
                                   it.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 1
                                 type: integer
                               max-age:
@@ -1929,16 +1935,19 @@ spec:
                               max-length:
                                 description: The most messages that may wait.
                                 format: int64
+                                maximum: 1000000000000000
                                 minimum: 0
                                 type: integer
                               max-length-bytes:
                                 description: The same for the bytes of their bodies.
                                 format: int64
+                                maximum: 1000000000000000
                                 minimum: 0
                                 type: integer
                               message-ttl:
                                 description: Milliseconds after which a message expires.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 0
                                 type: integer
                               overflow:
@@ -1959,6 +1968,8 @@ spec:
                           priority:
                             description: The highest one wins. Defaults to 0.
                             format: int32
+                            maximum: 1000000
+                            minimum: -1000000
                             type: integer
                         required:
                         - definition
@@ -1989,6 +2000,7 @@ spec:
                               consumer-timeout:
                                 description: Milliseconds for which a consumer may hold a message.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 1
                                 type: integer
                               dead-letter-exchange:
@@ -2004,12 +2016,15 @@ spec:
                                   Redeliveries before a message is given up, or -1. A policy with it matches only
                                   quorum queues.
                                 format: int64
+                                maximum: 999
+                                minimum: -1
                                 type: integer
                               expires:
                                 description: >-
                                   Milliseconds after which an unused queue is deleted, if an AMQP client declared
                                   it.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 1
                                 type: integer
                               max-age:
@@ -2022,16 +2037,19 @@ spec:
                               max-length:
                                 description: The most messages that may wait.
                                 format: int64
+                                maximum: 1000000000000000
                                 minimum: 0
                                 type: integer
                               max-length-bytes:
                                 description: The same for the bytes of their bodies.
                                 format: int64
+                                maximum: 1000000000000000
                                 minimum: 0
                                 type: integer
                               message-ttl:
                                 description: Milliseconds after which a message expires.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 0
                                 type: integer
                               overflow:
@@ -2052,6 +2070,8 @@ spec:
                           priority:
                             description: The highest one wins. Defaults to 0.
                             format: int32
+                            maximum: 1000000
+                            minimum: -1000000
                             type: integer
                         required:
                         - definition

@@ -744,6 +744,7 @@ spec:
                       - SQS
                       - Kafka
                       - AMQP
+                      - SchemaRegistry
                       type: string
                     tls:
                       description: Not supported. All listeners use the certificate of `spec.tls`.
@@ -1628,8 +1629,9 @@ spec:
                       - kafka-external
                       - amqp
                       - amqp-management
+                      - schema-registry
                       type: string
-                    maxItems: 4
+                    maxItems: 5
                     type: array
                 type: object
               storagePolicy:
@@ -1898,6 +1900,7 @@ spec:
                               consumer-timeout:
                                 description: Milliseconds for which a consumer may hold a message.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 1
                                 type: integer
                               dead-letter-exchange:
@@ -1913,12 +1916,15 @@ spec:
                                   Redeliveries before a message is given up, or -1. A policy with it matches only
                                   quorum queues.
                                 format: int64
+                                maximum: 999
+                                minimum: -1
                                 type: integer
                               expires:
                                 description: >-
                                   Milliseconds after which an unused queue is deleted, if an AMQP client declared
                                   it.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 1
                                 type: integer
                               max-age:
@@ -1931,16 +1937,19 @@ spec:
                               max-length:
                                 description: The most messages that may wait.
                                 format: int64
+                                maximum: 1000000000000000
                                 minimum: 0
                                 type: integer
                               max-length-bytes:
                                 description: The same for the bytes of their bodies.
                                 format: int64
+                                maximum: 1000000000000000
                                 minimum: 0
                                 type: integer
                               message-ttl:
                                 description: Milliseconds after which a message expires.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 0
                                 type: integer
                               overflow:
@@ -1961,6 +1970,8 @@ spec:
                           priority:
                             description: The highest one wins. Defaults to 0.
                             format: int32
+                            maximum: 1000000
+                            minimum: -1000000
                             type: integer
                         required:
                         - definition
@@ -1991,6 +2002,7 @@ spec:
                               consumer-timeout:
                                 description: Milliseconds for which a consumer may hold a message.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 1
                                 type: integer
                               dead-letter-exchange:
@@ -2006,12 +2018,15 @@ spec:
                                   Redeliveries before a message is given up, or -1. A policy with it matches only
                                   quorum queues.
                                 format: int64
+                                maximum: 999
+                                minimum: -1
                                 type: integer
                               expires:
                                 description: >-
                                   Milliseconds after which an unused queue is deleted, if an AMQP client declared
                                   it.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 1
                                 type: integer
                               max-age:
@@ -2024,16 +2039,19 @@ spec:
                               max-length:
                                 description: The most messages that may wait.
                                 format: int64
+                                maximum: 1000000000000000
                                 minimum: 0
                                 type: integer
                               max-length-bytes:
                                 description: The same for the bytes of their bodies.
                                 format: int64
+                                maximum: 1000000000000000
                                 minimum: 0
                                 type: integer
                               message-ttl:
                                 description: Milliseconds after which a message expires.
                                 format: int64
+                                maximum: 31622400000
                                 minimum: 0
                                 type: integer
                               overflow:
@@ -2054,6 +2072,8 @@ spec:
                           priority:
                             description: The highest one wins. Defaults to 0.
                             format: int32
+                            maximum: 1000000
+                            minimum: -1000000
                             type: integer
                         required:
                         - definition

@@ -57,6 +57,7 @@ pub struct Policy {
     pub apply_to: Option<String>,
     /// The highest one wins. Defaults to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(range(min = -1_000_000, max = 1_000_000)))]
     pub priority: Option<i32>,
     /// What it sets.
     pub definition: PolicyDefinition,
@@ -81,19 +82,19 @@ pub struct PolicyDefinition {
     pub dead_letter_routing_key: Option<String>,
     /// Milliseconds after which a message expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "kube", schemars(range(min = 0)))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 31_622_400_000_i64)))]
     pub message_ttl: Option<i64>,
     /// Milliseconds after which an unused queue is deleted, if an AMQP client declared it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "kube", schemars(range(min = 1)))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 31_622_400_000_i64)))]
     pub expires: Option<i64>,
     /// The most messages that may wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "kube", schemars(range(min = 0)))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 1_000_000_000_000_000_i64)))]
     pub max_length: Option<i64>,
     /// The same for the bytes of their bodies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "kube", schemars(range(min = 0)))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 1_000_000_000_000_000_i64)))]
     pub max_length_bytes: Option<i64>,
     /// What happens at a length limit: drop-head, reject-publish or reject-publish-dlx.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -104,10 +105,11 @@ pub struct PolicyDefinition {
     pub overflow: Option<String>,
     /// Redeliveries before a message is given up, or -1. A policy with it matches only quorum queues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(range(min = -1, max = 999)))]
     pub delivery_limit: Option<i64>,
     /// Milliseconds for which a consumer may hold a message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "kube", schemars(range(min = 1)))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 31_622_400_000_i64)))]
     pub consumer_timeout: Option<i64>,
     /// How long a stream keeps messages, such as 7D. A policy with it matches only streams.
     #[serde(default, skip_serializing_if = "Option::is_none")]
