@@ -1,0 +1,13 @@
+//! Apache Avro schemas.
+//!
+//! The canonical form has full names, sorted keys and the short form of each type. Unlike the specification's Parsing
+//! Canonical Form, it keeps all attributes: readers need defaults, aliases and logical types, and Kafka Connect stores
+//! its own types in custom attributes.
+
+mod compare;
+mod model;
+mod parse;
+
+pub(crate) use compare::compare;
+pub(crate) use model::Parsed;
+pub(crate) use parse::parse;

@@ -1,0 +1,18 @@
+//! Parses and compares Protobuf, Avro and JSON schemas.
+//!
+//! A schema is outside input. This crate applies the [limits] before a parser sees it, and resolves names only through
+//! the references that the caller passes. It does no I/O, but a large schema takes a while, so call it on a thread that
+//! may block.
+
+mod avro;
+mod error;
+mod finding;
+mod json;
+pub mod limits;
+mod protobuf;
+mod schema;
+
+pub use error::SchemaError;
+pub use finding::{Direction, Finding};
+pub use protobuf::is_built_in;
+pub use schema::{Format, Reference, Schema};

@@ -1,0 +1,85 @@
+//! Protocol Buffers, as `.proto` text or as a `FileDescriptorProto` in base64.
+//!
+//! `protox` parses text and `prost-reflect` links files. Both trust their input, so [`scan`] and [`validate`] first
+//! refuse what would make them panic or use too much time or memory.
+
+mod built_in;
+mod compare;
+mod field;
+mod link;
+mod options;
+mod output;
+mod print;
+mod range_options;
+mod scan;
+mod source;
+mod validate;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use protox::prost_reflect::FileDescriptor;
+
+pub use built_in::is_built_in;
+pub(crate) use compare::compare;
+
+use self::link::Linked;
+use self::print::Style;
+use self::source::Source;
+use crate::{Reference, SchemaError};
+
+/// The length of a qualified name. The libraries copy it for everything that is declared inside it.
+const MAX_NAME_BYTES: usize = 512;
+
+/// A linked file and its forms.
+pub(crate) struct Parsed {
+    file: FileDescriptor,
+    canonical: String,
+    text: String,
+    serialized: String,
+}
+
+impl Parsed {
+    pub(crate) fn canonical(&self) -> &str {
+        &self.canonical
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub(crate) fn serialized(&self) -> &str {
+        &self.serialized
+    }
+}
+
+pub(crate) fn parse(definition: &str, references: &[Reference<'_>]) -> Result<Parsed, SchemaError> {
+    let source = Source::read(definition)?;
+    let is_text = source.encoded.is_none();
+    let linked = link::link(source, references)?;
+    if is_text {
+        return finish(linked, definition.to_owned());
+    }
+    // The text is what gets stored, so it must compile and mean the same.
+    let text = print::print(&linked, Style::Source)?;
+    let canonical = print::print(&linked, Style::Canonical)?;
+    drop(linked);
+    let parsed = finish(link::link(Source::from_text(&text)?, references)?, text)?;
+    if parsed.canonical != canonical {
+        return Err(SchemaError::invalid(
+            "no .proto file compiles to this descriptor; send the schema as text",
+        ));
+    }
+    Ok(parsed)
+}
+
+fn finish(linked: Linked, text: String) -> Result<Parsed, SchemaError> {
+    let canonical = print::print(&linked, Style::Canonical)?;
+    let serialized = STANDARD.encode(source::replace_header(&linked.file.encode_to_vec(), &linked.header)?);
+    Ok(Parsed { file: linked.file, canonical, text, serialized })
+}
+
+fn editions_refused() -> SchemaError {
+    SchemaError::invalid(
+        r#"Protobuf editions are not supported; use `syntax = "proto3"` or `syntax = "proto2"`"#,
+    )
+}

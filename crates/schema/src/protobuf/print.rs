@@ -1,0 +1,250 @@
+//! Prints a linked file as `.proto` text or in its canonical form.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use prost_types::{FileDescriptorProto, field_descriptor_proto::Type};
+use protox::prost_reflect::{EnumDescriptor, FileDescriptor, MessageDescriptor, ServiceDescriptor};
+
+use super::field::{Field, type_name};
+use super::link::Linked;
+use super::options;
+use super::output::{Output, Written, quote};
+use super::range_options::{RangeOptions, range_options};
+use crate::SchemaError;
+use crate::limits::{MAX_SCHEMA_BYTES, MAX_TOTAL_BYTES};
+
+const MAX_FIELD_NUMBER: i32 = (1 << 29) - 1;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    /// Compiles to the same descriptor.
+    Source,
+    /// Sorts what clients reorder, and writes map entries and groups as messages. It need not compile.
+    ///
+    /// Messages keep their order, because records name them by index. So do enum values, because the first is the
+    /// default.
+    Canonical,
+}
+
+pub(super) fn print(linked: &Linked, style: Style) -> Result<String, SchemaError> {
+    let Linked { file, header } = linked;
+    let mut printer = Printer {
+        out: Output::new(if style == Style::Source { MAX_SCHEMA_BYTES } else { MAX_TOTAL_BYTES }),
+        style,
+        proto3: header.syntax() == "proto3",
+        range_options: range_options(file)?,
+    };
+    printer.header(file, header)?;
+    printer.scope(
+        file.messages().collect(),
+        Vec::new(),
+        file.extensions().map(Field::Extension).collect(),
+    )?;
+    printer.enums(file.enums())?;
+    for service in printer.ordered(file.services(), |service| service.name().to_owned()) {
+        printer.service(&service)?;
+    }
+    Ok(printer.out.finish())
+}
+
+struct Printer {
+    out: Output,
+    style: Style,
+    proto3: bool,
+    range_options: RangeOptions,
+}
+
+/// The groups and map entries of a scope that are not printed yet, by the name of the field that declares each.
+type Inline = BTreeMap<String, MessageDescriptor>;
+
+impl Printer {
+    fn ordered<T, K: Ord>(&self, items: impl IntoIterator<Item = T>, key: impl FnMut(&T) -> K) -> Vec<T> {
+        let mut items: Vec<_> = items.into_iter().collect();
+        if self.style == Style::Canonical {
+            items.sort_by_key(key);
+        }
+        items
+    }
+
+    fn header(&mut self, file: &FileDescriptor, header: &FileDescriptorProto) -> Written {
+        self.out.put(&format!("syntax = \"proto{}\";\n", if self.proto3 { 3 } else { 2 }))?;
+        if !file.package_name().is_empty() {
+            self.out.put(&format!("package {};\n", file.package_name()))?;
+        }
+        for (index, name) in self.ordered((0..).zip(&header.dependency), |(_, name)| *name) {
+            let public = if header.public_dependency.contains(&index) { "public " } else { "" };
+            let weak = if header.weak_dependency.contains(&index) { "weak " } else { "" };
+            self.out.put(&format!("import {public}{weak}{};\n", quote(name)))?;
+        }
+        options::statements(&mut self.out, &file.options())
+    }
+
+    /// Prints messages, fields and extensions. A map or group also declares a message, so they are interleaved in a
+    /// way that keeps the order of the messages.
+    fn scope(
+        &mut self,
+        messages: Vec<MessageDescriptor>,
+        fields: Vec<Field>,
+        extensions: Vec<Field>,
+    ) -> Written {
+        let mut queues = [fields, extensions].map(|fields| {
+            VecDeque::from(
+                self.ordered(fields, |field| (field.proto().extendee.clone(), field.proto().number)),
+            )
+        });
+        let mut inline = Inline::new();
+        let mut owners = BTreeMap::new();
+        if self.style == Style::Source {
+            let indexes: BTreeMap<_, _> =
+                messages.iter().map(MessageDescriptor::full_name).zip(0..).collect();
+            for (queue, fields) in queues.iter().enumerate() {
+                let mut next = 0;
+                for field in fields {
+                    let proto = field.proto();
+                    if let Some(&index) = indexes.get(proto.type_name().trim_start_matches('.'))
+                        && index >= next
+                        && !owners.contains_key(&index)
+                        && field.declares(&messages[index])
+                    {
+                        next = index + 1;
+                        owners.insert(index, (queue, proto.name().to_owned()));
+                        inline.insert(proto.name().to_owned(), messages[index].clone());
+                    }
+                }
+            }
+        }
+        let mut oneofs = BTreeSet::new();
+        for (index, message) in messages.into_iter().enumerate() {
+            if let Some((queue, owner)) = owners.get(&index) {
+                while inline.contains_key(owner)
+                    && let Some(field) = queues[*queue].pop_front()
+                {
+                    self.statement(&field, &mut inline, &mut oneofs)?;
+                }
+            } else {
+                self.message(&format!("message {}", message.name()), &message)?;
+            }
+        }
+        queues.iter().flatten().try_for_each(|field| self.statement(field, &mut inline, &mut oneofs))
+    }
+
+    /// Prints a field with the block around it. `oneofs` holds those that are already printed.
+    fn statement(&mut self, field: &Field, inline: &mut Inline, oneofs: &mut BTreeSet<String>) -> Written {
+        if let Field::Extension(_) = field {
+            self.out.open(&format!("extend {}", field.proto().extendee()))?;
+            self.field(field, inline)?;
+            return self.out.close();
+        }
+        let Some(oneof) = field.oneof() else { return self.field(field, inline) };
+        if !oneofs.insert(oneof.name().to_owned()) {
+            return Ok(());
+        }
+        self.out.open(&format!("oneof {}", oneof.name()))?;
+        options::statements(&mut self.out, &oneof.options())?;
+        for member in self.ordered(oneof.fields().map(Field::Member), |member| member.proto().number) {
+            self.field(&member, inline)?;
+        }
+        self.out.close()
+    }
+
+    fn field(&mut self, field: &Field, inline: &mut Inline) -> Written {
+        let proto = field.proto();
+        let label = field.label(self.proto3);
+        let (start, group) = match inline.remove(proto.name()) {
+            Some(group) if proto.r#type() == Type::Group => {
+                (format!("{label}group {}", group.name()), Some(group))
+            }
+            Some(entry) => {
+                let types: Vec<_> = entry.descriptor_proto().field.iter().map(type_name).collect();
+                (format!("map<{}> {}", types.join(", "), proto.name()), None)
+            }
+            None => (format!("{label}{} {}", type_name(proto), proto.name()), None),
+        };
+        self.out.put(&format!("{start} = {}", proto.number()))?;
+        options::list(&mut self.out, &field.pseudo_options(), &field.options())?;
+        match group {
+            Some(group) => self.message("", &group),
+            None => self.out.put(";\n"),
+        }
+    }
+
+    fn message(&mut self, heading: &str, message: &MessageDescriptor) -> Written {
+        let proto = message.descriptor_proto();
+        self.out.open(heading)?;
+        options::statements(&mut self.out, &message.options())?;
+        let declared = proto.field.iter().filter_map(|field| message.get_field_by_name(field.name()));
+        self.scope(
+            message.child_messages().collect(),
+            declared.map(Field::Member).collect(),
+            message.child_extensions().map(Field::Extension).collect(),
+        )?;
+        self.enums(message.child_enums())?;
+        let message_set =
+            proto.options.as_ref().is_some_and(prost_types::MessageOptions::message_set_wire_format);
+        let max = if message_set { i32::MAX - 1 } else { MAX_FIELD_NUMBER };
+        for (index, numbers) in
+            self.ordered(proto.extension_range.iter().enumerate(), |(_, range)| range.start)
+        {
+            self.out.put(&format!("extensions {}", range(numbers.start(), numbers.end() - 1, max)))?;
+            if let Some(found) = self.range_options.get(&(message.full_name().to_owned(), index)) {
+                options::list(&mut self.out, &[], found)?;
+            }
+            self.out.put(";\n")?;
+        }
+        let ranges = proto.reserved_range.iter().map(|range| (range.start(), range.end() - 1));
+        self.reserved(ranges.collect(), max, &proto.reserved_name)?;
+        self.out.close()
+    }
+
+    fn enums(&mut self, enums: impl Iterator<Item = EnumDescriptor>) -> Written {
+        for item in self.ordered(enums, |item| item.name().to_owned()) {
+            let proto = item.enum_descriptor_proto();
+            self.out.open(&format!("enum {}", item.name()))?;
+            options::statements(&mut self.out, &item.options())?;
+            for value in proto.value.iter().filter_map(|value| item.get_value_by_name(value.name())) {
+                self.out.put(&format!("{} = {}", value.name(), value.number()))?;
+                options::list(&mut self.out, &[], &value.options())?;
+                self.out.put(";\n")?;
+            }
+            let ranges = proto.reserved_range.iter().map(|range| (range.start(), range.end()));
+            self.reserved(ranges.collect(), i32::MAX, &proto.reserved_name)?;
+            self.out.close()?;
+        }
+        Ok(())
+    }
+
+    fn reserved(&mut self, ranges: Vec<(i32, i32)>, max: i32, names: &[String]) -> Written {
+        let ranges =
+            self.ordered(ranges, |range| *range).into_iter().map(|(first, last)| range(first, last, max));
+        let names = self.ordered(names, |name| *name).into_iter().map(quote);
+        ranges.chain(names).try_for_each(|item| self.out.put(&format!("reserved {item};\n")))
+    }
+
+    fn service(&mut self, service: &ServiceDescriptor) -> Written {
+        let stream = |streaming| if streaming { "stream " } else { "" };
+        self.out.open(&format!("service {}", service.name()))?;
+        options::statements(&mut self.out, &service.options())?;
+        for method in service.methods() {
+            let proto = method.method_descriptor_proto();
+            let input = format!("{}{}", stream(proto.client_streaming()), proto.input_type());
+            let output = format!("{}{}", stream(proto.server_streaming()), proto.output_type());
+            let heading = format!("rpc {}({input}) returns ({output})", proto.name());
+            if proto.options.is_none() && self.style == Style::Source {
+                self.out.put(&format!("{heading};\n"))?;
+            } else {
+                self.out.open(&heading)?;
+                options::statements(&mut self.out, &method.options())?;
+                self.out.close()?;
+            }
+        }
+        self.out.close()
+    }
+}
+
+fn range(first: i32, last: i32, max: i32) -> String {
+    match last {
+        _ if last == first => first.to_string(),
+        _ if last == max => format!("{first} to max"),
+        _ => format!("{first} to {last}"),
+    }
+}
