@@ -13,6 +13,7 @@ services:
       - --sqs=0.0.0.0:9324
       - --amqp=0.0.0.0:5672
       - --amqp-management=0.0.0.0:15672
+      - --schema-registry=0.0.0.0:8081
       # The addresses that clients on the host are sent to.
       - --set=broker.advertise=127.0.0.1:7450
       - --set=broker.kafka-advertise=127.0.0.1:9092
@@ -27,6 +28,7 @@ services:
       - 127.0.0.1:9324:9324
       - 127.0.0.1:5672:5672
       - 127.0.0.1:15672:15672
+      - 127.0.0.1:8081:8081
     volumes:
       - data:/data
     healthcheck:

@@ -31,8 +31,8 @@ class Shell:
 
     def __init__(self, binary: Path, directory: Path) -> None:
         self.directory = directory
-        self.grpc, self.http, self.sqs, self.kafka, self.amqp, self.management, *second = free_addresses(8)
-        self.second_grpc, self.second_http = second
+        self.grpc, self.http, self.sqs, self.kafka, self.amqp, self.management, *rest = free_addresses(9)
+        self.registry, self.second_grpc, self.second_http = rest
         self.output = directory / "no-output"
         self.in_background = False
         self.blocks_run = 0
@@ -47,10 +47,10 @@ class Shell:
             "#!/bin/sh\n"
             # A second cluster on a page names its own ports.
             f'case "$*" in up*{self.second_http}*)\n'
-            f'exec {shlex.quote(str(binary))} "$@" --sqs=off --kafka=off --amqp=off;; esac\n'
+            f'exec {shlex.quote(str(binary))} "$@" --sqs=off --kafka=off --amqp=off --schema-registry=off;; esac\n'
             f'[ "$1" != up ] || set -- "$@" --listen={self.grpc} --http={self.http} --sqs={self.sqs}\n'
             f'[ "$1" != up ] || set -- "$@" --kafka={self.kafka} --amqp={self.amqp}\n'
-            f'[ "$1" != up ] || set -- "$@" --amqp-management={self.management}\n'
+            f'[ "$1" != up ] || set -- "$@" --amqp-management={self.management} --schema-registry={self.registry}\n'
             f'exec {shlex.quote(str(binary))} "$@"\n'
         )
         wrapper.chmod(0o755)
@@ -80,6 +80,7 @@ class Shell:
         text = re.sub(r"(127\.0\.0\.1|localhost):9092", self.kafka, text)
         text = re.sub(r"(127\.0\.0\.1|localhost):5672", self.amqp, text)
         text = re.sub(r"(127\.0\.0\.1|localhost):15672", self.management, text)
+        text = re.sub(r"(127\.0\.0\.1|localhost):8081", self.registry, text)
         text = text.replace("127.0.0.1:7460", self.second_grpc).replace("127.0.0.1:7461", self.second_http)
         self.blocks_run += 1
         self.output = self.directory / f"{self.blocks_run}.out"

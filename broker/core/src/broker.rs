@@ -30,6 +30,7 @@ use crate::{
     producer_ids::ProducerIds,
     queues::{Catalog, QueueCalls, Queues},
     routing::Router,
+    schemas::Schemas,
     statistics::Statistics,
     tenants::Tenants,
     transactions::Transactions,
@@ -43,6 +44,7 @@ struct Parts {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
     users: Arc<Users>,
+    schemas: Arc<Schemas>,
     listeners: Arc<Directory>,
     ownership: Arc<Ownership>,
     tenants: Arc<Tenants>,
@@ -77,6 +79,7 @@ impl Broker {
         let node = Arc::new(node);
         let metadata = Arc::new(Metadata::new(node.clone(), client));
         let users = Arc::new(Users::new(node.clone(), metadata.clone(), access.clone()));
+        let schemas = Arc::new(Schemas::new(node.clone(), metadata.clone()));
         let listeners = Arc::new(Directory::new(node.clone(), metadata.clone()));
         let producer_ids = Arc::new(ProducerIds::new(metadata.clone()));
         let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
@@ -201,6 +204,7 @@ impl Broker {
             node,
             metadata,
             users,
+            schemas,
             listeners,
             ownership,
             tenants,
@@ -244,6 +248,12 @@ impl Broker {
     #[must_use]
     pub fn users(&self) -> &Arc<Users> {
         &self.0.users
+    }
+
+    /// The schema registry.
+    #[must_use]
+    pub fn schemas(&self) -> &Arc<Schemas> {
+        &self.0.schemas
     }
 
     /// The addresses of all brokers' named listeners.

@@ -58,6 +58,7 @@ mod producer_ids;
 mod queues;
 mod quorum;
 mod routing;
+mod schemas;
 mod statistics;
 mod stop;
 mod tenants;
@@ -102,6 +103,7 @@ pub use queues::{
     ShareGroups, Streams, TemporaryQueues,
 };
 pub use quorum::CurrentSession;
+pub use schemas::Schemas;
 pub use statistics::Statistics;
 pub use stop::StopTokens;
 pub use tenants::Tenants;

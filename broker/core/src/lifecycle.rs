@@ -154,6 +154,9 @@ impl Lifecycle {
             );
         }
         self.slot.set(broker.clone());
+        if self.config.schema_registry_listen.is_some() {
+            self.tasks.spawn_until_stop("schemas", crate::schemas::run(broker.schemas().clone()));
+        }
         self.tasks.spawn_until_stop("consumer groups", groups::host::run(broker.groups().clone()));
         self.tasks.spawn_until_stop("transactions", crate::transactions::run(broker.transactions().clone()));
         self.tasks.spawn_until_stop(

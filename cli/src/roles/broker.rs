@@ -45,10 +45,15 @@ impl Role for Broker {
         ("amqp-optional", "Start without the AMQP listener if its address is in use, instead of failing"),
         ("amqp-management-listen", "Listen address of RabbitMQ's management API [default: disabled]"),
         ("amqp-management-optional", "Start without that API if its address is in use, instead of failing"),
+        ("schema-registry-listen", "Listen address of the schema registry [default: disabled]"),
+        (
+            "schema-registry-optional",
+            "Start without the registry if its address is in use, instead of failing",
+        ),
         ("auth", "Who must authenticate: off (nobody), optional (clients with TLS) or required (everybody)"),
         (
             "auth-passwords-without-tls",
-            "Listeners that accept passwords without TLS, comma-separated: kafka, kafka-external, amqp, amqp-management",
+            "Listeners that accept passwords without TLS, comma-separated: kafka, kafka-external, amqp, amqp-management, schema-registry",
         ),
         ("auth-admin-token-file", "File with the token of the built-in user admin, who may do everything"),
         ("auth-audience", "Audience that ServiceAccount and OIDC tokens must have"),

@@ -42,6 +42,13 @@ pub(super) async fn bind(config: &mut BrokerConfig) -> Result<Vec<Front>, CliErr
             fronts.extend(listener?.map(|listener| tidemill_amqp::management_front(listener, config)));
         }
     }
+    match listen("schema registry", &mut config.schema_registry_listen).await {
+        Err(_) if config.schema_registry_optional => {
+            let address = config.schema_registry_listen.take();
+            tracing::warn!(?address, "cannot bind the listener of the schema registry; starting without it");
+        }
+        listener => fronts.extend(listener?.map(tidemill_registry::front)),
+    }
     Ok(fronts)
 }
 

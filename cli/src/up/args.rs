@@ -34,6 +34,9 @@ pub(crate) struct UpArgs {
     /// is free, and off with --amqp off]
     #[arg(long, value_name = "IP:PORT|off", value_parser = Listen::parse)]
     pub(crate) amqp_management: Option<Listen>,
+    /// Address on which the first broker serves the schema registry, or "off". [default: 127.0.0.1:8081 if that port is free]
+    #[arg(long, value_name = "IP:PORT|off", value_parser = Listen::parse)]
+    pub(crate) schema_registry: Option<Listen>,
     /// Serve TLS only and require credentials. Writes tls/ca.crt and admin.token into the data directory.
     #[arg(long)]
     pub(crate) secure: bool,

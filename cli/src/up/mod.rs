@@ -255,6 +255,14 @@ fn announce(args: &UpArgs, plan: &Plan, id: ClusterId) {
              --amqp-management",
         );
     }
+    if let Some(address) = plan.brokers.first().and_then(|broker| broker.key("schema-registry-listen")) {
+        output::note(&format!("schema registry: {scheme}://{address}"));
+    } else if args.schema_registry.is_none() {
+        output::note(
+            "the schema registry is off because its default port is in use; choose an address with \
+             --schema-registry",
+        );
+    }
     output::note(&format!("console: {scheme}://{}/ui/", args.http));
 }
 

@@ -48,6 +48,12 @@ impl Plan {
         let management_flag = args.amqp_management.or(args.amqp.filter(|amqp| *amqp == Listen::Off));
         let management =
             listeners::address(management_flag, "amqp-management", tidemill_amqp::MANAGEMENT_PORT, layout)?;
+        let registry = listeners::address(
+            args.schema_registry,
+            "schema-registry",
+            tidemill_registry::DEFAULT_PORT,
+            layout,
+        )?;
         let metas = members(layout.metas(args.metas)?, "meta", layout, |layout, name| {
             vec![("data-dir".to_owned(), layout.member_dir(name).display().to_string())]
         })?;
@@ -100,6 +106,11 @@ impl Plan {
                 first
                     .keys
                     .push(("amqp-management-optional".to_owned(), management_flag.is_none().to_string()));
+            }
+            if let Some(address) = registry {
+                let is_optional = args.schema_registry.is_none();
+                first.keys.push(("schema-registry-listen".to_owned(), address.to_string()));
+                first.keys.push(("schema-registry-optional".to_owned(), is_optional.to_string()));
             }
             let chosen = first.listen.port();
             first.listen = args.listen;

@@ -1,4 +1,4 @@
-//! SQS and Kafka listeners, used from outside the Kubernetes cluster through node ports.
+//! SQS, Kafka and schema registry listeners, used from outside the Kubernetes cluster through node ports.
 
 use std::{
     collections::BTreeSet,
@@ -27,9 +27,9 @@ const REQUEST: Duration = Duration::from_secs(15);
 const JOBS: u32 = 500;
 const WORKERS: usize = 20;
 
-fn with_listener(prefix: &str, listener: &Value) -> Result<Namespace> {
+fn with_listeners(prefix: &str, listeners: &[Value]) -> Result<Namespace> {
     let base = cluster(Size { brokers: 2, ..Size::SMALL });
-    Namespace::with(prefix, &merged(&base, &json!({ "spec": { "listeners": [listener] } })))
+    Namespace::with(prefix, &merged(&base, &json!({ "spec": { "listeners": listeners } })))
 }
 
 /// The node port of a Service, on the node of the first broker.
@@ -47,17 +47,22 @@ fn connect(address: SocketAddr) -> Result<TcpStream> {
 }
 
 fn sqs(address: SocketAddr, action: &str, body: &Value) -> Result<Value> {
+    let headers = format!("Content-Type: application/x-amz-json-1.0\r\nX-Amz-Target: AmazonSQS.{action}");
+    post(address, "/", &headers, body).with_context(|| action.to_owned())
+}
+
+fn post(address: SocketAddr, path: &str, headers: &str, body: &Value) -> Result<Value> {
     let body = body.to_string();
     let request = format!(
-        "POST / HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Type: application/x-amz-json-1.0\r\n\
-         X-Amz-Target: AmazonSQS.{action}\r\nContent-Length: {}\r\n\r\n{body}",
+        "POST {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n{headers}\r\n\
+         Content-Length: {}\r\n\r\n{body}",
         body.len()
     );
     let mut stream = connect(address)?;
     stream.write_all(request.as_bytes())?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;
-    ensure!(response.starts_with("HTTP/1.1 200"), "{action}: {response}");
+    ensure!(response.starts_with("HTTP/1.1 200"), "{response}");
     let (_, body) = response.split_once("\r\n\r\n").context("no body")?;
     Ok(if body.is_empty() { Value::Null } else { serde_json::from_str(body)? })
 }
@@ -91,7 +96,7 @@ fn work(address: SocketAddr, url: &Value, done: &Mutex<BTreeSet<u32>>) -> Result
 fn workers_finish_a_declared_queue_while_brokers_are_killed() -> Result<()> {
     let listener =
         json!({ "name": "sqs", "port": 9324, "protocol": "SQS", "external": { "type": "NodePort" } });
-    let namespace = with_listener("queue", &listener)?;
+    let namespace = with_listeners("queue", &[listener])?;
     let ns = namespace.name();
     let delivery = json!({ "leaseDuration": "10s", "maxDeliveries": 10, "deadLetterTopic": "dead" });
     let queue = json!({
@@ -193,10 +198,17 @@ fn kafka_brokers(address: SocketAddr) -> Result<Vec<(i32, SocketAddr)>> {
 #[ignore = "a minute: cargo xtask e2e --full"]
 fn each_kafka_broker_is_reachable_at_the_address_that_it_advertises() -> Result<()> {
     let external = json!({ "type": "NodePort", "nodePort": 30010 });
-    let namespace = with_listener(
-        "kafka",
-        &json!({ "name": "kafka", "port": 9092, "protocol": "Kafka", "external": external }),
-    )?;
+    let kafka = json!({ "name": "kafka", "port": 9092, "protocol": "Kafka", "external": external });
+    let external = json!({ "type": "NodePort" });
+    let schemas =
+        json!({ "name": "schemas", "port": 80, "protocol": "SchemaRegistry", "external": external });
+    let namespace = with_listeners("kafka", &[kafka, schemas])?;
+    let registry = node_address(namespace.name(), "schemas")?;
+    let schema = json!({ "schema": "\"string\"" });
+    let id = until("a schema to be registered", LIMIT, || {
+        Ok(post(registry, "/subjects/a/versions", "Content-Type: application/json", &schema)?["id"].as_u64())
+    })?;
+    ensure!(id == 1, "the first schema has id {id}");
     let bootstrap = node_address(namespace.name(), "kafka")?;
     let brokers = until("both brokers to be advertised and reachable", LIMIT, || {
         let brokers = kafka_brokers(bootstrap)?;

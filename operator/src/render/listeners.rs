@@ -19,6 +19,7 @@ const KAFKA: Port = ("kafka", 9092);
 const KAFKA_EXTERNAL: Port = ("kafka-external", 9094);
 const AMQP: Port = ("amqp", 5672);
 const AMQP_MANAGEMENT: Port = ("amqp-management", 15_672);
+const SCHEMA_REGISTRY: Port = ("schema-registry", 8081);
 /// Stands for a broker's ordinal in host names and annotations.
 const ID: &str = "{id}";
 
@@ -74,6 +75,7 @@ fn target(listener: &Listener) -> Port {
         Protocol::Sqs => SQS,
         Protocol::Kafka => KAFKA,
         Protocol::Amqp => AMQP,
+        Protocol::SchemaRegistry => SCHEMA_REGISTRY,
     }
 }
 
@@ -109,7 +111,8 @@ pub(super) fn ports(spec: &ClusterSpec) -> Vec<Port> {
     let kafka = first(spec, Protocol::Kafka).map(|_| KAFKA);
     let amqp = first(spec, Protocol::Amqp).map(|_| AMQP);
     let management = spec.listeners.iter().find_map(|l| l.management_port).map(|_| AMQP_MANAGEMENT);
-    [sqs, kafka, external_kafka(spec).map(|_| KAFKA_EXTERNAL), amqp, management]
+    let registry = first(spec, Protocol::SchemaRegistry).map(|_| SCHEMA_REGISTRY);
+    [sqs, kafka, external_kafka(spec).map(|_| KAFKA_EXTERNAL), amqp, management, registry]
         .into_iter()
         .flatten()
         .collect()

@@ -145,6 +145,9 @@ fn client_config(spec: &ClusterSpec, names: &Names, protection: Protection) -> V
     if let Some(kafka) = listeners::first(spec, Protocol::Kafka) {
         data["KAFKA_BOOTSTRAP_SERVERS"] = json!(format!("{host}:{}", kafka.port));
     }
+    if let Some(registry) = listeners::first(spec, Protocol::SchemaRegistry) {
+        data["SCHEMA_REGISTRY_URL"] = json!(format!("{scheme}://{host}:{}", registry.port));
+    }
     if let Some(amqp) = listeners::first(spec, Protocol::Amqp) {
         let scheme = if protection.auth == Stage::Required { "amqps" } else { "amqp" };
         data["AMQP_URL"] = json!(format!("{scheme}://{host}:{}", amqp.port));

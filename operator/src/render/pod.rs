@@ -16,7 +16,7 @@ use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-const RESERVED: [&str; 39] = [
+const RESERVED: [&str; 40] = [
     "listen",
     "advertise",
     "name",
@@ -38,6 +38,7 @@ const RESERVED: [&str; 39] = [
     "sqs-listen",
     "amqp-listen",
     "amqp-management-listen",
+    "schema-registry-listen",
     "kafka-listen",
     "kafka-advertise",
     "kafka-external-listen",

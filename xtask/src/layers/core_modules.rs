@@ -34,6 +34,7 @@ const ORDER: &[&str] = &[
     "node",
     "metadata",
     "users",
+    "schemas",
     "listeners",
     "producer_ids",
     "ownership",

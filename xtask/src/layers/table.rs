@@ -62,6 +62,7 @@ impl Layer {
             | "tidemill-transaction"
             | "tidemill-queue"
             | "tidemill-routing"
+            | "tidemill-schema"
             | "tidemill-kafka-wire"
             | "tidemill-amqp-wire"
             | "tidemill-auth"
@@ -76,7 +77,8 @@ impl Layer {
             "tidemill-partition-log" => Self::PartitionLog,
             "tidemill-broker-core" => Self::BrokerCore,
             "tidemill-bookie" | "tidemill-broker" | "tidemill-kafka" | "tidemill-sqs" | "tidemill-amqp"
-            | "tidemill-mirror" | "tidemill-console" | "tidemill-meta" | "tidemill-client" => Self::Roles,
+            | "tidemill-mirror" | "tidemill-registry" | "tidemill-console" | "tidemill-meta"
+            | "tidemill-client" => Self::Roles,
             "tidemill-cli-common" => Self::CliCommon,
             "tidemill-cli-admin" | "tidemill-cli-records" => Self::CliCommands,
             "tidemill-cli-bench" => Self::CliBench,

@@ -22,6 +22,7 @@ pub mod policies;
 mod produce;
 mod queue;
 mod redrive;
+pub mod schemas;
 mod share;
 mod statistics;
 mod stream;

@@ -72,6 +72,10 @@ pub struct BrokerConfig {
     pub amqp_management_listen: Option<SocketAddr>,
     /// Start without that listener if its address cannot be bound.
     pub amqp_management_optional: bool,
+    /// Address on which the schema registry serves, if any.
+    pub schema_registry_listen: Option<SocketAddr>,
+    /// Start without that listener if its address cannot be bound.
+    pub schema_registry_optional: bool,
     /// Who has to authenticate.
     pub auth: AuthMode,
     /// The listeners on which clients without TLS log in with a password.
@@ -203,6 +207,8 @@ impl Default for BrokerConfig {
             amqp_optional: false,
             amqp_management_listen: None,
             amqp_management_optional: false,
+            schema_registry_listen: None,
+            schema_registry_optional: false,
             auth: AuthMode::Off,
             auth_passwords_without_tls: Vec::new(),
             auth_admin_token_file: None,

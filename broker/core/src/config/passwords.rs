@@ -4,7 +4,8 @@ use super::{AuthMode, BrokerConfig, ConfigError};
 
 impl BrokerConfig {
     /// The listeners that `auth-passwords-without-tls` can name.
-    pub const PASSWORD_LISTENERS: [&str; 4] = ["kafka", "kafka-external", "amqp", "amqp-management"];
+    pub const PASSWORD_LISTENERS: [&str; 5] =
+        ["kafka", "kafka-external", "amqp", "amqp-management", "schema-registry"];
 }
 
 pub(super) fn check(config: &BrokerConfig) -> Result<(), ConfigError> {

@@ -43,7 +43,7 @@ impl Statistics {
                 Ok(reported) => load = Some(reported),
                 Err(error) if error.code() == ErrorCode::FeatureLevelTooLow => return Err(error),
                 Err(error) => {
-                    tracing::debug!(broker = member.name, %error, "a broker does not report its load")
+                    tracing::debug!(broker = member.name, %error, "a broker does not report its load");
                 }
             }
         }

@@ -63,6 +63,8 @@ pub enum Protocol {
     /// AMQP 0-9-1, the protocol of RabbitMQ.
     #[serde(rename = "AMQP")]
     Amqp,
+    /// The schema registry, with Confluent's REST API.
+    SchemaRegistry,
 }
 
 /// Services that expose a listener: CLUSTER-LISTENER for any broker, and CLUSTER-LISTENER-ID for each broker.

@@ -15,7 +15,7 @@ pub struct Security {
     /// Listeners on which clients without TLS log in with a password, even with `openListeners`. Their passwords and data are
     /// readable on the network.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(feature = "kube", schemars(length(max = 4)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 5)))]
     pub passwords_without_tls: Vec<PasswordListener>,
     /// Audience that ServiceAccount and OIDC tokens must name. Defaults to NAME.NAMESPACE.tidemill.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -50,6 +50,7 @@ impl Security {
             PasswordListener::KafkaExternal => "kafka-external",
             PasswordListener::Amqp => "amqp",
             PasswordListener::AmqpManagement => "amqp-management",
+            PasswordListener::SchemaRegistry => "schema-registry",
         };
         let names: Vec<_> = self.passwords_without_tls.iter().map(name).collect();
         (!names.is_empty()).then(|| names.join(","))
@@ -75,6 +76,8 @@ pub enum PasswordListener {
     Amqp,
     /// RabbitMQ's management API.
     AmqpManagement,
+    /// The schema registry.
+    SchemaRegistry,
 }
 
 /// OpenID Connect providers.

@@ -308,7 +308,7 @@ impl State {
                     })?;
                 }
                 (super::SCHEMA_COUNTERS, 1) => {
-                    (state.schemas.position, state.schemas.last_id) = p.record()?
+                    (state.schemas.position, state.schemas.last_id) = p.record()?;
                 }
                 (super::SCHEMA_ROWS, n) => {
                     type Stored = (tidemill_types::Version, tidemill_types::schema::SchemaRow);

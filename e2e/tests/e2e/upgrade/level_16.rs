@@ -12,6 +12,7 @@ mod moves;
 mod policies;
 mod reverts;
 mod routing;
+mod schemas;
 mod streams;
 
 use std::{net::SocketAddr, path::Path};
@@ -98,7 +99,9 @@ fn check_share_owner(set: &Set<'_>) -> Result<()> {
 #[test]
 fn data_of_feature_level_16_opens_whole() -> Result<()> {
     let amqp = tidemill_e2e::free()?;
-    let mut secure = FIXTURE.open_secure(with_three_bookies(options_with_amqp(amqp, false)))?;
+    let (registry, mut options) = (tidemill_e2e::free()?, options_with_amqp(amqp, false));
+    options.set.push(schemas::setting(registry));
+    let mut secure = FIXTURE.open_secure(with_three_bookies(options))?;
     check_metadata_snapshot(&secure.cluster.data())?;
     secure.cluster.up()?;
     for prefix in [IN_SNAPSHOT, IN_LOG] {
@@ -119,6 +122,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         denials::check(&set)?;
         logins::check(&set)?;
         routing::check(&set)?;
+        schemas::check(&set, registry)?;
         streams::check(&set, amqp)?;
         policies::check(&set)?;
         check_share_owner(&set)?;
@@ -219,17 +223,20 @@ fn record_feature_level_16() -> Result<()> {
     let source = mirrors::Source::start()?;
     let management = tidemill_e2e::free()?;
     let amqp = tidemill_e2e::free()?;
+    let registry = tidemill_e2e::free()?;
     let node = |prefix| {
         [
             format!("bookie-0.node={prefix}-node"),
             source.setting(),
             logins::setting(management),
+            schemas::setting(registry),
             format!("broker.amqp-listen={amqp}"),
         ]
     };
     let mut secure = SecureCluster::start(with_three_bookies(options_with(node(IN_SNAPSHOT), true)))?;
     let data = secure.cluster.data();
 
+    schemas::create(&Set { secure: &secure, prefix: IN_SNAPSHOT }, registry)?;
     streams::create(&Set { secure: &secure, prefix: IN_SNAPSHOT }, amqp)?;
     record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source, management)?;
     mirrors::settle(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source)?;
@@ -239,6 +246,7 @@ fn record_feature_level_16() -> Result<()> {
     *secure.cluster.options_mut() =
         Options { processes: true, ..with_three_bookies(options_with(node(IN_LOG), false)) };
     secure.cluster.up()?;
+    schemas::create(&Set { secure: &secure, prefix: IN_LOG }, registry)?;
     streams::create(&Set { secure: &secure, prefix: IN_LOG }, amqp)?;
     record(&Set { secure: &secure, prefix: IN_LOG }, &source, management)?;
     moves::record(&secure)?;

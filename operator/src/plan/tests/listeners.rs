@@ -51,6 +51,18 @@ fn only_services_for_any_broker_prefer_the_clients_zone() {
 }
 
 #[test]
+fn a_schema_registry_listener_opens_its_port_and_tells_clients_its_url() {
+    let w = with(&json!([{"name": "schemas", "port": 80, "protocol": "SchemaRegistry"}]));
+    assert_eq!(w.child("Service", "c")["spec"]["ports"][1]["targetPort"], "schema-registry");
+    assert_eq!(w.broker_flags("--schema"), ["--schema-registry-listen=0.0.0.0:8081"]);
+    assert_eq!(
+        w.child("ConfigMap", "c-client")["data"]["SCHEMA_REGISTRY_URL"],
+        "http://c.ns.svc.cluster.local:80"
+    );
+    assert!(w.child("NetworkPolicy", "c-broker")["spec"]["ingress"].to_string().contains(":8081"));
+}
+
+#[test]
 fn an_amqp_listener_and_its_management_port_are_behind_one_service() {
     let w = with(&json!([{"name": "rabbit", "port": 5000, "protocol": "AMQP", "managementPort": 80}]));
     let service = w.child("Service", "c");

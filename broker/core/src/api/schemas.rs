@@ -1,0 +1,165 @@
+//! Requests to the schema registry, and what it needs from a parser.
+
+use std::sync::Arc;
+
+pub use tidemill_types::schema::{
+    Compatibility, MAX_NUMBER, MAX_SCHEMA_BYTES, SchemaContent, SchemaId, SchemaRecord, SchemaReference,
+    SchemaType, SubjectMode, SubjectSettings, SubjectVersion, VersionKey, VersionState,
+};
+
+use crate::error::RequestError;
+
+/// Parses and compares schemas. Its methods may take a while, and their errors are messages for the user.
+pub trait SchemaParser: Sync {
+    /// Validates a schema.
+    ///
+    /// # Errors
+    /// It is invalid or exceeds a limit.
+    fn parse(&self, source: &SchemaSource) -> Result<SchemaForms, String>;
+
+    /// Returns the changes since `earlier` that `level` does not allow.
+    ///
+    /// # Errors
+    /// One of the two cannot be parsed.
+    fn compare(
+        &self,
+        new: &SchemaSource,
+        earlier: &SchemaSource,
+        level: Compatibility,
+    ) -> Result<Vec<String>, String>;
+
+    /// Whether a schema can use `name` without a reference.
+    fn is_built_in(&self, schema_type: SchemaType, name: &str) -> bool;
+}
+
+/// A schema with its references resolved.
+#[derive(Debug)]
+pub struct SchemaSource {
+    /// Its language.
+    pub schema_type: SchemaType,
+    /// Its definition.
+    pub text: String,
+    /// Its direct and indirect references by name, each after those that it uses.
+    pub references: Vec<(String, Arc<SchemaRecord>)>,
+}
+
+/// The forms of a valid schema.
+#[derive(Debug)]
+pub struct SchemaForms {
+    /// What all of its spellings have in common.
+    pub canonical: String,
+    /// What is stored and shown.
+    pub text: String,
+    /// A Protobuf schema's descriptor in base64, or else the text.
+    pub serialized: String,
+}
+
+/// Selects a version of a subject.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WhichVersion {
+    /// The one with the highest number.
+    Latest,
+    /// The one with this number.
+    Number(u32),
+}
+
+/// Selects a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WhichSchema {
+    /// By its id.
+    Id(SchemaId),
+    /// By its GUID.
+    Guid([u8; 16]),
+}
+
+/// What a version had in the registry that it is imported from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Imported {
+    /// Its id.
+    pub id: Option<SchemaId>,
+    /// Its number.
+    pub number: Option<u32>,
+    /// Its GUID.
+    pub guid: Option<[u8; 16]>,
+}
+
+/// A version with its schema.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Registered {
+    /// The version.
+    pub version: SubjectVersion,
+    /// Its schema.
+    pub record: Arc<SchemaRecord>,
+}
+
+/// A new value for one setting. `None` removes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SettingChange {
+    /// The compatibility level.
+    Compatibility(Option<Compatibility>),
+    /// The mode.
+    Mode {
+        /// Its new value.
+        mode: Option<SubjectMode>,
+        /// Whether an import may start although there are versions.
+        force: bool,
+    },
+}
+
+/// The settings of a subject, or the global ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EffectiveSettings {
+    /// Those that it has itself.
+    pub own: SubjectSettings,
+    /// The level that applies.
+    pub compatibility: Compatibility,
+    /// The mode that applies.
+    pub mode: SubjectMode,
+}
+
+/// The rule of the registry that refuses a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The subject has no version.
+    UnknownSubject,
+    /// The subject lacks this version.
+    UnknownVersion,
+    /// No such schema is registered.
+    UnknownSchema,
+    /// The subject is already soft-deleted.
+    SubjectDeleted,
+    /// The subject must be soft-deleted first.
+    SubjectNotDeleted,
+    /// The version is already soft-deleted.
+    VersionDeleted,
+    /// The version must be soft-deleted first.
+    VersionNotDeleted,
+    /// The subject's name is not allowed.
+    InvalidSubject,
+    /// The schema or one of its references is invalid.
+    InvalidSchema,
+    /// The schema violates the subject's compatibility level.
+    Incompatible,
+    /// The mode, a limit or a stored schema does not allow the change.
+    NotPermitted,
+    /// Another schema references the version.
+    Referenced,
+}
+
+impl Refusal {
+    /// An error with this message.
+    pub fn because(self, why: impl Into<String>) -> RegistryError {
+        RegistryError::Refused(self, why.into())
+    }
+}
+
+/// Why a request to the registry failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RegistryError {
+    /// It violates a rule of the registry. Nothing was changed.
+    #[error("{1}")]
+    Refused(Refusal, String),
+    /// The caller lacks a grant, or the cluster cannot serve it now.
+    #[error("{0}")]
+    Request(#[from] RequestError),
+}

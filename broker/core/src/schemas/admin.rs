@@ -1,0 +1,114 @@
+//! Settings and deletions. The subject `None` stands for the global settings.
+
+use futures::future::BoxFuture;
+use tidemill_types::schema::{GLOBAL, SchemaAction};
+
+use super::{Result, Schemas, grants, rules};
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::schemas::{EffectiveSettings, Refusal, SchemaId, SettingChange, SubjectMode, WhichVersion},
+};
+
+impl Schemas {
+    /// The settings of a subject, which need not exist.
+    ///
+    /// # Errors
+    /// `InvalidSubject`.
+    pub fn settings<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        subject: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<EffectiveSettings>> {
+        Box::pin(async move {
+            let table = self.table(ctx).await?;
+            if let Some(subject) = subject {
+                rules::check_subject(subject)?;
+                ctx.require_not_denied(Permission::Inspect, Resource::Subject(subject))?;
+                if !grants::reads(ctx, &table, subject) {
+                    authorize(ctx, Permission::Inspect, Resource::Subject(subject))?;
+                }
+            }
+            Ok(rules::settings(&table, subject.unwrap_or(GLOBAL)))
+        })
+    }
+
+    /// Changes one setting, and returns the previous settings.
+    ///
+    /// # Errors
+    /// `InvalidSubject` or `NotPermitted`.
+    pub fn configure<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        subject: Option<&'a str>,
+        change: SettingChange,
+    ) -> BoxFuture<'a, Result<EffectiveSettings>> {
+        Box::pin(async move {
+            if let Some(subject) = subject {
+                authorize(ctx, Permission::Configure, Resource::Subject(subject))?;
+                rules::check_subject(subject)?;
+            }
+            let name = subject.unwrap_or(GLOBAL);
+            loop {
+                let table = self.table(ctx).await?;
+                // An id that one subject assigns during a global import could be one that is yet to be imported.
+                let concerns_all = matches!(change, SettingChange::Mode { mode: Some(mode), .. }
+                    if mode == SubjectMode::Import || rules::settings(&table, GLOBAL).mode != SubjectMode::ReadWrite);
+                if subject.is_none() || concerns_all {
+                    authorize(ctx, Permission::Manage, Resource::Cluster)?;
+                } else if table.versions(name).next().is_none() {
+                    self.metadata.check_memory_for("subjects")?;
+                }
+                let action = SchemaAction::Configure(rules::changed_settings(&table, name, change)?);
+                if self.replica.store(ctx, &table, name, action).await? {
+                    return Ok(rules::settings(&table, name));
+                }
+            }
+        })
+    }
+
+    /// Deletes one version of a subject or all of them, and returns their numbers. Their ids stay readable.
+    ///
+    /// # Errors
+    /// They do not exist, are referenced or read-only, or are not in the state that precedes this deletion.
+    pub fn delete<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        subject: &'a str,
+        which: Option<WhichVersion>,
+        permanent: bool,
+    ) -> BoxFuture<'a, Result<Vec<u32>>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Delete, Resource::Subject(subject))?;
+            rules::check_subject(subject)?;
+            loop {
+                let table = self.table(ctx).await?;
+                let numbers = rules::deletion(&table, subject, which, permanent)?;
+                let action = SchemaAction::Delete { numbers: numbers.clone(), permanent };
+                if self.replica.store(ctx, &table, subject, action).await? {
+                    return Ok(numbers);
+                }
+            }
+        })
+    }
+
+    /// Removes a permanently deleted schema. Records that have its id become unreadable.
+    ///
+    /// # Errors
+    /// `UnknownSchema` or `NotPermitted`.
+    pub fn erase<'a>(&'a self, ctx: &'a RequestContext, id: SchemaId) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Manage, Resource::Cluster)?;
+            let table = self.table(ctx).await?;
+            table
+                .schema(id)
+                .ok_or_else(|| Refusal::UnknownSchema.because(format!("schema {id} not found")))?;
+            for version in table.versions_of(id) {
+                authorize(ctx, Permission::Delete, Resource::Subject(&version.key.subject))?;
+                rules::check_writable(&table, &version.key.subject)?;
+            }
+            // The quorum checks the conditions of an erasure itself, so it is never decided again.
+            self.replica.store(ctx, &table, GLOBAL, SchemaAction::Erase(id)).await?;
+            self.table(ctx).await.map(drop)
+        })
+    }
+}

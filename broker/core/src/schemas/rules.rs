@@ -1,0 +1,201 @@
+//! Decisions about versions, modes and deletions. They only read the table.
+
+use tidemill_metadata::SchemaTable;
+use tidemill_types::schema::{GLOBAL, MAX_NAME_BYTES, is_valid_name};
+
+use super::Result;
+use crate::{
+    api::schemas::{
+        Compatibility, EffectiveSettings, Imported, Refusal, Registered, SchemaRecord, SettingChange,
+        SubjectMode, SubjectSettings, SubjectVersion, VersionState, WhichVersion,
+    },
+    error::{RequestError, quoted},
+};
+
+pub(super) fn check_subject(subject: &str) -> Result<()> {
+    let why = if subject.starts_with(":.") {
+        "contexts are not supported".to_owned()
+    } else if is_valid_name(subject) && subject != "*" {
+        return Ok(());
+    } else {
+        format!("expected 1 to {MAX_NAME_BYTES} bytes without control characters, other than *")
+    };
+    Err(Refusal::InvalidSubject.because(format!("invalid subject {}: {why}", quoted(subject))))
+}
+
+pub(super) fn is_live(version: &SubjectVersion) -> bool {
+    version.state == VersionState::Live
+}
+
+/// `deleted` includes soft-deleted versions.
+pub(super) fn is_listed(version: &SubjectVersion, deleted: bool) -> bool {
+    is_live(version) || (deleted && version.state == VersionState::SoftDeleted)
+}
+
+/// The versions of a subject, or only one of them. The list is never empty.
+pub(super) fn select<'a>(
+    table: &'a SchemaTable,
+    subject: &str,
+    which: Option<WhichVersion>,
+    deleted: bool,
+) -> Result<Vec<&'a SubjectVersion>> {
+    let all: Vec<_> = table.versions(subject).filter(|v| is_listed(v, deleted)).collect();
+    let Some(&latest) = all.last() else {
+        return Err(Refusal::UnknownSubject.because(format!("subject {subject:?} not found")));
+    };
+    match which {
+        None => Ok(all),
+        Some(WhichVersion::Latest) => Ok(vec![latest]),
+        Some(WhichVersion::Number(number)) => {
+            let found = all.into_iter().find(|v| v.key.number == number).map(|v| vec![v]);
+            found.ok_or_else(|| {
+                Refusal::UnknownVersion.because(format!("version {number} of subject {subject:?} not found"))
+            })
+        }
+    }
+}
+
+pub(super) fn registered(table: &SchemaTable, version: &SubjectVersion) -> Result<Registered> {
+    let record = table
+        .schema(version.id)
+        .ok_or_else(|| RequestError::internal("read a version", "it has no schema"))?;
+    Ok(Registered { version: version.clone(), record: record.clone() })
+}
+
+/// The newest version of the subject that has this schema, and the id and number of `wanted`.
+pub(super) fn find<'a>(
+    table: &'a SchemaTable,
+    subject: &str,
+    record: &SchemaRecord,
+    wanted: Imported,
+    deleted: bool,
+) -> Option<&'a SubjectVersion> {
+    let ids: Vec<_> =
+        table.ids_of(record.fingerprint).filter(|id| wanted.id.is_none_or(|w| w == *id)).collect();
+    let matches = |v: &&SubjectVersion| {
+        ids.binary_search(&v.id).is_ok() && wanted.number.is_none_or(|n| n == v.key.number)
+    };
+    table.versions(subject).filter(|v| is_listed(v, deleted)).filter(matches).last()
+}
+
+pub(super) fn settings(table: &SchemaTable, subject: &str) -> EffectiveSettings {
+    let (own, global) = (table.settings(subject), table.settings(GLOBAL));
+    EffectiveSettings {
+        own,
+        compatibility: own.compatibility.or(global.compatibility).unwrap_or_default(),
+        mode: own.mode.or(global.mode).unwrap_or_default(),
+    }
+}
+
+pub(super) fn check_writable(table: &SchemaTable, subject: &str) -> Result<()> {
+    if settings(table, subject).mode != SubjectMode::ReadOnly {
+        return Ok(());
+    }
+    let what = if subject == GLOBAL { "the registry".to_owned() } else { format!("subject {subject:?}") };
+    Err(Refusal::NotPermitted.because(format!("{what} is in READONLY mode")))
+}
+
+/// Checks that the mode and the references allow a new version.
+pub(super) fn check_addition(
+    table: &SchemaTable,
+    subject: &str,
+    record: &SchemaRecord,
+    imported: Imported,
+) -> Result<()> {
+    check_writable(table, subject)?;
+    let refuse = |why| Err(Refusal::NotPermitted.because(format!("subject {subject:?} {why}")));
+    if settings(table, subject).mode == SubjectMode::Import {
+        return if imported.id.is_some() {
+            Ok(())
+        } else {
+            refuse("is in IMPORT mode, which requires an id")
+        };
+    }
+    let next = table.versions(subject).last().map_or(1, |v| v.key.number + 1);
+    if imported.id.is_some()
+        || imported.guid.is_some()
+        || imported.number.is_some_and(|number| number != next)
+    {
+        return refuse("is not in IMPORT mode, so the registry assigns the id, guid and version");
+    }
+    match record.content.references.iter().find(|r| !table.version(&r.version).is_some_and(is_live)) {
+        Some(r) => {
+            Err(Refusal::InvalidSchema.because(format!("invalid reference to {}: it is deleted", r.version)))
+        }
+        None => Ok(()),
+    }
+}
+
+/// The versions that a schema is checked against, newest first. Without `which`, the subject's level selects them.
+pub(super) fn compared<'a>(
+    table: &'a SchemaTable,
+    subject: &str,
+    which: Option<WhichVersion>,
+) -> Result<Vec<&'a SubjectVersion>> {
+    let live = match which {
+        Some(WhichVersion::Number(_)) => select(table, subject, which, false)?,
+        _ => table.versions(subject).filter(|v| is_live(v)).collect(),
+    };
+    let count = match settings(table, subject).compatibility {
+        Compatibility::None => 0,
+        Compatibility::BackwardTransitive
+        | Compatibility::ForwardTransitive
+        | Compatibility::FullTransitive
+            if which.is_none() =>
+        {
+            live.len()
+        }
+        _ => 1,
+    };
+    Ok(live.into_iter().rev().take(count).collect())
+}
+
+/// The numbers of the versions that a deletion changes.
+pub(super) fn deletion(
+    table: &SchemaTable,
+    subject: &str,
+    which: Option<WhichVersion>,
+    permanent: bool,
+) -> Result<Vec<u32>> {
+    check_writable(table, subject)?;
+    let selected = select(table, subject, which, permanent || which != Some(WhichVersion::Latest))?;
+    let (what, deleted, not_deleted) = match which {
+        None => (format!("subject {subject:?}"), Refusal::SubjectDeleted, Refusal::SubjectNotDeleted),
+        Some(_) => (selected[0].key.to_string(), Refusal::VersionDeleted, Refusal::VersionNotDeleted),
+    };
+    match (permanent, selected.iter().any(|v| is_live(v))) {
+        (true, true) => return Err(not_deleted.because(format!("{what} must be soft-deleted first"))),
+        (false, false) => return Err(deleted.because(format!("{what} is already soft-deleted"))),
+        _ => {}
+    }
+    let numbers: Vec<u32> =
+        selected.iter().filter(|v| is_listed(v, permanent)).map(|v| v.key.number).collect();
+    match table.first_referenced(&subject.into(), &numbers) {
+        Some(key) => {
+            Err(Refusal::Referenced.because(format!("other schemas reference {key}; delete those first")))
+        }
+        None => Ok(numbers),
+    }
+}
+
+pub(super) fn changed_settings(
+    table: &SchemaTable,
+    subject: &str,
+    change: SettingChange,
+) -> Result<SubjectSettings> {
+    let old = settings(table, subject);
+    match change {
+        SettingChange::Compatibility(compatibility) => {
+            check_writable(table, subject).map(|()| SubjectSettings { compatibility, ..old.own })
+        }
+        SettingChange::Mode { mode, force } => {
+            let starts_import = mode == Some(SubjectMode::Import) && old.mode != SubjectMode::Import;
+            let is_affected = |v: &SubjectVersion| is_live(v) && [GLOBAL, &*v.key.subject].contains(&subject);
+            if starts_import && !force && table.versions_under(subject).any(is_affected) {
+                return Err(Refusal::NotPermitted
+                    .because("schemas are already registered, so IMPORT mode needs force=true"));
+            }
+            Ok(SubjectSettings { mode, ..old.own })
+        }
+    }
+}

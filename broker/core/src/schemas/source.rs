@@ -1,0 +1,83 @@
+//! Resolves the references of a schema, and computes its identity.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use sha2::{Digest, Sha256};
+use tidemill_metadata::SchemaTable;
+use tidemill_types::schema::{MAX_NAME_BYTES, MAX_REFERENCES, is_valid_name};
+
+use super::Result;
+use crate::api::schemas::{
+    Refusal, SchemaContent, SchemaForms, SchemaParser, SchemaRecord, SchemaReference, SchemaSource,
+};
+
+/// Checks what can be checked of references without looking them up.
+pub(super) fn check_references(references: &[SchemaReference]) -> Result<()> {
+    let is_valid = |r: &SchemaReference| is_valid_name(&r.name) && is_valid_name(&r.version.subject);
+    if references.len() <= MAX_REFERENCES && references.iter().all(is_valid) {
+        return Ok(());
+    }
+    Err(Refusal::InvalidSchema.because(format!(
+        "invalid references: expected at most {MAX_REFERENCES}, with names and subjects of 1 to {MAX_NAME_BYTES} bytes"
+    )))
+}
+
+/// Deleted versions are resolved too.
+pub(super) fn resolve(table: &SchemaTable, content: &SchemaContent) -> Result<Arc<SchemaSource>> {
+    let mut source =
+        SchemaSource { schema_type: content.schema_type, text: content.text.clone(), references: Vec::new() };
+    add_references(table, content, &mut BTreeSet::new(), &mut source)?;
+    Ok(Arc::new(source))
+}
+
+fn add_references<'a>(
+    table: &'a SchemaTable,
+    content: &'a SchemaContent,
+    seen: &mut BTreeSet<&'a SchemaReference>,
+    source: &mut SchemaSource,
+) -> Result<()> {
+    for reference in &content.references {
+        if !seen.insert(reference) {
+            continue;
+        }
+        let invalid = |why: &str| {
+            Refusal::InvalidSchema.because(format!("invalid reference to {}: {why}", reference.version))
+        };
+        if seen.len() > MAX_REFERENCES {
+            return Err(invalid(&format!(
+                "a schema has at most {MAX_REFERENCES} direct and indirect references"
+            )));
+        }
+        let found = table.version(&reference.version).and_then(|version| table.schema(version.id));
+        let record = found.ok_or_else(|| invalid("it does not exist"))?;
+        if record.content.schema_type != source.schema_type {
+            return Err(invalid("it has another schemaType"));
+        }
+        add_references(table, &record.content, seen, source)?;
+        source.references.push((reference.name.clone(), record.clone()));
+    }
+    Ok(())
+}
+
+/// The fingerprint is stored, so its computation must not change.
+pub(super) fn record(parser: &dyn SchemaParser, content: SchemaContent, forms: SchemaForms) -> SchemaRecord {
+    let mut hash = Sha256::new_with_prefix([content.schema_type as u8]);
+    let mut add = |text: &str| {
+        hash.update((text.len() as u64).to_le_bytes());
+        hash.update(text);
+    };
+    add(&forms.canonical);
+    add(&content.metadata);
+    // Only some clients register the built-in schemas.
+    let own = content.references.iter().filter(|r| !parser.is_built_in(content.schema_type, &r.name));
+    for reference in own.collect::<BTreeSet<_>>() {
+        add(&reference.name);
+        add(&reference.version.subject);
+        add(&reference.version.number.to_string());
+    }
+    let fingerprint: [u8; 32] = hash.finalize().into();
+    // Some clients accept only a well-formed UUID.
+    let guid =
+        uuid::Builder::from_random_bytes(std::array::from_fn(|i| fingerprint[i])).into_uuid().into_bytes();
+    SchemaRecord { guid, fingerprint, content: SchemaContent { text: forms.text, ..content } }
+}

@@ -1,0 +1,119 @@
+"""Credentials, grants and quotas in the schema registry."""
+
+import base64
+import ssl
+
+import pytest
+from cluster import wait_until
+from confluent_kafka.schema_registry import SchemaRegistryClient
+from registries import Registry, avro, start_registries, using
+from test_acls import issue
+
+
+def trust(cluster):
+    return ssl.create_default_context(cafile=cluster.ca)
+
+
+def with_token(cluster, token):
+    return Registry(cluster.registries[0].address, trust(cluster), Authorization=f"Bearer {token}")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with start_registries(
+        tmp_path_factory.mktemp("grants"), "--secure", "--passwords-without-tls=schema-registry"
+    ) as cluster:
+        admin = with_token(cluster, cluster.token)
+        wait_until("the registry", admin.is_ready)
+        admin.register("base", avro())
+        admin.register("middle", using("base"))
+        admin.register("orders-value", using("middle", name="OfOrder"))
+        admin.register("secret", avro("salary"))
+        yield cluster
+
+
+def test_passwords_tokens_and_certificates(cluster, tmp_path):
+    address = cluster.registries[0].address
+    (tmp_path / "password").write_text("chosen")
+    token = cluster.user("token", "--allow=read:subject:base")
+    cluster.cli(
+        "user",
+        "create",
+        "app",
+        "--allow=read:subject:base",
+        "--certificate=app",
+        f"--password-file={tmp_path / 'password'}",
+    )
+    certificate, key = issue(cluster, tmp_path / "app", "/CN=app")
+    for login in [
+        {"basic.auth.user.info": f"token:{token}"},
+        {"basic.auth.user.info": "app:chosen"},
+        {"basic.auth.user.info": "app:chosen", "url": f"http://{address}"},
+        {"ssl.certificate.location": str(certificate), "ssl.key.location": str(key)},
+    ]:
+        client = SchemaRegistryClient({"url": f"https://{address}", "ssl.ca.location": str(cluster.ca), **login})
+        assert client.get_subjects() == ["base"]
+    for headers in [
+        {},
+        {"Authorization": "Bearer wrong"},
+        {"Authorization": b"Basic " + base64.b64encode(b"app:wrong")},
+    ]:
+        assert Registry(address, trust(cluster), **headers).code("GET /schemas/ids/1") == 401
+    assert Registry(address, Authorization=f"Bearer {token}").code("GET /schemas/ids/1") == 401
+
+
+@pytest.mark.parametrize(
+    ("grants", "readable", "listed"),
+    [
+        ("--allow=describe:topic:orders", [], []),
+        ("--allow=describe:subject:secret", [], ["secret"]),
+        ("--allow=read:topic:orders", [1, 2, 3], ["orders-value"]),
+        ("--allow=write:topic:orders --deny=read:subject:base", [2, 3], ["orders-value"]),
+        ("--allow=read:topic:* --deny=read:topic:orders", [], []),
+        ("--allow=read:topic:* --deny=read:subject:orders-*", [], []),
+        ("--allow=read:subject:mid*", [1, 2], ["middle"]),
+    ],
+)
+def test_what_a_grant_reads(cluster, name, grants, readable, listed):
+    api = with_token(cluster, cluster.user(name, *grants.split()))
+    for number, subject in enumerate(["base", "middle", "orders-value", "secret"], 1):
+        for path in [
+            f"/schemas/ids/{number}",
+            *(f"/subjects/{subject}/versions{end}" for end in ("", "/1", "/latest")),
+        ]:
+            assert api.code(f"GET {path}") == (200 if number in readable else 40301), path
+    assert api("GET /subjects") == listed
+    assert {schema["id"] for schema in api("GET /schemas")} <= set(readable)
+    assert api.code("GET /subjects/absent/versions") == 40301
+
+
+def test_what_a_grant_changes(cluster):
+    grants = ["--allow=write:topic:orders", "--allow=write:subject:own*", "--allow=manage:subject:own"]
+    api = with_token(cluster, cluster.user("team", *grants, "--deny=write:subject:own-frozen"))
+    for line, body, is_allowed in [
+        ("POST /subjects/orders-value/versions", using("middle", name="OfOrder"), True),
+        ("POST /subjects/orders-value/versions", avro(), False),
+        ("POST /subjects/own/versions", using("secret"), False),
+        ("POST /subjects/own/versions", avro("own"), True),
+        ("POST /subjects/own-frozen/versions", avro("own"), False),
+        ("POST /subjects/secret", avro("salary"), False),
+        ("POST /compatibility/subjects/secret/versions/1", avro(), False),
+        ("PUT /config/own", {"compatibility": "NONE"}, True),
+        ("PUT /config/own-b", {"compatibility": "NONE"}, False),
+        ("PUT /config", {"compatibility": "NONE"}, False),
+        ("PUT /mode/own?force=true", {"mode": "IMPORT"}, False),
+        ("DELETE /subjects/own-b", None, False),
+        ("DELETE /subjects/own", None, True),
+        ("DELETE /subjects/own?permanent=true", None, True),
+        ("GET /schemas/ids/5", None, True),
+        ("DELETE /schemas/ids/5", None, False),
+    ]:
+        assert api.code(line, body) == (200 if is_allowed else 40301), line
+    with_token(cluster, cluster.token)("PUT /mode/own", {"mode": "IMPORT"})
+    assert api.code("POST /subjects/own/versions", avro("own") | {"id": 99}) == 40301
+
+
+def test_a_user_over_its_quota_is_refused_alone(cluster, name):
+    api = with_token(cluster, cluster.user(name, "--allow=read:subject:base", "--quota-bytes-in=1KiB"))
+    wait_until("a refusal", lambda: api.code("POST /subjects/base", {"schema": " " * 500_000}) == 429)
+    assert with_token(cluster, cluster.token).code("GET /schemas/ids/1") == 200
