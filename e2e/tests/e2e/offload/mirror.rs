@@ -71,8 +71,12 @@ fn a_restored_mirror_topic_keeps_its_gaps_follows_its_source_and_can_be_promoted
     new.set_args(&flags);
     new.up()?;
     wait_for_range(&runtime, &new, (2, 9))?;
+    cli(&new, "mirror compare standby")?;
     cli(&new, "mirror promote standby --force")?;
     produce(&new, "orders", 9..10, 1)?;
     assert_eq!(records(&new, "orders")?, ["0/2/k2/2", "0/5/k5/5", "0/8/k1/8", "0/9/k2/9"]);
+    cli(&new, "topic offload orders --wait")?;
+    cli(&new, "mirror revert standby --yes")?;
+    assert_eq!(records(&source, "orders")?, records(&new, "orders")?);
     Ok(())
 }
