@@ -60,6 +60,15 @@ pub struct Topics {
     pub skipped: Vec<SkippedTopic>,
 }
 
+/// The groups of the source.
+#[derive(Clone, Debug)]
+pub struct Groups {
+    /// Those that were found.
+    pub all: Vec<Group>,
+    /// Why some are missing or incomplete.
+    pub errors: Vec<String>,
+}
+
 /// A group of the source.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
@@ -108,14 +117,11 @@ impl Survey {
         })
     }
 
-    /// Reads the groups that match `filter`, and says why any are missing or incomplete.
+    /// Reads the groups that match `filter`.
     ///
     /// # Errors
     /// A request failed.
-    pub fn groups(
-        &self,
-        filter: NameFilter,
-    ) -> BoxFuture<'_, Result<(Vec<Group>, Vec<String>), SurveyError>> {
+    pub fn groups(&self, filter: NameFilter) -> BoxFuture<'_, Result<Groups, SurveyError>> {
         Box::pin(async move {
             let mut protocols = BTreeMap::new();
             for broker in self.pool.brokers() {
@@ -130,7 +136,7 @@ impl Survey {
                 topics: found.other_topics.remove(&group.name).into_iter().flatten().collect(),
                 name: group.name.to_string(),
             });
-            Ok((all.collect(), found.errors))
+            Ok(Groups { all: all.collect(), errors: found.errors })
         })
     }
 

@@ -21,7 +21,7 @@ use tidemill_cli_common::{
     progress::Progress,
     table::{self, Output},
 };
-use tidemill_mirror::survey::{Depth, Survey, SurveyError};
+use tidemill_mirror::survey::{Depth, Groups, Survey, SurveyError};
 use tidemill_types::{mirror::NameFilter, user::NamePattern};
 
 use super::{
@@ -92,7 +92,7 @@ async fn examine(survey: &Survey, global: &Global, args: &CheckArgs) -> Result<R
 
     // A group that is merely not included may have been forgotten.
     let candidates = NameFilter { exclude: group_filter.exclude.clone(), ..NameFilter::all() };
-    let (all_groups, errors) = survey.groups(candidates).await?;
+    let Groups { all: all_groups, errors } = survey.groups(candidates).await?;
     groups::check(&all_groups, &errors, &group_filter, &topic_filter, &mut findings);
     brokers::check(&survey.broker_settings().await.map_err(|e| e.to_string()), &mut findings);
     let users = plan::users(&survey.access().await?, &mut findings);

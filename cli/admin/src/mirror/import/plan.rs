@@ -71,7 +71,7 @@ fn listed<'a, T>(
         Ok(items) => return items,
         Err(Unread::Disabled) => {}
         Err(Unread::Unsupported) => {
-            findings.add(Warning, "NotChecked", what, "the source has no API that lists them")
+            findings.add(Warning, "NotChecked", what, "the source has no API that lists them");
         }
         Err(Unread::Refused(why)) => {
             let message = format!("{why}; the user needs Describe and DescribeConfigs on the cluster");
@@ -109,7 +109,8 @@ pub(in crate::mirror) fn users(access: &Access, findings: &mut Findings) -> Sour
         findings.add(Warning, "AnonymousUser", ANONYMOUS, message);
     }
     if users.contains_key(ADMIN) {
-        let message = "`tidemill up --secure` and auth-admin-token-file reserve this name; with those, use another";
+        let message =
+            "`tidemill up --secure` and auth-admin-token-file reserve this name; with those, use another";
         findings.add(Warning, "ReservedUser", ADMIN, message);
     }
     if matches!(access.acls, Err(Unread::Disabled)) && !users.is_empty() {
