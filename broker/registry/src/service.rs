@@ -6,13 +6,11 @@ use axum::{
     body::Body,
     http::{HeaderValue, Request, Response, StatusCode, header, request::Parts},
 };
-use base64::{Engine, prelude::BASE64_STANDARD};
 use futures::future::BoxFuture;
 use tidemill_broker_core::{
-    BrokerSlot, Credentials, Deadline, RequestError,
+    BrokerSlot, Deadline,
     listener::{self, Admitted, Operation, Session},
 };
-use tidemill_types::ErrorCode;
 use tokio::sync::Semaphore;
 
 use crate::{
@@ -77,11 +75,11 @@ impl Service {
         content: &mut Body,
         route: Result<(&'static Route, Parameters)>,
     ) -> Result<Response<Body>> {
-        if is_from_web_page(head) {
+        if listener::is_from_web_page(&head.headers) {
             return Err(ApiError::new(403, "requests from web pages are not allowed"));
         }
         let (broker, session) = (self.slot.get()?, pending.session());
-        authenticate(pending, head).await?;
+        pending.authenticate_http(&head.headers).await?;
         let Admitted { ctx, meter, .. } = pending.admit(0, Deadline::within(TIMEOUT)).await?;
         let (route, parameters) = route?;
         let (body, _charge) =
@@ -102,35 +100,6 @@ impl Service {
         meter.charge_response(reply.as_ref().len());
         Ok(Response::new(reply.into_body(session)))
     }
-}
-
-/// This port serves no page, and any other page could make a browser send a form here, with credentials that it remembers.
-/// Browsers send no `Origin` with a `GET`, and `Sec-Fetch-Site` is `none` only for an address that the user has entered.
-fn is_from_web_page(head: &Parts) -> bool {
-    head.headers.contains_key(header::ORIGIN)
-        || head.headers.get("sec-fetch-site").is_some_and(|site| site != "none")
-}
-
-async fn authenticate(pending: &mut listener::Request<'_>, head: &Parts) -> Result<(), RequestError> {
-    let session = pending.session();
-    let Some(value) = head.headers.get(header::AUTHORIZATION).filter(|_| !session.is_open()) else {
-        return pending.authenticate(Credentials::None).await;
-    };
-    let (scheme, rest) = value.to_str().ok().and_then(|text| text.split_once(' ')).unwrap_or_default();
-    if scheme.eq_ignore_ascii_case("bearer") {
-        return pending.authenticate(Credentials::Bearer(rest.trim())).await;
-    }
-    let decoded = BASE64_STANDARD.decode(rest.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"));
-    let decoded = decoded.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
-    let credentials = match decoded.split_once(':') {
-        Some((user, password)) => Credentials::password_or_token(user, password),
-        None => {
-            let why = "the Authorization header must have Basic credentials or a Bearer token";
-            let error = RequestError::new(ErrorCode::Unauthenticated, why);
-            return Err(session.access().refuse(&pending.unauthenticated(), error));
-        }
-    };
-    pending.authenticate(credentials).await
 }
 
 fn failure(error: &ApiError) -> Response<Body> {

@@ -13,6 +13,7 @@
 mod accept;
 mod closing;
 mod expiry;
+mod headers;
 mod memory;
 mod messages;
 mod meter;
@@ -27,6 +28,7 @@ mod window;
 
 pub use self::{
     accept::Listener,
+    headers::is_from_web_page,
     memory::SessionMemory,
     messages::MessageMeter,
     meter::Meter,
