@@ -68,11 +68,16 @@ def start_secure(folder):
     command += ["--kafka=off", "--sqs=off", f"--amqp={listeners[0]}", f"--amqp-management={listeners[1]}"]
     ca_file = folder / "tls/ca.crt"
 
-    def create_user(name, *grants):
+    def cli(*args, **options):
         login = {"TIDEMILL_CA_FILE": str(ca_file), "TIDEMILL_TOKEN": (folder / "admin.token").read_text().strip()}
-        create, password = [BINARY, f"--server={grpc}", "user", "create", name, *grants], f"password-of-{name}"
-        run([*create, "--password-file=-"], input=password, env=os.environ | login)
+        return run([BINARY, f"--server={grpc}", *args], env=os.environ | login, **options)
+
+    def create_user(name, *grants):
+        password = f"password-of-{name}"
+        cli("user", "create", name, *grants, "--password-file=-", input=password)
         return Api(*listeners, name, password)
+
+    create_user.cli = cli
 
     with background(command + [f"--set=broker.{setting}" for setting in BROKER_SETTINGS]) as up:
         try:

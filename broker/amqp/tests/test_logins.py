@@ -47,7 +47,9 @@ def test_an_import_lists_what_it_leaves_out_and_no_response_has_a_hash(api):
     report = api.expect(200, "POST definitions", EXPORT)
     assert report["users"] == {"created": 0, "existing": len(USERS)}
     listed = {entry["name"] for entry in report["skipped"] if entry["kind"] != "global parameter"}
-    assert listed == {"guest", "ops", "reader", "regional", "numbered"}
+    assert listed == {"guest", "regional", "numbered"}
+    assert {entry["name"] for entry in report["changed"] if entry["kind"] == "user"} == {"importer", "ops", "reader"}
+    assert report["stored"]["policies"] == len(EXPORT["policies"])
     responses = json.dumps([report, api.get("users"), api.get("definitions")])
     assert not any(user["password_hash"] in responses for user in EXPORT["users"])
 
@@ -119,6 +121,23 @@ def test_neither_the_root_virtual_host_nor_a_tag_reaches_further(api):
         user.expect(401, "POST queues/depot/orders.dead/get", taking())
         user.expect(401, "PUT policies/%2F/p", {"pattern": "^none$", "definition": {"max-length": 1}})
         assert "lacks the grant" in refusal(user, file_of("friend"))
+
+
+def test_an_import_opens_no_topic_of_another_protocol(api, create_user):
+    def imported(name, expression):
+        permission = {"user": name, "vhost": "/"} | dict.fromkeys(EVERYTHING, expression)
+        return json.dumps(api.expect(200, "POST definitions", file_of(name) | {"permissions": [permission]}))
+
+    create_user.cli("topic", "create", "payments")
+    try:
+        assert "would reach topic 'payments'" in imported("wide", ".*")
+        assert "may not match names" in imported("narrow", "^order_svc.*")
+        assert [connects(login(api, name), "/") for name in ("wide", "narrow")] == [False, True]
+        api.expect(400, "PUT permissions/typo/wide", EVERYTHING)
+        api.expect(201, "PUT permissions/%2F/wide", EVERYTHING)
+        assert connects(login(api, "wide"), "/")
+    finally:
+        create_user.cli("topic", "delete", "payments")
 
 
 def test_grants_and_denials_stay_and_apply(api, create_user):

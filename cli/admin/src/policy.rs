@@ -12,7 +12,8 @@ use tidemill_cli_common::{
     table::{self, Output, Row},
     values::key_value,
 };
-use tidemill_client::{Client, PolicyChange, v1};
+use tidemill_client::{Client, PolicyChange, Subcode, v1};
+use tidemill_routing::{policy::host_namespace, scoped_name};
 use tidemill_types::{
     policy::{ApplyTo, PolicyKey, PolicyKind, QueueType},
     text::escape,
@@ -108,6 +109,25 @@ fn warning(key: &PolicyKey, apply_to: &str) -> Option<String> {
     }
 }
 
+/// Warnings for names that may be misspelled. A policy can be set before they exist.
+async fn missing_names(client: &Client, policy: &v1::Policy) -> Result<Vec<String>, CliError> {
+    let (exchanges, host, mut warnings) = (client.exchanges(), &policy.virtual_host, Vec::new());
+    let hosts = exchanges.policies().await.map_err(|e| failed(&e))?.virtual_hosts;
+    if host != "/" && hosts.iter().all(|stored| stored.name != *host) {
+        warnings
+            .push(format!("virtual host {host:?} had no settings or policies before; check its spelling"));
+    }
+    let named = ["dead-letter-exchange", "alternate-exchange"].map(|key| policy.definition.get(key));
+    for name in named.into_iter().flatten().filter(|name| !name.is_empty() && !name.starts_with("amq.")) {
+        // Setting the policy reports any other error.
+        let found = exchanges.describe(&scoped_name(host_namespace(host), name)).await;
+        if found.is_err_and(|e| e.subcode() == Some(Subcode::UNKNOWN_EXCHANGE)) {
+            warnings.push(format!("exchange {name:?} does not exist in virtual host {host:?}"));
+        }
+    }
+    Ok(warnings)
+}
+
 async fn execute(client: Client, command: PolicyCommand) -> Result<(), CliError> {
     let exchanges = client.exchanges();
     match command {
@@ -115,7 +135,16 @@ async fn execute(client: Client, command: PolicyCommand) -> Result<(), CliError>
             output::warn(definition.iter().filter_map(|(key, _)| warning(PolicyKey::find(key)?, &apply_to)));
             let (label, definition) = (policy.label(), definition.into_iter().collect());
             let policy = v1::Policy { pattern, apply_to, priority, definition, ..policy.message() };
-            exchanges.change_policy(PolicyChange::Set(policy), dry_run).await.map_err(|e| failed(&e))?;
+            let missing = missing_names(&client, &policy).await?;
+            exchanges.change_policy(PolicyChange::Set(policy), dry_run).await.map_err(|e| {
+                match failed(&e) {
+                    error if error.why.contains("an integer") => {
+                        error.help("times are in milliseconds, and sizes in bytes")
+                    }
+                    error => error,
+                }
+            })?;
+            output::warn(missing);
             output::print(&format!("{label} set{}\n", if dry_run { " (dry run)" } else { "" }))
         }
         PolicyCommand::List { vhost, output } => {

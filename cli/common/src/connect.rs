@@ -319,7 +319,7 @@ pub fn help(code: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::UnknownGroup => "`tidemill group list` shows the groups",
         ErrorCode::UnknownQueue => {
-            "`tidemill queue list` shows the queues, `tidemill queue create NAME` creates one"
+            "`tidemill queue list` shows the queues, `tidemill queue create NAME` creates one; a stream is in `tidemill topic list`"
         }
         ErrorCode::QueueExists => {
             "`tidemill queue describe NAME` shows it, `tidemill queue alter` changes it"

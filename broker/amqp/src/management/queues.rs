@@ -170,6 +170,9 @@ async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
 
 async fn purge(call: Call<'_>, input: Input) -> Result<Reply> {
     let (vhost, name) = (input.vhost(), input.path("name"));
+    if call.broker.queues().streams().known_stream(call.ctx, &vhost.queue(name)).is_some() {
+        return Err(ApiError::bad_request("a stream cannot be purged"));
+    }
     call.topology(&vhost).purge_queue(name).await?;
     call.ctx.audit_read(ResourceKind::Group, &vhost.queue(name));
     Ok(Reply::no_content())

@@ -7,6 +7,7 @@ use tidemill_broker_core::{
     Deadline,
     api::{policies::PolicyKey, queue_keys::DECLARED_DURABLE},
 };
+use tidemill_types::user::UserName;
 
 use super::{
     differences,
@@ -123,7 +124,12 @@ pub(in crate::management) fn import<'a>(
             batch.run(Kind::Binding, &mut report).await?;
         }
         // Last, so that no application logs in before its policies and bindings exist.
-        users.unwrap_or_default().import(call, &mut report).await?;
+        users.unwrap_or_default().import(call, &file.queues, &mut report).await?;
+        let caller = call.ctx.principal().profile().name;
+        if UserName::new(&caller).is_ok() {
+            let reason = "it owns the imported bindings, alternates and dead-letter routes, which stop if it is deleted or loses its grants";
+            report.note_user(&caller, reason);
+        }
         Ok(report.render())
     })
 }

@@ -3,6 +3,7 @@
 mod differences;
 mod export;
 mod file;
+mod foreign;
 mod import;
 mod policy;
 mod report;

@@ -104,7 +104,9 @@ impl Hosts {
         for (vhost, config) in self.settings {
             let ctx = &call.ctx.with_deadline(Deadline::within(TIMEOUT));
             let differs = find(&vhost).is_some_and(|old| old.config != config);
-            match vhosts::store(Call { ctx, ..call }, &vhost, config).await {
+            let outcome = vhosts::store(Call { ctx, ..call }, &vhost, config).await;
+            report.vhosts += u64::from(outcome.is_ok());
+            match outcome {
                 Ok(_) if differs => {
                     report.change(
                         "vhost",
@@ -124,7 +126,9 @@ impl Hosts {
             let (ctx, kind, name) =
                 (&call.ctx.with_deadline(Deadline::within(TIMEOUT)), policy.kind.as_str(), &policy.name);
             let change = HostChange::new(vhost.name(), HostAction::PutPolicy(policy.clone()));
-            match call.broker.policies().change(ctx, change, false).await {
+            let outcome = call.broker.policies().change(ctx, change, false).await;
+            report.policies += u64::from(outcome.is_ok());
+            match outcome {
                 Ok(RoutingDone::Changed) => report.change(kind, &vhost, name, "it existed, and was replaced"),
                 Ok(_) => {}
                 Err(error) => refused(report, kind, &vhost, name, &error)?,

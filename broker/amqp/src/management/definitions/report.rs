@@ -32,6 +32,8 @@ pub(super) struct Report {
     existing: [u64; 3],
     created_users: u64,
     existing_users: u64,
+    pub(super) vhosts: u64,
+    pub(super) policies: u64,
     changed: JsonList,
     skipped: JsonList,
 }
@@ -61,10 +63,16 @@ impl Report {
         self.changed.push(&skipped_entry(kind, Some(vhost), name, reason));
     }
 
+    /// Adds what differs for a user that exists now.
+    pub(super) fn note_user(&mut self, name: &str, reason: &str) {
+        self.changed.push(&skipped_entry("user", None, name, reason));
+    }
+
     pub(super) fn render(self) -> String {
         let counts = |[exchanges, queues, bindings]: [u64; 3]| json!({ "exchanges": exchanges, "queues": queues, "bindings": bindings });
         let mut head = json!({ "created": counts(self.created), "existing": counts(self.existing) });
         head["users"] = json!({ "created": self.created_users, "existing": self.existing_users });
+        head["stored"] = json!({ "vhosts": self.vhosts, "policies": self.policies });
         with_lists(&head, vec![("changed", self.changed), ("skipped", self.skipped)])
     }
 }

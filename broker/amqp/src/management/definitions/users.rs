@@ -7,10 +7,13 @@ use serde_json::Value;
 use tidemill_broker_core::{Deadline, api::RabbitUser};
 use tidemill_types::{
     ErrorCode,
-    user::{Permission, ResourceKind, rabbitmq::RabbitAccess},
+    user::{
+        Permission, ResourceKind,
+        rabbitmq::{NameSet, RabbitAccess},
+    },
 };
 
-use super::report::Report;
+use super::{file::QueueEntry, foreign::ForeignTopics, report::Report};
 use crate::{
     VirtualHost,
     management::{
@@ -62,7 +65,12 @@ impl PermissionEntry {
             access.topics.insert(vhost.exchange(&topic.exchange), topic);
             effect
         } else {
-            access.hosts.insert(vhost.prefix().to_owned(), read::permission(vhost, fields, &mut narrowed)?);
+            let host = read::permission(vhost, fields, &mut narrowed)?;
+            if [&host.configure, &host.write, &host.read].into_iter().any(may_miss_sanitised_names) {
+                let reason = "it may not match names with other characters than letters, digits, . _ and single dashes";
+                report.change("permission", vhost, user, reason);
+            }
+            access.hosts.insert(vhost.prefix().to_owned(), host);
             "allows fewer names or none".to_owned()
         };
         for (field, expected) in narrowed {
@@ -72,8 +80,14 @@ impl PermissionEntry {
     }
 }
 
+/// Only the start of such a name is known, up to its first `_`.
+fn may_miss_sanitised_names(names: &NameSet) -> bool {
+    let mut open = names.included.iter().filter(|pattern| pattern.contains(['*', '?']));
+    open.any(|pattern| pattern.trim_end_matches('*').contains(['_', '*', '?']))
+}
+
 impl Entries {
-    async fn read(&self, name: &str, report: &mut Report) -> Result<RabbitUser> {
+    async fn read(&self, name: &str, foreign: &ForeignTopics, report: &mut Report) -> Result<RabbitUser> {
         let fields = Fields(
             self.user.as_ref().ok_or_else(|| ApiError::bad_request("it is not among the file's users"))?,
         );
@@ -95,11 +109,21 @@ impl Entries {
             }
             tokio::task::yield_now().await;
         }
+        let root = VirtualHost::new("/");
+        if user.access.hosts.contains_key(root.prefix())
+            && let Some(topic) = foreign.reached_by(&user.access)
+        {
+            let reason = format!(
+                "not imported: it would reach topic '{topic}' of another protocol; if that is intended, set it with PUT /api/permissions"
+            );
+            report.skip("permission", Some(&root), name, &reason);
+            user.access.hosts.remove(root.prefix());
+        }
         let of_tags = TAG_NOTES.iter().filter(|(tag, _)| user.access.tags.iter().any(|own| own == tag));
         for note in
             of_tags.map(|(_, note)| *note).chain(limits.map(|_| "its limits have no effect: set quotas"))
         {
-            report.skip("user", None, name, note);
+            report.note_user(name, note);
         }
         Ok(user)
     }
@@ -156,7 +180,17 @@ impl Users {
         Ok(users)
     }
 
-    pub(super) async fn import(self, call: Call<'_>, report: &mut Report) -> Result<()> {
+    pub(super) async fn import(
+        self,
+        call: Call<'_>,
+        queues: &[QueueEntry],
+        report: &mut Report,
+    ) -> Result<()> {
+        let mut foreign = ForeignTopics::default();
+        if !self.0.is_empty() && call.ctx.may_change_users() {
+            let ctx = &call.ctx.with_deadline(Deadline::within(TIMEOUT));
+            foreign = Box::pin(ForeignTopics::read(Call { ctx, ..call }, queues)).await?;
+        }
         let all: Vec<_> = self.0.into_iter().collect();
         for chunk in all.chunks(CONCURRENCY) {
             let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
@@ -165,7 +199,7 @@ impl Users {
             let mut valid = Vec::new();
             for (name, entries) in chunk {
                 let read = match &admitted {
-                    Ok(()) => entries.read(name, report).await,
+                    Ok(()) => entries.read(name, &foreign, report).await,
                     Err(error) => Err(error.clone().into()),
                 };
                 match read {
@@ -206,7 +240,7 @@ fn count(user: &RabbitUser, is_created: bool, report: &mut Report) {
     report.count_user(is_created);
     let root = VirtualHost::new("/");
     if user.access.hosts.contains_key(root.prefix()) {
-        let reason = "vhost '/' also has the topics, groups and queues of other protocols";
+        let reason = "vhost '/' will include the topics, groups and queues that other protocols create later";
         report.change("permission", &root, user.name.as_str(), reason);
     }
 }

@@ -122,7 +122,14 @@ async fn store(
     if let Some((field, expected)) = narrowed.first() {
         return Err(ApiError::invalid(field, expected));
     }
-    match change(call, input, edit).await {
+    let stored = async {
+        // Others get the error for their missing grant.
+        if call.ctx.may_change_users() {
+            crate::management::vhosts::find(call, &input.vhost()).await?;
+        }
+        change(call, input, edit).await
+    };
+    match Box::pin(stored).await {
         Err(ApiError { status: StatusCode::NOT_FOUND, reason }) => Err(ApiError::bad_request(reason)),
         result => result,
     }
