@@ -61,9 +61,8 @@ impl GroupConfigs {
         config: &GroupConfig,
     ) -> Result<(), RequestError> {
         let options = definition::validate(name, config)?;
-        if config.mode != GroupMode::Stream {
-            self.metadata.refresh_metadata(ctx).await?;
-        }
+        // A queue that was just created must be seen, or a consumer group's configuration would replace it.
+        self.metadata.refresh_metadata(ctx).await?;
         let old = self.metadata.mirror().table().group(name).cloned();
         authorize_config(ctx, name, old.as_ref().map(|group| &group.config), config)?;
         self.catalog.authorize_deleting_topics(ctx, name, old.as_deref(), config)?;
