@@ -15,7 +15,6 @@ const FILES: &[&str] = &[
     "tidemill/v1/admin.proto",
     "tidemill/v1/control.proto",
     "tidemill/v1/group.proto",
-    "tidemill/v1/policies.proto",
     "tidemill/v1/queues.proto",
     "tidemill/v1/exchanges.proto",
     "tidemill/v1/messages.proto",
