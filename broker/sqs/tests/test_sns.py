@@ -6,7 +6,15 @@ import re
 import pytest
 from aws_lambda_powertools.utilities.parser.models import SnsNotificationModel
 from cluster import CheckError
-from support import Queue, drain, fails, finish_request, start_request, string, subscribe
+from support import (
+    Queue,
+    drain,
+    fails,
+    finish_request,
+    start_request,
+    string,
+    subscribe,
+)
 
 PREFIX = "arn:aws:sns:us-east-1:000000000000:"
 

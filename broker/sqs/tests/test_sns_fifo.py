@@ -11,7 +11,13 @@ from contextlib import ExitStack
 import pytest
 from aws_lambda_powertools.utilities.parser.models import SnsNotificationModel
 from botocore import exceptions
-from cluster import WAIT_LIMIT_SECONDS, free_addresses, is_ready, start_cluster, wait_until
+from cluster import (
+    WAIT_LIMIT_SECONDS,
+    free_addresses,
+    is_ready,
+    start_cluster,
+    wait_until,
+)
 from support import BINARY, Queue, bodies, fails, string, subscribe
 
 
