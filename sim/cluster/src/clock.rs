@@ -21,14 +21,15 @@ struct State {
     base: Duration,
     /// Parts per million by which it runs too fast.
     ppm: i64,
-    frozen: bool,
+    /// The simulated time at which it stopped.
+    frozen_at: Option<Duration>,
     /// Wall time is ahead by this, ms.
     ahead_ms: i64,
 }
 
 impl State {
     fn boottime(&self) -> Duration {
-        if self.frozen {
+        if self.frozen_at.is_some() {
             return self.base;
         }
         let passed = crate::now().saturating_sub(self.since);
@@ -50,16 +51,18 @@ impl HostClock {
         self.0.lock().change(|s| s.ppm = ppm);
     }
 
-    /// Stands still from now on, as for a process that is paused, or runs again.
-    pub fn freeze(&self, frozen: bool) {
-        self.0.lock().change(|s| s.frozen = frozen);
+    /// Stands still from now on, as for a process that is paused.
+    pub fn freeze(&self) {
+        self.0.lock().change(|s| s.frozen_at = s.frozen_at.or(Some(s.since)));
     }
 
-    /// Time that passed while it stood still is there at once, as when a paused process wakes up.
-    pub fn thaw(&self, slept: Duration) {
+    /// Time that passed while it stood still is there at once, as when a paused process wakes up. Pauses can overlap, so a
+    /// clock that runs already stays as it is.
+    pub fn thaw(&self) {
         self.0.lock().change(|s| {
-            s.frozen = false;
-            s.base += slept;
+            if let Some(at) = s.frozen_at.take() {
+                s.base += s.since.saturating_sub(at);
+            }
         });
     }
 
@@ -72,7 +75,7 @@ impl HostClock {
     pub fn heal(&self) {
         self.0.lock().change(|s| {
             s.ppm = 0;
-            s.frozen = false;
+            s.frozen_at = None;
             s.ahead_ms = 0;
         });
     }

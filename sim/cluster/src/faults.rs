@@ -203,11 +203,11 @@ impl<'a> Faults<'a> {
                 self.start(name);
             }
             Fault::Pause(name) => {
-                self.with(name, |h| h.clock.freeze(true));
+                self.with(name, |h| h.clock.freeze());
                 self.links.pause(&self.sim, name, true, &self.others(name));
             }
-            Fault::Wake(name, slept) => {
-                self.with(name, |h| h.clock.thaw(*slept));
+            Fault::Wake(name, _) => {
+                self.with(name, |h| h.clock.thaw());
                 self.links.pause(&self.sim, name, false, &self.others(name));
             }
             Fault::Depose(time) => self.depose(now + *time),

@@ -98,6 +98,9 @@ impl Load {
         let faults = check_queue(&history);
         for (fault, id) in &faults {
             trace.line(format_args!("violation: queue {}, message {id}: {fault:?}", self.name));
+            for delivery in history.deliveries.iter().filter(|delivery| delivery.id == *id) {
+                trace.line(format_args!("violation: {delivery:?}"));
+            }
         }
         ensure!(faults.is_empty(), "queue {}: {faults:?}", self.name);
         let (sent, dead) = (history.sent.len(), history.dead.len());
