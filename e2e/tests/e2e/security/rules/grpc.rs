@@ -148,7 +148,6 @@ async fn check_internal(secure: &SecureCluster, broker: &Channel) -> Result<()> 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_method_follows_its_rule() -> Result<()> {
     let secure = SecureCluster::small(2, &[])?;
-    let brokers = brokers(&secure).await?;
     let mut tokens = Tokens::new();
     let sets = rules(&Fixture::default())
         .into_iter()
@@ -159,7 +158,10 @@ async fn every_method_follows_its_rule() -> Result<()> {
         tokens.insert(grants, token);
     }
     let consumer = &tokens[&table::CONSUMER.map(str::to_owned).to_vec()];
-    let (fixture, _membership) = Fixture::create(&brokers[0], &secure.admin, consumer).await?;
+    // Each connection is opened just before its use, because a broker closes one that has not authenticated in time.
+    let first = secure.channel().await?;
+    let (fixture, _membership) = Fixture::create(&first, &secure.admin, consumer).await?;
+    let brokers = brokers(&secure).await?;
     let mut failures = Vec::new();
     for rule in rules(&fixture) {
         if let Err(error) = check(&rule, &brokers, &tokens).await {
