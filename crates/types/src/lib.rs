@@ -33,6 +33,7 @@ pub mod tenant;
 pub mod text;
 pub mod tier;
 pub mod topic;
+pub mod topic_schema;
 pub mod trace;
 pub mod units;
 pub mod user;

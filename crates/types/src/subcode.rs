@@ -28,6 +28,7 @@ impl Subcode<'static> {
         Self::TOPIC_OF_QUEUE,
         Self::UNKNOWN_MIRROR,
         Self::MIRROR_CLAIMED,
+        Self::SCHEMA_VIOLATION,
     ];
     /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
     pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
@@ -57,6 +58,8 @@ impl Subcode<'static> {
     pub const UNKNOWN_MIRROR: Self = Self("UNKNOWN_MIRROR");
     /// With `TOPIC_CLAIMED`: a resource manages the mirror, or the mirror may not be adopted.
     pub const MIRROR_CLAIMED: Self = Self("MIRROR_CLAIMED");
+    /// With `INVALID_ARGUMENT`: a record does not match its topic's schema, or that schema is not registered.
+    pub const SCHEMA_VIOLATION: Self = Self("SCHEMA_VIOLATION");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }
