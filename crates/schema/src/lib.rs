@@ -5,6 +5,7 @@
 //! may block.
 
 mod avro;
+mod data;
 mod error;
 mod finding;
 mod json;
@@ -12,6 +13,7 @@ pub mod limits;
 mod protobuf;
 mod schema;
 
+pub use data::DataError;
 pub use error::SchemaError;
 pub use finding::{Direction, Finding};
 pub use protobuf::is_built_in;

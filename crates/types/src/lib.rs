@@ -27,6 +27,7 @@ pub mod restore;
 pub mod role;
 mod safety_rules;
 pub mod schema;
+pub mod schema_framing;
 pub mod settings;
 pub mod subcode;
 pub mod tenant;
