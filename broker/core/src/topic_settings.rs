@@ -4,7 +4,10 @@ use std::collections::HashMap;
 
 use tidemill_partition_log::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, OVERFLOW_REJECT, RETENTION_OVERFLOW};
 pub use tidemill_placement::{OWNER_PARTITIONS, Pins};
-use tidemill_types::{ErrorCode, Settings};
+use tidemill_types::{
+    ErrorCode, Settings, schema,
+    topic_schema::{self, Framing, Part, Validation},
+};
 
 use crate::error::{RequestError, quoted};
 
@@ -33,6 +36,9 @@ pub const ANNOTATION_PREFIX: &str = "annotation.";
 pub const ANNOTATIONS_LEVEL: u32 = 12;
 
 const NAME_LIST: Allowed = Allowed::Text(tidemill_placement::is_name_list, tidemill_placement::NAME_LIST);
+const SUBJECT: Allowed = Allowed::Text(schema::is_valid_name, "1 to 512 bytes without control characters");
+const MESSAGE: Allowed =
+    Allowed::Text(topic_schema::is_message_name, "the full name of a Protobuf message, such as shop.Order");
 
 /// Every key. A key that is not set has its feature's default and is not shown.
 pub const KEYS: &[(&str, Allowed)] = &[
@@ -51,6 +57,15 @@ pub const KEYS: &[(&str, Allowed)] = &[
     // Queues.
     (DELETE_ON_ACK, Allowed::Flag),
     (DEDUP_WINDOW, Allowed::Number(1_000, tidemill_queue::MAX_DEDUP_WINDOW_MS.cast_signed())),
+    // Schemas.
+    (Part::Key.keys().subject, SUBJECT),
+    (Part::Key.keys().validation, Allowed::OneOf(Validation::NAMES)),
+    (Part::Key.keys().framing, Allowed::OneOf(Framing::NAMES)),
+    (Part::Key.keys().message, MESSAGE),
+    (Part::Value.keys().subject, SUBJECT),
+    (Part::Value.keys().validation, Allowed::OneOf(Validation::NAMES)),
+    (Part::Value.keys().framing, Allowed::OneOf(Framing::NAMES)),
+    (Part::Value.keys().message, MESSAGE),
     // Kafka.
     ("message.timestamp.type", Allowed::OneOf(&["CreateTime", "LogAppendTime"])),
     (MIN_COMPACTION_LAG, Allowed::Number(0, i64::MAX)),
@@ -77,6 +92,13 @@ pub(crate) fn check_together(settings: &Settings) -> Result<(), RequestError> {
     {
         let allowed = format!("at least {MIN_COMPACTION_LAG} ({min})");
         return Err(RequestError::invalid(&format!("config.{MAX_COMPACTION_LAG}"), max, &allowed));
+    }
+    for keys in Part::BOTH.map(Part::keys) {
+        if settings.get(keys.validation) == Some("Id") && settings.get(keys.framing) == Some("None") {
+            let allowed =
+                format!("None or Payload, because records have no id while {} is None", keys.framing);
+            return Err(RequestError::invalid(&format!("config.{}", keys.validation), "Id", &allowed));
+        }
     }
     if !settings.is_within_limits() {
         let allowed = format!("at most {} keys and {} bytes", Settings::MAX_KEYS, Settings::MAX_BYTES);

@@ -7,7 +7,7 @@ use tidemill_broker_core::{
     topic_settings::{OWNER_PARTITIONS, is_annotation},
 };
 use tidemill_kafka_wire::Code;
-use tidemill_types::{CleanupPolicy, TopicConfig, mirror::MIRROR_KEYS};
+use tidemill_types::{CleanupPolicy, TopicConfig, mirror::MIRROR_KEYS, topic_schema::Part};
 
 use crate::{annotations, codes::Refusal, replicas};
 
@@ -111,6 +111,15 @@ fn alias(key: &str) -> Option<&'static str> {
     [kafka, own].into_iter().find(|name| *name != key)
 }
 
+/// The core's key for Confluent's switch, which validates ids.
+fn validation_key(key: &str) -> Option<&'static str> {
+    match key {
+        "confluent.key.schema.validation" => Some(Part::Key.keys().validation),
+        "confluent.value.schema.validation" => Some(Part::Value.keys().validation),
+        _ => None,
+    }
+}
+
 /// Checks the type of a value that has no effect.
 fn check_ignored(key: &str, value: &str) -> Result<(), Refusal> {
     let (is_valid, allowed) = match key {
@@ -133,6 +142,21 @@ pub(crate) fn translate(
     for (key, value) in changes {
         if is_annotation(key) || key == OWNER_PARTITIONS {
             return Err(Refusal(Code::INVALID_CONFIG, format!("{} cannot be changed here", quoted(key))));
+        }
+        if let Some(own) = validation_key(key) {
+            let text = value.as_deref().map_or("false", str::trim);
+            let is_on: bool =
+                text.to_ascii_lowercase().parse().map_err(|_| invalid(key, text, "true or false"))?;
+            let level = current.settings.get(own).filter(|level| *level == "Payload").unwrap_or("Id");
+            // A value for the core's key wins over the switch.
+            if !changes.iter().any(|(other, value)| other == own && value.is_some()) {
+                out.insert(own.to_owned(), if is_on { level } else { "" }.to_owned());
+            }
+            continue;
+        }
+        // `AlterConfigs` resets every key that it does not name.
+        if value.is_none() && changes.iter().any(|(other, _)| validation_key(other) == Some(key)) {
+            continue;
         }
         let mapped = mapping(key).map(|(_, own)| own);
         let Some(value) = value
@@ -216,7 +240,7 @@ fn stored_value(config: &TopicConfig, key: &str) -> Option<String> {
         "roll.bytes" => config.roll_bytes.map(|n| n.to_string()),
         "roll.ms" => config.roll_ms.map(|n| n.to_string()),
         MIN_IN_SYNC => Some(config.replication.ack_quorum.to_string()),
-        own => config.settings.get(own).map(str::to_owned),
+        own => config.settings.get(validation_key(own).unwrap_or(own)).map(str::to_owned),
     }
 }
 

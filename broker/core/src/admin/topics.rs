@@ -8,6 +8,8 @@ use tidemill_types::{
     ErrorCode, TopicConfig, TopicId, TopicName, TopicRecord,
     meta::{Command, Reply},
     mirror::{MIRRORS_LEVEL, READ_ONLY},
+    schema::SCHEMAS_LEVEL,
+    topic_schema,
 };
 
 use super::Admin;
@@ -189,6 +191,9 @@ impl Admin {
         ctx: &RequestContext,
         config: &HashMap<String, String>,
     ) -> Result<(), RequestError> {
+        if config.iter().any(|(key, value)| key.starts_with(topic_schema::PREFIX) && !value.is_empty()) {
+            return self.metadata.check_level(ctx, "topics with schema settings", SCHEMAS_LEVEL).await;
+        }
         if config.get(READ_ONLY).is_some_and(|value| !value.is_empty()) {
             let what = format!("topics with the key {}", quoted(READ_ONLY));
             return self.metadata.check_level(ctx, &what, MIRRORS_LEVEL).await;
