@@ -3,10 +3,12 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use tidemill_types::schema::{Compatibility, SchemaType};
+
 use crate::avro;
 use crate::finding::Findings;
 use crate::json;
-use crate::limits::{MAX_REFERENCES, MAX_SCHEMA_BYTES, MAX_TOTAL_BYTES};
+use crate::limits::{MAX_FINDINGS, MAX_REFERENCES, MAX_SCHEMA_BYTES, MAX_TOTAL_BYTES};
 use crate::protobuf;
 use crate::{Direction, Finding, SchemaError};
 
@@ -31,6 +33,26 @@ impl fmt::Display for Format {
     }
 }
 
+impl From<SchemaType> for Format {
+    fn from(schema_type: SchemaType) -> Self {
+        match schema_type {
+            SchemaType::Avro => Self::Avro,
+            SchemaType::Json => Self::Json,
+            SchemaType::Protobuf => Self::Protobuf,
+        }
+    }
+}
+
+impl From<Format> for SchemaType {
+    fn from(format: Format) -> Self {
+        match format {
+            Format::Avro => Self::Avro,
+            Format::Json => Self::Json,
+            Format::Protobuf => Self::Protobuf,
+        }
+    }
+}
+
 /// A schema that another one of the same format refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reference<'a> {
@@ -41,9 +63,9 @@ pub struct Reference<'a> {
 }
 
 /// A valid schema with its references resolved.
-pub struct Schema(Parsed);
+pub struct Schema(pub(crate) Parsed);
 
-enum Parsed {
+pub(crate) enum Parsed {
     Avro(Box<avro::Parsed>),
     Json(Box<json::Parsed>),
     Protobuf(Box<protobuf::Parsed>),
@@ -128,6 +150,35 @@ impl Schema {
         }
         found.into_vec()
     }
+
+    /// The changes that `level` forbids, each with the position of the version that it concerns.
+    ///
+    /// `earlier` starts with the oldest version, and the findings start with the newest.
+    pub fn check_level(&self, level: Compatibility, earlier: &[&Self]) -> Vec<(usize, Finding)> {
+        use Direction::{Backward, Forward};
+        let (directions, count): (&[Direction], _) = match level {
+            Compatibility::None => (&[], 0),
+            Compatibility::Backward => (&[Backward], 1),
+            Compatibility::BackwardTransitive => (&[Backward], earlier.len()),
+            Compatibility::Forward => (&[Forward], 1),
+            Compatibility::ForwardTransitive => (&[Forward], earlier.len()),
+            Compatibility::Full => (&[Backward, Forward], 1),
+            Compatibility::FullTransitive => (&[Backward, Forward], earlier.len()),
+        };
+        let mut found = Vec::new();
+        for (position, version) in earlier.iter().enumerate().rev().take(count) {
+            for finding in directions.iter().flat_map(|direction| self.check(version, *direction)) {
+                let finding = (position, finding);
+                if !found.contains(&finding) {
+                    found.push(finding);
+                }
+                if found.len() == MAX_FINDINGS {
+                    return found;
+                }
+            }
+        }
+        found
+    }
 }
 
 impl fmt::Debug for Schema {
@@ -137,7 +188,7 @@ impl fmt::Debug for Schema {
 }
 
 /// Removes a byte order mark and the carriage returns at the ends of lines, and checks the size.
-fn clean(definition: &str) -> Result<Cow<'_, str>, SchemaError> {
+pub(crate) fn clean(definition: &str) -> Result<Cow<'_, str>, SchemaError> {
     let mut text = Cow::Borrowed(definition.trim_start_matches('\u{feff}'));
     if text.len() <= 2 * MAX_SCHEMA_BYTES && text.contains("\r\n") {
         text = Cow::Owned(text.replace("\r\n", "\n"));

@@ -7,13 +7,17 @@ mod built_in;
 mod compare;
 mod field;
 mod link;
+mod memory;
 mod options;
 mod output;
 mod print;
 mod range_options;
+mod records;
 mod scan;
 mod source;
 mod validate;
+
+use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -24,8 +28,9 @@ pub(crate) use compare::compare;
 
 use self::link::Linked;
 use self::print::Style;
+use self::records::{Codec, Tables};
 use self::source::Source;
-use crate::{Reference, SchemaError};
+use crate::{DataError, Message, Reference, SchemaError};
 
 /// The length of a qualified name. The libraries copy it for everything that is declared inside it.
 const MAX_NAME_BYTES: usize = 512;
@@ -33,6 +38,7 @@ const MAX_NAME_BYTES: usize = 512;
 /// A linked file and its forms.
 pub(crate) struct Parsed {
     file: FileDescriptor,
+    tables: Tables,
     canonical: String,
     text: String,
     serialized: String,
@@ -50,6 +56,23 @@ impl Parsed {
     pub(crate) fn serialized(&self) -> &str {
         &self.serialized
     }
+
+    pub(crate) fn codec(&self, message: &Message<'_>) -> Result<Codec<'_>, DataError> {
+        Codec::select(&self.tables, message)
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let forms = self.canonical.capacity() + self.text.capacity() + self.serialized.capacity();
+        forms + memory::estimate(self.file.parent_pool())
+    }
+}
+
+/// The imports that are not built in.
+pub(crate) fn imports(definition: &str) -> Result<Vec<String>, SchemaError> {
+    let mut imports = Source::read(definition)?.file.dependency;
+    let mut seen = BTreeSet::new();
+    imports.retain(|name| seen.insert(name.clone()) && !is_built_in(name));
+    Ok(imports)
 }
 
 pub(crate) fn parse(definition: &str, references: &[Reference<'_>]) -> Result<Parsed, SchemaError> {
@@ -75,7 +98,7 @@ pub(crate) fn parse(definition: &str, references: &[Reference<'_>]) -> Result<Pa
 fn finish(linked: Linked, text: String) -> Result<Parsed, SchemaError> {
     let canonical = print::print(&linked, Style::Canonical)?;
     let serialized = STANDARD.encode(source::replace_header(&linked.file.encode_to_vec(), &linked.header)?);
-    Ok(Parsed { file: linked.file, canonical, text, serialized })
+    Ok(Parsed { tables: Tables::new(&linked.file), file: linked.file, canonical, text, serialized })
 }
 
 fn editions_refused() -> SchemaError {

@@ -1,0 +1,121 @@
+//! Validates records, and converts them to and from JSON.
+
+use tidemill_types::schema::SchemaId;
+use tidemill_types::schema_framing::{self, Frame, SchemaTag};
+
+use crate::schema::Parsed;
+use crate::{DataError, Schema, avro, json};
+
+/// Selects a message of a Protobuf schema. The other formats ignore it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Message<'a> {
+    /// The first one in the file. An empty name and an empty list of indexes mean the same.
+    #[default]
+    First,
+    /// The one with this full name, in the file or its imports.
+    Name(&'a str),
+    /// The one at these [indexes](schema_framing::MessageIndexes).
+    Indexes(&'a [u32]),
+}
+
+impl Schema {
+    /// The full name of a Protobuf message. The other formats have none.
+    ///
+    /// # Errors
+    ///
+    /// If the schema has no such message.
+    pub fn message_name(&self, message: &Message<'_>) -> Result<Option<&str>, DataError> {
+        match &self.0 {
+            Parsed::Protobuf(parsed) => Ok(Some(parsed.codec(message)?.name())),
+            Parsed::Avro(_) | Parsed::Json(_) => Ok(None),
+        }
+    }
+
+    /// Checks a payload without framing.
+    ///
+    /// # Errors
+    ///
+    /// If it does not fit the schema or exceeds a limit.
+    pub fn validate(&self, message: &Message<'_>, payload: &[u8]) -> Result<(), DataError> {
+        match &self.0 {
+            Parsed::Avro(parsed) => avro::validate(parsed, payload),
+            Parsed::Json(parsed) => json::validate(parsed, payload),
+            Parsed::Protobuf(parsed) => parsed.codec(message)?.validate(payload),
+        }
+    }
+
+    /// Converts a payload without framing to one line of JSON.
+    ///
+    /// # Errors
+    ///
+    /// If it does not fit the schema, has no JSON form or exceeds a limit.
+    pub fn to_json(&self, message: &Message<'_>, payload: &[u8]) -> Result<String, DataError> {
+        match &self.0 {
+            Parsed::Avro(parsed) => avro::to_json(parsed, payload),
+            Parsed::Json(parsed) => json::to_json(parsed, payload),
+            Parsed::Protobuf(parsed) => parsed.codec(message)?.decode(payload),
+        }
+    }
+
+    /// Converts JSON to a valid payload without framing.
+    ///
+    /// # Errors
+    ///
+    /// If it does not fit the schema or exceeds a limit.
+    pub fn from_json(&self, message: &Message<'_>, json: &str) -> Result<Vec<u8>, DataError> {
+        match &self.0 {
+            Parsed::Avro(parsed) => avro::from_json(parsed, json),
+            Parsed::Json(parsed) => json::from_json(parsed, json),
+            Parsed::Protobuf(parsed) => parsed.codec(message)?.encode(json),
+        }
+    }
+
+    /// Checks a key or value whose prefix names this schema.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::validate`], and if the message indexes are malformed.
+    pub fn validate_framed(&self, frame: &Frame<'_>) -> Result<(), DataError> {
+        let (indexes, payload) = frame.body(self.format().into())?;
+        self.validate(&Message::Indexes(&indexes), payload)
+    }
+
+    /// Converts a key or value whose prefix names this schema to one line of JSON.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::to_json`], and if the message indexes are malformed.
+    pub fn framed_to_json(&self, frame: &Frame<'_>) -> Result<String, DataError> {
+        let (indexes, payload) = frame.body(self.format().into())?;
+        self.to_json(&Message::Indexes(&indexes), payload)
+    }
+
+    /// Converts JSON to a key or value that starts with `id`, the id of this schema.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::from_json`], and if the message is an imported one, which has no indexes.
+    pub fn framed_from_json(
+        &self,
+        id: SchemaId,
+        message: &Message<'_>,
+        json: &str,
+    ) -> Result<Vec<u8>, DataError> {
+        let indexes = match &self.0 {
+            Parsed::Protobuf(parsed) => parsed.codec(message)?.indexes()?,
+            Parsed::Avro(_) | Parsed::Json(_) => &[],
+        };
+        let mut framed = schema_framing::prefix(SchemaTag::Id(id), indexes);
+        framed.append(&mut self.from_json(message, json)?);
+        Ok(framed)
+    }
+
+    /// An estimate of the memory that the parsed schema and its references hold, for limiting a cache.
+    pub fn memory_bytes(&self) -> usize {
+        match &self.0 {
+            Parsed::Avro(parsed) => parsed.memory_bytes(),
+            Parsed::Json(parsed) => parsed.memory_bytes(),
+            Parsed::Protobuf(parsed) => parsed.memory_bytes(),
+        }
+    }
+}
