@@ -60,6 +60,8 @@ impl From<FramingError> for DataError {
     }
 }
 
+pub(crate) const TOO_MUCH_WORK: &str = "the record takes too much work for its size with this schema";
+
 /// The work that one record may cause. A step is about as much as visiting one value.
 pub(crate) struct Budget(usize);
 
@@ -75,7 +77,7 @@ impl Budget {
         self.0 = left.unwrap_or(0);
         match left {
             Some(_) => Ok(()),
-            None => Err(DataError::new("the record takes too much work for its size with this schema")),
+            None => Err(DataError::new(TOO_MUCH_WORK)),
         }
     }
 }

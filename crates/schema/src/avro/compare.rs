@@ -118,7 +118,7 @@ impl<'a> Check<'a> {
             (Type::Array(read), Type::Array(written)) | (Type::Map(read), Type::Map(written)) => {
                 self.resolve(*read, *written, path);
             }
-            (Type::Record { name, fields }, Type::Record { name: written_name, fields: written }) => {
+            (Type::Record { name, fields, .. }, Type::Record { name: written_name, fields: written, .. }) => {
                 let (_, name) = self.earlier_and_new(name, written_name);
                 self.fields(&name.full, fields, written);
             }
@@ -129,7 +129,7 @@ impl<'a> Check<'a> {
                 } else {
                     ("added to", "first register a version in which the enum has a `default`")
                 };
-                for symbol in written.difference(symbols) {
+                for symbol in written.keys().filter(|symbol| !symbols.contains_key(*symbol)) {
                     self.report(path, &format!("the symbol `{symbol}` was {change} {read}"), fix);
                 }
             }

@@ -4,10 +4,16 @@
 //! Canonical Form, it keeps all attributes: readers need defaults, aliases and logical types, and Kafka Connect stores
 //! its own types in custom attributes.
 
+mod bytes;
 mod compare;
+mod decode;
+mod encode;
 mod model;
 mod parse;
+mod time;
 
 pub(crate) use compare::compare;
+pub(crate) use decode::{to_json, validate};
+pub(crate) use encode::from_json;
 pub(crate) use model::Parsed;
 pub(crate) use parse::parse;

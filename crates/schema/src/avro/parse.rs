@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use serde_json::{Map, Value};
 
-use super::model::{Decimal, Field, Name, PRIMITIVES, Parsed, Type, TypeId, split};
+use super::model::{Decimal, Field, Member, Name, PRIMITIVES, Parsed, Type, TypeId, split};
+use super::time::Time;
 use crate::json::document::{Documents, compact};
 use crate::limits::MAX_DEPTH;
 use crate::{Reference, SchemaError};
@@ -26,7 +27,13 @@ pub(crate) fn parse(definition: &str, references: &[Reference<'_>]) -> Result<Pa
         parser.document(reference.definition).map_err(|error| error.in_reference(reference.name))?;
     }
     let (root, canonical) = parser.document(definition)?;
-    Ok(Parsed { types: parser.types, root, canonical: canonical.to_string(), text: compact(definition) })
+    Ok(Parsed {
+        types: parser.types,
+        times: parser.times,
+        root,
+        canonical: canonical.to_string(),
+        text: compact(definition),
+    })
 }
 
 /// Where a type is written.
@@ -101,6 +108,7 @@ impl Place<'_> {
 struct Parser {
     documents: Documents,
     types: Vec<Type>,
+    times: HashMap<TypeId, Time>,
     names: HashMap<String, TypeId>,
     /// The types before this index belong to references.
     document_start: usize,
@@ -201,6 +209,9 @@ impl Parser {
             "bytes" => Type::Primitive("bytes", decimal(object)),
             _ => {
                 let id = self.by_name(&mut kind, at)?;
+                if let Some(time) = logical_type(object).and_then(|logical| Time::named(&kind, logical)) {
+                    self.times.insert(id, time);
+                }
                 object.insert("type".into(), kind.into());
                 return Ok(id);
             }
@@ -237,20 +248,23 @@ impl Parser {
         let full = name.full.clone();
         let at = Place { namespace: split(&full).0, path: &full, ..at };
         // Its fields may refer to it.
-        let id = self.add(Type::Record { name, fields: BTreeMap::new() });
+        let id = self.add(Type::Record { name, fields: BTreeMap::new(), members: Vec::new() });
         let malformed = || at.invalid("`fields` must be an array of objects");
-        let mut parsed = BTreeMap::new();
+        let (mut parsed, mut ordered) = (BTreeMap::new(), Vec::new());
         for field in at.required(object, "fields")?.as_array_mut().ok_or_else(malformed)? {
             let field = field.as_object_mut().ok_or_else(malformed)?;
             let name = at.text(field, "name")?;
             at.check_name(&name)?;
             let at = Place { path: &format!("{full}.{name}"), ..at };
-            if parsed.insert(name, self.field(field, at)?).is_some() {
+            let default = field.get("default").map(Value::to_string);
+            let field = self.field(field, at)?;
+            ordered.push(Member { name: name.clone(), value: field.value, default });
+            if parsed.insert(name, field).is_some() {
                 return Err(at.invalid("the field is defined twice"));
             }
         }
-        if let Type::Record { fields, .. } = &mut self.types[id.0] {
-            *fields = parsed;
+        if let Type::Record { fields, members, .. } = &mut self.types[id.0] {
+            (*fields, *members) = (parsed, ordered);
         }
         Ok(id)
     }
@@ -278,7 +292,7 @@ impl Parser {
     fn fits(&self, default: &Value, id: TypeId) -> bool {
         match (&self.types[id.0], default) {
             (Type::Union(branches), _) => branches.iter().any(|branch| self.fits(default, *branch)),
-            (Type::Enum { symbols, .. }, Value::String(symbol)) => symbols.contains(symbol),
+            (Type::Enum { symbols, .. }, Value::String(symbol)) => symbols.contains_key(symbol),
             (Type::Primitive("float" | "double", _), Value::String(text)) => text.parse::<f64>().is_ok(),
             (other, _) => matches!(
                 (other.kind(), default),
@@ -295,18 +309,19 @@ impl Parser {
     fn enumeration(&mut self, object: &mut Object, at: Place<'_>) -> Result<Type> {
         let name = self.name(object, at)?;
         let at = Place { path: &name.full, ..at };
-        let mut symbols = BTreeSet::new();
-        for symbol in at.texts(at.required(object, "symbols")?, "symbols")? {
-            at.check_name(&symbol)?;
-            if let Some(symbol) = symbols.replace(symbol) {
+        let mut symbols = BTreeMap::new();
+        let order = at.texts(at.required(object, "symbols")?, "symbols")?;
+        for (index, symbol) in order.iter().enumerate() {
+            at.check_name(symbol)?;
+            if symbols.insert(symbol.clone(), index).is_some() {
                 return Err(at.invalid(format!("the symbol `{symbol}` is listed twice")));
             }
         }
         let has_default = object.contains_key("default");
-        if has_default && !symbols.contains(&at.text(object, "default")?) {
+        if has_default && !symbols.contains_key(&at.text(object, "default")?) {
             return Err(at.invalid("`default` must be one of the symbols"));
         }
-        Ok(Type::Enum { name, symbols, has_default })
+        Ok(Type::Enum { name, symbols, order, has_default })
     }
 
     fn fixed(&mut self, object: &mut Object, at: Place<'_>) -> Result<Type> {
@@ -315,13 +330,18 @@ impl Parser {
         let size = at.required(object, "size")?.as_u64().filter(|size| i32::try_from(*size).is_ok());
         let size =
             size.ok_or_else(|| at.invalid(format!("`size` must be an integer from 0 to {}", i32::MAX)))?;
-        Ok(Type::Fixed { name, size, decimal: decimal(object) })
+        let is_uuid = size == 16 && logical_type(object) == Some("uuid");
+        Ok(Type::Fixed { name, size, decimal: decimal(object), is_uuid })
     }
 }
 
 /// Spells a full name so that it does not inherit `namespace`.
 fn absolute(full: &str, namespace: &str) -> String {
     if full.contains('.') || namespace.is_empty() { full.to_owned() } else { format!(".{full}") }
+}
+
+fn logical_type(object: &Object) -> Option<&str> {
+    object.get("logicalType")?.as_str()
 }
 
 /// The specification says to ignore a logical type that is invalid.

@@ -35,17 +35,7 @@ impl Documents {
                 members.sort_keys();
                 members.values_mut().for_each(|member| self.normalize(member));
             }
-            // Java prints 1.0 where JavaScript and Go print 1.
-            Value::Number(number) if number.is_f64() => {
-                #[expect(
-                    clippy::cast_possible_truncation,
-                    reason = "a saturated value fails the next conversion"
-                )]
-                let whole = number.as_f64().filter(|float| float.fract() == 0.0).map(|float| float as i128);
-                if let Some(whole) = whole.and_then(serde_json::Number::from_i128) {
-                    *number = whole;
-                }
-            }
+            Value::Number(number) => super::number::normalize(number),
             _ => {}
         }
     }

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use super::model::{ANYTHING, Bound, NodeId, Rule, Types, UNSPECIFIED};
+use super::model::{ANYTHING, Bound, Check, NodeId, Rule, Types, UNSPECIFIED};
+use super::number::Exact;
 use super::parse::{Draft, Parser, Place, Result};
 
 const SIZES: [(&str, Types, Ordering); 6] = [
@@ -37,6 +38,7 @@ pub(super) fn read<'a>(
     {
         return Err(at.invalid(format!("`{keyword}` is not supported: use `$ref`")));
     }
+    keywords.unsupported();
     keywords.values()?;
     keywords.bounds()?;
     keywords.properties()?;
@@ -102,14 +104,43 @@ impl<'a> Keywords<'a, '_> {
         self.rules.push(self.parser.add(rule, children));
     }
 
-    fn other(&mut self, keyword: &'static str, applies_to: Types, value: &str, children: Vec<NodeId>) {
-        self.add(Rule::Other { keyword, applies_to, value: value.to_owned() }, children);
+    fn add_checked(&mut self, rule: Rule, check: Check, children: Vec<NodeId>) {
+        self.rules.push(self.parser.add_checked(rule, check, children));
+    }
+
+    fn pattern(&mut self, text: &str) -> Result<usize> {
+        self.parser.patterns.add(text).map_err(|why| self.at.invalid(why))
+    }
+
+    /// Finds constraints that give no rule, so that validation does not skip them.
+    fn unsupported(&mut self) {
+        let draft = self.get("$schema").and_then(Value::as_str).unwrap_or("");
+        let what = if ["draft-00", "draft-01", "draft-02", "draft-03"].iter().any(|old| draft.contains(old)) {
+            "a schema older than draft 4"
+        } else if self.get("prefixItems").is_some() && self.get("items").is_some_and(Value::is_array) {
+            "`prefixItems` together with an array of `items`"
+        } else {
+            return;
+        };
+        self.add_checked(Rule::AllOf, Check::Unsupported(what), Vec::new());
+    }
+
+    fn other(
+        &mut self,
+        keyword: &'static str,
+        check: Check,
+        applies_to: Types,
+        value: &str,
+        children: Vec<NodeId>,
+    ) {
+        self.add_checked(Rule::Other { keyword, applies_to, value: value.to_owned() }, check, children);
     }
 
     fn values(&mut self) -> Result<()> {
         let expected = "null, boolean, integer, number, string, array or object, or an array of these";
         if let Some(types) = self.typed("type", expected, types)? {
-            self.add(Rule::Type(types), Vec::new());
+            let check = if self.at.draft == Draft::V4 { Check::PlainInteger } else { Check::Rule };
+            self.add_checked(Rule::Type(types), check, Vec::new());
         }
         let listed = self.typed("enum", "an array", Value::as_array)?.map(Vec::as_slice);
         for values in listed.into_iter().chain(self.get("const").map(std::slice::from_ref)) {
@@ -126,7 +157,12 @@ impl<'a> Keywords<'a, '_> {
         }
         for keyword in ["pattern", "format"] {
             if let Some(text) = self.typed(keyword, "a string", Value::as_str)? {
-                self.other(keyword, Types::STRING, text, Vec::new());
+                let check = if keyword == "pattern" {
+                    Check::Pattern(self.pattern(text)?)
+                } else {
+                    Check::Annotation
+                };
+                self.other(keyword, check, Types::STRING, text, Vec::new());
             }
         }
         Ok(())
@@ -157,7 +193,9 @@ impl<'a> Keywords<'a, '_> {
         }
         let positive = |value: &'a Value| value.as_number().filter(|number| number.as_f64() > Some(0.0));
         if let Some(factor) = self.typed("multipleOf", "a number greater than 0", positive)? {
-            self.add(Rule::MultipleOf(factor.clone()), Vec::new());
+            let check =
+                Exact::parse(&factor.to_string()).map_or(Check::Unsupported("`multipleOf`"), Check::Factor);
+            self.add_checked(Rule::MultipleOf(factor.clone()), check, Vec::new());
         }
         Ok(())
     }
@@ -173,13 +211,15 @@ impl<'a> Keywords<'a, '_> {
         let rest = self.schema("additionalProperties")?;
         if rest.is_some() || !children.is_empty() {
             children.push(rest.unwrap_or(UNSPECIFIED));
-            self.add(Rule::Properties { names, patterns }, children);
+            let compiled = patterns.iter().map(|(text, index)| Ok((self.pattern(text)?, children[*index])));
+            let check = Check::PropertyPatterns(compiled.collect::<Result<_>>()?);
+            self.add_checked(Rule::Properties { names, patterns }, check, children);
         }
         if let Some(names) = self.typed("required", "an array of property names", strings)? {
             self.add(Rule::Required(names), Vec::new());
         }
         if let Some(schema) = self.schema("propertyNames")? {
-            self.other("propertyNames", Types::OBJECT, "", vec![schema]);
+            self.other("propertyNames", Check::PropertyNames, Types::OBJECT, "", vec![schema]);
         }
         Ok(())
     }
@@ -191,7 +231,7 @@ impl<'a> Keywords<'a, '_> {
                     Some(names) => self.parser.add(Rule::Required(names), Vec::new()),
                     None => self.parser.schema(value, self.at.child(&format!("{keyword}/{name}")))?,
                 };
-                self.other(keyword, Types::OBJECT, name, vec![schema]);
+                self.other(keyword, Check::Dependency, Types::OBJECT, name, vec![schema]);
             }
         }
         Ok(())
@@ -207,11 +247,17 @@ impl<'a> Keywords<'a, '_> {
             self.add(Rule::Items, children);
         }
         if self.typed("uniqueItems", "true or false", Value::as_bool)? == Some(true) {
-            self.other("uniqueItems", Types::ARRAY, "", Vec::new());
+            self.other("uniqueItems", Check::UniqueItems, Types::ARRAY, "", Vec::new());
         }
         if let Some(schema) = self.schema("contains")? {
             let range = (self.count("minContains")?.unwrap_or(1), self.count("maxContains")?);
-            self.other("contains", Types::ARRAY, &format!("{range:?}"), vec![schema]);
+            self.other(
+                "contains",
+                Check::Contains(range.0, range.1),
+                Types::ARRAY,
+                &format!("{range:?}"),
+                vec![schema],
+            );
         }
         Ok(())
     }
@@ -224,12 +270,13 @@ impl<'a> Keywords<'a, '_> {
             }
         }
         if let Some(schema) = self.schema("not")? {
-            self.other("not", Types::ALL, "", vec![schema]);
+            self.other("not", Check::Not, Types::ALL, "", vec![schema]);
         }
         if let Some(condition) = self.schema("if")? {
             let (then, otherwise) = (self.schema("then")?, self.schema("else")?);
             self.other(
                 "if",
+                Check::If,
                 Types::ALL,
                 "",
                 vec![condition, then.unwrap_or(ANYTHING), otherwise.unwrap_or(ANYTHING)],
@@ -240,7 +287,13 @@ impl<'a> Keywords<'a, '_> {
         {
             // Its meaning depends on the keywords next to it, so it changes whenever they do.
             if let Some(schema) = self.schema(keyword)? {
-                self.other(keyword, applies_to, "", self.rules.iter().copied().chain([schema]).collect());
+                self.other(
+                    keyword,
+                    Check::Unevaluated,
+                    applies_to,
+                    "",
+                    self.rules.iter().copied().chain([schema]).collect(),
+                );
             }
         }
         Ok(())

@@ -1,16 +1,25 @@
 //! JSON Schema, drafts 4 to 2020-12.
 //!
 //! The canonical form is the document with sorted keys and without white space. Regular expressions are compared as
-//! text and never compiled, so any dialect is accepted and none costs time.
+//! text.
 
+mod assertions;
+mod codec;
 mod compare;
 mod constraints;
 pub(crate) mod document;
+mod ecma;
+mod evaluate;
+mod failure;
 mod keywords;
 mod model;
+pub(crate) mod number;
 mod parse;
+mod pattern;
+pub(crate) mod tokens;
 mod unions;
 
+pub(crate) use codec::{from_json, to_json, validate};
 pub(crate) use compare::compare;
 pub(crate) use model::Parsed;
 pub(crate) use parse::parse;

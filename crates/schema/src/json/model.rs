@@ -3,7 +3,11 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+use regex_automata::nfa::thompson::NFA;
 use serde_json::{Number, Value};
+
+use super::number::Exact;
+use super::tokens::Kind;
 
 /// An index into [`Parsed::nodes`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,6 +23,8 @@ pub(super) const UNSPECIFIED: NodeId = NodeId(2);
 /// A schema with those of its references.
 pub(crate) struct Parsed {
     pub(super) nodes: Vec<Node>,
+    /// The automaton of each regular expression, or why there is none.
+    pub(super) patterns: Vec<Result<NFA, String>>,
     pub(super) root: NodeId,
     pub(super) canonical: String,
     pub(super) text: String,
@@ -33,6 +39,18 @@ impl Parsed {
         &self.text
     }
 
+    /// An estimate, in which a node's cost stands for its texts and children.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let nodes = self.nodes.iter().map(|node| match node.rule {
+            Rule::Enum(..) | Rule::Required(_) | Rule::Properties { .. } => 384 + 96 * node.cost,
+            _ => 64 * node.cost,
+        });
+        let patterns =
+            self.patterns.iter().map(|pattern| pattern.as_ref().map_or_else(String::len, NFA::memory_usage));
+        let texts = self.canonical.capacity() + self.text.capacity();
+        texts + self.nodes.capacity() * size_of::<Node>() + nodes.chain(patterns).sum::<usize>()
+    }
+
     pub(super) fn get(&self, id: NodeId) -> &Node {
         &self.nodes[id.0]
     }
@@ -41,6 +59,7 @@ impl Parsed {
 /// A constraint, and the schemas that it applies.
 pub(super) struct Node {
     pub(super) rule: Rule,
+    pub(super) check: Check,
     pub(super) children: Vec<NodeId>,
     /// The steps that a comparison counts for reading it.
     pub(super) cost: usize,
@@ -55,7 +74,7 @@ impl Node {
             Rule::Other { value, .. } => text(value),
             _ => 0,
         };
-        Self { cost: 1 + cost + children.len(), rule, children }
+        Self { cost: 1 + cost + children.len(), rule, check: Check::Rule, children }
     }
 
     /// The schema for the remaining properties or items.
@@ -76,6 +95,32 @@ impl Node {
     pub(super) fn item(&self, index: usize) -> NodeId {
         self.children.get(index).copied().unwrap_or_else(|| self.rest())
     }
+}
+
+/// What validation needs to know in addition to the [`Rule`]. Comparisons ignore it.
+pub(super) enum Check {
+    /// Nothing more.
+    Rule,
+    /// `format`, which every value passes.
+    Annotation,
+    /// Draft 4's `type`, for which 1.0 is not an integer.
+    PlainInteger,
+    Factor(Exact),
+    /// An index into [`Parsed::patterns`].
+    Pattern(usize),
+    PropertyPatterns(Vec<(usize, NodeId)>),
+    PropertyNames,
+    Dependency,
+    UniqueItems,
+    /// The least and the greatest number of matching items.
+    Contains(u64, Option<u64>),
+    Not,
+    If,
+    Unevaluated,
+    /// A schema that ends with an `unevaluated` keyword, which applies the other keywords itself.
+    LastChild,
+    /// Validation fails when it gets here.
+    Unsupported(&'static str),
 }
 
 #[derive(PartialEq)]
@@ -155,7 +200,7 @@ impl Types {
     pub(super) const NONE: Self = Self(0);
     pub(super) const NULL: Self = Self(1);
     const BOOLEAN: Self = Self(2);
-    const INTEGER: Self = Self(4);
+    pub(super) const INTEGER: Self = Self(4);
     pub(super) const NUMBER: Self = Self(4 | 8);
     pub(super) const STRING: Self = Self(16);
     pub(super) const ARRAY: Self = Self(32);
@@ -178,6 +223,17 @@ impl Types {
             Value::String(_) => Self::STRING,
             Value::Array(_) => Self::ARRAY,
             Value::Object(_) => Self::OBJECT,
+        }
+    }
+
+    pub(super) fn of_kind(kind: Kind) -> Self {
+        match kind {
+            Kind::Null => Self::NULL,
+            Kind::Boolean => Self::BOOLEAN,
+            Kind::Number => Self::NUMBER,
+            Kind::String => Self::STRING,
+            Kind::Array => Self::ARRAY,
+            Kind::Object => Self::OBJECT,
         }
     }
 

@@ -9,7 +9,8 @@ use url::Url;
 
 use super::document::{Documents, compact};
 use super::keywords;
-use super::model::{ANYTHING, NOTHING, Node, NodeId, Parsed, Rule, Types};
+use super::model::{ANYTHING, Check, NOTHING, Node, NodeId, Parsed, Rule, Types};
+use super::pattern::Patterns;
 use crate::limits::MAX_DEPTH;
 use crate::{Reference, SchemaError};
 
@@ -47,7 +48,13 @@ pub(crate) fn parse(definition: &str, references: &[Reference<'_>]) -> Result<Pa
         next += 1;
     }
     parser.check_cycles()?;
-    Ok(Parsed { nodes: parser.nodes, root, canonical: own.to_string(), text: compact(definition) })
+    Ok(Parsed {
+        nodes: parser.nodes,
+        patterns: parser.patterns.compiled,
+        root,
+        canonical: own.to_string(),
+        text: compact(definition),
+    })
 }
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
@@ -112,12 +119,17 @@ pub(super) struct Parser<'a> {
     /// By URL, and then by document, because several may use the same `$id`.
     resources: HashMap<String, Vec<Resource<'a>>>,
     links: Vec<Link<'a>>,
+    pub(super) patterns: Patterns,
     kept_bytes: usize,
 }
 
 impl<'a> Parser<'a> {
     pub(super) fn add(&mut self, rule: Rule, children: Vec<NodeId>) -> NodeId {
-        self.nodes.push(Node::new(rule, children));
+        self.add_checked(rule, Check::Rule, children)
+    }
+
+    pub(super) fn add_checked(&mut self, rule: Rule, check: Check, children: Vec<NodeId>) -> NodeId {
+        self.nodes.push(Node { check, ..Node::new(rule, children) });
         NodeId(self.nodes.len() - 1)
     }
 
@@ -192,6 +204,9 @@ impl<'a> Parser<'a> {
         let id = match rules[..] {
             [] => ANYTHING,
             [only] => only,
+            [.., last] if matches!(self.nodes[last.0].check, Check::Unevaluated) => {
+                self.add_checked(Rule::AllOf, Check::LastChild, rules)
+            }
             _ => self.add(Rule::AllOf, rules),
         };
         self.parsed.insert(value, id);
