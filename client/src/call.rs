@@ -10,6 +10,7 @@ use tidemill_proto::{
         control_client::ControlClient, exchanges_client::ExchangesClient, groups_client::GroupsClient,
         metadata_client::MetadataClient, mirror_tools_client::MirrorToolsClient,
         mirrors_client::MirrorsClient, producer_client::ProducerClient,
+        schema_import_client::SchemaImportClient, schemas_client::SchemasClient,
         transactions_client::TransactionsClient, users_client::UsersClient,
     },
 };
@@ -79,8 +80,16 @@ impl Call {
         MirrorsClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
+    pub(crate) fn schemas(&self) -> SchemasClient<Connection> {
+        SchemasClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
+    }
+
     pub(crate) fn mirror_tools(&self) -> MirrorToolsClient<Connection> {
         MirrorToolsClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
+    }
+
+    pub(crate) fn schema_import(&self) -> SchemaImportClient<Connection> {
+        SchemaImportClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
     pub(crate) fn users(&self) -> UsersClient<Connection> {

@@ -6,6 +6,7 @@
 //! - [`TransactionalProducer`] writes to many partitions atomically, and [`Pipeline`] consumes, transforms and produces exactly once.
 //! - [`Queues`] sends, leases and acknowledges single messages, and [`Exchanges`] routes messages to queues and topics.
 //! - [`Admin`], [`Groups`] and [`Control`] manage topics, groups and the cluster, and [`Users`] manages access.
+//! - [`Schemas`] registers and reads schemas.
 //! - [`Mirrors`] manages the copying of topics from another cluster, and their promotion.
 //! - [`Security`] holds the TLS settings and credentials for [`Client::connect_with`].
 //!
@@ -57,6 +58,8 @@ mod pool;
 mod producer;
 mod queue;
 pub mod quorum;
+mod schema_import;
+mod schemas;
 mod security;
 mod subcode;
 #[cfg(test)]
@@ -90,6 +93,7 @@ pub use producer::{
     SendRecord, TopicHandle,
 };
 pub use queue::{Queues, Settlement};
+pub use schemas::Schemas;
 pub use security::Security;
 pub use tidemill_proto::v1;
 pub use tidemill_record::{Compression, Header, HeaderRef};

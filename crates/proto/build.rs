@@ -20,6 +20,8 @@ const FILES: &[&str] = &[
     "tidemill/v1/messages.proto",
     "tidemill/v1/mirrors.proto",
     "tidemill/v1/mirror_tools.proto",
+    "tidemill/v1/schema_import.proto",
+    "tidemill/v1/schemas.proto",
     "tidemill/v1/transactions.proto",
     "tidemill/v1/users.proto",
     "tidemill/bookie/v1/bookie.proto",

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     access::Access,
     admin::Admin,
+    api::schemas::SchemaParser,
     bucket::{Bucket, Offload, recovery::Recovery},
     control::Control,
     error::RequestError,
@@ -73,13 +74,14 @@ impl Broker {
         client: MetaClient,
         logs: Arc<LogContext>,
         peers: Arc<dyn Peers>,
+        parser: &'static dyn SchemaParser,
         bucket: Option<Bucket>,
     ) -> Self {
         let restoring = bucket.as_ref().map(|bucket| bucket.pending_groups.clone()).unwrap_or_default();
         let node = Arc::new(node);
         let metadata = Arc::new(Metadata::new(node.clone(), client));
         let users = Arc::new(Users::new(node.clone(), metadata.clone(), access.clone()));
-        let schemas = Arc::new(Schemas::new(node.clone(), metadata.clone()));
+        let schemas = Arc::new(Schemas::new(node.clone(), metadata.clone(), parser));
         let listeners = Arc::new(Directory::new(node.clone(), metadata.clone()));
         let producer_ids = Arc::new(ProducerIds::new(metadata.clone()));
         let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
@@ -119,6 +121,7 @@ impl Broker {
             router.clone(),
             transactions.clone(),
             tenants.clone(),
+            schemas.clone(),
             queue_calls.clone(),
         ));
         let messages = Arc::new(Messages::new(
@@ -165,7 +168,9 @@ impl Broker {
             reads.clone(),
             groups.clone(),
             queues.admin().clone(),
+            schemas.clone(),
         ));
+        schemas.register_upstream(Arc::<Mirrors>::downgrade(&mirrors));
         let offload = Arc::new(Offload::new(
             node.clone(),
             metadata.clone(),

@@ -12,7 +12,8 @@ use tidemill_proto::{
         admin_server::AdminServer, consumer_server::ConsumerServer, control_server::ControlServer,
         exchanges_server::ExchangesServer, groups_server::GroupsServer, metadata_server::MetadataServer,
         mirror_tools_server::MirrorToolsServer, mirrors_server::MirrorsServer,
-        producer_server::ProducerServer, transaction_peers_server::TransactionPeersServer,
+        producer_server::ProducerServer, schema_import_server::SchemaImportServer,
+        schemas_server::SchemasServer, transaction_peers_server::TransactionPeersServer,
         transactions_server::TransactionsServer, users_server::UsersServer,
     },
 };
@@ -46,6 +47,8 @@ use crate::{
         producer::{self, ProducerService},
         queue_peer::{self, QueuePeerService},
         queues::{BoundedQueues, QueuesService},
+        schema_import::SchemaImportService,
+        schemas::SchemasService,
         transactions::TransactionService,
         users::UsersService,
     },
@@ -67,7 +70,7 @@ type Control = ControlServer<ControlService>;
 type Groups = GroupsServer<GroupService>;
 
 /// The services that health checks and reflection report.
-const SERVICES: [&str; 13] = [
+const SERVICES: [&str; 15] = [
     BoundedServer::NAME,
     Producer::NAME,
     BoundedQueues::NAME,
@@ -81,6 +84,8 @@ const SERVICES: [&str; 13] = [
     UsersServer::<UsersService>::NAME,
     MirrorsServer::<MirrorsService>::NAME,
     MirrorToolsServer::<MirrorToolsService>::NAME,
+    SchemasServer::<SchemasService>::NAME,
+    SchemaImportServer::<SchemaImportService>::NAME,
 ];
 
 /// The running gRPC server.
@@ -175,6 +180,16 @@ pub(crate) async fn start(
         )
         .add_service(
             MirrorToolsServer::new(MirrorToolsService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
+        )
+        .add_service(
+            SchemaImportServer::new(SchemaImportService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
+        )
+        .add_service(
+            SchemasServer::new(SchemasService(slot.clone()))
                 .accept_compressed(Gzip)
                 .max_decoding_message_size(MAX_MESSAGE),
         )

@@ -8,7 +8,7 @@ use tidemill_kafka_wire::MIRROR_CLIENT_PREFIX;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::{Timing, client::Source, copy, lead, metrics::Families, tools::Tools};
+use crate::{Timing, client::Source, copy, lead, metrics::Families, registry::follower, tools::Tools};
 
 /// How often a starting broker is looked for.
 const STARTUP_POLL: Duration = Duration::from_millis(50);
@@ -28,7 +28,7 @@ pub fn front_with(config: &BrokerConfig, timing: Timing) -> Front {
         async move {
             let serve = async {
                 let broker = started(&context.slot).await;
-                let tools = Tools { sources: sources.clone(), memory: broker.memory().clone(), timing };
+                let tools = Tools::new(sources.clone(), broker.memory().clone(), timing);
                 broker.mirrors().register_tools(Arc::new(tools));
                 Loops { broker, sources, families, timing, running: BTreeMap::new() }.run().await;
             };
@@ -61,6 +61,7 @@ struct Running {
     /// With the id of the cluster that it copies from.
     copier: Option<(String, AbortOnDropHandle<()>)>,
     leader: Option<AbortOnDropHandle<()>>,
+    schemas: Option<AbortOnDropHandle<()>>,
 }
 
 fn spawn(task: BoxFuture<'static, ()>) -> AbortOnDropHandle<()> {
@@ -102,12 +103,13 @@ impl Loops {
             work: watch::Sender::new(work.clone()),
             copier: None,
             leader: None,
+            schemas: None,
         }
     }
 
     fn update(
         &self,
-        Running { source, work: sender, copier, leader }: Running,
+        Running { source, work: sender, copier, leader, schemas }: Running,
         work: &MirrorWork,
     ) -> Running {
         if *sender.borrow() != *work {
@@ -132,6 +134,11 @@ impl Loops {
                 ))
             })
         });
-        Running { source, work: sender, copier, leader }
+        let schemas = source.config.schema_registry.as_ref().filter(|_| leader.is_some()).map(|login| {
+            let (mirrors, mirror) = (self.broker.mirrors().clone(), work.record.clone());
+            schemas
+                .unwrap_or_else(|| spawn(follower::run(mirrors, mirror, login.clone(), self.timing.topics)))
+        });
+        Running { source, work: sender, copier, leader, schemas }
     }
 }

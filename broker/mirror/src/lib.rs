@@ -14,6 +14,7 @@ mod copy;
 mod front;
 mod lead;
 mod metrics;
+pub mod registry;
 pub mod survey;
 mod timing;
 mod tools;

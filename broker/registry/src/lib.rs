@@ -1,12 +1,13 @@
 //! The front that serves the schema registry with Confluent's REST API.
 //!
-//! It translates requests into operations of the core's `Schemas`, and supplies their parser. Its tests are with the Kafka
+//! It translates requests into operations of the core's `Schemas`. Its tests are with the Kafka
 //! clients, in `broker/kafka/tests`.
 
 mod body;
 mod call;
+mod copies;
 mod error;
-mod parser;
+mod metadata;
 mod reply;
 mod route;
 mod schemas;

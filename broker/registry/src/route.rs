@@ -6,7 +6,9 @@ use serde_json::json;
 
 use crate::{
     call::Call,
+    copies,
     error::{ApiError, Result},
+    metadata,
     reply::Reply,
     schemas, settings, subjects,
 };
@@ -36,6 +38,8 @@ pub(crate) const ROUTES: &[Route] = &[
     route("GetSchema", "GET", "schemas/ids/:id/schema", |c| Box::pin(schemas::text(c))),
     route("ListSchemaUses", "GET", "schemas/ids/:id/subjects", |c| Box::pin(schemas::subjects(c))),
     route("ListSchemaUses", "GET", "schemas/ids/:id/versions", |c| Box::pin(schemas::versions(c))),
+    route("ListSchemaUses", "GET", "schemas/guids/:guid/versions", |c| Box::pin(copies::uses(c))),
+    route("ListSchemas", "GET", "schemas/purged", |c| Box::pin(copies::purged(c))),
     route("ListSchemas", "GET", "schemas", |c| Box::pin(schemas::list(c))),
     route("EraseSchema", "DELETE", "schemas/ids/:id", |c| Box::pin(schemas::erase(c))),
     route("ListSubjects", "GET", "subjects", |c| Box::pin(subjects::list(c))),
@@ -44,6 +48,7 @@ pub(crate) const ROUTES: &[Route] = &[
     route("ListVersions", "GET", "subjects/:subject/versions", |c| Box::pin(subjects::versions(c))),
     route("GetVersion", "GET", "subjects/:subject/versions/:version", |c| Box::pin(subjects::version(c))),
     route("GetVersion", "GET", "subjects/:subject/versions/:version/schema", |c| Box::pin(subjects::text(c))),
+    route("GetVersion", "GET", "subjects/:subject/metadata", |c| Box::pin(metadata::latest(c))),
     route("ListReferrers", "GET", "subjects/:subject/versions/:version/referencedby", |c| Box::pin(subjects::referrers(c))),
     route("DeleteSubject", "DELETE", "subjects/:subject", |c| Box::pin(subjects::delete(c))),
     route("DeleteVersion", "DELETE", "subjects/:subject/versions/:version", |c| Box::pin(subjects::delete(c))),

@@ -1,7 +1,7 @@
 //! `up --mirror-from`: a source for the brokers, and a mirror of it.
 
 use clap::Args;
-use tidemill_cli_admin::mirror::SourceLoginArgs;
+use tidemill_cli_admin::mirror::{SourceLoginArgs, SourceRegistryArgs};
 use tidemill_cli_common::{connect::failed, error::CliError, output, patterns::Names};
 use tidemill_client::{Client, v1};
 use tidemill_types::{mirror::check_patterns, user::NamePattern};
@@ -30,6 +30,8 @@ pub(crate) struct MirrorArgs {
     mirror_groups: Vec<String>,
     #[command(flatten)]
     login: SourceLoginArgs,
+    #[command(flatten)]
+    registry: SourceRegistryArgs,
 }
 
 /// A list without the empty value that stands for none.
@@ -68,6 +70,7 @@ impl MirrorArgs {
         Names::Topics.warn(&self.mirror_topics);
         Names::Groups.warn(&self.mirror_groups);
         let source = self.login.config(&self.mirror_name, &self.mirror_from, "--mirror-from")?;
+        let source = self.registry.add_to(source)?;
         let text =
             serde_json::to_string(&[source]).map_err(|e| CliError::usage("invalid source", e.to_string()))?;
         Ok(Some((SOURCES.to_owned(), text)))

@@ -49,7 +49,7 @@ pub(crate) fn post_form(
 /// Returns the body of a refusal too.
 pub(crate) async fn send(request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), String> {
     let response = request.send().await.map_err(explain)?;
-    Ok((response.status(), body(response).await?))
+    Ok((response.status(), body(response, MAX_BYTES).await?))
 }
 
 /// Describes a refusal by its status and the provider's error code.
@@ -63,14 +63,14 @@ pub(crate) async fn download(request: RequestBuilder) -> Result<Vec<u8>, String>
     if !response.status().is_success() {
         return Err(refusal(response.status(), None));
     }
-    body(response).await
+    body(response, MAX_BYTES).await
 }
 
-async fn body(mut response: Response) -> Result<Vec<u8>, String> {
+pub(crate) async fn body(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(explain)? {
-        if body.len() + chunk.len() > MAX_BYTES {
-            return Err(format!("the response is larger than {MAX_BYTES} bytes"));
+        if body.len() + chunk.len() > max_bytes {
+            return Err(format!("the response is larger than {max_bytes} bytes"));
         }
         body.extend_from_slice(&chunk);
     }

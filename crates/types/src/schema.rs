@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use crate::Version;
+use crate::{Claim, Version};
 
 /// The feature level from which the quorum stores schemas and grants on subjects.
 pub const SCHEMAS_LEVEL: u32 = 16;
@@ -16,6 +16,8 @@ pub const MAX_SCHEMA_BYTES: usize = 512 << 10;
 pub const MAX_REGISTRY_BYTES: usize = 64 << 20;
 /// Versions of all subjects, including deleted ones. It also limits the subjects.
 pub const MAX_VERSIONS: usize = 100_000;
+/// A tenant that has limits may fill one in this many of the registry's subjects, versions and bytes.
+pub const TENANT_SHARES: usize = 8;
 /// References of a schema, including indirect ones.
 pub const MAX_REFERENCES: usize = 100;
 /// Bytes of the name of a subject or a reference. It fits a topic's name together with a record's.
@@ -89,6 +91,15 @@ pub struct SubjectSettings {
     pub compatibility: Option<Compatibility>,
     /// The mode.
     pub mode: Option<SubjectMode>,
+}
+
+/// What a resource has declared for a subject. It ends with the subject's last live version.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubjectControl {
+    /// The resource that manages the subject.
+    pub claim: Option<Claim>,
+    /// The earlier version to which it has reverted. It outlasts the claim, until it is deleted or a version is added.
+    pub reverted_to: Option<u32>,
 }
 
 /// Names a version of a subject.
@@ -171,6 +182,17 @@ pub struct SubjectVersion {
     pub state: VersionState,
 }
 
+impl SubjectVersion {
+    /// The row that keeps its id readable when another schema has its number. Other registries reuse the numbers of
+    /// permanently deleted versions. Its own number is above [`MAX_NUMBER`], so no client can name it.
+    #[must_use]
+    pub fn replaced(&self) -> Self {
+        let key =
+            VersionKey { subject: self.key.subject.clone(), number: MAX_NUMBER.saturating_add(self.id.0) };
+        Self { key, id: self.id, state: VersionState::Purged }
+    }
+}
+
 /// A row of the registry. It replaces the row with the same id, key or name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SchemaRow {
@@ -189,6 +211,13 @@ pub enum SchemaRow {
         name: Arc<str>,
         /// Its settings.
         settings: SubjectSettings,
+    },
+    /// The claim of a subject. The subject's own row is written with it.
+    Control {
+        /// The subject.
+        name: Arc<str>,
+        /// Its claim.
+        control: SubjectControl,
     },
 }
 
@@ -229,6 +258,19 @@ pub struct SchemaChange {
     pub action: SchemaAction,
 }
 
+/// The changes of [`SchemaAction::Apply`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubjectUpdate {
+    /// Whether the soft-deleted versions become live again.
+    pub undelete: bool,
+    /// The schema of a new version.
+    pub record: Option<Arc<SchemaRecord>>,
+    /// The settings afterwards.
+    pub settings: SubjectSettings,
+    /// The claim afterwards.
+    pub control: SubjectControl,
+}
+
 /// What a change of the registry does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SchemaAction {
@@ -252,4 +294,31 @@ pub enum SchemaAction {
     Configure(SubjectSettings),
     /// Removes a schema and its versions, which must be purged and not referenced.
     Erase(SchemaId),
+    /// Makes several changes to a subject, all or nothing.
+    Apply(SubjectUpdate),
+    /// Copies rows of any subjects from another registry, all or nothing. It does not depend on what the broker had read.
+    Import(Vec<ImportStep>),
+}
+
+/// A change of [`SchemaAction::Import`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ImportStep {
+    /// Adds a version, or changes its state.
+    Version {
+        /// The version afterwards.
+        version: SubjectVersion,
+        /// Its schema. It may be left out if the id exists.
+        record: Option<Arc<SchemaRecord>>,
+        /// Another id that may have this number now, and is then [replaced](SubjectVersion::replaced).
+        replaces: Option<SchemaId>,
+    },
+    /// Sets or removes a compatibility level.
+    Level {
+        /// The subject; empty for the global level.
+        subject: Arc<str>,
+        /// Its own level.
+        compatibility: Option<Compatibility>,
+    },
+    /// Keeps this many ids after the highest stored one from being assigned.
+    ReserveIds(u32),
 }

@@ -75,6 +75,10 @@ pub enum MirrorProblemKind {
     RevertUnfinished,
     /// A topic has gone back to the source, and is read-only here.
     Reverted,
+    /// The source's registry cannot be read, or a schema conflicts or is not supported.
+    SchemasNotCopied,
+    /// Some of that registry's schemas or settings may be missing here.
+    SchemasIncomplete,
 }
 
 impl MirrorProblemKind {
@@ -110,6 +114,8 @@ impl MirrorProblemKind {
             Self::PromotionSplits => "PromotionSplits",
             Self::RevertUnfinished => "RevertUnfinished",
             Self::Reverted => "Reverted",
+            Self::SchemasNotCopied => "SchemasNotCopied",
+            Self::SchemasIncomplete => "SchemasIncomplete",
         }
     }
 
@@ -130,6 +136,7 @@ impl MirrorProblemKind {
                 | Self::GroupNotFound
                 | Self::PromotionSplits
                 | Self::Reverted
+                | Self::SchemasIncomplete
         )
     }
 
@@ -326,6 +333,8 @@ pub struct MirrorStatus {
     pub problem_count: usize,
     /// Whether the source responds. `None` before the first attempt, and if the mirror does not contact it.
     pub source_reachable: Option<bool>,
+    /// `Following`, `Failing` or `Finished`, if the source has a schema registry.
+    pub schema_registry: Option<&'static str>,
     /// Whether every selected topic is copied or promoted as requested. Warnings and lag do not count.
     pub ready: bool,
     /// False while a broker has not responded, a partition has no owner, or the mirror has not finished a round since it moved.

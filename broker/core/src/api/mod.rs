@@ -22,10 +22,13 @@ pub mod policies;
 mod produce;
 mod queue;
 mod redrive;
+pub mod schema_import;
+pub mod schema_records;
 pub mod schemas;
 mod share;
 mod statistics;
 mod stream;
+pub mod subjects;
 mod transactions;
 mod users;
 

@@ -6,6 +6,7 @@ use std::{collections::BTreeSet, path::PathBuf};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use serde_json::Value;
+use tidemill_auth::login::RegistryLogin;
 use tidemill_types::Endpoint;
 
 pub use self::sasl::{SaslMechanism, SourceSasl};
@@ -30,6 +31,9 @@ pub struct SourceConfig {
     /// Without it, the source sees an anonymous client, or the client certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sasl: Option<SourceSasl>,
+    /// Without it, schemas are not copied. It does not use `tls` and `sasl`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema_registry: Option<RegistryLogin>,
 }
 
 /// How a source is verified, and the certificate that it is shown. All files are PEM.
@@ -76,6 +80,9 @@ impl SourceConfig {
         }
         if self.tls.as_ref().is_some_and(|tls| tls.ca_file.is_some() && tls.pinned_file.is_some()) {
             return Err("tls: expected ca-file or pinned-file, not both".to_owned());
+        }
+        if let Some(registry) = &self.schema_registry {
+            registry.check().map_err(|why| format!("schema-registry: {why}"))?;
         }
         self.sasl.as_ref().map_or(Ok(()), |sasl| sasl.check(self.tls.is_some()))
     }
@@ -162,6 +169,8 @@ mod tests {
             (sasl("AWS_MSK_IAM", r#""token-file":"/t""#), "takes aws"),
             (sasl("AWS_MSK_IAM", r#""aws":{"region":"r","access-key-id-file":"/k"}"#), "or both"),
             (source(r#","sasl":{"mechanism":"AWS_MSK_IAM","allow-plaintext":true}"#), "needs tls"),
+            (source(r#","schema-registry":{"url":"https://u:p@r"}"#), "must not contain a user"),
+            (source(r#","schema-registry":{"url":"http://r","token-file":"/t"}"#), "needs an https url"),
             ("a:1".to_owned(), "expected JSON"),
             (r#"{"name":"a b","bootstrap-servers":["a:1"]}"#.to_owned(), "name: expected"),
             (r#"{"name":"old","bootstrap-servers":["a"]}"#.to_owned(), "is not host:port"),

@@ -25,6 +25,11 @@ impl Diagnostics {
             );
             suspects.push(Finding::new("MirrorTopicStopped", Subject::Mirror(mirror), text));
         }
+        for mirror in self.mirrors.failing_registries() {
+            let text =
+                format!("does not copy all schemas; `tidemill mirror describe {mirror}` has the error");
+            suspects.push(Finding::new("MirrorCopyFailing", Subject::Mirror(mirror), text));
+        }
         // The error can name a topic that the caller may not describe.
         for (mirror, partition) in self.mirrors.failing_partitions() {
             let text = format!(

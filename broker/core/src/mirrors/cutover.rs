@@ -81,6 +81,7 @@ pub(super) struct Cutover<'a> {
     pub(super) offset_blockers: &'a BTreeMap<TopicId, String>,
     pub(super) read_at: Instant,
     pub(super) quiet_period: Duration,
+    pub(super) has_registry: bool,
 }
 
 impl<'a> Cutover<'a> {
@@ -125,6 +126,9 @@ impl<'a> Cutover<'a> {
         if (!lead.blockers.is_empty() || !uncopied.is_empty()) && MirrorRules::current().topics_move_together
         {
             lead.blockers.extend(ready.drain(..).map(|topic| (topic.record.id, WAITS_FOR_OTHERS.to_owned())));
+        }
+        if let Some(why) = lead.schemas.blocker(self.has_registry && !ready.is_empty(), self.read_at) {
+            lead.blockers.extend(ready.drain(..).map(|topic| (topic.record.id, why.to_owned())));
         }
         ready
     }
@@ -193,6 +197,7 @@ impl Mirrors {
         if topics.is_empty() {
             return Ok(());
         }
+        self.reserve_schema_ids(ctx, mirror).await?;
         if self.metadata.feature_level(ctx).await? < CUTOVER_LEVEL
             || !MirrorRules::current().topics_move_together
         {

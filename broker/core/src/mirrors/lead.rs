@@ -12,7 +12,8 @@ use tidemill_types::{
 use tokio::time::Instant;
 
 use super::{
-    Mirrors, admin::unknown_mirror, cutover::Selection, shortened, table::Table, trials::GroupsAhead,
+    Mirrors, admin::unknown_mirror, cutover::Selection, schema_gate::SchemaGate, shortened, table::Table,
+    trials::GroupsAhead,
 };
 use crate::{
     access::RequestContext,
@@ -36,6 +37,7 @@ pub(super) struct Lead {
     suspected: BTreeSet<MirrorProblem>,
     pub(super) group_problems: Vec<MirrorProblem>,
     pub(super) selection: Option<Selection>,
+    pub(super) schemas: SchemaGate,
     /// The groups that have read further here than at the source. A new leader does not know which of them were conflicts.
     pub(super) ahead: GroupsAhead,
     pub(super) ahead_problems: Vec<MirrorProblem>,

@@ -25,7 +25,9 @@ mod owner;
 mod plan;
 mod positions;
 mod promotion;
+mod registry;
 mod reverts;
+mod schema_gate;
 mod settings;
 mod skip;
 mod status;
@@ -56,6 +58,7 @@ use crate::{
     ownership::Ownership,
     queues::QueueAdmin,
     routing::Router,
+    schemas::Schemas,
     tenants::Tenants,
 };
 
@@ -72,6 +75,7 @@ pub struct Mirrors {
     reads: Arc<Reads>,
     groups: Arc<Groups>,
     queues: Arc<QueueAdmin>,
+    schemas: Arc<Schemas>,
     /// The result of the last read from the quorum.
     table: Mutex<Arc<Table>>,
     /// Held during that read, so that an older result never replaces a newer one.
@@ -97,6 +101,7 @@ impl Mirrors {
         reads: Arc<Reads>,
         groups: Arc<Groups>,
         queues: Arc<QueueAdmin>,
+        schemas: Arc<Schemas>,
     ) -> Self {
         Self {
             table: Mutex::default(),
@@ -114,6 +119,7 @@ impl Mirrors {
             reads,
             groups,
             queues,
+            schemas,
         }
     }
 }

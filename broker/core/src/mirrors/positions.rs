@@ -167,6 +167,7 @@ impl Mirrors {
                     offset_blockers: &found.blockers,
                     read_at,
                     quiet_period,
+                    has_registry: self.registry_of(&record).is_some(),
                 };
                 let topics = cutover.decide(lead);
                 if topics.iter().any(|topic| topic.copy.state == MirrorState::Mirroring) {

@@ -7,6 +7,7 @@ use tidemill_partition_log::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, RETENTION_O
 use tidemill_types::{
     TopicConfig,
     mirror::{MIRROR_KEYS, READ_ONLY},
+    topic_schema::{Keys, Part},
 };
 
 use crate::{
@@ -129,9 +130,30 @@ pub(super) fn copy(
             }
         }
     }
-    let is_known = |key: &str| COPIED.contains(&key) || MIRROR_KEYS.contains(&key) || key == READ_ONLY;
+    // These keys restrict each other, so they are set together. Their subjects need not have been copied yet.
+    let schema_keys = schema_settings(settings);
+    if let Ok(next) = topic_config::apply(config.clone(), &schema_keys, broker) {
+        config = next;
+    } else {
+        skipped.extend(schema_keys.iter().filter(|(_, value)| !value.is_empty()).map(|(key, _)| key.clone()));
+    }
+    let is_known = |key: &str| {
+        COPIED.contains(&key)
+            || schema_keys.contains_key(key)
+            || MIRROR_KEYS.contains(&key)
+            || key == READ_ONLY
+    };
     skipped.extend(settings.iter().filter(|s| s.is_explicit && !is_known(&s.key)).map(|s| s.key.clone()));
     Ok(config)
+}
+
+/// Every `schema.*` key, with an empty value unless the source's topic sets it.
+fn schema_settings(settings: &[SourceSetting]) -> HashMap<String, String> {
+    let keys = Part::BOTH
+        .map(Part::keys)
+        .map(|Keys { subject, validation, framing, message }| [subject, validation, framing, message]);
+    let value = |key: &str| settings.iter().find(|s| s.is_explicit && s.key == key).map(|s| s.value.clone());
+    keys.into_iter().flatten().map(|key| (key.to_owned(), value(key).unwrap_or_default())).collect()
 }
 
 /// The keys with which `own` can delete records that the source keeps, each with both values.

@@ -187,17 +187,20 @@ impl Mirrors {
             }
             let contact = self.contact(&work.record);
             let is_waiting = self.has_planned_promotion(&work.record);
+            let has_schemas = self.follows_registry(&table, &work.record);
             self.with_lead(&work.record.name, |lead| {
                 let of_promotion = if is_waiting { &lead.promotion_problems[..] } else { &[] };
+                let of_schemas = if has_schemas { lead.schemas.problems.as_deref() } else { Some(&[][..]) };
                 report.leads.push(LeadReport {
                     mirror: work.record.name.clone(),
                     contact,
-                    followed: lead.followed,
+                    followed: of_schemas.and(lead.followed),
                     problems: [
                         &lead.topic_problems[..],
                         &lead.group_problems[..],
                         &lead.ahead_problems[..],
                         of_promotion,
+                        of_schemas.unwrap_or_default(),
                     ]
                     .concat(),
                     blockers: lead.blockers.clone(),
@@ -281,6 +284,7 @@ impl Mirrors {
         if let Some(Err(why)) = contact {
             problems.push(problem(Kind::of_failed_contact(why), None, why));
         }
+        let schema_registry = self.schema_status(table, mirror, &topics, &mut problems);
         problems.sort();
         problems.dedup();
         // After a failover the source may be gone for good.
@@ -305,6 +309,7 @@ impl Mirrors {
             topics,
             problem_count: problems.len(),
             source_reachable: contact.map(Result::is_ok),
+            schema_registry,
             ready: complete && problems.iter().all(|problem| is_harmless(problem.kind)),
             problems,
             complete,
@@ -381,6 +386,9 @@ fn redact(ctx: &RequestContext, status: &mut MirrorStatus) {
                 | Kind::GroupNotFound
                 | Kind::PromotionSplits
         );
+        if matches!(problem.kind, Kind::SchemasNotCopied | Kind::SchemasIncomplete) {
+            return ctx.may_describe_all(Resource::Subject(""));
+        }
         // Its message names a second topic.
         if problem.kind == Kind::PromotionSplits && !ctx.may_describe_all(Resource::Topic("")) {
             return false;

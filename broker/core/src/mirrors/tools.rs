@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use futures::future::BoxFuture;
 use tidemill_types::{
     ErrorCode,
-    mirror::{check_mirror_name, check_patterns, revert::REVERT_LEVEL},
+    mirror::{MirrorRecord, check_mirror_name, check_patterns, revert::REVERT_LEVEL},
     user::NamePattern,
 };
 use tokio::sync::{Semaphore, mpsc};
@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{Mirrors, admin::unknown_mirror, job::MirrorJob, table::OwnTopic};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{JobEvent, JobTopic, MirrorTask},
+    api::{JobEvent, JobTopic, MirrorTask, schemas::WhichSchema},
     error::{RequestError, quoted},
     metadata::listed_topics,
 };
@@ -34,10 +34,18 @@ pub trait SourceTools: Send + Sync {
         job: &'a MirrorJob,
         task: MirrorTask,
     ) -> BoxFuture<'a, Result<&'static str, RequestError>>;
+
+    /// Copies a schema from the registry of the mirror's source, and returns whether that has it.
+    fn fetch_schema<'a>(
+        &'a self,
+        mirrors: &'a Mirrors,
+        mirror: &'a MirrorRecord,
+        which: WhichSchema,
+    ) -> BoxFuture<'a, Result<bool, String>>;
 }
 
 pub(super) struct Tools {
-    front: OnceLock<Arc<dyn SourceTools>>,
+    pub(super) front: OnceLock<Arc<dyn SourceTools>>,
     slots: Arc<Semaphore>,
 }
 

@@ -2,19 +2,31 @@
 //! has changed since, and the request is then decided again.
 
 mod admin;
+mod apply;
+mod claims;
 mod grants;
+mod import;
+mod listing;
 mod parsing;
 mod read;
+mod records;
 mod register;
 mod replica;
 mod rules;
 mod source;
+mod topics;
 
 use std::{sync::Arc, time::Duration};
 
-use self::{parsing::Parsing, replica::Replica};
+pub(crate) use self::import::{Importer, Upstream};
+pub(crate) use self::records::{Input, authorize_subjects};
+use self::{parsing::Parsing, replica::Replica, topics::TopicIndex};
 use crate::{
-    access::RequestContext, api::schemas::RegistryError, deadline::Deadline, metadata::Metadata, node::Node,
+    access::RequestContext,
+    api::schemas::{RegistryError, SchemaParser},
+    deadline::Deadline,
+    metadata::Metadata,
+    node::Node,
 };
 
 /// How often the replica is updated without a request, so that it has the schemas when the quorum becomes unavailable.
@@ -28,12 +40,22 @@ type Result<T, E = RegistryError> = std::result::Result<T, E>;
 pub struct Schemas {
     metadata: Arc<Metadata>,
     replica: Replica,
+    topic_index: TopicIndex,
     parsing: Parsing,
+    records: records::Records,
+    parser: &'static dyn SchemaParser,
 }
 
 impl Schemas {
-    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
-        Self { replica: Replica::new(&node, metadata.clone()), parsing: Parsing::new(node), metadata }
+    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, parser: &'static dyn SchemaParser) -> Self {
+        Self {
+            records: records::Records::new(&node),
+            topic_index: TopicIndex::default(),
+            replica: Replica::new(&node, metadata.clone()),
+            parsing: Parsing::new(node),
+            parser,
+            metadata,
+        }
     }
 }
 

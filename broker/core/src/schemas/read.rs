@@ -6,13 +6,16 @@ use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
 use tidemill_types::user::ResourceKind;
 
-use super::{Result, Schemas, grants, rules};
+use super::{Result, Schemas, grants::Grants, rules, source};
 use crate::{
-    access::{Permission, RequestContext, Work, deny, require_caller},
-    api::schemas::{Refusal, Registered, SchemaId, SubjectVersion, VersionKey, WhichSchema, WhichVersion},
+    access::{Permission, RequestContext, Resource, Work, deny, require_caller},
+    api::schemas::{
+        Refusal, Registered, SchemaId, SchemaRecord, SubjectVersion, VersionKey, WhichSchema, WhichVersion,
+    },
+    api::subjects::Dependencies,
 };
 
-fn uses(table: &SchemaTable, which: WhichSchema) -> impl Iterator<Item = &SubjectVersion> {
+pub(super) fn uses(table: &SchemaTable, which: WhichSchema) -> impl Iterator<Item = &SubjectVersion> {
     let ids = match which {
         WhichSchema::Id(id) => vec![id],
         WhichSchema::Guid(guid) => table.ids_of_guid(guid).collect(),
@@ -20,20 +23,17 @@ fn uses(table: &SchemaTable, which: WhichSchema) -> impl Iterator<Item = &Subjec
     ids.into_iter().flat_map(|id| table.versions_of(id))
 }
 
-fn readable_use<'a>(
-    ctx: &RequestContext,
-    table: &'a SchemaTable,
-    which: WhichSchema,
-) -> Option<&'a SubjectVersion> {
-    uses(table, which).find(|version| grants::reads(ctx, table, &version.key.subject))
+fn readable_use(grants: Grants<'_>, which: WhichSchema) -> Option<&SubjectVersion> {
+    uses(grants.table, which).find(|version| grants.reads(&version.key.subject))
 }
 
-fn authorize_schema(ctx: &RequestContext, table: &SchemaTable, which: WhichSchema) -> Result<Registered> {
+fn authorize_schema(grants: Grants<'_>, which: WhichSchema) -> Result<Registered> {
+    let Grants { ctx, table, .. } = grants;
     let name = match which {
         WhichSchema::Id(id) => format!("schema {id}"),
         WhichSchema::Guid(guid) => format!("schema {}", uuid::Uuid::from_bytes(guid)),
     };
-    match readable_use(ctx, table, which) {
+    match readable_use(grants, which) {
         Some(version) => rules::registered(table, version),
         None if uses(table, which).next().is_some() => {
             Err(deny(ctx, Permission::Read, ResourceKind::Subject, &name).into())
@@ -68,11 +68,25 @@ impl Schemas {
         Box::pin(async move {
             require_caller(ctx)?;
             let cached = self.replica.cached();
-            match readable_use(ctx, &cached, which) {
+            match readable_use(self.grants(ctx, &cached), which) {
                 Some(version) => rules::registered(&cached, version),
-                None => authorize_schema(ctx, &*self.table(ctx).await?, which),
+                None => authorize_schema(self.grants(ctx, &*self.table_with(ctx, which).await?), which),
             }
         })
+    }
+
+    /// The references of a schema that another operation has returned to this caller.
+    ///
+    /// # Errors
+    /// The caller is denied `read` on one of their subjects.
+    pub fn dependencies(&self, ctx: &RequestContext, record: &SchemaRecord) -> Result<Dependencies> {
+        let all = source::resolve(&self.replica.cached(), &record.content)?.references.clone();
+        for reference in
+            all.iter().map(|(_, used)| &**used).chain([record]).flat_map(|one| &one.content.references)
+        {
+            ctx.require_not_denied(Permission::Read, Resource::Subject(&reference.version.subject))?;
+        }
+        Ok(all)
     }
 
     /// The versions that have a schema, in order.
@@ -87,10 +101,10 @@ impl Schemas {
     ) -> BoxFuture<'a, Result<Vec<VersionKey>>> {
         Box::pin(async move {
             let table = self.table(ctx).await?;
-            authorize_schema(ctx, &table, WhichSchema::Id(id))?;
+            authorize_schema(self.grants(ctx, &table), WhichSchema::Id(id))?;
             let listed = table
                 .versions_of(id)
-                .filter(|v| rules::is_listed(v, deleted) && grants::sees(ctx, &v.key.subject));
+                .filter(|v| rules::is_listed(v, deleted) && self.grants(ctx, &table).sees(&v.key.subject));
             Ok(listed.map(|version| version.key.clone()).collect())
         })
     }
@@ -108,11 +122,13 @@ impl Schemas {
     ) -> BoxFuture<'a, Result<Registered>> {
         Box::pin(async move {
             let mut table = self.replica.cached();
-            if referenced(&table, subject, which).is_none() || !grants::reads(ctx, &table, subject) {
+            if referenced(&table, subject, which).is_none() || !self.grants(ctx, &table).reads(subject) {
                 table = self.table(ctx).await?;
             }
-            grants::authorize_read(ctx, &table, subject)?;
-            let version = match referenced(&table, subject, which) {
+            self.grants(ctx, &table).authorize_read(subject)?;
+            let is_gone = deleted && which == WhichVersion::Current && table.current(subject).is_none();
+            let last_deleted = || is_gone.then(|| table.versions(subject).last()).flatten();
+            let version = match referenced(&table, subject, which).or_else(last_deleted) {
                 Some(version) => version,
                 None => rules::select(&table, subject, Some(which), deleted)?[0],
             };
@@ -132,7 +148,7 @@ impl Schemas {
     ) -> BoxFuture<'a, Result<Vec<SubjectVersion>>> {
         Box::pin(async move {
             let table = self.table(ctx).await?;
-            grants::authorize_read(ctx, &table, subject)?;
+            self.grants(ctx, &table).authorize_read(subject)?;
             Ok(rules::select(&table, subject, None, deleted)?.into_iter().cloned().collect())
         })
     }
@@ -149,7 +165,7 @@ impl Schemas {
     ) -> BoxFuture<'a, Result<Vec<SchemaId>>> {
         Box::pin(async move {
             let table = self.table(ctx).await?;
-            grants::authorize_read(ctx, &table, subject)?;
+            self.grants(ctx, &table).authorize_read(subject)?;
             let version = rules::select(&table, subject, Some(which), which != WhichVersion::Latest)?[0];
             Ok(table
                 .referrers(&version.key)
@@ -172,7 +188,7 @@ impl Schemas {
             let all = listed(ctx, &table, prefix, true);
             let subjects = all
                 .chunk_by(|a, b| a.key.subject == b.key.subject)
-                .filter(|s| grants::sees(ctx, &s[0].key.subject));
+                .filter(|s| self.grants(ctx, &table).sees(&s[0].key.subject));
             Ok(subjects
                 .map(|s| (s[0].key.subject.to_string(), !s.iter().copied().any(rules::is_live)))
                 .collect())
@@ -192,7 +208,9 @@ impl Schemas {
         Box::pin(async move {
             let table = self.table(ctx).await?;
             let all = listed(ctx, &table, prefix, deleted);
-            let is_shown = |subject: &str| grants::reads_directly(ctx, subject) && grants::sees(ctx, subject);
+            let is_shown = |subject: &str| {
+                self.grants(ctx, &table).reads_directly(subject) && self.grants(ctx, &table).sees(subject)
+            };
             let subjects =
                 all.chunk_by(|a, b| a.key.subject == b.key.subject).filter(|s| is_shown(&s[0].key.subject));
             subjects.flatten().map(|version| rules::registered(&table, version)).collect()

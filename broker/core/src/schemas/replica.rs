@@ -12,11 +12,11 @@ use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
 use tidemill_types::{
     ErrorCode,
-    meta::{ControlAction, ControlAnswer, ControlCommand, ControlQuery, Rejection},
+    meta::{ControlAction, ControlAnswer, ControlCommand, ControlQuery, ControlReply, Rejection},
     schema::{SCHEMAS_LEVEL, SchemaAction, SchemaChange},
 };
 
-use super::Result;
+use super::{Result, import::UpstreamSlot};
 use crate::{
     access::{RequestContext, Work},
     api::schemas::Refusal,
@@ -28,8 +28,10 @@ use crate::{
 
 /// How long a request waits for the table. It covers an election, and is below the timeouts of clients.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
+const CHANGE: &str = "change the schemas";
 
 pub(super) struct Replica {
+    pub(super) upstream: UpstreamSlot,
     metadata: Arc<Metadata>,
     published: parking_lot::Mutex<Arc<SchemaTable>>,
     /// The number of updates that have started.
@@ -52,6 +54,7 @@ impl Replica {
         Self {
             metadata,
             published: parking_lot::Mutex::default(),
+            upstream: UpstreamSlot::default(),
             started: AtomicU64::new(0),
             reader: reader.into(),
         }
@@ -109,25 +112,51 @@ impl Replica {
         subject: &str,
         action: SchemaAction,
     ) -> BoxFuture<'a, Result<bool>> {
-        const ACTION: &str = "change the schemas";
-        let change = Box::new(SchemaChange { subject: subject.into(), seen: seen.position(), action });
-        let command =
-            ControlCommand { epoch: ctx.operator_epoch, action: ControlAction::ChangeSchemas(change) };
+        let is_exempt = UpstreamSlot::allows(&action);
+        let command = command(ctx, seen, subject, action);
         Box::pin(async move {
+            if !is_exempt {
+                self.upstream.check_writable(ctx).await?;
+            }
             ctx.principal.charge_work(Work::Lookups(1));
             let reply = ctx.deadline.bound(self.metadata.client().control(command)).await;
-            match reply
-                .map_err(|_| RequestError::deadline_unknown())?
-                .map_err(|e| RequestError::quorum(ACTION, &e))?
-            {
-                Ok(_) => Ok(true),
-                Err(Rejection::VersionMismatch { .. } | Rejection::NotFound { .. }) => Ok(false),
-                Err(Rejection::Conflict { why }) => Err(Refusal::NotPermitted.because(why)),
-                Err(Rejection::Invalid { field, why }) => {
-                    Err(Refusal::InvalidSchema.because(format!("invalid {field}: {why}")))
-                }
-                Err(rejection) => Err(RequestError::rejected(ACTION, &rejection).into()),
-            }
+            let reply = reply.map_err(|_| RequestError::deadline_unknown())?;
+            is_stored(reply.map_err(|e| RequestError::quorum(CHANGE, &e))?)
         })
+    }
+
+    /// What [`Self::store`] would return.
+    pub(super) async fn would_store(
+        &self,
+        ctx: &RequestContext,
+        seen: &SchemaTable,
+        subject: &str,
+        action: SchemaAction,
+    ) -> Result<bool> {
+        if !UpstreamSlot::allows(&action) {
+            self.upstream.check_writable(ctx).await?;
+        }
+        let query = ControlQuery::Try(Box::new(command(ctx, seen, subject, action)));
+        match self.metadata.control_query(ctx, CHANGE, query).await? {
+            (ControlAnswer::Tried(reply), _) => is_stored(reply),
+            _ => Err(RequestError::unexpected_response(CHANGE).into()),
+        }
+    }
+}
+
+fn command(ctx: &RequestContext, seen: &SchemaTable, subject: &str, action: SchemaAction) -> ControlCommand {
+    let change = Box::new(SchemaChange { subject: subject.into(), seen: seen.position(), action });
+    ControlCommand { epoch: ctx.operator_epoch, action: ControlAction::ChangeSchemas(change) }
+}
+
+fn is_stored(reply: Result<ControlReply, Rejection>) -> Result<bool> {
+    match reply {
+        Ok(_) => Ok(true),
+        Err(Rejection::VersionMismatch { .. } | Rejection::NotFound { .. }) => Ok(false),
+        Err(Rejection::Conflict { why }) => Err(Refusal::NotPermitted.because(why)),
+        Err(Rejection::Invalid { field, why }) => {
+            Err(Refusal::InvalidSchema.because(format!("invalid {field}: {why}")))
+        }
+        Err(rejection) => Err(RequestError::rejected(CHANGE, &rejection).into()),
     }
 }

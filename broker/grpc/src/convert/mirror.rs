@@ -147,6 +147,7 @@ pub(crate) fn summary(status: &MirrorStatus) -> v1::MirrorStatus {
         problem_count: count(status.problem_count),
         missing: missing.collect(),
         group_count: count(status.group_count),
+        schema_registry: status.schema_registry.unwrap_or_default().to_owned(),
         ..v1::MirrorStatus::default()
     }
 }

@@ -1,10 +1,12 @@
 //! How long the lists of a request may be. The core enforces the same limits after decoding.
 
+use tidemill_broker_core::api::schema_import::MAX_IMPORT_ITEMS;
 use tidemill_broker_core::limits::{
     MAX_CHOSEN_MESSAGES, MAX_CONTROL_ITEMS, MAX_FETCH_PARTITIONS, MAX_GROUP_PARTITIONS, MAX_HEADERS,
     MAX_LIST_OFFSETS, MAX_PARTITIONS, MAX_QUEUE_MESSAGES, MAX_RECORDS,
 };
 use tidemill_types::{
+    schema::MAX_REFERENCES,
     tenant::MAX_PATTERNS,
     user::{MAX_GRANTS, MAX_IDENTITIES},
 };
@@ -50,6 +52,8 @@ pub(super) const LIMITS: &[(&str, &str, usize)] = &[
     ("/tidemill.v1.Control/ListTopics", "names", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.MirrorTools/CompareMirror", "topics", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.MirrorTools/RevertMirror", "topics", MAX_CONTROL_ITEMS),
+    ("/tidemill.v1.SchemaImport/ImportSchemas", "versions", MAX_IMPORT_ITEMS),
+    ("/tidemill.v1.SchemaImport/ImportSchemas", "levels", MAX_IMPORT_ITEMS),
     ("/tidemill.v1.Mirrors/ApplyMirror", "config.topics.include", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.Mirrors/ApplyMirror", "config.topics.exclude", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.Mirrors/ApplyMirror", "config.groups.include", MAX_CONTROL_ITEMS),
@@ -59,6 +63,11 @@ pub(super) const LIMITS: &[(&str, &str, usize)] = &[
     ("/tidemill.v1.Mirrors/PromoteTopics", "topics", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.Mirrors/ResyncTopics", "resync.topics", MAX_CONTROL_ITEMS),
     ("/tidemill.v1.Mirrors/CheckReadOnly", "topics", MAX_CONTROL_ITEMS),
+    ("/tidemill.v1.Schemas/ApplySchema", "definition.references", MAX_REFERENCES),
+    ("/tidemill.v1.Schemas/ApplySchema", "pending", MAX_REFERENCES),
+    ("/tidemill.v1.Schemas/LookUpSchema", "definition.references", MAX_REFERENCES),
+    ("/tidemill.v1.Schemas/CheckSchema", "pending", MAX_REFERENCES),
+    ("/tidemill.v1.Schemas/CheckSchema", "definition.references", MAX_REFERENCES),
     ("/tidemill.v1.Users/ApplyUser", "user.grants", MAX_GRANTS),
     ("/tidemill.v1.Users/ApplyUser", "user.identities", MAX_IDENTITIES),
     ("/tidemill.v1.Users/ApplyTenant", "tenant.topics", MAX_PATTERNS),

@@ -13,5 +13,7 @@ pub(crate) mod mirrors;
 pub(crate) mod producer;
 pub(crate) mod queue_peer;
 pub(crate) mod queues;
+pub(crate) mod schema_import;
+pub(crate) mod schemas;
 pub(crate) mod transactions;
 pub(crate) mod users;

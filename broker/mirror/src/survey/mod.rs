@@ -104,6 +104,16 @@ impl Survey {
         })
     }
 
+    /// Whether the source lists one of these topics, which may be internal.
+    ///
+    /// # Errors
+    /// The request failed.
+    pub async fn has_any_topic(&self, names: &[&str]) -> Result<bool, SurveyError> {
+        let metadata =
+            self.pool.metadata(Some(names.iter().map(|name| (*name).to_owned()).collect())).await?;
+        Ok(metadata.topics.iter().any(|topic| !topic.partitions.is_empty()))
+    }
+
     /// Reads the topics that match `filter`, with their settings.
     ///
     /// # Errors

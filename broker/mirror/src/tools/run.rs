@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_auth::login::RegistryLogin;
 use tidemill_broker_core::{
     MirrorJob, RequestError,
     api::{JobEvent, JobFinding, JobTopic, SourceGroup},
@@ -82,6 +83,7 @@ pub(super) fn wire_index(index: u32) -> i32 {
 pub(super) struct Run<'a> {
     pub(super) job: &'a MirrorJob,
     pub(super) pool: Pool,
+    pub(super) registry: Option<RegistryLogin>,
     pub(super) timing: Timing,
     state: Mutex<State>,
 }
@@ -107,8 +109,13 @@ impl State {
 }
 
 impl<'a> Run<'a> {
-    pub(super) fn new(job: &'a MirrorJob, pool: Pool, timing: Timing) -> Self {
-        Self { job, pool, timing, state: Mutex::default() }
+    pub(super) fn new(
+        job: &'a MirrorJob,
+        pool: Pool,
+        registry: Option<RegistryLogin>,
+        timing: Timing,
+    ) -> Self {
+        Self { job, pool, registry, timing, state: Mutex::default() }
     }
 
     /// Makes the first contact. It is not retried, so that a wrong address is reported at once.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use tidemill_broker_core::api::schema_import::{ImportProblem, ImportProblemKind};
 use tidemill_cli_common::error::{CliError, Exit};
 use tidemill_mirror::survey::SurveyError;
 use tidemill_types::{ErrorCode, text::escape};
@@ -35,6 +36,16 @@ pub(super) struct Findings(pub(super) Vec<Finding>);
 impl Findings {
     pub(super) fn add(&mut self, severity: Severity, reason: &'static str, subject: &str, message: &str) {
         self.0.push(Finding { severity, reason, subject: subject.to_owned(), message: message.to_owned() });
+    }
+
+    pub(super) fn add_schema_problem(&mut self, ImportProblem { kind, key, message }: &ImportProblem) {
+        let (severity, reason) = match kind {
+            ImportProblemKind::Conflict => (Severity::Blocker, "SchemaConflict"),
+            ImportProblemKind::Unsupported => (Severity::Blocker, "SchemaUnsupported"),
+            ImportProblemKind::Warning => (Severity::Warning, "SchemasIncomplete"),
+        };
+        let version = if key.number == 0 { String::new() } else { format!("version {}: ", key.number) };
+        self.add(severity, reason, &key.subject, &format!("{version}{message}"));
     }
 
     pub(super) fn count(&self, severity: Severity) -> usize {

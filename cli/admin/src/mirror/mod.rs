@@ -12,6 +12,7 @@ pub(crate) mod show;
 mod skip;
 pub mod source;
 mod source_login;
+mod source_registry;
 
 use clap::Subcommand;
 use tidemill_cli_common::{
@@ -25,6 +26,7 @@ use tidemill_client::{Client, ClientError, ErrorCode, Mirrors, Subcode, v1};
 
 pub(crate) use self::settings::pattern_problems;
 pub use self::source_login::SourceLoginArgs;
+pub use self::source_registry::SourceRegistryArgs;
 use self::{promote::PromoteArgs, settings::Settings};
 use crate::confirm;
 

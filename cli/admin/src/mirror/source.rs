@@ -7,7 +7,7 @@ use tidemill_broker_core::{BrokerConfig, SourceConfig};
 use tidemill_cli_common::error::CliError;
 use tidemill_runtime::config::Layers;
 
-use super::SourceLoginArgs;
+use super::{SourceLoginArgs, SourceRegistryArgs};
 
 /// The operator sets it in a broker's container.
 const VARIABLE: &str = "TIDEMILL_MIRROR_SOURCES";
@@ -22,13 +22,15 @@ pub struct SourceArgs {
     mirror_from: Vec<String>,
     /// A source in the brokers' mirror-sources, instead of --from. It is read from TIDEMILL_MIRROR_SOURCES, which a broker's pod has,
     /// or from --broker-config. [default: none]
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["mirror_from", "SourceLoginArgs"])]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["mirror_from", "SourceLoginArgs", "SourceRegistryArgs"])]
     source: Option<String>,
     /// A broker's configuration file with mirror-sources. [default: none]
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["mirror_from", "SourceLoginArgs"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["mirror_from", "SourceLoginArgs", "SourceRegistryArgs"])]
     broker_config: Option<PathBuf>,
     #[command(flatten)]
     login: SourceLoginArgs,
+    #[command(flatten)]
+    registry: SourceRegistryArgs,
 }
 
 impl SourceArgs {
@@ -55,7 +57,7 @@ impl SourceArgs {
     /// The source is unknown or invalid.
     pub fn config_or(&self, default: &str) -> Result<SourceConfig, CliError> {
         if !self.mirror_from.is_empty() {
-            return self.login.config(default, &self.mirror_from, "--from");
+            return self.registry.add_to(self.login.config(default, &self.mirror_from, "--from")?);
         }
         let name = self.source.as_deref().unwrap_or(default);
         let failed = |why: String| CliError::usage(format!("cannot use source {name:?}"), why).help(HELP);

@@ -74,7 +74,7 @@ pub struct SourceLoginArgs {
 }
 
 /// A broker starts without these files, but here a missing one is most likely a typing mistake.
-fn existing(path: Option<&Path>) -> Result<Option<PathBuf>, CliError> {
+pub(super) fn existing(path: Option<&Path>) -> Result<Option<PathBuf>, CliError> {
     let absolute = |path| {
         std::fs::metadata(path).and_then(|_| std::path::absolute(path)).map_err(|e| unreadable(path, &e))
     };
@@ -94,7 +94,13 @@ impl SourceLoginArgs {
     ) -> Result<SourceConfig, CliError> {
         let tls = self.tls()?;
         let sasl = self.sasl(tls.is_some())?;
-        let config = SourceConfig { name: name.to_owned(), bootstrap_servers: servers.to_vec(), tls, sasl };
+        let config = SourceConfig {
+            name: name.to_owned(),
+            bootstrap_servers: servers.to_vec(),
+            tls,
+            sasl,
+            schema_registry: None,
+        };
         let Err(error) = config.check() else { return Ok(config) };
         let flags = [
             ("name: ", "--mirror-name"),

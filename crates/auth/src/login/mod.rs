@@ -5,6 +5,7 @@ mod aws;
 mod cache;
 mod msk;
 mod oauth;
+mod registry;
 
 use std::{fs::File, io::Read, path::Path};
 
@@ -15,6 +16,7 @@ pub use self::{
     cache::{Token, TokenCache},
     msk::MskLogin,
     oauth::OauthLogin,
+    registry::{RegistryClient, RegistryLogin},
 };
 
 /// The largest name, password or token.

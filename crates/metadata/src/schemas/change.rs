@@ -6,8 +6,8 @@ use std::sync::Arc;
 use tidemill_types::meta::{ControlReply, Rejection};
 use tidemill_types::schema::{
     GLOBAL, MAX_NAME_BYTES, MAX_NUMBER, MAX_REFERENCES, MAX_REGISTRY_BYTES, MAX_SCHEMA_BYTES, MAX_VERSIONS,
-    SCHEMAS_LEVEL, SchemaAction, SchemaChange, SchemaId, SchemaRecord, SchemaRow, SubjectSettings,
-    SubjectVersion, VersionKey, VersionState, is_valid_name,
+    SCHEMAS_LEVEL, SchemaAction, SchemaChange, SchemaId, SchemaRecord, SchemaRow, SubjectControl,
+    SubjectSettings, SubjectVersion, VersionKey, VersionState, is_valid_name,
 };
 
 use super::SchemaTable;
@@ -25,18 +25,28 @@ impl State {
 
     pub(crate) fn change_schemas(&mut self, change: &SchemaChange) -> Result<ControlReply, Rejection> {
         self.check_schemas_level()?;
-        let table = &mut self.schemas;
+        // A change of several steps can fail after the first, so it is made on a clone.
+        let mut table = self.schemas.clone();
         match &change.action {
             SchemaAction::Register { record, id, number } => table.register(change, record, *id, *number),
+            SchemaAction::Apply(update) => table.apply(change, update),
             SchemaAction::Delete { numbers, permanent } => table.delete(change, numbers, *permanent),
             SchemaAction::Configure(settings) => table.configure(change, *settings),
             SchemaAction::Erase(id) => table.erase(*id),
+            SchemaAction::Import(steps) => steps.iter().try_for_each(|step| table.import(step)),
         }?;
+        if matches!(
+            change.action,
+            SchemaAction::Register { id: None, .. } | SchemaAction::Apply(_) | SchemaAction::Configure(_)
+        ) {
+            self.check_tenant_shares(&table, &change.subject)?;
+        }
+        self.schemas = table;
         Ok(ControlReply::Done)
     }
 }
 
-fn check_name(field: &str, name: &str) -> Result<(), Rejection> {
+pub(super) fn check_name(field: &str, name: &str) -> Result<(), Rejection> {
     if is_valid_name(name) {
         return Ok(());
     }
@@ -44,7 +54,10 @@ fn check_name(field: &str, name: &str) -> Result<(), Rejection> {
 }
 
 impl SchemaTable {
-    fn check_unchanged(&self, SchemaChange { subject, seen, .. }: &SchemaChange) -> Result<(), Rejection> {
+    pub(super) fn check_unchanged(
+        &self,
+        SchemaChange { subject, seen, .. }: &SchemaChange,
+    ) -> Result<(), Rejection> {
         let is_newer = |name: &str| self.subjects.get(name).is_some_and(|(at, _)| *at > seen.version);
         if seen.generation != self.position.generation || is_newer(subject) || is_newer(GLOBAL) {
             return Err(Rejection::VersionMismatch { current: self.position.version });
@@ -52,7 +65,7 @@ impl SchemaTable {
         Ok(())
     }
 
-    fn check_room(&self, subject: &str, versions: usize, bytes: usize) -> Result<(), Rejection> {
+    pub(super) fn check_room(&self, subject: &str, versions: usize, bytes: usize) -> Result<(), Rejection> {
         let subjects = usize::from(!self.subjects.contains(subject));
         if self.versions.len() + versions > MAX_VERSIONS
             || (subjects > 0 && self.subjects.len() >= MAX_VERSIONS)
@@ -67,7 +80,7 @@ impl SchemaTable {
         Ok(())
     }
 
-    fn check_record(&self, record: &SchemaRecord, is_imported: bool) -> Result<(), Rejection> {
+    pub(super) fn check_record(&self, record: &SchemaRecord, is_imported: bool) -> Result<(), Rejection> {
         let content = &record.content;
         if content.text.len() + content.metadata.len() > MAX_SCHEMA_BYTES
             || content.references.len() > MAX_REFERENCES
@@ -87,7 +100,7 @@ impl SchemaTable {
         Ok(())
     }
 
-    fn register(
+    pub(super) fn register(
         &mut self,
         change: &SchemaChange,
         record: &Arc<SchemaRecord>,
@@ -128,6 +141,7 @@ impl SchemaTable {
             self.write(SchemaRow::Schema { id, record: record.clone() });
         }
         self.write(SchemaRow::Version(SubjectVersion { key, id, state: VersionState::Live }));
+        self.set_control(subject, SubjectControl { reverted_to: None, ..self.control(subject).clone() });
         self.write(SchemaRow::Subject { name: subject.clone(), settings: self.settings(subject) });
         Ok(())
     }
@@ -157,6 +171,9 @@ impl SchemaTable {
         }
         let is_live = self.versions(subject).any(|version| version.state == VersionState::Live);
         let settings = if is_live { self.settings(subject) } else { SubjectSettings::default() };
+        let SubjectControl { claim, reverted_to } = self.control(subject).clone();
+        let reverted_to = reverted_to.filter(|number| !numbers.contains(number));
+        self.set_control(subject, SubjectControl { claim: claim.filter(|_| is_live), reverted_to });
         self.write(SchemaRow::Subject { name: subject.clone(), settings });
         Ok(())
     }
@@ -192,8 +209,10 @@ impl SchemaTable {
                 *other == id
             }
             SchemaRow::Subject { name, settings } => {
-                *settings == SubjectSettings::default() && self.versions(name).all(|version| version.id == id)
+                *settings == SubjectSettings::default()
+                    && self.versions_and_replaced(name).all(|version| version.id == id)
             }
+            SchemaRow::Control { control, .. } => *control == SubjectControl::default(),
         };
         let erased: Vec<_> = self.rows.iter().filter(|(_, row)| is_erased(row)).map(|(at, _)| *at).collect();
         for at in erased {

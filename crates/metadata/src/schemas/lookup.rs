@@ -3,7 +3,7 @@
 use std::{ops::Bound, sync::Arc};
 
 use tidemill_types::schema::{
-    SchemaId, SchemaRecord, SubjectSettings, SubjectVersion, VersionKey, VersionState,
+    MAX_NUMBER, SchemaId, SchemaRecord, SubjectSettings, SubjectVersion, VersionKey, VersionState,
 };
 
 use super::SchemaTable;
@@ -48,8 +48,20 @@ impl SchemaTable {
         all.map_while(move |(key, (_, version))| key.subject.starts_with(&*from.subject).then_some(version))
     }
 
+    /// The versions of all subjects that follow `key`, in order of subject and number.
+    pub fn versions_after(&self, key: &VersionKey) -> impl Iterator<Item = &SubjectVersion> + use<'_> {
+        self.versions.range(Bound::Excluded(key)).map(|(_, (_, version))| version)
+    }
+
     /// The versions of a subject, in order.
     pub fn versions(&self, subject: &str) -> impl Iterator<Item = &SubjectVersion> + use<'_> {
+        self.versions_and_replaced(subject).take_while(|version| version.key.number <= MAX_NUMBER)
+    }
+
+    pub(super) fn versions_and_replaced(
+        &self,
+        subject: &str,
+    ) -> impl Iterator<Item = &SubjectVersion> + use<'_> {
         let len = subject.len();
         self.versions_under(subject).take_while(move |version| version.key.subject.len() == len)
     }

@@ -1,14 +1,17 @@
 //! The table of the schema registry. The quorum changes it, and each broker keeps a replica by reading the newer rows.
 
 mod change;
+mod claims;
+mod import;
 mod lookup;
+mod share;
 
 use std::{ops::Bound, sync::Arc};
 
 use tidemill_types::Version;
 use tidemill_types::schema::{
-    MAX_NUMBER, SchemaId, SchemaPage, SchemaPosition, SchemaRecord, SchemaRow, SubjectSettings,
-    SubjectVersion, VersionKey,
+    MAX_NUMBER, SchemaId, SchemaPage, SchemaPosition, SchemaRecord, SchemaRow, SubjectControl,
+    SubjectSettings, SubjectVersion, VersionKey,
 };
 
 use crate::cow::CowMap;
@@ -33,6 +36,7 @@ pub struct SchemaTable {
     schemas: CowMap<SchemaId, Arc<SchemaRecord>>,
     versions: CowMap<VersionKey, (Version, SubjectVersion)>,
     subjects: CowMap<Arc<str>, (Version, SubjectSettings)>,
+    controls: CowMap<Arc<str>, (Version, SubjectControl)>,
     /// An import can give one schema several ids.
     fingerprints: CowMap<([u8; 32], SchemaId), ()>,
     guids: CowMap<([u8; 16], SchemaId), ()>,
@@ -46,6 +50,7 @@ fn text_bytes(row: &SchemaRow) -> usize {
         SchemaRow::Schema { record, .. } => record.content.bytes(),
         SchemaRow::Version(version) => version.key.subject.len(),
         SchemaRow::Subject { name, .. } => name.len(),
+        SchemaRow::Control { control, .. } => claims::bytes(control),
     }
 }
 
@@ -110,16 +115,21 @@ impl SchemaTable {
                 None
             }
             SchemaRow::Version(version) => {
+                if let Some((_, old)) = self.versions.get(&version.key) {
+                    self.uses.remove(&(old.id, old.key.clone()));
+                }
                 self.uses.insert((version.id, version.key.clone()), ());
                 self.versions.insert(version.key.clone(), (at, version.clone())).map(|(old, _)| old)
             }
             SchemaRow::Subject { name, settings } => {
                 self.subjects.insert(name.clone(), (at, *settings)).map(|(old, _)| old)
             }
+            SchemaRow::Control { name, control } => {
+                self.controls.insert(name.clone(), (at, control.clone())).map(|(old, _)| old)
+            }
         };
-        if replaced.and_then(|old| self.rows.remove(&old)).is_none() {
-            self.bytes += text_bytes(&row);
-        }
+        self.bytes += text_bytes(&row);
+        self.bytes -= replaced.and_then(|old| self.rows.remove(&old)).map_or(0, |old| text_bytes(&old));
         self.rows.insert(at, row);
     }
 
@@ -142,6 +152,9 @@ impl SchemaTable {
             }
             SchemaRow::Subject { name, .. } => {
                 self.subjects.remove(&name);
+            }
+            SchemaRow::Control { name, .. } => {
+                self.controls.remove(&name);
             }
         }
     }
@@ -167,6 +180,9 @@ impl SchemaTable {
                     self.schemas.contains(&v.id) && self.subjects.contains(&v.key.subject)
                 }
                 SchemaRow::Subject { .. } => true,
+                SchemaRow::Control { name, control } => {
+                    self.subjects.contains(name) && self.allows(name, control)
+                }
             };
             if !is_complete || *at > self.position.version {
                 return Err(format!(
@@ -174,7 +190,8 @@ impl SchemaTable {
                 ));
             }
         }
-        if self.rows.len() != self.schemas.len() + self.versions.len() + self.subjects.len()
+        if self.rows.len()
+            != self.schemas.len() + self.versions.len() + self.subjects.len() + self.controls.len()
             || self.bytes != self.rows.iter().map(|(_, row)| text_bytes(row)).sum::<usize>()
         {
             return Err("the indexes of the schema registry do not match its rows".to_owned());

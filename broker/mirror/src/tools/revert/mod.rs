@@ -6,6 +6,7 @@ mod checks;
 mod cursor;
 mod groups;
 mod partition;
+mod schemas;
 #[cfg(test)]
 mod tests;
 mod timestamps;
@@ -37,6 +38,7 @@ pub(super) async fn run(run: &Run<'_>, options: &RevertOptions) -> Result<&'stat
     let topics: Vec<&JobTopic> = plans.iter().map(|plan| plan.remote.topic).collect();
     let groups = Groups::read(run, &topics).await?;
     groups.check(run).await?;
+    Box::pin(schemas::check(run)).await?;
     if run.has_errors() {
         return Ok(REFUSED);
     }
@@ -76,6 +78,8 @@ pub(super) async fn run(run: &Run<'_>, options: &RevertOptions) -> Result<&'stat
         // Kafka before 2.8 has a permission of its own for this.
         run.retry(|| writer::new_producer(&run.pool)).await?;
     }
+    // A source that refuses them leaves the topics writable.
+    Box::pin(schemas::carry_back(run)).await?;
     Box::pin(carry_out(run, &mut plans, &topics, options.wait)).await.map(|()| "Reverted")
 }
 
@@ -111,6 +115,7 @@ async fn carry_out(
         plan.left.iter_mut().zip(ends).for_each(|(left, end)| left.end = end);
     }
     let (groups, mut cursors) = (idle_groups(run, topics, wait).await?, Vec::new());
+    Box::pin(schemas::carry_back(run)).await?;
     run.begin("appending records", offsets_left(plans)).await;
     for plan in &*plans {
         cursors.push(append_topic(plan, &groups).await?);

@@ -2,6 +2,7 @@
 
 mod brokers;
 mod groups;
+mod schemas;
 mod topics;
 
 use std::{
@@ -14,6 +15,7 @@ use std::{
 
 use clap::Args;
 use serde_json::json;
+use tidemill_broker_core::SourceConfig;
 use tidemill_cli_common::{
     connect,
     error::{CliError, Exit},
@@ -66,6 +68,7 @@ struct Report {
     topics: usize,
     groups: usize,
     users: usize,
+    schemas: usize,
     records: u64,
     findings: Findings,
 }
@@ -83,12 +86,15 @@ fn unmatched<'a>(filter: &'a NameFilter, names: &'a [&str]) -> impl Iterator<Ite
     unused.map(ToString::to_string)
 }
 
-async fn examine(survey: &Survey, global: &Global, args: &CheckArgs) -> Result<Report, SurveyError> {
+async fn examine(source: SourceConfig, global: &Global, args: &CheckArgs) -> Result<Report, SurveyError> {
+    let survey = &Survey::open(source.clone()).await?;
     let mut findings = Findings::default();
     let (topic_filter, group_filter) =
         (filter(&args.topics, &args.exclude_topics), filter(&args.groups, &args.exclude_groups));
     let found = survey.topics(topic_filter.clone()).await?;
     topics::check_all(&found, &topic_filter, &mut findings);
+    let schemas =
+        schemas::check(survey, source.schema_registry.as_ref(), &found.selected, &mut findings).await?;
 
     // A group that is merely not included may have been forgotten.
     let candidates = NameFilter { exclude: group_filter.exclude.clone(), ..NameFilter::all() };
@@ -119,22 +125,24 @@ async fn examine(survey: &Survey, global: &Global, args: &CheckArgs) -> Result<R
         topics: found.selected.len(),
         groups: all_groups.iter().filter(|group| group_filter.matches(&group.name)).count(),
         users: users.len(),
+        schemas,
         records: read.load(Ordering::Relaxed),
         findings,
     })
 }
 
 async fn execute(global: &Global, args: &CheckArgs) -> Result<(), CliError> {
-    let survey = Survey::open(args.source.config()?).await.map_err(|e| unreadable_source(&e))?;
-    let Report { cluster, topics, groups, users, records, findings } =
-        examine(&survey, global, args).await.map_err(|e| unreadable_source(&e))?;
+    let Report { cluster, topics, groups, users, schemas, records, findings } =
+        examine(args.source.config()?, global, args).await.map_err(|e| unreadable_source(&e))?;
     let (blockers, warnings) = (findings.count(Severity::Blocker), findings.count(Severity::Warning));
     let mut lines = findings.lines(if args.output == Output::Wide { usize::MAX } else { MAX_SUBJECTS });
     lines.push(format!("checked topics: {topics}, groups: {groups}, users: {users}, records: {records}"));
+    lines.extend((schemas > 0).then(|| format!("checked schema versions: {schemas}")));
     lines.push(format!("blockers: {blockers}, warnings: {warnings}\n"));
     let value = json!({
         "cluster": cluster,
         "checked": {"topics": topics, "groups": groups, "users": users, "records": records},
+        "schemaVersions": schemas,
         "blockers": blockers,
         "warnings": warnings,
         "findings": findings,

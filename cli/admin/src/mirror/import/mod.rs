@@ -11,6 +11,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use clap::Args;
 use serde_json::{Value, json};
+use tidemill_auth::login::RegistryLogin;
 use tidemill_cli_common::{
     connect,
     error::{CliError, Exit},
@@ -30,7 +31,7 @@ use super::{
     findings::{Findings, Severity, unreadable_source},
     source::SourceArgs,
 };
-use crate::manifest;
+use crate::{manifest, schema};
 
 const WHAT: &str = "mirror import";
 
@@ -46,7 +47,7 @@ pub struct ImportArgs {
     /// Print User and Topic manifests for the Cluster with this name, and change nothing. [default: none]
     #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["passwords", "dry_run", "output"])]
     manifests: Option<String>,
-    /// Continue without the ACLs, users and topics that cannot be expressed. Nobody gains access by that.
+    /// Continue without the ACLs, users, topics and schemas that cannot be expressed. Nobody gains access by that.
     #[arg(long)]
     skip_unsupported: bool,
     /// Show the users without storing them.
@@ -114,13 +115,18 @@ fn report(findings: &Findings, args: &ImportArgs) -> Result<(), CliError> {
     }
 }
 
+fn registry(args: &ImportArgs) -> Result<Option<RegistryLogin>, CliError> {
+    if args.source.is_set() { Ok(args.source.config()?.schema_registry) } else { Ok(None) }
+}
+
 async fn import(
     global: &Global,
     args: &ImportArgs,
     mut users: SourceUsers,
     mut findings: Findings,
 ) -> Result<(), CliError> {
-    let api = connect::open(global).await?.users();
+    let client = connect::open(global).await?;
+    let api = client.users();
     let stored = api.list().await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))?;
     // A built-in user is not listed, and cannot be changed.
     if users.contains_key(plan::ADMIN) && stored.iter().all(|user| user.name != plan::ADMIN) {
@@ -141,7 +147,29 @@ async fn import(
     let mut changes = store::changes(&users, &stored, &mut findings).map_err(|conflicts| {
         CliError::new(WHAT, "nothing was imported:", ErrorCode::WrongState).list(&conflicts)
     })?;
-    report(&findings, args)?;
+    let mut login = registry(args)?;
+    if login.is_some() {
+        let mirrors = client.mirrors().list().await.map_err(|e| connect::failed(&e))?;
+        if mirrors.iter().any(|mirror| !mirror.schema_registry.is_empty()) {
+            findings.add(Severity::Note, "SchemasSkipped", "", "the schemas are left to the mirror");
+            login = None;
+        }
+    }
+    if let Some(login) = login {
+        let snapshot = schema::import::read(&login).await?;
+        let mut outcome = schema::import::transfer(&client, &snapshot, true).await?;
+        outcome.problems.iter().for_each(|problem| findings.add_schema_problem(problem));
+        report(&findings, args)?;
+        if !args.dry_run {
+            let (known, mut late) = (outcome.problems, Findings::default());
+            outcome = schema::import::transfer(&client, &snapshot, false).await?;
+            outcome.problems.difference(&known).for_each(|problem| late.add_schema_problem(problem));
+            report(&late, args)?;
+        }
+        output::note(&outcome.summary(!args.dry_run));
+    } else {
+        report(&findings, args)?;
+    }
     if args.dry_run {
         output::note("note: this is a dry run, and nothing is stored");
     } else {
@@ -168,6 +196,11 @@ async fn execute(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
         read_files(&args.file, &mut findings)?
     };
     if let Some(cluster) = &args.manifests {
+        if registry(args)?.is_some() {
+            let message =
+                "manifests cannot keep ids; a mirror or `tidemill schema import` copies the schemas";
+            findings.add(Severity::Note, "SchemasSkipped", "", message);
+        }
         let objects = manifests::render(cluster, &users, &topics, &mut findings)
             .map_err(|why| CliError::usage(WHAT, why))?;
         report(&findings, args)?;

@@ -50,8 +50,10 @@ impl Scope {
 
     fn early_warnings(&self, status: &v1::MirrorStatus) -> Vec<String> {
         // A planned promotion waits for offsets that are not copied, and a forced one does not.
-        let is_early =
-            |reason: &str| EARLY.contains(&reason) || (self.is_forced && reason == "OffsetsNotCopied");
+        let is_early = |reason: &str| {
+            EARLY.contains(&reason)
+                || (self.is_forced && matches!(reason, "OffsetsNotCopied" | "SchemasNotCopied"))
+        };
         let mut all: Vec<String> = self.problems(status).filter(|p| is_early(&p.reason)).map(text).collect();
         let (mut moving, mut covered) = (BTreeSet::new(), BTreeSet::new());
         for topic in status.topics.iter().filter(|t| self.names(&t.name) || !t.promotion.is_empty()) {

@@ -84,10 +84,19 @@ fn offsets() -> Vec<v1::OffsetToCommit> {
 }
 
 pub(super) fn rules(fixture: &Fixture) -> Vec<Rule> {
-    [records(fixture), groups(), transactions(fixture), queues(), exchanges(), mirrors(), administration()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        records(fixture),
+        groups(),
+        transactions(fixture),
+        queues(),
+        exchanges(),
+        mirrors(),
+        schemas(),
+        administration(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 #[rustfmt::skip]
@@ -212,6 +221,29 @@ fn exchanges() -> Vec<Rule> {
     ]
 }
 
+#[rustfmt::skip]
+fn schemas() -> Vec<Rule> {
+    let definition = || Some(v1::SchemaDefinition { r#type: v1::SchemaType::Avro.into(), text: "\"int\"".into(), references: Vec::new() });
+    let subject = || "prices".to_owned();
+    let apply = || v1::ApplySchemaRequest { subject: subject(), definition: definition(), ..Default::default() };
+    let (read, manage, level) = ("read:subject:prices", "manage:subject:prices", v1::SchemaCompatibility::Full.into());
+    vec![
+        rule("v1.Schemas/ApplySchema", &["write:subject:prices", manage], Succeeds, &v1::ApplySchemaRequest { compatibility: level, dry_run: true, ..apply() }),
+        rule("v1.Schemas/ApplySchema", &["write:subject:prices"], Succeeds, &apply()),
+        rule("v1.Schemas/LookUpSchema", &[read], Succeeds, &v1::LookUpSchemaRequest { subject: subject(), definition: definition(), include_deleted: false }),
+        rule("v1.Schemas/CheckSchema", &[read], Succeeds, &v1::CheckSchemaRequest { subject: subject(), definition: definition(), ..Default::default() }),
+        rule("v1.Schemas/GetSchema", &[read], Succeeds, &v1::GetSchemaRequest { subject: subject(), ..Default::default() }),
+        rule("v1.Schemas/ListSchemas", &[read], Lists("prices"), &()),
+        rule("v1.Schemas/ListSubjects", &["describe:subject:prices"], Lists("prices"), &()),
+        rule("v1.Schemas/DescribeSubject", &["describe:subject:prices"], Succeeds, &v1::DescribeSubjectRequest { subject: subject() }),
+        rule("v1.Schemas/ConfigureSubject", &[manage], Succeeds, &v1::ConfigureSubjectRequest { subject: subject(), compatibility: Some(level), ..Default::default() }),
+        rule("v1.Schemas/ConfigureSubject", &["manage:cluster"], Succeeds, &v1::ConfigureSubjectRequest { compatibility: Some(level), ..Default::default() }),
+        rule("v1.Schemas/ReleaseSubject", &[manage], Succeeds, &v1::ReleaseSubjectRequest { subject: subject(), claim_uid: "u".into() }),
+        rule("v1.Schemas/DeleteSubject", &[manage], Succeeds, &v1::DeleteSubjectRequest { subject: subject(), ..Default::default() }),
+        rule("v1.Schemas/EraseSchema", &["manage:cluster"], Passes, &v1::EraseSchemaRequest { id: 999 }),
+    ]
+}
+
 /// The brokers have no source with this name, so nothing is contacted.
 #[rustfmt::skip]
 fn mirrors() -> Vec<Rule> {
@@ -226,6 +258,7 @@ fn mirrors() -> Vec<Rule> {
         rule("v1.Mirrors/SkipBatch", &["manage:cluster"], Passes, &v1::SkipBatchRequest { name: "m".into(), topic: "absent".into(), ..Default::default() }),
         rule("v1.MirrorTools/CompareMirror", &["manage:cluster"], Passes, &v1::CompareMirrorRequest { name: "absent".into(), ..Default::default() }),
         rule("v1.MirrorTools/RevertMirror", &["manage:cluster"], Passes, &v1::RevertMirrorRequest { name: "absent".into(), ..Default::default() }),
+        rule("v1.SchemaImport/ImportSchemas", &["manage:cluster"], Passes, &v1::ImportSchemasRequest::default()),
         rule("v1.Mirrors/ReleaseMirror", &["manage:cluster"], Succeeds, &v1::ReleaseMirrorRequest { name: "m".into(), claim_uid: "u".into() }),
         rule("v1.Mirrors/DeleteMirror", &["manage:cluster"], Succeeds, &v1::DeleteMirrorRequest { name: "m".into(), claim_uid: String::new() }),
         rule("v1.Mirrors/CheckReadOnly", &["describe:topic:orders"], Succeeds, &v1::CheckReadOnlyRequest { topics: vec!["orders".into()] }),

@@ -1,0 +1,191 @@
+//! Copies another registry's versions with their ids, for users and for mirrors.
+
+mod plan;
+mod upstream;
+
+use futures::future::BoxFuture;
+use tidemill_types::{
+    ErrorCode,
+    schema::{GLOBAL, ImportStep, MAX_NAME_BYTES, SchemaAction, SchemaPosition},
+};
+
+use self::plan::Plan;
+pub(super) use self::upstream::UpstreamSlot;
+pub(crate) use self::{plan::Importer, upstream::Upstream};
+use super::{read::uses, Result, Schemas, parsing::input_bytes, rules};
+use crate::{
+    access::{Permission, RequestContext, Resource, Work, authorize},
+    api::{
+        schema_import::{ImportMode, ImportProblem, ImportReport, RegistrySnapshot, SourceVersion},
+        schemas::{Refusal, Registered, RegistryError, SubjectVersion, VersionState, WhichSchema},
+    },
+    error::RequestError,
+};
+
+/// A command ends with the step that takes it above this size.
+const COMMAND_BYTES: usize = 256 << 10;
+
+type Decode = Box<dyn FnOnce() -> Result<RegistrySnapshot, RequestError> + Send>;
+
+impl Schemas {
+    /// Copies versions and levels without checking their compatibility. It is safe to repeat. The request is
+    /// decoded only for an authorized caller.
+    ///
+    /// # Errors
+    /// `NotPermitted` while a mirror follows a registry. What cannot be copied is in the report.
+    pub fn import<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        decode: Decode,
+        mode: ImportMode,
+    ) -> BoxFuture<'a, Result<ImportReport>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Manage, Resource::Cluster)?;
+            let snapshot = &decode()?;
+            for subject in snapshot.versions.keys().map(|key| &key.subject).chain(snapshot.levels.keys()) {
+                for permission in
+                    [Permission::Read, Permission::Write, Permission::Configure, Permission::Delete]
+                {
+                    ctx.require_not_denied(permission, Resource::Subject(subject))?;
+                }
+            }
+            for reference in snapshot.versions.values().flat_map(|version| &version.content.references) {
+                ctx.require_not_denied(Permission::Read, Resource::Subject(&reference.version.subject))?;
+            }
+            self.import_as(ctx, snapshot, Importer::User, mode).await
+        })
+    }
+
+    pub(crate) fn import_as<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        snapshot: &'a RegistrySnapshot,
+        importer: Importer,
+        mode: ImportMode,
+    ) -> BoxFuture<'a, Result<ImportReport>> {
+        Box::pin(async move {
+            let mut plan = Plan::new((*self.table(ctx).await?).clone(), snapshot, importer);
+            while let Some((version, input)) = plan.next_to_parse() {
+                let (parser, owned, bytes) = (self.parser, version.clone(), input_bytes(&input));
+                let parsed = match self.parsing.check_size(bytes) {
+                    Ok(()) => {
+                        self.parsing
+                            .run(ctx, bytes, Box::new(move || plan::parse(parser, owned, &input)))
+                            .await
+                    }
+                    Err(error) => Err(error),
+                };
+                match parsed {
+                    Err(RegistryError::Request(error)) => return Err(error.into()),
+                    parsed => plan.add(version, parsed.map_err(|error| error.to_string())),
+                }
+            }
+            let (steps, report) = plan.finish();
+            if importer == Importer::User && !steps.is_empty() {
+                self.replica.upstream.check_writable(ctx).await?;
+            }
+            let is_blocked = report.problems.iter().any(ImportProblem::blocks);
+            if mode == ImportMode::Partial || (mode == ImportMode::Complete && !is_blocked) {
+                if report.changes.iter().any(|change| change.is_added) {
+                    self.metadata.check_memory_for("schemas")?;
+                }
+                self.store_steps(ctx, steps).await?;
+            }
+            Ok(report)
+        })
+    }
+
+    pub(crate) fn store_steps<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        steps: Vec<ImportStep>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            for steps in commands(steps) {
+                if !self
+                    .replica
+                    .store(ctx, &self.replica.cached(), GLOBAL, SchemaAction::Import(steps))
+                    .await?
+                {
+                    return Err(RequestError::new(
+                        ErrorCode::Conflict,
+                        "a schema was erased during the import; repeat it",
+                    )
+                    .into());
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// The permanently deleted versions that the caller may read. A copy of this registry needs them, because their ids are served.
+    ///
+    /// # Errors
+    /// Only those of every operation.
+    pub fn purged<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Result<Vec<SubjectVersion>>> {
+        Box::pin(async move {
+            let table = self.table(ctx).await?;
+            ctx.principal.charge_work(Work::Items(table.versions_under("").count()));
+            let is_shown = |subject: &str| {
+                self.grants(ctx, &table).reads_directly(subject) && self.grants(ctx, &table).sees(subject)
+            };
+            let purged = table.versions_under("").filter(|v| v.state == VersionState::Purged);
+            Ok(purged.filter(|v| is_shown(&v.key.subject)).cloned().collect())
+        })
+    }
+
+    /// The versions of a schema that the caller may see, in any state. A mirror's source is not asked.
+    ///
+    /// # Errors
+    /// `UnknownSchema` if there is none.
+    pub fn stored_uses<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        which: WhichSchema,
+    ) -> BoxFuture<'a, Result<Vec<SubjectVersion>>> {
+        Box::pin(async move {
+            let table = self.table(ctx).await?;
+            let all: Vec<_> = uses(&table, which)
+                .filter(|v| self.grants(ctx, &table).sees(&v.key.subject))
+                .cloned()
+                .collect();
+            if all.is_empty() { Err(Refusal::UnknownSchema.because("schema not found")) } else { Ok(all) }
+        })
+    }
+
+    pub(crate) async fn position(&self, ctx: &RequestContext) -> Result<SchemaPosition> {
+        Ok(self.table(ctx).await?.position())
+    }
+
+    /// The versions here that `other` does not have.
+    pub(crate) async fn missing_from(
+        &self,
+        ctx: &RequestContext,
+        other: &RegistrySnapshot,
+    ) -> Result<RegistrySnapshot> {
+        let (table, mut missing) = (self.table(ctx).await?, RegistrySnapshot::default());
+        for version in table.versions_under("").filter(|v| !other.versions.contains_key(&v.key)) {
+            let Registered { version, record } = rules::registered(&table, version)?;
+            let copy = SourceVersion { version, guid: Some(record.guid), content: record.content.clone() };
+            missing.versions.insert(copy.version.key.clone(), copy);
+        }
+        Ok(missing)
+    }
+}
+
+fn commands(steps: Vec<ImportStep>) -> Vec<Vec<ImportStep>> {
+    let (mut all, mut current, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for step in steps {
+        if let ImportStep::Version { record: Some(record), .. } = &step {
+            bytes += record.content.bytes();
+        }
+        bytes += MAX_NAME_BYTES;
+        current.push(step);
+        if bytes > COMMAND_BYTES {
+            all.push(std::mem::take(&mut current));
+            bytes = 0;
+        }
+    }
+    all.extend((!current.is_empty()).then_some(current));
+    all
+}
