@@ -1,4 +1,4 @@
--- Health of a Cluster, Topic, ConsumerGroup, Exchange, Mirror or User of tidemill.dev, as its conditions say it. Agrees with kstatus.
+-- Health of a Cluster, Topic, ConsumerGroup, Exchange, Mirror, Schema or User of tidemill.dev, as its conditions say it. Agrees with kstatus.
 local health = {}
 
 local function find(conditions, wanted)

@@ -1120,6 +1120,124 @@ spec:
                         rule: has(self.secretRef) || has(self.aws)
                       - message: oauth and extensions are only for OAUTHBEARER
                         rule: "!(has(self.oauth) || has(self.extensions)) || self.mechanism == 'OAUTHBEARER'"
+                    schemaRegistry:
+                      description: >-
+                        The source's schema registry, which its Mirrors copy with the same IDs. It does
+                        not inherit `tls` or `sasl`.
+                      properties:
+                        allowPlaintext:
+                          description: >-
+                            Allows authentication at an http URL. Anyone on the network can then read the
+                            password or token.
+                          type: boolean
+                        basic:
+                          description: Basic authentication.
+                          properties:
+                            secretRef:
+                              description: Secret with the keys `username` and `password`.
+                              properties:
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            username:
+                              description: The user's name, for a Secret that has only the password.
+                              maxLength: 256
+                              minLength: 1
+                              type: string
+                          required:
+                          - secretRef
+                          type: object
+                        bearer:
+                          description: Authentication with a bearer token.
+                          properties:
+                            secretRef:
+                              description: Secret with the key `token`.
+                              properties:
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                          required:
+                          - secretRef
+                          type: object
+                        tls:
+                          description: Certificates for an https URL. By default, brokers trust the public CAs.
+                          properties:
+                            ca:
+                              description: ConfigMap with the CA certificates to trust.
+                              properties:
+                                key:
+                                  description: Key in the ConfigMap. Defaults to ca.crt.
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                name:
+                                  description: Name of the ConfigMap.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            caSecretRef:
+                              description: Secret with the CA certificates to trust.
+                              properties:
+                                key:
+                                  description: Key in the Secret. Defaults to ca.crt.
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                name:
+                                  description: Name of the Secret.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                            certificateSecretRef:
+                              description: Secret with a client certificate, in the keys `tls.crt` and `tls.key`.
+                              properties:
+                                name:
+                                  description: Name of the object.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - name
+                              type: object
+                          type: object
+                          x-kubernetes-validations:
+                          - message: ca and caSecretRef are mutually exclusive
+                            rule: "!(has(self.ca) && has(self.caSecretRef))"
+                        url:
+                          description: Its base URL, without credentials or a query.
+                          maxLength: 2048
+                          pattern: ^https?://[^@?# ]+$
+                          type: string
+                      required:
+                      - url
+                      type: object
+                      x-kubernetes-validations:
+                      - message: basic and bearer are mutually exclusive
+                        rule: "!(has(self.basic) && has(self.bearer))"
+                      - message: tls needs an https URL
+                        rule: self.url.startsWith('https:') || !has(self.tls)
+                      - message: basic and bearer need an https URL or allowPlaintext
+                        rule: >-
+                          self.url.startsWith('https:') || !(has(self.basic) || has(self.bearer)) ||
+                          (has(self.allowPlaintext) && self.allowPlaintext)
                     tls:
                       description: "Turns TLS on. `tls: {}` trusts the public CAs."
                       properties:

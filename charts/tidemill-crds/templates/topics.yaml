@@ -295,6 +295,80 @@ spec:
                 - DropOldest
                 - Reject
                 type: string
+              schema:
+                description: >-
+                  The schemas with which records are validated and decoded. The condition
+                  `SchemasFound` reports whether they exist.
+                properties:
+                  key:
+                    description: The schema of keys.
+                    properties:
+                      framing:
+                        description: How a record names its schema.
+                        enum:
+                        - Confluent
+                        - None
+                        type: string
+                      message:
+                        description: >-
+                          Full name of the Protobuf message, such as shop.Order. By default, plain
+                          records have the first message of the definition.
+                        maxLength: 512
+                        pattern: ^[A-Za-z_]\w*(\.[A-Za-z_]\w*)*$
+                        type: string
+                      subject:
+                        description: The subject in the registry. Defaults to TOPIC-key or TOPIC-value.
+                        maxLength: 512
+                        minLength: 1
+                        type: string
+                      validation:
+                        description: What brokers check before they store a record.
+                        enum:
+                        - None
+                        - Id
+                        - Payload
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        validation Id requires framing Confluent, because plain records have no schema
+                        ID
+                      rule: "!(has(self.validation) && self.validation == 'Id' && has(self.framing) && self.framing == 'None')"
+                  value:
+                    description: The schema of values.
+                    properties:
+                      framing:
+                        description: How a record names its schema.
+                        enum:
+                        - Confluent
+                        - None
+                        type: string
+                      message:
+                        description: >-
+                          Full name of the Protobuf message, such as shop.Order. By default, plain
+                          records have the first message of the definition.
+                        maxLength: 512
+                        pattern: ^[A-Za-z_]\w*(\.[A-Za-z_]\w*)*$
+                        type: string
+                      subject:
+                        description: The subject in the registry. Defaults to TOPIC-key or TOPIC-value.
+                        maxLength: 512
+                        minLength: 1
+                        type: string
+                      validation:
+                        description: What brokers check before they store a record.
+                        enum:
+                        - None
+                        - Id
+                        - Payload
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        validation Id requires framing Confluent, because plain records have no schema
+                        ID
+                      rule: "!(has(self.validation) && self.validation == 'Id' && has(self.framing) && self.framing == 'None')"
+                type: object
               topicName:
                 description: Name of the topic. Defaults to the name of this object. Immutable.
                 maxLength: 249

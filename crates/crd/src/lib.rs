@@ -1,4 +1,4 @@
-//! Custom resources of Tidemill (Cluster, Topic, ConsumerGroup, Exchange, Mirror, User) and their pure plans.
+//! Custom resources of Tidemill (Cluster, Topic, ConsumerGroup, Exchange, Mirror, Schema, User) and their pure plans.
 //!
 //! ```text
 //! shared     conditions and the verdict table, cluster references, sizes, durations, parts of pod templates
@@ -9,9 +9,10 @@
 //! exchange   kind Exchange
 //! binding    spec.bindings, which all three have
 //! mirror     kind Mirror
+//! schema     kind Schema
 //! user       kind User, and the access that it gets
 //! structure  whether a manifest has the form of its definition
-//! plan       what there is to do for a Topic, a ConsumerGroup, an Exchange or a Mirror
+//! plan       what there is to do for a Topic, a ConsumerGroup, an Exchange, a Mirror or a Schema
 //! wire       between plans and messages of the cluster's interface
 //! generate   the definitions as an API server wants them: crds/*.yaml is written from here
 //! ```
@@ -31,6 +32,7 @@ pub mod group;
 pub mod mirror;
 pub mod object;
 pub mod plan;
+pub mod schema;
 mod shared;
 pub mod structure;
 pub mod topic;
@@ -41,6 +43,7 @@ pub use cluster::{Cluster, ClusterSpec, ClusterStatus};
 pub use exchange::{Exchange, ExchangeSpec, ExchangeStatus};
 pub use group::{ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus};
 pub use mirror::{Mirror, MirrorSpec, MirrorStatus};
+pub use schema::{Schema, SchemaSpec, SchemaStatus};
 pub use shared::{
     ClusterRef, Condition, ConditionChange, Duration, LocalRef, Outcome, ParseError, PodPart, PodTemplate,
     Quantity, Reason, Resources, Toleration, Verdict, apply_conditions, find, is_true,

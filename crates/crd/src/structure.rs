@@ -33,6 +33,7 @@ pub fn schema_of(kind: &str) -> Result<Option<Value>, SchemaError> {
         "ConsumerGroup" => include_str!("../../../crds/consumergroups.yaml"),
         "Exchange" => include_str!("../../../crds/exchanges.yaml"),
         "Mirror" => include_str!("../../../crds/mirrors.yaml"),
+        "Schema" => include_str!("../../../crds/schemas.yaml"),
         "Topic" => include_str!("../../../crds/topics.yaml"),
         "User" => include_str!("../../../crds/users.yaml"),
         _ => return Ok(None),

@@ -1,5 +1,5 @@
 -- Generated from crates/crd/health.lua: cargo run -p tidemill-crd --example generate
--- Health of a Cluster, Topic, ConsumerGroup, Exchange, Mirror or User of tidemill.dev, as its conditions say it. Agrees with kstatus.
+-- Health of a Cluster, Topic, ConsumerGroup, Exchange, Mirror, Schema or User of tidemill.dev, as its conditions say it. Agrees with kstatus.
 local health = {}
 
 local function find(conditions, wanted)

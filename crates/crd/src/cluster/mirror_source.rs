@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::CaRef;
+use super::{CaRef, SourceRegistry};
 use crate::LocalRef;
 
 /// A Kafka or Tidemill cluster that Mirrors may copy from.
@@ -35,6 +35,9 @@ pub struct MirrorSource {
     /// How brokers log in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sasl: Option<MirrorSourceSasl>,
+    /// The source's schema registry, which its Mirrors copy with the same IDs. It does not inherit `tls` or `sasl`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema_registry: Option<SourceRegistry>,
     /// Adds egress rules to the brokers' NetworkPolicy, for namespaces that deny egress by default. Brokers can then reach only their own
     /// Cluster, DNS, their bucket, their identity providers and their mirror sources.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -8,6 +8,7 @@ mod listener;
 mod mirror_source;
 mod offload;
 mod security;
+mod source_registry;
 mod spec;
 mod status;
 mod storage;
@@ -28,6 +29,7 @@ pub use offload::{
 pub use security::{
     CaRef, Delegation, DelegationLimits, Oidc, OidcAudience, PasswordListener, Security, TokenRef, UserQuotas,
 };
+pub use source_registry::{SourceRegistry, SourceRegistryBasic, SourceRegistryBearer, SourceRegistryTls};
 pub use spec::{Access, BookiePool, Brokers, Cluster, ClusterSpec, Meta, Placement, Spread, TopicDefaults};
 pub use status::{ClusterStatus, Endpoint, MemberStatus, PlanStatus, PlanStep, PoolStatus};
 pub use storage::{AutoGrow, Storage, StoragePolicy, WhenDeleted};

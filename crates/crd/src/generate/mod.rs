@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use polish::Extra;
 
-use crate::{Cluster, ConsumerGroup, Exchange, Mirror, Topic, User};
+use crate::{Cluster, ConsumerGroup, Exchange, Mirror, Schema, Topic, User};
 
 /// Why a definition could not be made: a mistake in this crate, shown by its tests.
 #[derive(Debug, thiserror::Error)]
@@ -66,6 +66,11 @@ pub fn definitions() -> Result<Vec<Definition>, GenerateError> {
         definition("consumergroups.yaml", &ConsumerGroup::crd(), &group)?,
         definition("exchanges.yaml", &Exchange::crd(), &Extra { list_maps: &[], empty_defaults: &[] })?,
         definition("mirrors.yaml", &Mirror::crd(), &Extra { list_maps: &[], empty_defaults: &[] })?,
+        definition(
+            "schemas.yaml",
+            &Schema::crd(),
+            &Extra { list_maps: &[("spec.references", "name")], empty_defaults: &[] },
+        )?,
         definition("topics.yaml", &Topic::crd(), &topic)?,
         definition("users.yaml", &User::crd(), &Extra { list_maps: &[], empty_defaults: &[] })?,
     ])

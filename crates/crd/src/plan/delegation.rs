@@ -1,16 +1,16 @@
-//! On a Cluster with `spec.security`, the Topics, ConsumerGroups and Exchanges of another namespace stay within its delegation.
+//! On a Cluster with `spec.security`, the Topics, ConsumerGroups, Exchanges and Schemas of another namespace stay within its delegation.
 //!
 //! The operator has full access. Without this check, a tenant could declare a queue on a foreign topic and have its records
 //! dead-lettered into a topic of its own.
 
 use tidemill_types::{
     TopicName,
-    user::{Permission, ResourceKind, is_allowed},
+    user::{Grant, Permission, ResourceKind, is_allowed},
 };
 
 use super::ClusterGate;
 use crate::{
-    Cluster, ConsumerGroup, Exchange, Topic,
+    Cluster, ConsumerGroup, Exchange, Schema, Topic,
     binding::BindingSpec,
     group::{GroupMode, Overflow},
 };
@@ -44,8 +44,40 @@ impl Topic {
     #[must_use]
     pub fn needs(&self) -> Vec<Need<'_>> {
         let own = (Permission::Manage, ResourceKind::Topic, self.topic_name());
-        [own].into_iter().chain(sources(&self.spec.bindings)).collect()
+        // The topic's readers and writers may read the subjects that it names.
+        let subjects = self.schemas().filter_map(|(_, schema)| schema.subject.as_deref());
+        let foreign = subjects.filter(|subject| topic_of(subject) != Some(self.topic_name()));
+        [own].into_iter().chain(sources(&self.spec.bindings)).chain(foreign.map(read_subject)).collect()
     }
+}
+
+impl Schema {
+    /// What a user would need to apply this object. The target of a `schemaRef` has its own needs.
+    #[must_use]
+    pub fn needs(&self) -> Vec<Need<'_>> {
+        let own = [Permission::Manage, Permission::Write].map(|p| (p, ResourceKind::Subject, self.subject()));
+        let referenced = self.spec.references.iter().filter_map(|reference| reference.subject.as_deref());
+        own.into_iter().chain(referenced.map(read_subject)).collect()
+    }
+}
+
+fn read_subject(subject: &str) -> Need<'_> {
+    (Permission::Read, ResourceKind::Subject, subject)
+}
+
+fn topic_of(subject: &str) -> Option<&str> {
+    subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"))
+}
+
+/// Those who read or write a subject or its topic may read the subject, unless that is denied.
+fn may_read_subject(grants: &[Grant], subject: &str) -> bool {
+    let is_denied = grants.iter().any(|grant| grant.denies(Permission::Read, ResourceKind::Subject, subject));
+    !is_denied
+        && [Permission::Read, Permission::Write].into_iter().any(|permission| {
+            is_allowed(grants, permission, ResourceKind::Subject, subject)
+                || topic_of(subject)
+                    .is_some_and(|topic| is_allowed(grants, permission, ResourceKind::Topic, topic))
+        })
 }
 
 impl ConsumerGroup {
@@ -89,6 +121,9 @@ impl ClusterGate {
         let delegation = security.delegations.iter().find(|d| d.namespace == namespace);
         let grants = delegation.map(crate::cluster::Delegation::parsed_grants).unwrap_or_default();
         let is_delegated = |&(permission, kind, name): &Need<'_>| {
+            if (permission, kind, name) == read_subject(name) {
+                return may_read_subject(&grants, name);
+            }
             // A prefix must not match a list of names.
             let is_one_name =
                 kind != ResourceKind::Topic || name == EVERY_NAME || TopicName::new(name).is_ok();
@@ -165,6 +200,38 @@ mod tests {
         let spec = json!({"clusterRef": {"name": "main"}, "alternate": "payroll"});
         let exchange = Exchange::new("shop-events", serde_json::from_value(spec).unwrap());
         assert_eq!(missing(&security, "shop", &exchange.needs()).unwrap(), "write:exchange:payroll");
+    }
+
+    #[test]
+    fn subjects_stay_within_the_delegation() {
+        let grants = ["manage:topic:shop-*", "all:subject:shop.*", "read:subject:money", "read:topic:shared"];
+        let security = json!({"delegations": [{"namespace": "shop", "grants": grants}]});
+        let schema = |own: &str, subject: &str| {
+            let spec = json!({
+                "clusterRef": {"name": "main"}, "type": "Avro", "definition": "{}", "subject": own,
+                "references": [{"name": "a", "subject": subject, "version": 1}],
+            });
+            missing(&security, "shop", &Schema::new("shop.a", serde_json::from_value(spec).unwrap()).needs())
+        };
+        let topic = |subject: &str| {
+            let spec = json!({"clusterRef": {"name": "main"}, "schema": {"key": {"subject": subject}}});
+            missing(
+                &security,
+                "shop",
+                &Topic::new("shop-cart", serde_json::from_value(spec).unwrap()).needs(),
+            )
+        };
+        assert_eq!(schema("money", "shop.b").unwrap(), "manage:subject:money");
+        assert_eq!(topic("shop-cart-key"), None);
+        for (subject, expected) in [
+            ("shop.b", None),
+            ("money", None),
+            ("shared-value", None),
+            ("payroll-value", Some("read:subject:payroll-value")),
+        ] {
+            assert_eq!(schema("shop.a", subject).as_deref(), expected);
+            assert_eq!(topic(subject).as_deref(), expected);
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What there is to do for a Topic, a ConsumerGroup, an Exchange or a Mirror: pure, the same for the operator and for `tidemill apply`.
+//! What there is to do for a Topic, a ConsumerGroup, an Exchange, a Mirror or a Schema: pure, the same for the operator and for `tidemill apply`.
 //!
 //! ```text
 //! observe ──> plan_topic / plan_group ──> actions, verdict (the table), conditions ──> apply
@@ -18,6 +18,8 @@ mod limits;
 mod mirror;
 mod policies;
 mod refusal;
+mod schema;
+mod schema_refs;
 mod topic;
 
 pub use bindings::{BindingsPlan, plan_bindings};
@@ -35,6 +37,10 @@ pub use mirror::{
 };
 pub use policies::plan_policies;
 pub use refusal::{Refusal, refused};
+pub use schema::{
+    SchemaPlan, latest_condition, plan_schema, schema_blocked, schema_refused, schema_request, schema_verdict,
+};
+pub use schema_refs::{FindSchema, ResolvedReferences, confirm_reference, resolve_references};
 pub use topic::{
     Claim, Tombstone, TopicAction, TopicObject, TopicObserved, TopicPlan, TopicSeen, plan_topic,
 };

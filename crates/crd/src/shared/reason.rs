@@ -7,6 +7,8 @@ pub enum Reason {
     ClusterUnavailable,
     /// The API server denied a request of the operator.
     Forbidden,
+    /// A field of the spec is invalid.
+    InvalidSpec,
     /// The cluster or the operator does not support a part of the spec.
     Unsupported,
     /// The Cluster does not exist or is not ready.
@@ -21,6 +23,7 @@ impl AsRef<str> for Reason {
         match self {
             Self::ClusterUnavailable => "ClusterUnavailable",
             Self::Forbidden => "Forbidden",
+            Self::InvalidSpec => "InvalidSpec",
             Self::Unsupported => "Unsupported",
             Self::WaitingForCluster => "WaitingForCluster",
             Self::WaitingForUpgrade => "WaitingForUpgrade",

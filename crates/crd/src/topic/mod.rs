@@ -3,6 +3,7 @@
 #![allow(clippy::duplicated_attributes, reason = "columns of one type")]
 
 mod placement;
+mod schema;
 mod settings;
 mod spec;
 mod status;
@@ -10,6 +11,7 @@ mod validate;
 mod wish;
 
 pub use placement::{BrokerAssignment, Placement, assignments, placement_condition};
+pub use schema::{RecordSchema, SchemaFraming, SchemaValidation, TopicSchema};
 pub use spec::{
     Adoption, CleanupPolicy, DeletionPolicy, Replication, Retention, RetentionBytes, RetentionOverflow,
     RetentionTime, Topic, TopicOffload, TopicSpec,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Placement, TopicStatus};
+use super::{Placement, TopicSchema, TopicStatus};
 use crate::{ClusterRef, Duration, Quantity, binding::BindingSpec};
 
 #[cfg(not(feature = "kube"))]
@@ -85,6 +85,9 @@ pub struct TopicSpec {
     /// planned promotion in another Cluster. It stays in effect when a mirror topic is promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only: Option<bool>,
+    /// The schemas with which records are validated and decoded. The condition `SchemasFound` reports whether they exist.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: Option<TopicSchema>,
     /// Maximum size of a record batch, such as 1Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_message_bytes: Option<Quantity>,

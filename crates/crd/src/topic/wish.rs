@@ -67,6 +67,7 @@ pub(crate) fn wish(
         config.insert(key.clone(), value.clone());
     }
     super::settings::add(spec, &mut config)?;
+    super::schema::add(spec.schema.as_ref(), &mut config)?;
     let empty = TopicDefaults::default();
     let defaults = defaults.unwrap_or(&empty);
     let copies = spec.replication.map(|r| r.copies).or(defaults.copies);

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use serde_json::Value;
-use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Mirror, Topic, User};
+use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Mirror, Schema, Topic, User};
 
 /// Every field that the file names is there after a round through the type.
 fn contains(whole: &Value, part: &Value, path: &str) {
@@ -45,6 +45,9 @@ fn check(path: &Path) -> usize {
             "Mirror" => {
                 serde_json::to_value(serde_json::from_value::<Mirror>(document.clone()).unwrap()).unwrap()
             }
+            "Schema" => {
+                serde_json::to_value(serde_json::from_value::<Schema>(document.clone()).unwrap()).unwrap()
+            }
             "User" => {
                 serde_json::to_value(serde_json::from_value::<User>(document.clone()).unwrap()).unwrap()
             }
@@ -65,6 +68,7 @@ fn examples_are_what_the_types_say() {
         ("queue", 4),
         ("exchanges", 9),
         ("mirroring", 5),
+        ("schemas", 4),
         ("users", 4),
         ("kustomize/base", 2),
     ] {

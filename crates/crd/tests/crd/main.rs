@@ -8,3 +8,4 @@ mod groups;
 mod invalid;
 mod mirrors;
 mod plan;
+mod schemas;

@@ -38,7 +38,7 @@ fn health() -> Vec<(String, String)> {
             map.push('\n');
         }
     };
-    for kind in ["Cluster", "Topic", "ConsumerGroup", "Exchange", "Mirror", "User"] {
+    for kind in ["Cluster", "Topic", "ConsumerGroup", "Exchange", "Mirror", "Schema", "User"] {
         out.push((format!("examples/argocd/health/{}.lua", kind.to_lowercase()), script.clone()));
         add(&format!("tidemill.dev_{kind}"), &script);
     }
