@@ -23,8 +23,8 @@ use crate::{
 /// The quorum size and the client port that a connection was created for.
 type MetasAndPort = (i32, i32);
 
-/// Names of new exchanges that wait for a controller.
-const NEW_EXCHANGES: usize = 1_024;
+/// Names of new exchanges or changed subjects that wait for a controller.
+const ANNOUNCED_NAMES: usize = 1_024;
 
 /// What the operator was told.
 #[derive(Clone, Debug)]
@@ -63,6 +63,8 @@ pub struct Context {
     pub metrics: OperatorMetrics,
     /// The name of each exchange that this operator has created.
     pub(crate) new_exchanges: broadcast::Sender<String>,
+    /// The name of each subject that this operator has changed or deleted.
+    pub(crate) changed_subjects: broadcast::Sender<String>,
     supervisor: Supervisor,
     identity: String,
     links: Mutex<HashMap<String, (MetasAndPort, Connection)>>,
@@ -104,7 +106,8 @@ impl Context {
             client,
             settings,
             metrics,
-            new_exchanges: broadcast::Sender::new(NEW_EXCHANGES),
+            new_exchanges: broadcast::Sender::new(ANNOUNCED_NAMES),
+            changed_subjects: broadcast::Sender::new(ANNOUNCED_NAMES),
             supervisor: supervisor.clone(),
             identity: identity.to_owned(),
             links: Mutex::default(),

@@ -1,4 +1,4 @@
-//! The Kubernetes operator of Tidemill: reconciles Cluster, Topic, ConsumerGroup, Exchange, Mirror and User.
+//! The Kubernetes operator of Tidemill: reconciles Cluster, Topic, ConsumerGroup, Exchange, Mirror, Schema and User.
 //!
 //! ```text
 //! controller   watches, and runs one pass at a time per object

@@ -189,6 +189,16 @@ impl Link {
         Ok(client.mirrors().with_operator_epoch(epoch))
     }
 
+    /// The schema registry, under the same epoch.
+    ///
+    /// # Errors
+    /// No broker responds.
+    pub async fn schemas(&self) -> Result<tidemill_client::Schemas, String> {
+        let client = self.client().await?;
+        let epoch = self.epoch().await?;
+        Ok(client.schemas().with_operator_epoch(epoch))
+    }
+
     /// Users, under the same epoch.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use crate::queue::Queues;
 /// A kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct KindLabel {
-    /// cluster, topic, consumergroup, exchange, mirror or user.
+    /// cluster, topic, consumergroup, exchange, mirror, schema or user.
     pub kind: &'static str,
 }
 

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use kube::{Api, Client, Resource, api::ListParams};
-use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Mirror, Topic, User};
+use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Mirror, Schema, Topic, User};
 use tidemill_runtime::{Health, Metrics, Supervisor, http, telemetry};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -122,7 +122,11 @@ async fn work(client: Client, args: &Args, metrics: OperatorMetrics, sup: &Super
         wait_for_definition::<Mirror>(&context.client, args).await;
         sup.spawn("mirrors", controller::mirror::run(context.clone(), sup.clone()));
     };
-    Box::pin(futures::future::join3(users, exchanges, mirrors)).await;
+    let schemas = async {
+        wait_for_definition::<Schema>(&context.client, args).await;
+        sup.spawn("schemas", controller::schema::run(context.clone(), sup.clone()));
+    };
+    Box::pin(futures::future::join4(users, exchanges, mirrors, schemas)).await;
     sup.token().cancelled().await;
 }
 
@@ -145,7 +149,7 @@ async fn wait_for_definitions(client: &Client, args: &Args, sup: &Supervisor) {
     }
 }
 
-/// An installation whose CRDs or roles predate Users, Exchanges or Mirrors must keep reconciling the other kinds.
+/// An installation whose CRDs or roles predate Users, Exchanges, Mirrors or Schemas must keep reconciling the other kinds.
 async fn wait_for_definition<K>(client: &Client, args: &Args)
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>

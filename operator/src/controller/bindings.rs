@@ -16,7 +16,6 @@ use tidemill_crd::{
     binding::{BindingSpec, DesiredBindings},
     plan::{Claim, plan_bindings},
 };
-use tokio::sync::broadcast::error::RecvError;
 
 use super::group::verdict_of;
 use crate::{context::Context, metrics::ActionLabel};
@@ -94,14 +93,7 @@ pub(super) fn of_new_exchanges<K>(
 where
     K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
 {
-    let names = stream::unfold(context.new_exchanges.subscribe(), |mut receiver| async move {
-        match receiver.recv().await {
-            Ok(name) => Some((Some(name), receiver)),
-            Err(RecvError::Lagged(_)) => Some((None, receiver)),
-            Err(RecvError::Closed) => None,
-        }
-    });
-    names.flat_map(move |name: Option<String>| {
+    super::announced::names(&context.new_exchanges).flat_map(move |name: Option<String>| {
         // After missed names, any exchange may be new.
         let is_bound = |spec: &BindingSpec| name.as_ref().is_none_or(|name| spec.exchange == *name);
         let mut bound = Vec::new();

@@ -1,5 +1,6 @@
 //! The controllers: watch, observe, plan, apply, say.
 
+mod announced;
 mod bindings;
 pub mod cluster;
 mod complaints;
@@ -14,6 +15,7 @@ pub mod mirror;
 mod parent;
 mod periodic;
 mod policies;
+pub mod schema;
 mod status;
 pub mod topic;
 pub mod user;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tidemill_crd::{
     ClusterSpec,
-    cluster::{MirrorSource, MirrorSourceSasl, OffloadProvider, SaslMechanism},
+    cluster::{MirrorSource, MirrorSourceSasl, OffloadProvider, SaslMechanism, SourceRegistry},
 };
 use tidemill_types::mirror::MIRRORS_LEVEL;
 
@@ -14,7 +14,7 @@ use crate::{
     render::{ROLE_ANNOTATION, source_port},
 };
 
-/// The brokers of an image with a lower level know no pinned certificates, OAuth clients, extensions, IAM or `allowPlaintext`.
+/// The brokers of an image with a lower level know no pinned certificates, OAuth clients, extensions, IAM, registries or `allowPlaintext`.
 const LOGINS_LEVEL: u32 = 16;
 /// The brokers' limits for the number of SASL extensions, and for each name and value.
 const MAX_EXTENSIONS: usize = 16;
@@ -58,6 +58,7 @@ fn check_roles(spec: &ClusterSpec) -> Result<(), String> {
 /// The first field that needs [`LOGINS_LEVEL`].
 fn newer_field(source: &MirrorSource) -> Option<&'static str> {
     match &source.sasl {
+        _ if source.schema_registry.is_some() => Some("schemaRegistry"),
         Some(sasl) if sasl.aws.is_some() => Some("sasl.aws"),
         Some(sasl) if sasl.oauth.is_some() => Some("sasl.oauth"),
         Some(sasl) if !sasl.extensions.is_empty() => Some("sasl.extensions"),
@@ -114,7 +115,34 @@ fn check_source(source: &MirrorSource) -> Result<(), String> {
     {
         return Err("tls: pinned excludes ca and caSecretRef".to_owned());
     }
+    if let Some(why) = source.schema_registry.as_ref().and_then(registry_problem) {
+        return Err(why.to_owned());
+    }
     source.sasl.as_ref().and_then(|sasl| sasl_problem(sasl, source.tls.is_some())).map_or(Ok(()), Err)
+}
+
+fn registry_problem(registry: &SourceRegistry) -> Option<&'static str> {
+    let is_https = registry.url.starts_with("https://");
+    let is_url = (is_https || registry.url.starts_with("http://"))
+        && registry.url.bytes().all(|b| b.is_ascii_graphic() && !b"@?#".contains(&b))
+        && url::Url::parse(&registry.url).is_ok();
+    let logs_in = registry.basic.is_some() || registry.bearer.is_some();
+    let username = registry.basic.as_ref().and_then(|basic| basic.username.as_deref());
+    if !is_url {
+        Some("schemaRegistry.url: expected an http or https URL without a user name, password or query")
+    } else if registry.basic.is_some() && registry.bearer.is_some() {
+        Some("schemaRegistry: basic and bearer are mutually exclusive")
+    } else if username.is_some_and(|name| name.contains(':')) {
+        Some("schemaRegistry.basic.username: it must not contain a colon")
+    } else if logs_in && !is_https && !registry.allow_plaintext {
+        Some("schemaRegistry: basic and bearer need an https URL or allowPlaintext")
+    } else if registry.tls.is_some() && !is_https {
+        Some("schemaRegistry: tls needs an https URL")
+    } else if registry.tls.as_ref().is_some_and(|tls| tls.ca.is_some() && tls.ca_secret_ref.is_some()) {
+        Some("schemaRegistry.tls: ca and caSecretRef are mutually exclusive")
+    } else {
+        None
+    }
 }
 
 fn sasl_problem(sasl: &MirrorSourceSasl, has_tls: bool) -> Option<String> {

@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use tidemill_crd::{
     ClusterSpec,
-    cluster::{MirrorSource, MirrorSourceOauth, MirrorSourceSasl, MirrorSourceTls, SaslMechanism},
+    cluster::{
+        CaRef, CaSecretRef, MirrorSource, MirrorSourceOauth, MirrorSourceSasl, MirrorSourceTls,
+        SaslMechanism, SourceRegistry,
+    },
 };
 
 use super::{offload, security::push};
@@ -38,6 +41,13 @@ fn config_map(name: &str, key: Option<&str>, file: &str) -> Value {
     json!({"configMap": {"name": name, "items": [{"key": key.unwrap_or(file), "path": file}], "optional": true}})
 }
 
+fn ca_volume(in_secret: Option<&CaSecretRef>, in_config_map: Option<&CaRef>) -> Option<Value> {
+    match in_secret {
+        Some(ca) => Some(secret(&ca.name, &[(ca.key.as_deref().unwrap_or(CA_KEY), CA_KEY)])),
+        None => in_config_map.map(|ca| config_map(&ca.name, ca.key.as_deref(), CA_KEY)),
+    }
+}
+
 fn role(spec: &ClusterSpec) -> Option<String> {
     spec.mirror_sources.iter().find_map(|source| source.sasl.as_ref()?.aws.as_ref()?.role_arn.clone())
 }
@@ -62,6 +72,9 @@ impl Sources {
             if let Some(sasl) = &source.sasl {
                 item["sasl"] = all.sasl(&source.name, sasl);
             }
+            if let Some(registry) = &source.schema_registry {
+                item["schema-registry"] = all.registry(&source.name, registry);
+            }
             all.items.push(item);
         }
         all
@@ -77,12 +90,7 @@ impl Sources {
 
     fn tls(&mut self, source: &str, tls: &MirrorSourceTls) -> Value {
         let mut keys = json!({});
-        let ca = match (&tls.ca_secret_ref, &tls.ca) {
-            (Some(ca), _) => Some(secret(&ca.name, &[(ca.key.as_deref().unwrap_or(CA_KEY), CA_KEY)])),
-            (None, Some(ca)) => Some(config_map(&ca.name, ca.key.as_deref(), CA_KEY)),
-            (None, None) => None,
-        };
-        if let Some(volume) = ca {
+        if let Some(volume) = ca_volume(tls.ca_secret_ref.as_ref(), tls.ca.as_ref()) {
             keys["ca-file"] = json!(format!("{}/{CA_KEY}", self.mount(source, "ca", volume)));
         }
         if let Some(pinned) = &tls.pinned {
@@ -150,6 +158,38 @@ impl Sources {
         })
     }
 
+    fn registry(&mut self, source: &str, registry: &SourceRegistry) -> Value {
+        let mut keys = json!({"url": registry.url});
+        if registry.allow_plaintext {
+            keys["allow-plaintext"] = json!(true);
+        }
+        if let Some(tls) = &registry.tls {
+            if let Some(volume) = ca_volume(tls.ca_secret_ref.as_ref(), tls.ca.as_ref()) {
+                keys["ca-file"] = json!(format!("{}/{CA_KEY}", self.mount(source, "regca", volume)));
+            }
+            if let Some(certificate) = &tls.certificate_secret_ref {
+                let volume = secret(&certificate.name, &[("tls.crt", "tls.crt"), ("tls.key", "tls.key")]);
+                let folder = self.mount(source, "regcert", volume);
+                keys["certificate-file"] = json!(format!("{folder}/tls.crt"));
+                keys["key-file"] = json!(format!("{folder}/tls.key"));
+            }
+        }
+        let (reference, files) = match (&registry.basic, &registry.bearer) {
+            (Some(basic), _) if basic.username.is_some() => {
+                keys["username"] = json!(basic.username);
+                (&basic.secret_ref, vec![("password", "password")])
+            }
+            (Some(basic), _) => (&basic.secret_ref, vec![("username", "username"), ("password", "password")]),
+            (None, Some(bearer)) => (&bearer.secret_ref, vec![("token", "token")]),
+            (None, None) => return keys,
+        };
+        let folder = self.mount(source, "regauth", secret(&reference.name, &files));
+        for (_, file) in files {
+            keys[format!("{file}-file")] = json!(format!("{folder}/{file}"));
+        }
+        keys
+    }
+
     /// Adds them to a broker's pod.
     pub(super) fn add_to(self, pod: &mut Value) {
         if self.items.is_empty() {
@@ -178,16 +218,20 @@ pub fn source_port(address: &str) -> Option<u16> {
     port.parse::<u16>().ok().filter(|port| is_valid && *port != 0)
 }
 
+fn url_port(url: &str) -> Option<i32> {
+    url::Url::parse(url).ok()?.port_or_known_default().map(i32::from)
+}
+
 /// The rules with which brokers reach a source and get its tokens, once their egress is restricted.
 pub(super) fn egress(source: &MirrorSource) -> Vec<Value> {
     let egress = source.egress.clone().unwrap_or_default();
     let bootstrap = source.bootstrap_servers.iter().filter_map(|address| source_port(address)).map(i32::from);
-    let ports: BTreeSet<i32> = bootstrap.chain(egress.ports).collect();
+    let registry = source.schema_registry.as_ref().and_then(|registry| url_port(&registry.url));
+    let ports: BTreeSet<i32> = bootstrap.chain(registry).chain(egress.ports).collect();
     let mut rules = vec![rule(ports, &egress.cidrs)];
     let Some(sasl) = &source.sasl else { return rules };
-    let issuer =
-        sasl.oauth.as_ref().and_then(|oauth| url::Url::parse(&oauth.token_url).ok()?.port_or_known_default());
-    rules.extend(issuer.map(|port| rule([i32::from(port)], &egress.login_cidrs)));
+    let issuer = sasl.oauth.as_ref().and_then(|oauth| url_port(&oauth.token_url));
+    rules.extend(issuer.map(|port| rule([port], &egress.login_cidrs)));
     if let Some(aws) = sasl.aws.as_ref().filter(|_| sasl.secret_ref.is_none()) {
         // STS is also needed without `roleArn`, because the ServiceAccount may have a role from elsewhere.
         rules.push(rule([443], &egress.login_cidrs));

@@ -66,7 +66,7 @@ fn the_verdict_table() {
         }
         list
     };
-    for kind in ["cluster", "topic", "consumergroup", "exchange", "mirror", "user"] {
+    for kind in ["cluster", "topic", "consumergroup", "exchange", "mirror", "schema", "user"] {
         let of = |o: &Value| health(kind, o);
         let says = |status: &str| (status.to_owned(), "why".to_owned());
         assert_eq!(of(&object(1, 1, false, &after(&[Outcome::Working]))), says("Progressing"));
@@ -107,7 +107,7 @@ fn the_config_map_holds_the_scripts() {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let text = std::fs::read_to_string(top.join("examples/argocd/argocd-cm.yaml")).unwrap();
     let map: Value = serde_saphyr::from_str(&text).unwrap();
-    for kind in ["Cluster", "Topic", "ConsumerGroup", "Exchange", "Mirror", "User"] {
+    for kind in ["Cluster", "Topic", "ConsumerGroup", "Exchange", "Mirror", "Schema", "User"] {
         let held =
             map["data"][format!("resource.customizations.health.tidemill.dev_{kind}")].as_str().unwrap();
         assert_eq!(held.trim_end(), script(&kind.to_lowercase()).trim_end(), "{kind}");

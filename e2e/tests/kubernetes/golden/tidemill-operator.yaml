@@ -50,11 +50,11 @@ metadata:
     helm.sh/chart: tidemill-operator-0.3.0
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "users"]
+    resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "schemas", "users"]
     # patch sets and takes away finalizers, never the spec.
     verbs: ["get", "list", "watch", "patch"]
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters/status", "topics/status", "consumergroups/status", "exchanges/status", "mirrors/status", "users/status"]
+    resources: ["clusters/status", "topics/status", "consumergroups/status", "exchanges/status", "mirrors/status", "schemas/status", "users/status"]
     verbs: ["patch"]
   - apiGroups: ["tidemill.dev"]
     # Children carry blockOwnerDeletion.
@@ -111,7 +111,7 @@ metadata:
 rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
-    resourceNames: ["clusters.tidemill.dev", "topics.tidemill.dev", "consumergroups.tidemill.dev", "exchanges.tidemill.dev", "mirrors.tidemill.dev", "users.tidemill.dev"]
+    resourceNames: ["clusters.tidemill.dev", "topics.tidemill.dev", "consumergroups.tidemill.dev", "exchanges.tidemill.dev", "mirrors.tidemill.dev", "schemas.tidemill.dev", "users.tidemill.dev"]
     verbs: ["get"]
 ---
 # Source: tidemill-operator/templates/rbac.yaml
@@ -130,7 +130,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "clusters/scale", "topics", "consumergroups", "exchanges", "mirrors", "users"]
+    resources: ["clusters", "clusters/scale", "topics", "consumergroups", "exchanges", "mirrors", "schemas", "users"]
     verbs: ["get", "list", "watch", "create", "update", "patch", "delete"]
 ---
 # Source: tidemill-operator/templates/rbac.yaml
@@ -147,7 +147,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "users"]
+    resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "schemas", "users"]
     verbs: ["get", "list", "watch"]
 ---
 # Source: tidemill-operator/templates/rbac.yaml

@@ -19,7 +19,8 @@ use crate::{
 /// For this long, a partition that moves or a broker that restarts leaves the status as it was.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The problems that get an Event when they appear, besides those that need intervention.
-const ANNOUNCED: [&str; 6] = [
+const ANNOUNCED: [&str; 7] = [
+    "SchemasIncomplete",
     "SourceTooOld",
     "SourceUnreachable",
     "SourceWritten",

@@ -7,6 +7,7 @@ mod owners;
 mod pass;
 mod read_only;
 mod say;
+mod schemas;
 mod sweep;
 
 use std::{sync::Arc, time::Duration};
@@ -64,6 +65,7 @@ pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
     });
     supervisor.spawn_until_stop("topic feeds", feed::run(shared.clone(), parents.clone(), notices));
     supervisor.spawn_until_stop("topic claims", sweep::run(context.clone(), clusters));
+    let registered = schemas::of_changed_subjects(shared.clone(), parents.clone());
     let token = supervisor.token().clone();
     let mut complaints = Complaints::new("topics");
     controller
@@ -71,6 +73,7 @@ pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
         // A Topic that waits for its Cluster hears when it changes.
         .watches_stream(changed, move |cluster| waiting(&parents, &cluster))
         .reconcile_on(futures::stream::select(noticed, bound))
+        .reconcile_on(registered)
         .graceful_shutdown_on(async move { token.cancelled().await })
         .run(pass::reconcile, failed, shared)
         .for_each(|result| {

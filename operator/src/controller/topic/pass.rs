@@ -13,7 +13,7 @@ use tidemill_crd::{
     wire::{self, topic::Request},
 };
 
-use super::{Shared, finalize, read_only, say};
+use super::{Shared, finalize, read_only, say, schemas};
 use crate::{
     context::Connection,
     controller::{DENIED, PassError, bindings, jittered, limits, parent},
@@ -83,7 +83,11 @@ async fn pass(topic: &Topic, shared: &Shared) -> Result<Action, PassError> {
     let is_limited =
         cluster.as_deref().is_some_and(|cluster| limits::limits_storage(cluster, topic.topic_name()));
     let again = match judged.verdict.outcome {
+        _ if schemas::is_missing(&judged) => jittered(schemas::RETRY),
         Outcome::Done if is_limited => jittered(limits::RESYNC),
+        Outcome::Done if topic.spec.bindings.is_empty() && topic.spec.schema.is_some() => {
+            jittered(schemas::RESYNC)
+        }
         Outcome::Done if topic.spec.bindings.is_empty() => jittered(RESYNC),
         Outcome::Done => jittered(bindings::RESYNC),
         // The Cluster's change wakes it.
@@ -161,6 +165,9 @@ async fn decide(topic: &Topic, shared: &Shared, cluster: Option<&Cluster>) -> Ju
             Ok(count) => judged.bindings = Some(count),
             Err(verdict) => judged.verdict = verdict,
         }
+    }
+    if judged.verdict.outcome == Outcome::Done {
+        Box::pin(schemas::confirm(&connection, topic, was_ready, &mut judged)).await;
     }
     judged
 }

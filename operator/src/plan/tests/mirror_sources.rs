@@ -224,3 +224,44 @@ fn a_source_cannot_replace_the_identity_of_the_bucket() {
     }
     assert!(sources(&beside(json!({"eks.amazonaws.com/role-arn": "reader"}))).is_array());
 }
+
+#[test]
+fn a_registry_has_its_own_files_and_port() {
+    let w = with(json!({"egress": {}, "schemaRegistry": {
+        "url": "https://registry.test:8443",
+        "tls": {"ca": {"name": "ca"}, "certificateSecretRef": {"name": "client"}},
+        "basic": {"secretRef": {"name": "user"}},
+    }}));
+    let expected = json!({
+        "url": "https://registry.test:8443",
+        "ca-file": "/etc/tidemill/mirror-old-regca/ca.crt",
+        "certificate-file": "/etc/tidemill/mirror-old-regcert/tls.crt",
+        "key-file": "/etc/tidemill/mirror-old-regcert/tls.key",
+        "username-file": "/etc/tidemill/mirror-old-regauth/username",
+        "password-file": "/etc/tidemill/mirror-old-regauth/password",
+    });
+    assert_eq!(sources(&w)[0]["schema-registry"], expected);
+    assert_eq!(w.child("NetworkPolicy", "c-broker")["spec"]["egress"][2]["ports"][0]["port"], 8443);
+
+    let bearer =
+        json!({"url": "http://r.test", "bearer": {"secretRef": {"name": "t"}}, "allowPlaintext": true});
+    let expected = json!({
+        "url": "http://r.test", "token-file": "/etc/tidemill/mirror-old-regauth/token", "allow-plaintext": true,
+    });
+    assert_eq!(sources(&with(json!({"schemaRegistry": bearer})))[0]["schema-registry"], expected);
+}
+
+#[test]
+fn a_registry_that_brokers_would_refuse_stalls_the_cluster() {
+    let login = json!({"secretRef": {"name": "user"}});
+    for (registry, expected) in [
+        (json!({"url": "https://a:b@r.test"}), "schemaRegistry.url"),
+        (json!({"url": "https://r.test:70000"}), "schemaRegistry.url"),
+        (json!({"url": "http://r.test", "basic": login}), "or allowPlaintext"),
+        (json!({"url": "http://r.test", "tls": {}}), "tls needs an https URL"),
+        (json!({"url": "https://r.test", "basic": login, "bearer": login}), "mutually exclusive"),
+    ] {
+        let message = with(json!({"schemaRegistry": registry})).stalled().1;
+        assert!(message.contains(expected), "{message}");
+    }
+}

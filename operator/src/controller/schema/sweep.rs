@@ -1,0 +1,94 @@
+//! Releases the claims on subjects whose object is gone. A Schema with `Retain` has no finalizer (rule 8).
+
+use std::{collections::HashSet, sync::Arc};
+
+use kube::{Api, ResourceExt, api::ListParams, runtime::reflector::Store};
+use tidemill_client::{ErrorCode, v1};
+use tidemill_crd::{Cluster, Schema, plan::is_manifest_uid};
+
+use super::belongs_to;
+use crate::{
+    context::Context,
+    controller::{cluster::scoped, periodic},
+};
+
+/// Objects in one response of the API server.
+const PAGE: u32 = 500;
+
+/// Runs until it is dropped.
+pub(super) async fn run(context: Arc<Context>, clusters: Store<Cluster>) {
+    let failure = "cannot check for subjects whose Schema is gone";
+    periodic::run(context, clusters, failure, |context, cluster| Box::pin(sweep(context, cluster))).await;
+}
+
+async fn sweep(context: &Context, cluster: &Cluster) -> Result<(), String> {
+    let link = context.connection(cluster).link;
+    let registry = link.schemas().await?;
+    let subjects = match registry.subjects("", false).await {
+        Err(e) if matches!(e.code, Some(ErrorCode::Unsupported | ErrorCode::FeatureLevelTooLow)) => {
+            return Ok(());
+        }
+        listed => listed.map_err(|e| link.unanswered(&e))?,
+    };
+    let claims: Vec<_> =
+        subjects.into_iter().filter_map(|subject| Some((subject.name, subject.claim?))).collect();
+    if claims.is_empty() {
+        return Ok(());
+    }
+    // An object is older than its claim, so one that this later listing lacks was deleted.
+    let present = uids(context).await.map_err(|e| e.to_string())?;
+    for (subject, claim) in claims {
+        let object = watched_object(&claim, context.settings.namespace.as_deref());
+        let Some((namespace, name)) = object.filter(|_| !present.contains(&claim.uid)) else { continue };
+        // A recreated object takes the claim over once its definition is accepted.
+        let api = Api::<Schema>::namespaced(context.client.clone(), namespace);
+        let successor = api.get_opt(name).await.map_err(|e| e.to_string())?;
+        if !successor.is_some_and(|schema| schema.subject() == subject && belongs_to(&schema, cluster)) {
+            registry.release(&subject, &claim.uid).await.map_err(|e| link.unanswered(&e))?;
+            tracing::info!(cluster = cluster.name_any(), subject, "released the claim of a deleted Schema");
+        }
+    }
+    Ok(())
+}
+
+/// The namespace and name of the claim's object, if it is a Schema that this operator would see.
+fn watched_object<'a>(claim: &'a v1::SubjectClaim, watched: Option<&str>) -> Option<(&'a str, &'a str)> {
+    let (namespace, name) = claim.owner.strip_prefix("Schema ")?.split_once('/')?;
+    // Clients choose the owners of their own claims, and these names become part of a URL.
+    let is_name = |text: &str| {
+        text.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-.".contains(&b))
+    };
+    let is_watched = !is_manifest_uid(&claim.uid) && watched.is_none_or(|watched| watched == namespace);
+    (is_watched && is_name(namespace) && is_name(name)).then_some((namespace, name))
+}
+
+async fn uids(context: &Context) -> Result<HashSet<String>, kube::Error> {
+    let (api, mut uids) = (scoped::<Schema>(context), HashSet::new());
+    let mut params = ListParams::default().limit(PAGE);
+    loop {
+        let page = api.list_metadata(&params).await?;
+        uids.extend(page.items.into_iter().filter_map(|object| object.metadata.uid));
+        match page.metadata.continue_.filter(|token| !token.is_empty()) {
+            Some(token) => params = params.continue_token(&token),
+            None => return Ok(uids),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_claims_of_watched_schemas_are_released() {
+        let watches = |uid: &str, owner: &str, namespace| {
+            watched_object(&v1::SubjectClaim { uid: uid.to_owned(), owner: owner.to_owned() }, namespace)
+                .is_some()
+        };
+        assert!(watches("1", "Schema shop/a", None) && watches("1", "Schema shop/a.b", Some("shop")));
+        assert!(!watches("1", "Schema shop/a", Some("other")));
+        assert!(!watches("manifest:shop/a", "Schema shop/a", None));
+        assert!(!watches("1", "Terraform shop/a", None) && !watches("1", "Schema shop/a/b", None));
+    }
+}
