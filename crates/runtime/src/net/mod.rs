@@ -9,6 +9,8 @@ mod dial;
 #[cfg(feature = "server")]
 mod file_share;
 #[cfg(feature = "server")]
+pub mod http1;
+#[cfg(feature = "server")]
 mod listen;
 mod loopback;
 #[cfg(feature = "server")]
