@@ -1,6 +1,6 @@
 //! What a load consists of.
 
-use std::{path::PathBuf, time::Duration};
+use std::{fs::File, io::Read, path::PathBuf, sync::Arc, time::Duration};
 
 use bytesize::ByteSize;
 use clap::Args;
@@ -58,6 +58,9 @@ pub(crate) struct LoadArgs {
     /// Value size, 16B to 1MiB. Values are hexadecimal digits, which compress to about half.
     #[arg(long, default_value = "100B", value_name = "SIZE", value_parser = record_bytes)]
     pub(super) record_bytes: ByteSize,
+    /// Send this file's contents, at most 1MiB, as every value. Only for produce. [default: generated values]
+    #[arg(long = "value-file", value_name = "FILE", value_parser = value_file, conflicts_with = "record_bytes")]
+    pub(super) value: Option<Arc<[u8]>>,
     /// Total records per second, or 0 for no limit. [default: 0 for produce, 1000 for e2e]
     #[arg(long, value_name = "N")]
     pub(super) rate: Option<u64>,
@@ -109,6 +112,15 @@ pub(super) fn record_bytes(text: &str) -> Result<ByteSize, String> {
     }
 }
 
+fn value_file(path: &str) -> Result<Arc<[u8]>, String> {
+    let (mut value, max) = (Vec::new(), ByteSize::mib(1).as_u64());
+    let read = File::open(path).and_then(|file| file.take(max + 1).read_to_end(&mut value));
+    if read.map_err(|e| e.to_string())? as u64 > max {
+        return Err("expected a file of at most 1MiB".to_owned());
+    }
+    Ok(value.into())
+}
+
 impl LoadArgs {
     pub(super) fn config(&self) -> ProducerConfig {
         ProducerConfig {
@@ -119,7 +131,8 @@ impl LoadArgs {
     }
 
     pub(super) fn value_bytes(&self) -> usize {
-        usize::try_from(self.record_bytes.as_u64()).unwrap_or(usize::MAX)
+        let generated = usize::try_from(self.record_bytes.as_u64()).unwrap_or(usize::MAX);
+        self.value.as_ref().map_or(generated, |value| value.len())
     }
 
     /// Everything that decides the figures; `partitions` are those the topic has.
@@ -130,7 +143,7 @@ impl LoadArgs {
             "records": self.bound.records,
             "durationSeconds": self.bound.time().map(|t| t.as_secs_f64()),
             "warmupSeconds": self.warmup.as_secs_f64(),
-            "recordBytes": self.record_bytes.as_u64(),
+            "recordBytes": self.value_bytes(),
             "rate": rate,
             "keys": self.keys,
             "batchBytes": self.producer.batch_bytes.as_u64(),

@@ -60,6 +60,7 @@ impl BesideArgs {
             bound,
             warmup: if rate > 0 { WARMUP } else { Duration::ZERO },
             record_bytes: self.record_bytes,
+            value: None,
             rate: Some(rate),
             keys: 0,
             producer: self.producer.clone(),

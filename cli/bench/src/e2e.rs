@@ -35,6 +35,12 @@ pub(super) async fn run(
     client: &Client,
     stop: &CancellationToken,
 ) -> Result<Report, CliError> {
+    if args.value.is_some() {
+        return Err(CliError::usage(
+            "--value-file",
+            "e2e writes a timestamp into each value; use `bench produce`",
+        ));
+    }
     let partitions = ensure(client, &args.topic, args.partitions).await?;
     let rate = args.rate.unwrap_or(E2E_RATE);
     let producers = load::producers(client, args).await?;

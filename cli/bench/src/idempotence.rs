@@ -102,6 +102,7 @@ async fn rate(
         bound: BoundArgs { records: Some(args.records), duration: None },
         warmup: args.warmup,
         record_bytes: args.record_bytes,
+        value: None,
         rate: Some(0),
         keys: 0,
         producer: args.producer.clone(),

@@ -66,7 +66,8 @@ pub(super) async fn run(
 ) -> Result<Loaded, CliError> {
     let of = producers.len() as u64;
     let measured = begin + args.warmup;
-    let payload = Payload::new(args.value_bytes(), stamp);
+    let payload =
+        args.value.as_deref().map_or_else(|| Payload::new(args.value_bytes(), stamp), Payload::fixed);
     let mut senders = Vec::new();
     for (index, (producer, topic)) in (0u64..).zip(producers) {
         let sender = Sender {

@@ -13,6 +13,7 @@ const STAMP: usize = 16;
 /// Makes the values of one sender.
 #[derive(Clone, Debug)]
 pub(super) struct Payload {
+    /// Empty if `value` never changes.
     pool: Arc<[u8]>,
     value: Vec<u8>,
     stamp: Option<Stamp>,
@@ -42,8 +43,16 @@ impl Payload {
         Self { pool, value: vec![0; bytes], stamp }
     }
 
+    /// The same value for every record.
+    pub(super) fn fixed(value: &[u8]) -> Self {
+        Self { pool: Arc::default(), value: value.to_vec(), stamp: None }
+    }
+
     /// The value of record `n`, which is due so long after the beginning.
     pub(super) fn value(&mut self, n: u64, due: Duration) -> &[u8] {
+        if self.pool.is_empty() {
+            return &self.value;
+        }
         let bytes = self.value.len();
         let at = usize::try_from(n.wrapping_mul(bytes as u64 + 7) % POOL as u64).unwrap_or(0);
         let Some(stamp) = self.stamp else { return &self.pool[at..at + bytes] };

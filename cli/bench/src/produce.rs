@@ -29,7 +29,7 @@ pub(super) async fn run(
         command: "produce",
         settings: args.settings(rate, partitions),
         records: loaded.acks.count(),
-        bytes: loaded.acks.count() * args.record_bytes.as_u64(),
+        bytes: loaded.acks.count() * args.value_bytes() as u64,
         took: loaded.acks.last.unwrap_or(begin).saturating_duration_since(begin + args.warmup),
         latency: loaded.acks.latency(),
         slots: loaded.acks.slots().to_vec(),

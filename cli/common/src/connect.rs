@@ -205,7 +205,7 @@ pub fn failed(e: &ClientError) -> CliError {
 
 /// The help for the code of these subcodes would mislead.
 fn subcode_help(subcode: Subcode<'_>) -> Option<&'static str> {
-    const HELP: [(Subcode<'static>, &str); 9] = [
+    const HELP: &[(Subcode<'static>, &str)] = &[
         (
             Subcode::UNKNOWN_EXCHANGE,
             "`tidemill exchange list` shows the exchanges, `tidemill exchange create NAME` creates one",
@@ -229,15 +229,24 @@ fn subcode_help(subcode: Subcode<'_>) -> Option<&'static str> {
             Subcode::TOPIC_READ_ONLY,
             "write to the other cluster, promote the mirror with `tidemill mirror promote`, or turn the topic's read.only off",
         ),
+        (Subcode::UNKNOWN_SUBJECT, "list the subjects with `tidemill schema list`"),
+        (Subcode::UNKNOWN_SCHEMA, "`tidemill schema describe SUBJECT` shows the versions of a subject"),
+        (Subcode::INVALID_SCHEMA, "correct the definition, and register the schemas that it uses first"),
+        (Subcode::SUBJECT_CLAIMED, "change or delete the object that owns it"),
+        (Subcode::SCHEMA_REFERENCED, "delete the schemas that reference it first"),
+        (
+            Subcode::SCHEMA_VIOLATION,
+            "encode records with the topic's schema, as `tidemill produce --encode` does; `tidemill topic describe` shows its settings",
+        ),
         (Subcode::UNKNOWN_MIRROR, "list the mirrors with `tidemill mirror list`"),
         (Subcode::MIRROR_CLAIMED, "change or delete the object that owns it"),
     ];
     HELP.iter().find(|(known, _)| known.wire() == subcode.wire()).map(|(_, help)| *help)
 }
 
-/// What to do if a write that failed with this message has reached the limit of its tenant or topic, or found the topic read-only.
+/// What to do if a write that failed with this message has reached a limit, found the topic read-only, or violated its schema.
 pub fn limit_help(message: &str) -> Option<&'static str> {
-    [Subcode::TENANT_LIMIT, Subcode::TOPIC_FULL, Subcode::TOPIC_READ_ONLY]
+    [Subcode::TENANT_LIMIT, Subcode::TOPIC_FULL, Subcode::TOPIC_READ_ONLY, Subcode::SCHEMA_VIOLATION]
         .into_iter()
         .find(|subcode| message.ends_with(&format!(" [subcode {subcode}]")))
         .and_then(subcode_help)

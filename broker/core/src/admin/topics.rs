@@ -43,7 +43,7 @@ impl Admin {
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Create, Resource::Topic(name)).await?;
-            self.check_config_level(ctx, config).await?;
+            self.admit_config(ctx, name, config).await?;
             let (name, config) = self.validate_topic(name, partitions, config)?;
             if self.metadata.topic_id_of(name.as_str()).is_none() {
                 self.metadata.check_memory_for_partitions("topics and partitions", partitions.into())?;
@@ -95,7 +95,7 @@ impl Admin {
             if !changes.is_empty() && !permits(ctx, Permission::Configure, Resource::Topic(name)) {
                 authorize(ctx, Permission::Configure, Resource::Topic(name))?;
             }
-            self.check_config_level(ctx, changes).await?;
+            self.admit_config(ctx, name, changes).await?;
             let action = format!("alter topic {name}");
             let mut attempts = 0;
             loop {
@@ -185,13 +185,15 @@ impl Admin {
         Ok((name, topic_config::apply(TopicConfig::default(), config, self.node.config())?))
     }
 
-    /// Fails if `config` sets a key that the cluster's feature level does not allow yet.
-    pub(crate) async fn check_config_level(
+    /// Fails if `config` sets a key that the cluster's feature level does not allow yet, or a subject that the caller may not use.
+    pub(crate) async fn admit_config(
         &self,
         ctx: &RequestContext,
+        topic: &str,
         config: &HashMap<String, String>,
     ) -> Result<(), RequestError> {
         if config.iter().any(|(key, value)| key.starts_with(topic_schema::PREFIX) && !value.is_empty()) {
+            crate::schemas::authorize_subjects(ctx, &self.metadata, topic, config)?;
             return self.metadata.check_level(ctx, "topics with schema settings", SCHEMAS_LEVEL).await;
         }
         if config.get(READ_ONLY).is_some_and(|value| !value.is_empty()) {

@@ -1,6 +1,6 @@
 //! Requests to the schema registry, and what it needs from a parser.
 
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 
 pub use tidemill_types::schema::{
     Compatibility, MAX_NUMBER, MAX_SCHEMA_BYTES, SchemaContent, SchemaId, SchemaRecord, SchemaReference,
@@ -26,7 +26,13 @@ pub trait SchemaParser: Sync {
         new: &SchemaSource,
         earlier: &SchemaSource,
         level: Compatibility,
-    ) -> Result<Vec<String>, String>;
+    ) -> Result<Vec<Incompatibility>, String>;
+
+    /// Parses a schema for use on records.
+    ///
+    /// # Errors
+    /// As [`Self::parse`].
+    fn codec(&self, source: &SchemaSource) -> Result<Arc<dyn super::schema_records::RecordCodec>, String>;
 
     /// Whether a schema can use `name` without a reference.
     fn is_built_in(&self, schema_type: SchemaType, name: &str) -> bool;
@@ -54,11 +60,40 @@ pub struct SchemaForms {
     pub serialized: String,
 }
 
+/// A change that a compatibility level does not allow.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Incompatibility {
+    /// Where it is, such as `shop.Order.total`.
+    pub path: String,
+    /// What has changed.
+    pub message: String,
+    /// How to make the schema compatible.
+    pub fix: String,
+}
+
+/// An incompatibility with a version of a subject.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// The earlier version.
+    pub version: u32,
+    /// The change since that version.
+    pub change: Incompatibility,
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Incompatibility { path, message, fix } = &self.change;
+        write!(f, "version {}, {path}: {message}; {fix}", self.version)
+    }
+}
+
 /// Selects a version of a subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WhichVersion {
     /// The one with the highest number.
     Latest,
+    /// The one for records without framing: the latest, unless a claim has reverted to an earlier one.
+    Current,
     /// The one with this number.
     Number(u32),
 }

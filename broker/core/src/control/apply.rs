@@ -79,7 +79,7 @@ impl Control {
     async fn validate_spec(&self, ctx: &RequestContext, spec: TopicSpec) -> Result<TopicWish, RequestError> {
         authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
         let (name, config) = self.admin.validate_topic(&spec.name, spec.partitions, &spec.config)?;
-        self.admin.check_config_level(ctx, &spec.config).await?;
+        self.admin.admit_config(ctx, &spec.name, &spec.config).await?;
         let old = self.metadata.mirror().table().topic_by_name(&name).cloned();
         // A manifest has no annotations, and they must not keep it from matching the topic that it adopts.
         let config = match &old {

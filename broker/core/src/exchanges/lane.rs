@@ -13,7 +13,9 @@ use std::{
 
 use parking_lot::Mutex;
 use tidemill_queue::{GeneratedName, Sharing};
-use tidemill_types::{BookieState, ErrorCode, MemberRole, exchange::Destination, trace::TraceContext};
+use tidemill_types::{
+    BookieState, ErrorCode, MemberRole, TopicId, exchange::Destination, trace::TraceContext,
+};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -58,6 +60,8 @@ pub(super) struct Accepted {
     pub(super) skips_refusals: bool,
     /// Whether it has a [`Deduplication`](crate::api::exchanges::Deduplication).
     pub(super) is_deduplicated: bool,
+    /// The topics whose schemas it is already known to match.
+    pub(super) checked: Vec<TopicId>,
     /// Added to each copy that has room for it. It takes no part in routing.
     pub(super) trace: Option<Arc<TraceContext>>,
 }
@@ -321,12 +325,21 @@ impl Lanes {
             Err(error) => return vec![Err(error); batch.len()],
         };
         let (mut results, mut records) = (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
+        let (start, mut undecided) = (Instant::now(), None);
         for copy in batch {
             if !sink.takes(&copy.target) {
                 results.push(copy.target.stop().cloned().map_or(Ok(false), Err));
                 continue;
             }
-            results.push(self.record(&sink, copy).map(|record| {
+            // No copy may overtake one whose validation will be repeated.
+            let mut built = undecided.clone().map_or_else(|| self.record(&sink, copy), Err);
+            if let (Ok(record), Some(topic)) = (&built, sink.unchecked_topic(&copy.message.checked))
+                && let Err(error) = sends.check_copy_schema(ctx, topic, record, start).await
+            {
+                undecided = error.code().retryable().then(|| error.clone());
+                built = Err(error);
+            }
+            results.push(built.map(|record| {
                 records.push(record);
                 true
             }));

@@ -7,8 +7,8 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use tidemill_types::{ErrorCode, exchange::Destination};
-use tokio::sync::mpsc;
+use tidemill_types::{ErrorCode, TopicId, exchange::Destination};
+use tokio::{sync::mpsc, time::Instant};
 
 use super::{
     BLOCKED_AFTER, Exchanges,
@@ -128,6 +128,12 @@ impl Publisher {
             let targets = self.targets(ctx, &message).await?;
             let destinations: usize = targets.iter().map(Target::destinations).sum();
             ctx.principal.charge_work(Work::Items(destinations));
+            // A single copy cannot be half delivered, so its lane validates it.
+            let checked = if targets.len() > 1 {
+                self.check_schemas(ctx, &message, &targets).await
+            } else {
+                Ok(Vec::new())
+            };
             let exchanges = &self.lanes.exchanges;
             let (sender, hook) = (
                 matches!(message.target, PublishTarget::Queues(_))
@@ -143,6 +149,14 @@ impl Publisher {
             }
             let bytes = record.memory() + hidden + traced;
             let memory = self.reserve(ctx, bytes + COPY_BYTES * destinations).await?;
+            let checked = match checked {
+                Ok(checked) => checked,
+                Err(error) => {
+                    self.accepted = self.lanes.progress.begin(1, memory);
+                    self.lanes.progress.finish(vec![(self.accepted, Err(error))]);
+                    return Ok(self.accepted);
+                }
+            };
             let sequence = self.lanes.progress.begin(targets.len(), memory);
             let (is_told, skips_refusals, trace) = (self.is_told, self.skips_refusals, ctx.trace.clone());
             let accepted = Accepted {
@@ -155,6 +169,7 @@ impl Publisher {
                 is_told,
                 skips_refusals,
                 is_deduplicated,
+                checked,
                 trace,
             };
             self.lanes.add(&Arc::new(accepted), targets);
@@ -172,7 +187,41 @@ impl Publisher {
         ctx: &'a RequestContext,
         message: &'a RoutedMessage,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move { self.targets(ctx, message).await.map(drop) })
+        Box::pin(async move {
+            let targets = self.targets(ctx, message).await?;
+            self.check_schemas(ctx, message, &targets).await.map(drop)
+        })
+    }
+
+    /// Validates a message before any copy is stored, for the destinations that cannot be skipped. Returns their topics.
+    fn check_schemas<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        message: &'a RoutedMessage,
+        targets: &'a [Target],
+    ) -> BoxFuture<'a, Result<Vec<TopicId>, RequestError>> {
+        Box::pin(async move {
+            // A hook changes each copy, so only the lanes can validate those.
+            if self.skips_refusals || message.hook.is_some() {
+                return Ok(Vec::new());
+            }
+            let Lanes { exchanges, progress, .. } = &*self.lanes;
+            let (topics, arrived, mut blocked) =
+                (exchanges.sends.validating_topics(targets), Instant::now(), None);
+            for topic in &topics {
+                while let Err(error) =
+                    exchanges.sends.check_copy_schema(ctx, topic, &message.record, arrived).await
+                {
+                    let has_ended = ctx.deadline.passed() || exchanges.node.stopping().is_cancelled();
+                    if self.is_told || has_ended || !error.code().retryable() {
+                        return Err(error);
+                    }
+                    blocked.get_or_insert_with(|| progress.block(&error));
+                    tokio::time::sleep(SESSION_POLL).await;
+                }
+            }
+            Ok(topics.iter().map(|topic| topic.id).collect())
+        })
     }
 
     /// Resolves once the outcome of every message that was accepted before the call is among the events.

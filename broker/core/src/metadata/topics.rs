@@ -3,7 +3,10 @@
 use std::{num::NonZeroU32, sync::Arc};
 
 use tidemill_partition_log::WriteMode;
-use tidemill_types::{ErrorCode, PartitionId, TopicId, TopicName, TopicRecord};
+use tidemill_types::{
+    ErrorCode, PartitionId, TopicId, TopicName, TopicRecord,
+    topic_schema::{Part, TopicSchema, Validation},
+};
 
 use super::Metadata;
 use crate::{
@@ -29,13 +32,25 @@ pub(crate) struct Topic {
     pub(crate) deletes: bool,
     /// The age at which its records are deleted, if there is one.
     pub(crate) retention_ms: Option<u64>,
+    /// The settings of the parts of a record that it validates, if there are any.
+    pub(crate) schemas: Option<Arc<[TopicSchema]>>,
 }
 
 impl Topic {
-    fn of(t: &TopicRecord, metadata: &Metadata) -> Self {
+    pub(crate) fn validated_parts(t: &TopicRecord) -> Option<Arc<[TopicSchema]>> {
+        let settings = &t.config.settings;
+        settings.get(Part::Value.keys().validation).or_else(|| settings.get(Part::Key.keys().validation))?;
+        let parts =
+            Part::BOTH.into_iter().filter_map(|part| TopicSchema::of(t.name.as_str(), part, settings));
+        let parts: Vec<_> = parts.filter(|part| part.validation != Validation::None).collect();
+        (!parts.is_empty()).then(|| parts.into())
+    }
+
+    pub(crate) fn of(t: &TopicRecord, metadata: &Metadata) -> Self {
         let max = t.config.max_message_bytes.unwrap_or(metadata.node.config().max_message_bytes);
         Self {
             id: t.id,
+            schemas: Self::validated_parts(t),
             name: t.name.as_str().into(),
             count: NonZeroU32::new(t.partitions).unwrap_or(NonZeroU32::MIN),
             compacted: t.config.cleanup.policy.compacts(),

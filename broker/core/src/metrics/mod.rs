@@ -38,6 +38,7 @@ pub(crate) struct BrokerMetrics {
     pub(crate) produce_calls: Counter,
     pub(crate) produce_failed: Counter,
     pub(crate) produce_duplicates: Counter,
+    pub(crate) schema_violations: Counter,
     pub(crate) produce_latency: Histogram,
     pub(crate) write_latencies: recent::WriteLatencies,
     pub(crate) in_flight_bytes: Gauge,
@@ -91,6 +92,7 @@ impl BrokerMetrics {
             produce_calls: Counter::default(),
             produce_failed: Counter::default(),
             produce_duplicates: Counter::default(),
+            schema_violations: Counter::default(),
             produce_latency: latency(),
             write_latencies: recent::WriteLatencies::default(),
             in_flight_bytes: Gauge::default(),
@@ -165,6 +167,11 @@ impl BrokerMetrics {
             "produce_failed",
             "Produce requests and stream frames that failed",
             self.produce_failed.clone(),
+        );
+        r.register(
+            "schema_violations",
+            "Writes refused because a record did not match its topic's schema",
+            self.schema_violations.clone(),
         );
         r.register(
             "produce_duplicates",

@@ -31,16 +31,16 @@ pub(super) struct Usage {
 
 /// A validated write.
 pub(super) struct Append {
-    batches: Vec<Batch>,
+    pub(super) batches: Vec<Batch>,
     pub(super) usage: Usage,
     /// What the topic's queues must have room for. It is usually empty.
     pub(super) demands: Vec<Demand>,
-    /// False if a tenant of the topic is full. The log then only recognises a retry.
-    allows_new: bool,
+    /// False if a tenant of the topic is full, or the records violate its schema. The log then only recognises a retry.
+    pub(super) allows_new: bool,
 }
 
 impl Append {
-    /// Checks a payload against the topic's rules.
+    /// Checks a payload against the topic's rules, except its schemas, which may have to be loaded first.
     pub(super) fn validate(
         writes: &Writes,
         ctx: &RequestContext,

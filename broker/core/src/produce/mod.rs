@@ -13,6 +13,7 @@ mod pause;
 mod read_ahead;
 mod room;
 mod routed;
+mod schemas;
 mod stream;
 mod timing;
 mod topic_cache;
@@ -23,7 +24,7 @@ use std::sync::Arc;
 
 use crate::{
     metadata::Metadata, node::Node, ownership::Ownership, producer_ids::ProducerIds, routing::Router,
-    tenants::Tenants, transactions::Transactions,
+    schemas::Schemas, tenants::Tenants, transactions::Transactions,
 };
 
 pub(crate) use demand::LengthCheck;
@@ -41,6 +42,7 @@ pub struct Writes {
     router: Arc<Router>,
     transactions: Arc<Transactions>,
     tenants: Arc<Tenants>,
+    schemas: Arc<Schemas>,
     rooms: room::Rooms,
 }
 
@@ -54,6 +56,7 @@ impl Writes {
         router: Arc<Router>,
         transactions: Arc<Transactions>,
         tenants: Arc<Tenants>,
+        schemas: Arc<Schemas>,
         queues: Arc<dyn QueueCoordinators>,
     ) -> Self {
         Self {
@@ -64,6 +67,7 @@ impl Writes {
             router,
             transactions,
             tenants,
+            schemas,
             rooms: room::Rooms::new(queues),
         }
     }

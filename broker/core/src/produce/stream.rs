@@ -47,7 +47,8 @@ type LogResult = Result<ProduceOutcome, ProduceError>;
 type LaneResult = Result<LogResult, RequestError>;
 type LogHandle = Map<ProduceHandle, fn(LogResult) -> LaneResult>;
 type Reserving = BoxFuture<'static, Result<Reservation, ProduceError>>;
-type Admitted = Result<Vec<RoomPermit>, RequestError>;
+/// Whether the schemas allow storing a frame as a new one, and its room in queues.
+type Admitted = Result<(bool, Vec<RoomPermit>), RequestError>;
 
 impl Writes {
     /// Serves a produce stream until `frames` ends, the deadline passes or the broker stops. Every frame that was read gets a
@@ -130,7 +131,7 @@ struct Session {
     lanes: HashMap<PartitionId, (Topic, Lane<LogHandle, LaneResult>)>,
     heads: FuturesUnordered<Head>,
     blocked: Option<Blocked>,
-    /// A frame that waits to learn whether the queues of its topic have room. No further frame is processed meanwhile.
+    /// A frame that waits for its topic's schemas, or for room in its queues. No further frame is processed meanwhile.
     admitting: Option<(Validated, BoxFuture<'static, Admitted>)>,
     /// The room that unfinished frames have in queues, by correlation.
     permits: Vec<(u64, Vec<RoomPermit>)>,
@@ -255,11 +256,9 @@ impl Session {
         match self.validate(&topic, id, f, usage.arrived) {
             Ok((log, append)) => {
                 let mut frame = Validated { correlation: frame.correlation, topic, id, log, append };
-                if !frame.append.demands.is_empty() {
-                    let (writes, deadline) = (self.writes.clone(), self.ctx.deadline);
-                    let demands = std::mem::take(&mut frame.append.demands);
-                    let admit = async move { writes.rooms.admit_all(&demands, deadline).await };
-                    self.admitting = Some((frame, admit.boxed()));
+                if frame.topic.schemas.is_some() || !frame.append.demands.is_empty() {
+                    let decision = self.admission(&mut frame);
+                    self.admitting = Some((frame, decision));
                 } else if self.enrolling.is_waiting() || frame.append.transaction().is_some() {
                     self.route(Held::Unchecked(frame));
                 } else {
@@ -270,11 +269,23 @@ impl Session {
         }
     }
 
+    fn admission(&self, frame: &mut Validated) -> BoxFuture<'static, Admitted> {
+        let (writes, ctx) = (self.writes.clone(), self.ctx.clone());
+        let (topic, log) = (frame.topic.clone(), frame.log.clone());
+        let (batches, demands) = (frame.append.batches.clone(), std::mem::take(&mut frame.append.demands));
+        Box::pin(async move {
+            let allows_new =
+                topic.schemas.is_none() || writes.check_batch_schemas(&ctx, (&topic, &log), &batches).await?;
+            Ok((allows_new, writes.rooms.admit_all(&demands, ctx.deadline).await?))
+        })
+    }
+
     fn admission_done(&mut self, result: Admitted) {
-        let Some((frame, _)) = self.admitting.take() else { return };
+        let Some((mut frame, _)) = self.admitting.take() else { return };
         match result {
-            Ok(permits) => {
-                self.permits.push((frame.correlation, permits));
+            Ok((allows_new, permits)) => {
+                frame.append.allows_new &= allows_new;
+                self.permits.extend((!permits.is_empty()).then_some((frame.correlation, permits)));
                 self.route(Held::Unchecked(frame));
             }
             Err(error) => {
@@ -415,7 +426,7 @@ impl Session {
     }
 }
 
-/// Resolves when the queues have decided about the frame that waits for them, and never without one.
+/// Resolves when the schemas and queues have decided about the frame that waits for them, and never without one.
 async fn admitted(admitting: &mut Option<(Validated, BoxFuture<'static, Admitted>)>) -> Admitted {
     match admitting {
         Some((_, decision)) => decision.await,

@@ -131,7 +131,7 @@ impl Writes {
             None => self.choose_partition(&topic, &request.payload)?,
         };
         let id = topic.partition(partition)?;
-        let append = Append::validate(self, ctx, &topic, request.payload, arrived, check)?;
+        let mut append = Append::validate(self, ctx, &topic, request.payload, arrived, check)?;
         let usage = append.usage;
         let mut in_flight = InFlight::new(self);
         in_flight.add(usage.bytes);
@@ -140,6 +140,9 @@ impl Writes {
         }
         let log =
             self.ownership.ready_log(&topic, id, request.epoch, deadline.at_most(TAKEOVER_TIMEOUT)).await?;
+        if topic.schemas.is_some() && check == LengthCheck::Needed {
+            append.allows_new &= self.check_batch_schemas(ctx, (&topic, &log), &append.batches).await?;
+        }
         let permits = match append.demands.is_empty() {
             true => Vec::new(),
             false => self.rooms.admit_all(&append.demands, deadline).await?,

@@ -7,6 +7,7 @@ mod claims;
 mod grants;
 mod import;
 mod listing;
+mod overview;
 mod parsing;
 mod read;
 mod records;

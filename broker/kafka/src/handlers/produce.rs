@@ -10,12 +10,14 @@ use tidemill_broker_core::{
 };
 use tidemill_kafka_wire::{
     Code,
-    messages::{ProducePartition, ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic},
+    messages::{
+        ProducePartition, ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic, RecordError,
+    },
 };
 use tidemill_partition_log::producers::Sequenced;
 use tidemill_record::BatchHeader;
 use tidemill_types::{
-    Epoch, ErrorCode,
+    Epoch, ErrorCode, Subcode,
     user::{Permission, ResourceKind},
 };
 
@@ -44,7 +46,16 @@ pub(crate) struct Write {
 }
 
 /// The writes of a request, by topic and partition.
-type Submitted = Vec<(String, Vec<(i32, Result<Write, Refusal>)>)>;
+type Submitted = Vec<(String, Vec<(i32, Result<Write, Rejected>)>)>;
+
+/// A refusal, with the index of the record that has caused it.
+pub(crate) struct Rejected(Refusal, Option<i32>);
+
+/// The index in a field such as `batches[0].records[3].value`. Clients send one batch for each partition.
+fn violating_record(e: &RequestError) -> Option<i32> {
+    let (field, _) = e.violation().filter(|_| e.has_subcode(Subcode::SCHEMA_VIOLATION))?;
+    field.strip_prefix("batches[0].records[")?.split_once(']')?.0.parse().ok()
+}
 
 fn refusal(e: &RequestError) -> Refusal {
     Refusal(codes::write(e), e.to_string())
@@ -54,7 +65,7 @@ fn refusal(e: &RequestError) -> Refusal {
 pub(crate) async fn submit(call: &Call, request: ProduceRequest) -> Submitted {
     if let Some(id) = request.transactional_id.as_ref().filter(|id| !id.is_empty()) {
         if let Err(denied) = call.check(Permission::Write, ResourceKind::Transaction, id) {
-            let refused = |p: &ProducePartition| (p.index, Err(call.abridge(denied.clone())));
+            let refused = |p: &ProducePartition| (p.index, Err(Rejected(call.abridge(denied.clone()), None)));
             return request
                 .topics
                 .into_iter()
@@ -94,10 +105,10 @@ async fn submit_one(
     acks: i16,
     topic: &str,
     partition: ProducePartition,
-) -> Result<Write, Refusal> {
+) -> Result<Write, Rejected> {
     if !(-1..=1).contains(&acks) {
         let why = format!("invalid acks {acks}: expected -1, 0 or 1");
-        return Err(call.abridge(Refusal(Code::INVALID_REQUIRED_ACKS, why)));
+        return Err(Rejected(call.abridge(Refusal(Code::INVALID_REQUIRED_ACKS, why)), None));
     }
     let records = tidemill_record::normalize(&partition.records).map_or(partition.records, Bytes::from);
     let (place, header) = ((topic, partition.index), BatchHeader::parse(&records).ok());
@@ -129,7 +140,7 @@ async fn submit_one(
     }
     submitted
         .map(|pending| Write { pending, unreported, follows_refused })
-        .map_err(|e| call.abridge(refusal(&e)))
+        .map_err(|e| Rejected(call.abridge(refusal(&e)), violating_record(&e)))
 }
 
 /// Submits a write whose client has forgotten it. It waits for memory and disk space, and the socket is not read meanwhile.
@@ -146,7 +157,10 @@ async fn submit_unacknowledged(
         };
         let waits = match error.code() {
             ErrorCode::DiskFull | ErrorCode::Overloaded => !error.is_length_limit(),
-            ErrorCode::NoOwner | ErrorCode::NotReady | ErrorCode::NotEnoughBookies => !unavailable.passed(),
+            ErrorCode::NoOwner
+            | ErrorCode::NotReady
+            | ErrorCode::NotEnoughBookies
+            | ErrorCode::NotWritten => !unavailable.passed(),
             _ => false,
         };
         if !waits {
@@ -156,11 +170,15 @@ async fn submit_unacknowledged(
     }
 }
 
-/// Reports lost records. After a limit that the user has set, the connection continues: closing it would also lose the later
+/// Reports lost records. After a limit or a schema that the user has set, the connection continues: closing it would also lose the later
 /// writes in its socket, which may be for other topics.
 async fn drop_unacknowledged(call: &Call, records: u64, error: RequestError) -> Result<(), RequestError> {
     call.broker.exchanges().report_dropped(records, &error).await;
-    if error.is_length_limit() || error.is_over_limit() { Ok(()) } else { Err(error) }
+    if error.is_length_limit() || error.is_over_limit() || error.has_subcode(Subcode::SCHEMA_VIOLATION) {
+        Ok(())
+    } else {
+        Err(error)
+    }
 }
 
 /// Waits for the writes of a request with `acks=0`. Returns why the connection has to close, if it has.
@@ -173,7 +191,7 @@ pub(crate) async fn finish_unacknowledged(call: &Call, submitted: Submitted) -> 
                 drop_unacknowledged(call, unreported.unwrap_or(0), error).await.err().map(|e| e.to_string())
             }
             Ok(_) => None,
-            Err(Refusal(_, why)) => Some(why),
+            Err(Rejected(Refusal(_, why), _)) => Some(why),
         };
         failure = failure.or(why);
     }
@@ -201,9 +219,9 @@ pub(crate) async fn finish(call: &Call, submitted: Submitted) -> ProduceResponse
         let mut partitions = Vec::with_capacity(writes.len());
         for (index, write) in writes {
             let stamped_ms = write.as_ref().ok().and_then(|write| write.pending.as_ref()?.stamped_ms);
-            let result = match write {
-                Ok(write) => outcome(call, write).await,
-                Err(refused) => Err(refused),
+            let (result, record) = match write {
+                Ok(write) => (outcome(call, write).await, None),
+                Err(Rejected(refused, record)) => (Err(refused), record),
             };
             let base_offset = result.as_ref().map_or(-1, |produced| produced.outcome.base_offset.0);
             let append_time_ms = match (&result, stamped_ms) {
@@ -223,8 +241,11 @@ pub(crate) async fn finish(call: &Call, submitted: Submitted) -> ProduceResponse
                 base_offset,
                 append_time_ms,
                 log_start,
+                record_errors: record
+                    .map(|index| RecordError { index, message: message.clone() })
+                    .into_iter()
+                    .collect(),
                 message,
-                ..Default::default()
             });
         }
         topics.push(ProducedTopic { name, partitions });

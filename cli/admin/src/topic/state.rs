@@ -44,7 +44,12 @@ pub(super) async fn describe(client: &Client, topic: &v1::Topic, json: &mut Valu
         }
         Ok::<_, ClientError>(described)
     };
-    let (stored, queues) = tokio::join!(
+    let schemas = async {
+        topic.config.keys().find(|key| key.starts_with(tidemill_types::topic_schema::PREFIX))?;
+        Some(client.schemas().check_topics(vec![topic.name.clone()]).await)
+    };
+    let (schemas, stored, queues) = tokio::join!(
+        tokio::time::timeout(TIMEOUT, schemas),
         tokio::time::timeout(TIMEOUT, find(client, &topic.name)),
         tokio::time::timeout(TIMEOUT, queues)
     );
@@ -64,6 +69,10 @@ pub(super) async fn describe(client: &Client, topic: &v1::Topic, json: &mut Valu
             json["claimedBy"] = json!(claim.owner);
             text += &format!("managed by: {}\n", escape(&claim.owner));
         }
+    }
+    if let Ok(Some(Ok(problems))) = schemas {
+        json["schemaProblems"] = json!(problems.concat());
+        text.extend(problems.iter().flatten().map(|why| format!("warning: {}\n", escape(why))));
     }
     if let Ok(Ok(queues)) = queues {
         json["queues"] = queues.iter().map(|queue| queue.name.as_str()).collect();

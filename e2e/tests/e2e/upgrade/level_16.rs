@@ -14,6 +14,8 @@ mod reverts;
 mod routing;
 mod schemas;
 mod streams;
+mod subject_claims;
+mod validation;
 
 use std::{net::SocketAddr, path::Path};
 
@@ -123,6 +125,8 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         logins::check(&set)?;
         routing::check(&set)?;
         schemas::check(&set, registry)?;
+        subject_claims::check(&set)?;
+        validation::check(&set)?;
         streams::check(&set, amqp)?;
         policies::check(&set)?;
         check_share_owner(&set)?;
@@ -209,6 +213,8 @@ fn record(set: &Set<'_>, source: &mirrors::Source, management: SocketAddr) -> Re
     denials::create(set)?;
     logins::create(set, management)?;
     routing::create(set)?;
+    subject_claims::create(set)?;
+    validation::create(set)?;
     policies::create(set)?;
     record_share_owner(set)?;
     mirrors::create(set, source)?;

@@ -14,6 +14,7 @@ use std::{
 use futures::future::BoxFuture;
 use tidemill_record::{BatchBuilder, HEADER_BYTES, Limits, Provenance, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
+use tokio::time::Instant;
 
 use super::{
     Messages,
@@ -124,6 +125,12 @@ impl Messages {
         let memory = validate(&topic, &mut records, self.node.clock().realtime_ms())?;
         // The owner checks this too, but there the record would take the rest of its batch with it.
         self.writes.check_record_timing(&topic, &records, provenance)?;
+        // Sends and exchanges have validated their records, and dead letters are exempt.
+        if provenance == Provenance::Client && topic.schemas.is_some() {
+            self.writes
+                .check_record_schemas(&ctx, &topic, (Some("records"), &records), Instant::now())
+                .await?;
+        }
         let permits = match check {
             LengthCheck::Needed => {
                 self.writes.check_storage(&topic)?;

@@ -122,6 +122,7 @@ fn coordinator(temporary: Handle<QueueMachine>) -> Coordinator {
         router.clone(),
         transactions.clone(),
         tenants,
+        Arc::new(crate::schemas::Schemas::without_parser(node.clone(), metadata.clone())),
         calls.clone(),
     ));
     let messages = Arc::new(Messages::new(

@@ -10,6 +10,7 @@ mod moves;
 pub(crate) mod once;
 mod put;
 pub(super) mod routes;
+mod schemas;
 mod send;
 mod start;
 mod storage;

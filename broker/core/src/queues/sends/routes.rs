@@ -31,7 +31,7 @@ fn identify<'a>(table: &'a MetaTable, destination: &Destination) -> Option<(u64,
     }
 }
 
-fn topic_of<'a>(table: &'a MetaTable, destination: &Destination) -> Option<&'a str> {
+pub(super) fn topic_of<'a>(table: &'a MetaTable, destination: &Destination) -> Option<&'a str> {
     identify(table, destination)?.1
 }
 

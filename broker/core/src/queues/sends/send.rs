@@ -7,6 +7,7 @@ use sha2::{Digest, Sha256};
 use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY};
 use tidemill_record::{HEADER_BYTES, Provenance, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
+use tokio::time::Instant;
 
 use super::{
     Sends,
@@ -176,6 +177,11 @@ impl Sends {
             }
             records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
             records.iter().enumerate().try_for_each(|(i, record)| check_filter(&queue, &topic, i, record))?;
+            if topic.schemas.is_some() {
+                self.writes
+                    .check_record_schemas(ctx, &topic, (Some("messages"), &records), Instant::now())
+                    .await?;
+            }
             trace::add_to_all(ctx, &mut records, max_message_bytes(&topic));
             let placed = self.append_messages(ctx, (&queue, &topic), window_ms, records).await?;
             let has_duplicates = placed.iter().any(|(_, result)| matches!(result, Ok((_, true))));
@@ -232,6 +238,11 @@ impl Sends {
             trace::add_to_all(ctx, &mut records, topic.max_batch);
             publish::validate(&topic, &mut records, self.node.clock().realtime_ms())?;
             self.writes.check_record_timing(&topic, &records, Provenance::Client)?;
+            if topic.schemas.is_some() {
+                self.writes
+                    .check_record_schemas(ctx, &topic, (Some("records"), &records), Instant::now())
+                    .await?;
+            }
             let placed =
                 Box::pin(self.append_once(ctx, &topic, window_ms, records, FromClient(true))).await?;
             let published =

@@ -240,6 +240,7 @@ fn schemas() -> Vec<Rule> {
         rule("v1.Schemas/ConfigureSubject", &["manage:cluster"], Succeeds, &v1::ConfigureSubjectRequest { compatibility: Some(level), ..Default::default() }),
         rule("v1.Schemas/ReleaseSubject", &[manage], Succeeds, &v1::ReleaseSubjectRequest { subject: subject(), claim_uid: "u".into() }),
         rule("v1.Schemas/DeleteSubject", &[manage], Succeeds, &v1::DeleteSubjectRequest { subject: subject(), ..Default::default() }),
+        rule("v1.Schemas/CheckTopicSchemas", &["describe:topic:orders"], Succeeds, &v1::CheckTopicSchemasRequest { topics: vec!["orders".into()] }),
         rule("v1.Schemas/EraseSchema", &["manage:cluster"], Passes, &v1::EraseSchemaRequest { id: 999 }),
     ]
 }

@@ -1,0 +1,65 @@
+//! Validates a client's write against its topic's schemas. The broker that receives it does so, before it merges or forwards it.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::BoxFuture;
+use tidemill_partition_log::{BatchOutcome, PartitionLog, producers::Sequenced};
+use tidemill_record::Batch;
+use tidemill_types::Subcode;
+use tokio::time::Instant;
+
+use super::Writes;
+use crate::{access::RequestContext, api::Record, error::RequestError, metadata::Topic, schemas::Input};
+
+/// Longest wait to learn whether an invalid batch is already stored.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Writes {
+    /// Checks records that are not encoded yet. `list` is their name in the request.
+    pub(crate) fn check_record_schemas<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a Topic,
+        (list, records): (Option<&'static str>, &'a [Record]),
+        arrived: Instant,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let input = Input::Records(list, records.into());
+            self.schemas
+                .validate_records(ctx, topic, input, arrived)
+                .await
+                .map_err(|e| self.count_violation(e))
+        })
+    }
+
+    /// Returns whether the batches may be stored as new ones. If not, they repeat a write that was stored before the settings
+    /// or the subject changed, and the log must return its result.
+    pub(super) fn check_batch_schemas<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        (topic, log): (&'a Topic, &'a Arc<PartitionLog>),
+        batches: &'a [Batch],
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            let input = Input::Batches(batches.into());
+            let Err(error) = self.schemas.validate_records(ctx, topic, input, Instant::now()).await else {
+                return Ok(true);
+            };
+            let last = batches.last().and_then(|batch| Sequenced::of(&batch.header));
+            if let Some(last) = last.filter(|_| !error.code().retryable()) {
+                let found = ctx.deadline.at_most(OUTCOME_TIMEOUT).bound(log.batch_outcome(last, false)).await;
+                let found = found.map_err(|_| RequestError::deadline_unknown())?;
+                let outcome = found.map_err(|e| self.ownership.read_error(topic, log.id(), &e))?;
+                if matches!(outcome, BatchOutcome::Written { .. }) {
+                    return Ok(false);
+                }
+            }
+            Err(self.count_violation(error))
+        })
+    }
+
+    fn count_violation(&self, error: RequestError) -> RequestError {
+        self.node.metrics().schema_violations.inc_by(error.has_subcode(Subcode::SCHEMA_VIOLATION).into());
+        error
+    }
+}

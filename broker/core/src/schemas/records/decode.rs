@@ -1,0 +1,114 @@
+//! Decodes a stored key or value for a person to read. Deleted versions still decode their records.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tidemill_metadata::SchemaTable;
+use tidemill_types::{
+    ErrorCode,
+    schema::SchemaId,
+    schema_framing::{Frame, SchemaTag},
+    topic_schema::{Framing, Part},
+    user::ResourceKind,
+};
+use tokio::time::Instant;
+
+use super::rule::{self, Field};
+use crate::{
+    access::{Permission, RequestContext, deny, require_caller},
+    api::{
+        Record,
+        schema_records::{Decoded, WhichMessage},
+        schemas::{Refusal, Registered},
+    },
+    schemas::{Result, Schemas, rules},
+};
+
+/// The records of one page share a read of the table.
+const MAX_TABLE_AGE: Duration = Duration::from_millis(100);
+
+/// The version for a record with `tag`, or else the current one. `None` if the table has no such schema.
+fn find(
+    schemas: &Schemas,
+    ctx: &RequestContext,
+    table: &SchemaTable,
+    subject: &str,
+    tag: Option<SchemaTag>,
+) -> Result<Option<Registered>> {
+    let grants = schemas.grants(ctx, table);
+    let Some(tag) = tag else {
+        grants.authorize_read(subject)?;
+        let latest = table.current(subject).or_else(|| table.versions(subject).last());
+        return latest.map(|version| rules::registered(table, version)).transpose();
+    };
+    let own = rule::tagged(table, tag).filter(|version| *version.key.subject == *subject);
+    match own.chain(rule::tagged(table, tag)).find(|version| grants.reads(&version.key.subject)) {
+        Some(version) => rules::registered(table, version).map(Some),
+        None if rule::tagged(table, tag).next().is_none() => Ok(None),
+        None => Err(deny(ctx, Permission::Read, ResourceKind::Subject, &format!("schema {tag}")).into()),
+    }
+}
+
+impl Schemas {
+    /// Decodes a part of a record that the caller has read from `topic`. Returns `None` if it is null, or if neither the record
+    /// nor the topic names a schema.
+    ///
+    /// # Errors
+    /// `UnknownSchema`, or `InvalidSchema` if the record does not match.
+    pub fn decode<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a str,
+        part: Part,
+        record: &'a Record,
+    ) -> BoxFuture<'a, Result<Option<Decoded>>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            let Some(field) = Field::of(record, part) else { return Ok(None) };
+            let (settings, invalid) =
+                (super::settings::of_topic(&self.metadata, topic, part), |why: String| {
+                    Refusal::InvalidSchema.because(why)
+                });
+            let frame = match (Frame::read(field.header, field.data), &settings) {
+                (_, Some(settings)) if settings.framing == Framing::None => None,
+                (Err(_), None) if field.header.is_none() => return Ok(None),
+                (frame, _) => Some(frame.map_err(|e| invalid(e.to_string()))?),
+            };
+            let is_guess = settings.is_none() && field.header.is_none();
+            let (subject, message) = settings
+                .map_or_else(|| (format!("{topic}-{}", part.name()), None), |s| (s.subject, s.message));
+            let (tag, mut table) = (frame.map(|frame| frame.tag), self.replica.cached());
+            let mut found = find(self, ctx, &table, &subject, tag)?;
+            if found.is_none() {
+                // Other binary data starts like this too, such as a big-endian number.
+                if is_guess && matches!(tag, Some(SchemaTag::Id(SchemaId(0)) | SchemaTag::Guid(_))) {
+                    return Ok(None);
+                }
+                let now = Instant::now();
+                table = match self.table_since(ctx, now.checked_sub(MAX_TABLE_AGE).unwrap_or(now)).await {
+                    Err(error) if error.code() == ErrorCode::FeatureLevelTooLow => return Ok(None),
+                    read => read?,
+                };
+                found = find(self, ctx, &table, &subject, tag)?;
+            }
+            let Registered { version, record: schema } = found.ok_or_else(|| {
+                let why =
+                    tag.map_or_else(|| rule::no_version(&subject), |tag| format!("schema {tag} not found"));
+                Refusal::UnknownSchema.because(why)
+            })?;
+            let (codec, schema_type) =
+                (self.parsed(ctx, &table, version.id).await?.map_err(invalid)?, schema.content.schema_type);
+            let body =
+                frame.map(|frame| frame.body(schema_type)).transpose().map_err(|e| invalid(e.to_string()))?;
+            let (indexes, payload) = body.unzip();
+            let payload = payload.unwrap_or(field.data).to_vec();
+            let job = move || {
+                let which =
+                    indexes.as_deref().map_or(WhichMessage::Name(message.as_deref()), WhichMessage::Indexes);
+                Ok(codec.to_json(which, &payload))
+            };
+            let json = self.parsing.run(ctx, field.data.len(), Box::new(job)).await?.map_err(invalid)?;
+            Ok(Some(Decoded { json, id: version.id, version: version.key, schema_type }))
+        })
+    }
+}

@@ -1,0 +1,46 @@
+//! A registry for the tests of other parts, which cannot link the parsers.
+
+use std::sync::Arc;
+
+use crate::{
+    api::{
+        schema_records::RecordCodec,
+        schemas::{Compatibility, Incompatibility, SchemaForms, SchemaParser, SchemaSource, SchemaType},
+    },
+    metadata::Metadata,
+    node::Node,
+    schemas::Schemas,
+};
+
+const NO_PARSER: &str = "this test has no parser";
+
+struct NoParser;
+
+impl SchemaParser for NoParser {
+    fn parse(&self, _: &SchemaSource) -> Result<SchemaForms, String> {
+        Err(NO_PARSER.to_owned())
+    }
+
+    fn compare(
+        &self,
+        _: &SchemaSource,
+        _: &SchemaSource,
+        _: Compatibility,
+    ) -> Result<Vec<Incompatibility>, String> {
+        Err(NO_PARSER.to_owned())
+    }
+
+    fn codec(&self, _: &SchemaSource) -> Result<Arc<dyn RecordCodec>, String> {
+        Err(NO_PARSER.to_owned())
+    }
+
+    fn is_built_in(&self, _: SchemaType, _: &str) -> bool {
+        false
+    }
+}
+
+impl Schemas {
+    pub(crate) fn without_parser(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
+        Self::new(node, metadata, &NoParser)
+    }
+}
