@@ -9,6 +9,7 @@ import { group, groups } from "./groups.js";
 import { mirror, mirrors } from "./mirrors.js";
 import { overview } from "./overview.js";
 import { queue, queues } from "./queues.js";
+import { subject, subjects } from "./schemas.js";
 import { tenants } from "./tenants.js";
 import { topic, topics } from "./topics.js";
 import { users } from "./users.js";
@@ -22,6 +23,7 @@ const SECTIONS = new Map([
   ["groups", ["Consumer groups", groups, group]],
   ["queues", ["Queues", queues, queue]],
   ["exchanges", ["Exchanges", exchanges, exchange]],
+  ["schemas", ["Schemas", subjects, subject]],
   ["connections", ["Connections", connections]],
   ["mirrors", ["Mirrors", mirrors, mirror]],
   ["tenants", ["Tenants", tenants]],

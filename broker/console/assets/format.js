@@ -45,3 +45,21 @@ export function time(ms) {
 
 /** The local time of day. @param {number} ms */
 export const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
+
+/** Indents JSON token by token, because parsing would round large numbers. @param {string} text */
+export function indented(text) {
+  try {
+    JSON.parse(text);
+  } catch {
+    return text;
+  }
+  let depth = 0;
+  const line = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
+  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") depth++;
+    if (token === "}" || token === "]") depth--;
+    if (["{", "[", ","].includes(token)) return token + line();
+    if (["}", "]"].includes(token)) return line() + token;
+    return token === ":" ? ": " : token.trim();
+  });
+}

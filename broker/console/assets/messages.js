@@ -82,7 +82,7 @@ export function messages(name) {
   function message(row) {
     const { position, state, deliveries, error } = row;
     if (position == null) return record(row);
-    const view = record(row, { load: () => readWhole("message", { name, from: position }) });
+    const view = record(row, { load: (more) => readWhole("message", { name, from: position, ...more }) });
     const line = view.querySelector("summary");
     if (state !== "available") line.firstChild.after(h("em", {}, state));
     line.after(h("div", {},

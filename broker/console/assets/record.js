@@ -2,7 +2,8 @@
 
 import { readBytes } from "./api.js";
 import { code, h, link, muted, problem, show } from "./dom.js";
-import { bytes, count, hex, some, time, visible } from "./format.js";
+import { bytes, count, hex, indented, some, time, visible } from "./format.js";
+import { subjectLink } from "./schemas.js";
 
 /** Characters of a key or value in the line. */
 const LINE = 200;
@@ -20,24 +21,6 @@ const plain = (content) => visible(content.text ?? content.hex);
 /** No text can look like this. */
 const absent = (text) => h("em", { class: "absent" }, text);
 const decode = (data) => new TextDecoder("utf-8", { ignoreBOM: true }).decode(data);
-
-/** Indents JSON token by token, because parsing would round large numbers. @param {string} text */
-function indented(text) {
-  try {
-    JSON.parse(text);
-  } catch {
-    return text;
-  }
-  let depth = 0;
-  const line = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
-  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
-    if (token === "{" || token === "[") depth++;
-    if (token === "}" || token === "]") depth--;
-    if (["{", "[", ","].includes(token)) return token + line();
-    if (["}", "]"].includes(token)) return line() + token;
-    return token === ":" ? ": " : token.trim();
-  });
-}
 
 /** Lines of 16 bytes: the position, hex, and ASCII. @param {ArrayLike<number>} data @param {number} first */
 function dump(data, first = 0) {
@@ -58,6 +41,7 @@ function marked(content) {
 
 function shortened(content) {
   if (content == null) return absent(TOMBSTONE);
+  if (content.decoded) return shortened(content.decoded);
   const text = plain(content);
   return code(text.length > LINE || content.cut ? `${text.slice(0, LINE)}…` : text);
 }
@@ -69,6 +53,17 @@ function preview(value) {
   return [
     muted(bytes(value.size), data && ", binary", isCut && "; only the start is shown"),
     data ? dump(data) : h("pre", {}, indented(plain(value))),
+  ];
+}
+
+/** The JSON form of a key or value, or why it has none although a schema applies. */
+function decodedPreview(noun, content) {
+  if (content?.undecodable) return h("p", { class: "bad" }, `${noun} not decoded: ${visible(content.undecodable)}`);
+  if (!content?.decoded) return null;
+  const { type, id, subject, version, cut } = content.decoded;
+  return [
+    muted(`${noun} decoded with `, subjectLink(subject, version), `, version ${version} (${type}, id ${id})`, cut && "; only the start is shown"),
+    h("pre", {}, indented(plain(content.decoded))),
   ];
 }
 
@@ -116,13 +111,13 @@ function windowed(noun, total, size, render) {
 }
 
 /** A key, value or header as text beside hex. @param {Uint8Array | null} data */
-function part(title, data, file) {
+function part(title, data, file, withHex = true) {
   if (data == null) return [h("h3", {}, title), h("p", {}, absent("none"))];
   // A window's text starts and ends between UTF-8 characters.
   const boundary = (at) => at + ([0, 1, 2, 3].find((n) => (data[at + n] & 0xc0) !== 0x80) ?? 0);
   function render(first, end) {
     const text = visible(decode(data.subarray(first && boundary(first), boundary(end))));
-    return h("div", { class: "beside" }, h("pre", {}, data.length > WINDOW ? text : indented(text)), dump(data.subarray(first, end), first));
+    return h("div", { class: "beside" }, h("pre", {}, data.length > WINDOW ? text : indented(text)), withHex && dump(data.subarray(first, end), first));
   }
   const download = h("button", { type: "button", click: () => save(data, file) }, "Download");
   return h("div", { role: "group", "aria-label": title },
@@ -141,6 +136,13 @@ function parts({ key, value, headers }, file) {
   ];
 }
 
+/** All JSON of the key or the value. An error does not hide the raw form. */
+function decodedPart(name, load, file) {
+  return load({ decode: name }).then(
+    ({ value }) => part(`Decoded ${name}`, value, `${file}-${name}-json`, false),
+    (error) => problem(`The ${name} is not decoded: ${visible(error.message)}`));
+}
+
 /** A dialog is not replaced when the list behind it refreshes, and closing it frees the record. */
 async function openWhole(row, load) {
   const [title, content] = [`Record ${row.partition}/${row.offset}`, h("div", {}, muted("Loading…"))];
@@ -150,7 +152,10 @@ async function openWhole(row, load) {
   document.body.append(dialog);
   dialog.showModal();
   try {
-    show(content, parts(await load(), `${row.topic ?? "message"}-${row.partition}-${row.offset}`));
+    const [file, decoded] = [`${row.topic ?? "message"}-${row.partition}-${row.offset}`, h("div", {})];
+    show(content, [decoded, parts(await load(), file)]);
+    const withSchema = ["value", "key"].filter((name) => row[name]?.decoded || row[name]?.undecodable);
+    show(decoded, await Promise.all(withSchema.map((name) => decodedPart(name, load, file))));
   } catch (error) {
     show(content, problem(error.message));
   }
@@ -159,24 +164,26 @@ async function openWhole(row, load) {
 /**
  * One line that opens to a preview. `row` has the fields of `records::parts`, `partition`, `offset` and `timeMs`.
  * The whole record is read from `row.topic` (and `row.topicId`, if it is known), or with `load`, which returns the result of `readWhole`.
- * @param {any} row @param {{load?: () => Promise<any>}} [options]
+ * @param {any} row @param {{load?: (parameters?: object) => Promise<any>}} [options]
  */
 export function record(row, options) {
   const { key, value, deadLetter: dead, topic, topicId = "", partition, offset } = row;
-  const load = options?.load ?? (topic == null ? null : () => readWhole("record", { name: topic, topicId, partition, offset }));
+  const load = options?.load ?? (topic == null ? null : (more) => readWhole("record", { name: topic, topicId, partition, offset, ...more }));
   const place = `${partition}/${offset}`;
   const identity = `${topic ?? ""}/${place}`;
   return h("details", {},
     h("summary", { "data-key": identity }, h("span", { class: "muted" }, place), h("span", { class: "muted wide-only" }, time(row.timeMs)),
-      key && h("strong", {}, shortened(key)), shortened(value)),
+      value?.undecodable && absent("not decoded"), key && h("strong", {}, shortened(key)), shortened(value)),
     dead && [
       h("p", {}, "Dead letter from ", link("queues", dead.queue), ` after delivery ${dead.deliveries} (${dead.reason}). Last error:`),
       h("pre", { class: "bad" }, dead.error ?? "none reported"),
     ],
     h("p", { class: "narrow-only" }, "Time: ", time(row.timeMs)),
-    key && h("p", {}, "Key: ", marked(key)),
+    decodedPreview("Key", key),
+    key && h("p", {}, key.decoded ? "Raw key: " : "Key: ", marked(key)),
     row.headers.map(([name, content]) => h("p", {}, "Header ", marked(name), ": ", marked(content))),
     row.headerCount > row.headers.length && muted(`Only the first ${row.headers.length} of ${some(row.headerCount, "header")} are shown.`),
-    preview(value),
+    decodedPreview("Value", value),
+    value?.decoded ? h("details", {}, h("summary", { "data-key": `raw ${identity}` }, "Raw value"), preview(value)) : preview(value),
     load && h("p", {}, h("button", { type: "button", "data-key": `whole ${identity}`, click: () => openWhole(row, load) }, "Whole record")));
 }

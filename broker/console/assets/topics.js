@@ -6,6 +6,7 @@ import { bytes, count, duration } from "./format.js";
 import { groupsOf } from "./groups.js";
 import { queueState, queuesOf } from "./queues.js";
 import { browser } from "./records.js";
+import { topicSchemas } from "./schemas.js";
 
 /** A size that lacks some partitions is a lower bound. */
 function size(topic, value) {
@@ -71,6 +72,7 @@ export function topic(name) {
   const row = (p) => [p.partition, p.broker ?? "none", count(p.start), count(p.end), bytes(p.localBytes), bytes(p.offloadedBytes),
     p.error && h("span", { class: "bad" }, p.error)];
   const details = live(() => read("topic", { name, ...state }), (t) => [
+    topicSchemas(t.schemas),
     section("Partitions", table([numeric("Partition"), "Broker", numeric("First offset"), numeric("End offset"), numeric("On bookies"), numeric("In the bucket"), ""], t.rows.map(row)),
       pager(state, t.total, details.refresh)),
     section("Configuration", ownership(t.owner), readOnly(t.config),

@@ -30,6 +30,7 @@ const FILES: &[(&str, &str, &str)] = &files! {
     "queues.js": SCRIPT,
     "record.js": SCRIPT,
     "records.js": SCRIPT,
+    "schemas.js": SCRIPT,
     "tenants.js": SCRIPT,
     "topics.js": SCRIPT,
     "traffic.js": SCRIPT,

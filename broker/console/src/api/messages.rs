@@ -4,13 +4,16 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
     RequestError, Work,
-    api::{BrowseQueueRequest, ListedMessage, MessagePage, ReceivedMessage, SkipReason},
+    api::{BrowseQueueRequest, ListedMessage, MessagePage, ReceivedMessage, Record, SkipReason},
 };
-use tidemill_types::{ErrorCode, user::ResourceKind};
+use tidemill_types::{
+    ErrorCode,
+    user::{Permission, ResourceKind},
+};
 
 use super::{
     Call, Reply,
-    records::{parts, whole::encode},
+    records::decode::{Row, decode_rows, whole_record},
 };
 
 /// Messages on one page.
@@ -20,21 +23,28 @@ fn optional(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }
 
-fn row(m: &ReceivedMessage) -> Value {
-    let mut row = parts(m.key.as_deref(), Some(&m.body), &m.headers);
+/// The topic whose schema settings apply. For a dead letter it is the original one, if the caller may see it.
+fn schema_topic<'a>(call: &Call<'_>, message: &'a ReceivedMessage) -> &'a str {
+    let is_visible = |topic: &&String| call.ctx.permits(Permission::Describe, ResourceKind::Topic, topic);
+    message.dead_letter.as_ref().map(|dead| &dead.topic).filter(is_visible).unwrap_or(&message.topic)
+}
+
+fn row(m: &ReceivedMessage) -> Row {
+    let mut listed = Row::new(m.key.as_deref(), Some(&m.body), &m.headers);
+    let row = &mut listed.json;
     (row["topic"], row["partition"], row["offset"]) = (json!(m.topic), json!(m.partition), json!(m.offset.0));
     (row["timeMs"], row["deliveries"]) = (json!(m.sent_ms), json!(m.deliveries));
     row["deadLetter"] = json!(m.dead_letter.as_ref().map(|d| {
         json!({ "queue": d.queue, "deliveries": d.deliveries, "reason": d.reason, "error": d.error })
     }));
-    row
+    listed
 }
 
-fn listed_row(listed: &ListedMessage) -> Value {
+fn listed_row(listed: &ListedMessage) -> Row {
     let mut row = row(&listed.message);
-    row["position"] = json!(listed.position);
-    row["state"] = json!(listed.state.as_str());
-    row["error"] = json!(listed.error);
+    row.json["position"] = json!(listed.position);
+    row.json["state"] = json!(listed.state.as_str());
+    row.json["error"] = json!(listed.error);
     row
 }
 
@@ -51,7 +61,9 @@ async fn read(call: &Call<'_>, max_messages: u32) -> Result<MessagePage, Request
 pub(super) async fn page(call: &Call<'_>) -> Reply {
     match read(call, PAGE_MESSAGES).await {
         Ok(page) => {
-            let rows: Vec<Value> = page.messages.iter().map(listed_row).collect();
+            let rows =
+                page.messages.iter().map(|m| (schema_topic(call, &m.message), listed_row(m))).collect();
+            let rows = decode_rows(call, rows).await;
             Ok(json!({ "rows": rows, "next": page.next }))
         }
         Err(e) if e.code() == ErrorCode::FeatureLevelTooLow => {
@@ -62,7 +74,7 @@ pub(super) async fn page(call: &Call<'_>) -> Reply {
                 .peek_messages(&call.ctx, call.text("name"), PAGE_MESSAGES)
                 .await?;
             call.ctx.principal().charge_work(Work::Read(oldest.iter().map(|m| m.body.len()).sum()));
-            let rows: Vec<Value> = oldest.iter().map(row).collect();
+            let rows: Vec<Value> = oldest.iter().map(|m| row(m).json).collect();
             Ok(json!({ "rows": rows, "onlyOldest": true }))
         }
         Err(e) => Err(e),
@@ -72,11 +84,13 @@ pub(super) async fn page(call: &Call<'_>) -> Reply {
 /// All bytes of the message at the position `from`.
 pub(super) async fn whole(call: &Call<'_>) -> Result<Bytes, RequestError> {
     let page = read(call, 1).await?;
-    let Some(found) = page.messages.iter().find(|m| m.position == call.text("from")) else {
+    let Some(found) = page.messages.into_iter().find(|m| m.position == call.text("from")) else {
         return Err(RequestError::new(ErrorCode::WrongState, "the message is no longer in the queue"));
     };
     call.ctx.audit_read(ResourceKind::Group, call.text("name"));
-    encode(found.message.key.as_deref(), Some(&found.message.body), &found.message.headers)
+    let topic = schema_topic(call, &found.message).to_owned();
+    let ReceivedMessage { key, body, headers, .. } = found.message;
+    whole_record(call, &topic, &Record { key, value: Some(body), headers, timestamp_ms: 0 }).await
 }
 
 fn positions(call: &Call<'_>) -> Vec<String> {

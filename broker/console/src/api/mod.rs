@@ -11,6 +11,7 @@ mod mirrors;
 mod names;
 mod queues;
 mod records;
+mod subjects;
 mod tenants;
 mod topics;
 mod users;
@@ -46,7 +47,7 @@ const PAGE: usize = 50;
 /// Requests in progress. A browser keeps idle connections open, so only a running request counts as a connection.
 const MAX_REQUESTS: usize = 10_000;
 /// The operations of [`run`].
-const OPERATIONS: [&str; 35] = [
+const OPERATIONS: [&str; 37] = [
     "session",
     "users",
     "tenants",
@@ -74,6 +75,8 @@ const OPERATIONS: [&str; 35] = [
     "route",
     "mirrors",
     "mirror",
+    "subjects",
+    "subject",
     "publish",
     "reset",
     "purge",
@@ -258,6 +261,8 @@ async fn run(call: &Call<'_>, is_action: bool, operation: &str) -> Reply {
         (false, "route") => exchanges::route(call).await,
         (false, "mirrors") => mirrors::list(call).await,
         (false, "mirror") => mirrors::describe(call).await,
+        (false, "subjects") => subjects::list(call).await,
+        (false, "subject") => subjects::describe(call).await,
         (true, "publish") => records::publish(call).await,
         (true, "reset") => groups::reset(call).await,
         (true, "purge") => queues::purge(call).await,

@@ -1,6 +1,7 @@
 //! A topic's records: what a list shows of them, and sending a test record.
 
 mod browse;
+pub(super) mod decode;
 mod lane;
 mod scan;
 pub(super) mod whole;
@@ -43,7 +44,7 @@ pub(super) fn content(bytes: &[u8], limit: usize) -> Value {
 }
 
 /// The parts that records and queue messages have in common.
-pub(super) fn parts(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> Value {
+fn parts(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> Value {
     let header = |h: &Header| {
         json!([content(h.key.as_bytes(), SHOWN_KEY), h.value.as_ref().map(|v| content(v, SHOWN_KEY))])
     };

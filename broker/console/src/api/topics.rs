@@ -17,6 +17,7 @@ use tidemill_types::{
 use super::{
     Call, PAGE, Reply, lists,
     names::{Names, known_queue},
+    subjects,
 };
 
 /// The queue that stores its messages in the topic of its own name.
@@ -90,6 +91,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     Ok(json!({
         "owner": state.and_then(|s| s.control?.claim).map(|claim| claim.owner),
         "config": topic.config.iter().collect::<BTreeMap<_, _>>(),
+        "schemas": subjects::of_topic(&topic),
         "total": topic.topic.partitions,
         "rows": join_all(rows).await,
     }))

@@ -13,6 +13,7 @@ use tidemill_broker_core::{
 use tidemill_types::{Offset, user::ResourceKind};
 
 use super::{
+    decode::decode_rows,
     lane::{Direction, Lane, Log, MAX_READ, MIN_READ, Query},
     position, readable_topic,
     scan::{CONCURRENCY, next_rows},
@@ -104,6 +105,7 @@ pub(in crate::api) async fn browse(call: &Call<'_>) -> Reply {
         call.ctx.audit_read(ResourceKind::Topic, call.text("name"));
     }
     let rows = next_rows(&query, &mut lanes, max_bytes).await;
+    let rows = decode_rows(call, rows.into_iter().map(|row| (call.text("name"), row)).collect()).await;
     // The rows must not be those of a topic that has replaced this one, or reach a user that has lost its grant.
     if readable_topic(call)?.topic.id != topic.topic.id {
         return Err(super::recreated(call));

@@ -4,14 +4,14 @@ use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use serde_json::{Value, json};
+use serde_json::json;
 use tidemill_broker_core::{
     Deadline, RequestError,
     api::{FetchedPartition, Record},
 };
 use tidemill_types::Offset;
 
-use super::parts;
+use super::decode::Row;
 
 /// The limits of one read, in bytes. A single larger record is still read.
 pub(super) const MIN_READ: usize = 4 << 10;
@@ -72,7 +72,7 @@ impl Query<'_> {
 pub(super) struct Found {
     offset: Offset,
     pub(super) time_ms: i64,
-    pub(super) row: Value,
+    pub(super) row: Row,
 }
 
 /// The part of a partition that is left to read. A position is between two records: position 5 is just before offset 5.
@@ -208,8 +208,8 @@ impl Lane {
             }
             self.scanned += 1;
             if query.matches(record) {
-                let mut row = parts(record.key.as_deref(), record.value.as_deref(), &record.headers);
-                (row["partition"], row["offset"], row["timeMs"]) =
+                let mut row = Row::new(record.key.as_deref(), record.value.as_deref(), &record.headers);
+                (row.json["partition"], row.json["offset"], row.json["timeMs"]) =
                     (json!(self.partition), json!(offset.0), json!(record.timestamp_ms));
                 self.found.push_back(Found { offset: *offset, time_ms: record.timestamp_ms, row });
             }

@@ -3,10 +3,12 @@
 use std::{collections::VecDeque, time::Duration};
 
 use futures::future::join_all;
-use serde_json::Value;
 use tidemill_broker_core::{Deadline, RequestError};
 
-use super::lane::{Direction, Lane, Query};
+use super::{
+    decode::Row,
+    lane::{Direction, Lane, Query},
+};
 
 /// Records on a page. A search responds once it has this many.
 const ROWS: usize = 64;
@@ -20,7 +22,7 @@ const PAGE_TIME: Duration = Duration::from_secs(3);
 const SEARCH_TIME: Duration = Duration::from_secs(1);
 
 /// The next records in the query's direction. It stops early after about `max_bytes`.
-pub(super) async fn next_rows(query: &Query<'_>, lanes: &mut [Lane], max_bytes: usize) -> Vec<Value> {
+pub(super) async fn next_rows(query: &Query<'_>, lanes: &mut [Lane], max_bytes: usize) -> Vec<Row> {
     if query.is_search() {
         search(query, lanes, max_bytes).await
     } else {
@@ -29,7 +31,7 @@ pub(super) async fn next_rows(query: &Query<'_>, lanes: &mut [Lane], max_bytes: 
 }
 
 /// Reads the partitions a few at a time, so the matches are in order only within each partition.
-async fn search(query: &Query<'_>, lanes: &mut [Lane], max_bytes: usize) -> Vec<Value> {
+async fn search(query: &Query<'_>, lanes: &mut [Lane], max_bytes: usize) -> Vec<Row> {
     let (deadline, mut rows, mut bytes) = (Deadline::within(SEARCH_TIME), Vec::new(), 0_usize);
     loop {
         let mut group: Vec<&mut Lane> =
@@ -57,7 +59,7 @@ async fn step_all(query: &Query<'_>, group: &mut [&mut Lane], want: usize) -> us
 }
 
 /// Merges the partitions by the time of their next records. Each partition stays in the order of its offsets.
-async fn page(query: &Query<'_>, lanes: &mut [Lane], max_bytes: usize) -> Vec<Value> {
+async fn page(query: &Query<'_>, lanes: &mut [Lane], max_bytes: usize) -> Vec<Row> {
     let mut leaders = leaders(query, lanes).await;
     let (deadline, mut rows, mut bytes) = (Deadline::within(PAGE_TIME), Vec::new(), 0_usize);
     let mut taken = vec![0_usize; leaders.len()];
@@ -181,7 +183,8 @@ mod tests {
                 .collect();
             let rows = next_rows(&query, &mut lanes, max_bytes).await;
             places.extend(
-                rows.iter().map(|r| (r["partition"].as_i64().unwrap(), r["offset"].as_i64().unwrap())),
+                rows.iter()
+                    .map(|r| (r.json["partition"].as_i64().unwrap(), r.json["offset"].as_i64().unwrap())),
             );
             if lanes.iter().all(|lane| lane.remaining() == 0 || lane.error.is_some()) {
                 return places;

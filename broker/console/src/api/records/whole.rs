@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tidemill_broker_core::{RequestError, api::Header};
 use tidemill_types::{ErrorCode, Offset, user::ResourceKind};
 
-use super::{lane::Log, readable_topic};
+use super::{decode::whole_record, lane::Log, readable_topic};
 use crate::api::Call;
 
 /// The size of all responses that wait for their clients. It is twice the largest record.
@@ -37,7 +37,7 @@ impl Drop for Unsent {
 }
 
 /// The response for a record or a queue's message.
-pub(in crate::api) fn encode(
+pub(super) fn encode(
     key: Option<&[u8]>,
     value: Option<&[u8]>,
     headers: &[Header],
@@ -80,7 +80,7 @@ pub(in crate::api) async fn whole(call: &Call<'_>) -> Result<Bytes, RequestError
         return Err(RequestError::new(ErrorCode::OffsetOutOfRange, message));
     };
     call.ctx.audit_read(ResourceKind::Topic, call.text("name"));
-    encode(record.key.as_deref(), record.value.as_deref(), &record.headers)
+    whole_record(call, call.text("name"), record).await
 }
 
 #[cfg(test)]
