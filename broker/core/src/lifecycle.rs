@@ -22,6 +22,7 @@ use uuid::Uuid;
 
 use crate::{
     access::Access,
+    api::schemas::SchemaParser,
     broker::{Broker, BrokerSlot},
     bucket::{self, Bucket, open::OpenError},
     config::{AuthMode, BrokerConfig, ConfigError},
@@ -61,6 +62,7 @@ pub struct Lifecycle {
     tasks: Supervisor,
     metrics: BrokerMetrics,
     peers: Arc<dyn Peers>,
+    parser: &'static dyn SchemaParser,
     slot: BrokerSlot,
     tokens: StopTokens,
 }
@@ -75,6 +77,7 @@ impl Lifecycle {
         bound: SocketAddr,
         clock: Arc<dyn Clock>,
         peers: Arc<dyn Peers>,
+        parser: &'static dyn SchemaParser,
         tasks: Supervisor,
     ) -> Result<Self, ConfigError> {
         let tokens = StopTokens::default();
@@ -85,7 +88,7 @@ impl Lifecycle {
             tokens.stopping.clone(),
         );
         let endpoint = config.endpoint(bound);
-        Ok(Self { config, clock, endpoint, tasks, metrics, peers, slot, tokens })
+        Ok(Self { config, clock, endpoint, tasks, metrics, peers, parser, slot, tokens })
     }
 
     /// Where fronts find the broker.
@@ -290,7 +293,8 @@ impl Lifecycle {
         );
         let node =
             Node::new(config, cluster, clock, self.metrics.clone(), memory, self.tokens.stopping.clone());
-        Arc::new(Broker::assemble(node, self.slot.access().clone(), client, logs, self.peers.clone(), bucket))
+        let (access, peers) = (self.slot.access().clone(), self.peers.clone());
+        Arc::new(Broker::assemble(node, access, client, logs, peers, self.parser, bucket))
     }
 
     /// Opens a session, retrying. The member of an earlier process may have to expire first.

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tidemill_broker_core::{BrokerConfig, Front, FrontContext, Fronts, Lifecycle, StopTokens};
 use tidemill_runtime::{Clock, Metrics, Supervisor, SystemClock, net};
 
-use crate::{error::BrokerError, peers::GrpcPeers, server};
+use crate::{error::BrokerError, peers::GrpcPeers, schema_parser::Parser, server};
 
 /// A broker that runs.
 #[derive(Clone, Debug)]
@@ -77,7 +77,8 @@ pub fn start_with_fronts<'a>(
         let listener = net::bind("broker", config.listen).await?;
         let addr = listener.local_addr();
         let (name, tasks) = (config.name.clone(), supervisor.child());
-        let lifecycle = Lifecycle::new(config, addr, clock, Arc::new(GrpcPeers::default()), tasks.clone())?;
+        let lifecycle =
+            Lifecycle::new(config, addr, clock, Arc::new(GrpcPeers::default()), &Parser, tasks.clone())?;
         let tokens = lifecycle.tokens();
         let context = FrontContext::new(&name, lifecycle.slot(), tokens.clone(), metrics.clone());
         let server = server::start(&context, listener, &tasks).await?;

@@ -13,6 +13,7 @@ mod lists;
 mod peers;
 mod policy;
 mod request_body;
+mod schema_parser;
 mod server;
 mod service;
 mod throttle;

@@ -52,7 +52,7 @@ impl From<RequestError> for ApiError {
             ErrorCode::Unauthenticated | ErrorCode::AuthenticationExpired => 401,
             ErrorCode::PermissionDenied => 40_301,
             ErrorCode::QuotaExceeded => 429,
-            ErrorCode::WrongState => NOT_PERMITTED,
+            ErrorCode::WrongState | ErrorCode::TopicClaimed => NOT_PERMITTED,
             ErrorCode::Internal => 500,
             code if code.class() == StatusClass::InvalidArgument => 400,
             _ => 503,

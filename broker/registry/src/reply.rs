@@ -10,7 +10,7 @@ use tidemill_broker_core::{
     listener::Session,
 };
 
-use crate::{call::Call, error::Result, parser::Parser, submission::type_name};
+use crate::{call::Call, error::Result, submission::type_name};
 
 /// Smaller responses are not charged: they are less than the buffers of their connection.
 const UNCHARGED_BYTES: usize = 16 << 10;
@@ -87,7 +87,7 @@ impl Reply {
                     tokio::task::yield_now().await;
                 }
                 let text = if is_serialized && one.record.content.schema_type == SchemaType::Protobuf {
-                    call.schemas.serialize(call.ctx, &Parser, &one.record).await?
+                    call.schemas.serialize(call.ctx, &one.record).await?
                 } else {
                     one.record.content.text.clone()
                 };

@@ -6,7 +6,6 @@ use tidemill_broker_core::api::schemas::VersionState;
 use crate::{
     call::Call,
     error::Result,
-    parser::Parser,
     reply::{Reply, Shape},
     submission,
 };
@@ -20,20 +19,20 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply> {
 
 pub(crate) async fn register(call: &Call<'_>) -> Result<Reply> {
     let (content, imported) = (submission::content(&call.body)?, submission::imported(&call.body)?);
-    let registered = call.schemas.register(call.ctx, &Parser, call.subject(), &content, imported).await?;
+    let registered = call.schemas.register(call.ctx, call.subject(), &content, imported).await?;
     Reply::schemas(call, &[registered], Shape::Version).await
 }
 
 pub(crate) async fn look_up(call: &Call<'_>) -> Result<Reply> {
     let content = submission::content(&call.body)?;
-    let found =
-        call.schemas.look_up(call.ctx, &Parser, call.subject(), &content, call.flag("deleted")?).await?;
+    let found = call.schemas.look_up(call.ctx, call.subject(), &content, call.flag("deleted")?).await?;
     Reply::schemas(call, &[found], Shape::Version).await
 }
 
 pub(crate) async fn check(call: &Call<'_>) -> Result<Reply> {
     let (content, against) = (submission::content(&call.body)?, call.optional_version()?);
-    let findings = call.schemas.check(call.ctx, &Parser, call.subject(), &content, against).await?;
+    let findings = call.schemas.check(call.ctx, call.subject(), &content, &[], against, None).await?;
+    let findings: Vec<_> = findings.iter().map(ToString::to_string).collect();
     let mut result = json!({ "is_compatible": findings.is_empty() });
     if call.flag("verbose")? {
         result["messages"] = findings.into();
@@ -67,6 +66,6 @@ pub(crate) async fn referrers(call: &Call<'_>) -> Result<Reply> {
 
 pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply> {
     let which = call.optional_version()?;
-    let numbers = call.schemas.delete(call.ctx, call.subject(), which, call.flag("permanent")?).await?;
+    let numbers = call.schemas.delete(call.ctx, call.subject(), which, call.flag("permanent")?, None).await?;
     Ok(if which.is_some() { json!(numbers.first()) } else { json!(numbers) }.into())
 }

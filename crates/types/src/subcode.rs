@@ -29,6 +29,11 @@ impl Subcode<'static> {
         Self::UNKNOWN_MIRROR,
         Self::MIRROR_CLAIMED,
         Self::SCHEMA_VIOLATION,
+        Self::UNKNOWN_SUBJECT,
+        Self::UNKNOWN_SCHEMA,
+        Self::INVALID_SCHEMA,
+        Self::SUBJECT_CLAIMED,
+        Self::SCHEMA_REFERENCED,
     ];
     /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
     pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
@@ -60,6 +65,16 @@ impl Subcode<'static> {
     pub const MIRROR_CLAIMED: Self = Self("MIRROR_CLAIMED");
     /// With `INVALID_ARGUMENT`: a record does not match its topic's schema, or that schema is not registered.
     pub const SCHEMA_VIOLATION: Self = Self("SCHEMA_VIOLATION");
+    /// With `UNKNOWN_TOPIC`: the subject has no versions.
+    pub const UNKNOWN_SUBJECT: Self = Self("UNKNOWN_SUBJECT");
+    /// With `UNKNOWN_TOPIC`: no schema has this id, GUID, version or definition.
+    pub const UNKNOWN_SCHEMA: Self = Self("UNKNOWN_SCHEMA");
+    /// With `INVALID_ARGUMENT`: a definition or one of its references is invalid.
+    pub const INVALID_SCHEMA: Self = Self("INVALID_SCHEMA");
+    /// With `TOPIC_CLAIMED`: a resource manages the subject, or the subject may not be adopted.
+    pub const SUBJECT_CLAIMED: Self = Self("SUBJECT_CLAIMED");
+    /// With `WRONG_STATE`: a version cannot be deleted, because another schema references it.
+    pub const SCHEMA_REFERENCED: Self = Self("SCHEMA_REFERENCED");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }

@@ -3,10 +3,11 @@
 use futures::future::BoxFuture;
 use tidemill_types::schema::{GLOBAL, SchemaAction};
 
-use super::{Result, Schemas, grants, rules};
+use super::{Result, Schemas, claims, listing, rules};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::schemas::{EffectiveSettings, Refusal, SchemaId, SettingChange, SubjectMode, WhichVersion},
+    api::subjects::SubjectInfo,
 };
 
 impl Schemas {
@@ -19,16 +20,32 @@ impl Schemas {
         ctx: &'a RequestContext,
         subject: Option<&'a str>,
     ) -> BoxFuture<'a, Result<EffectiveSettings>> {
+        Box::pin(async move { Ok(self.subject(ctx, subject).await?.settings) })
+    }
+
+    /// The settings, claim and current version of a subject, which need not exist.
+    ///
+    /// # Errors
+    /// `InvalidSubject`.
+    pub fn subject<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        subject: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<SubjectInfo>> {
         Box::pin(async move {
             let table = self.table(ctx).await?;
             if let Some(subject) = subject {
                 rules::check_subject(subject)?;
                 ctx.require_not_denied(Permission::Inspect, Resource::Subject(subject))?;
-                if !grants::reads(ctx, &table, subject) {
+                if !self.grants(ctx, &table).reads(subject) {
                     authorize(ctx, Permission::Inspect, Resource::Subject(subject))?;
                 }
             }
-            Ok(rules::settings(&table, subject.unwrap_or(GLOBAL)))
+            let mut info = listing::describe(&table, subject.unwrap_or(GLOBAL))?;
+            if self.replica.upstream.follower(ctx).await?.is_some() {
+                info.settings.mode = SubjectMode::ReadOnly;
+            }
+            Ok(info)
         })
     }
 
@@ -58,7 +75,11 @@ impl Schemas {
                 } else if table.versions(name).next().is_none() {
                     self.metadata.check_memory_for("subjects")?;
                 }
-                let action = SchemaAction::Configure(rules::changed_settings(&table, name, change)?);
+                let settings = rules::changed_settings(&table, name, change)?;
+                if settings.compatibility != table.settings(name).compatibility {
+                    claims::check_holder(&table, name, None)?;
+                }
+                let action = SchemaAction::Configure(settings);
                 if self.replica.store(ctx, &table, name, action).await? {
                     return Ok(rules::settings(&table, name));
                 }
@@ -69,13 +90,14 @@ impl Schemas {
     /// Deletes one version of a subject or all of them, and returns their numbers. Their ids stay readable.
     ///
     /// # Errors
-    /// They do not exist, are referenced or read-only, or are not in the state that precedes this deletion.
+    /// They do not exist, are referenced, claimed by another uid or read-only, or are not in the state that precedes this deletion.
     pub fn delete<'a>(
         &'a self,
         ctx: &'a RequestContext,
         subject: &'a str,
         which: Option<WhichVersion>,
         permanent: bool,
+        claim_uid: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Vec<u32>>> {
         Box::pin(async move {
             authorize(ctx, Permission::Delete, Resource::Subject(subject))?;
@@ -83,6 +105,7 @@ impl Schemas {
             loop {
                 let table = self.table(ctx).await?;
                 let numbers = rules::deletion(&table, subject, which, permanent)?;
+                claims::check_holder(&table, subject, claim_uid)?;
                 let action = SchemaAction::Delete { numbers: numbers.clone(), permanent };
                 if self.replica.store(ctx, &table, subject, action).await? {
                     return Ok(numbers);
@@ -102,9 +125,16 @@ impl Schemas {
             table
                 .schema(id)
                 .ok_or_else(|| Refusal::UnknownSchema.because(format!("schema {id} not found")))?;
+            self.metadata.refresh_metadata(ctx).await?;
             for version in table.versions_of(id) {
                 authorize(ctx, Permission::Delete, Resource::Subject(&version.key.subject))?;
                 rules::check_writable(&table, &version.key.subject)?;
+                if let Some(topic) = self.topics_naming(&version.key.subject).first() {
+                    return Err(Refusal::NotPermitted.because(format!(
+                        "topic {topic} uses subject {:?}: remove its schema settings, or purge it, first",
+                        version.key.subject
+                    )));
+                }
             }
             // The quorum checks the conditions of an erasure itself, so it is never decided again.
             self.replica.store(ctx, &table, GLOBAL, SchemaAction::Erase(id)).await?;

@@ -4,50 +4,78 @@ use std::collections::BTreeSet;
 
 use tidemill_metadata::SchemaTable;
 
-use super::{Result, rules};
+use super::{Result, Schemas, rules};
 use crate::access::{Permission, RequestContext, Resource, Work, authorize, permits, require_caller};
 
-/// Whether a grant on the subject or on its topic allows reading it.
-pub(super) fn reads_directly(ctx: &RequestContext, subject: &str) -> bool {
-    let uses =
-        |resource| permits(ctx, Permission::Read, resource) || permits(ctx, Permission::Write, resource);
-    let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
-    (uses(Resource::Subject(subject)) || topic.is_some_and(|topic| uses(Resource::Topic(topic))))
-        && !ctx.is_denied(Permission::Read, Resource::Subject(subject))
+/// A caller's access to the subjects of a table.
+#[derive(Clone, Copy)]
+pub(super) struct Grants<'a> {
+    schemas: &'a Schemas,
+    pub(super) ctx: &'a RequestContext,
+    pub(super) table: &'a SchemaTable,
 }
 
-/// Whether the caller may read the subject, or one that references it.
-pub(super) fn reads(ctx: &RequestContext, table: &SchemaTable, subject: &str) -> bool {
-    reads_directly(ctx, subject)
-        || (!ctx.is_denied(Permission::Read, Resource::Subject(subject))
-            && reads_referrer(ctx, table, subject))
-}
-
-fn reads_referrer(ctx: &RequestContext, table: &SchemaTable, subject: &str) -> bool {
-    let (mut pending, mut seen): (Vec<_>, _) = (table.versions(subject).collect(), BTreeSet::new());
-    let mut is_found = false;
-    while !is_found && let Some(version) = pending.pop() {
-        let new = table.referrers(&version.key).filter(|id| seen.insert(*id));
-        is_found = new.flat_map(|id| table.versions_of(id)).any(|referrer| {
-            pending.push(referrer);
-            reads_directly(ctx, &referrer.key.subject)
-        });
+impl Schemas {
+    pub(super) fn grants<'a>(&'a self, ctx: &'a RequestContext, table: &'a SchemaTable) -> Grants<'a> {
+        Grants { schemas: self, ctx, table }
     }
-    ctx.principal.charge_work(Work::Items(seen.len()));
-    is_found
 }
 
-pub(super) fn authorize_read(ctx: &RequestContext, table: &SchemaTable, subject: &str) -> Result<()> {
-    require_caller(ctx)?;
-    if !reads(ctx, table, subject) {
-        authorize(ctx, Permission::Read, Resource::Subject(subject))?;
+impl Grants<'_> {
+    /// Whether a grant on the subject or on one of its topics allows reading it.
+    pub(super) fn reads_directly(self, subject: &str) -> bool {
+        let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
+        (self.uses(Resource::Subject(subject))
+            || topic.is_some_and(|topic| self.uses(Resource::Topic(topic)))
+            || self.uses_topic_naming(subject))
+            && !self.ctx.is_denied(Permission::Read, Resource::Subject(subject))
     }
-    rules::check_subject(subject)
-}
 
-/// Whether a list may show the subject's name.
-pub(super) fn sees(ctx: &RequestContext, subject: &str) -> bool {
-    let resource = Resource::Subject(subject);
-    permits(ctx, Permission::Describe, resource)
-        || (reads_directly(ctx, subject) && !ctx.is_denied(Permission::Describe, resource))
+    fn uses(self, resource: Resource<'_>) -> bool {
+        permits(self.ctx, Permission::Read, resource) || permits(self.ctx, Permission::Write, resource)
+    }
+
+    /// Whoever has put the subject into a topic's settings needed `read` on it.
+    fn uses_topic_naming(self, subject: &str) -> bool {
+        let topics = self.schemas.topics_naming(subject);
+        self.ctx.principal.charge_work(Work::Items(topics.len()));
+        topics.iter().any(|topic| self.uses(Resource::Topic(topic.as_str())))
+    }
+
+    /// Whether the caller may read the subject, or one that references it.
+    pub(super) fn reads(self, subject: &str) -> bool {
+        self.reads_directly(subject)
+            || (!self.ctx.is_denied(Permission::Read, Resource::Subject(subject))
+                && self.reads_referrer(subject))
+    }
+
+    fn reads_referrer(self, subject: &str) -> bool {
+        let table = self.table;
+        let (mut pending, mut seen): (Vec<_>, _) = (table.versions(subject).collect(), BTreeSet::new());
+        let mut is_found = false;
+        while !is_found && let Some(version) = pending.pop() {
+            let new = table.referrers(&version.key).filter(|id| seen.insert(*id));
+            is_found = new.flat_map(|id| table.versions_of(id)).any(|referrer| {
+                pending.push(referrer);
+                self.reads_directly(&referrer.key.subject)
+            });
+        }
+        self.ctx.principal.charge_work(Work::Items(seen.len()));
+        is_found
+    }
+
+    pub(super) fn authorize_read(self, subject: &str) -> Result<()> {
+        require_caller(self.ctx)?;
+        if !self.reads(subject) {
+            authorize(self.ctx, Permission::Read, Resource::Subject(subject))?;
+        }
+        rules::check_subject(subject)
+    }
+
+    /// Whether a list may show the subject's name.
+    pub(super) fn sees(self, subject: &str) -> bool {
+        let resource = Resource::Subject(subject);
+        permits(self.ctx, Permission::Describe, resource)
+            || (self.reads_directly(subject) && !self.ctx.is_denied(Permission::Describe, resource))
+    }
 }

@@ -1,25 +1,25 @@
 //! The operations that parse a schema: registration, lookup and compatibility checks.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
 use tidemill_types::schema::SchemaAction;
 
-use super::{Result, Schemas, grants, parsing::input_bytes, rules, source};
+use super::{Result, Schemas, apply, claims, parsing::input_bytes, rules, source};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::schemas::{
-        Imported, Refusal, Registered, SchemaContent, SchemaParser, SchemaRecord, SchemaSource, WhichVersion,
+        Compatibility, Finding, Imported, Refusal, Registered, SchemaContent, SchemaRecord, SchemaSource,
+        SubjectVersion, VersionKey, WhichVersion,
     },
 };
 
 /// A client's schema, which is valid with the references in `table`.
-struct Candidate {
-    parser: &'static dyn SchemaParser,
-    table: Arc<SchemaTable>,
+pub(super) struct Candidate {
+    pub(super) table: Arc<SchemaTable>,
     source: Arc<SchemaSource>,
-    record: SchemaRecord,
+    pub(super) record: SchemaRecord,
 }
 
 impl Schemas {
@@ -30,7 +30,6 @@ impl Schemas {
     pub fn register<'a>(
         &'a self,
         ctx: &'a RequestContext,
-        parser: &'static dyn SchemaParser,
         subject: &'a str,
         content: &'a SchemaContent,
         imported: Imported,
@@ -38,18 +37,20 @@ impl Schemas {
         Box::pin(async move {
             // Each further round follows another request's change, and the deadline ends them.
             loop {
-                let new = self.candidate(ctx, parser, subject, content, Permission::Write).await?;
+                let new = self.candidate(ctx, subject, content, &[], Permission::Write).await?;
                 if let Some(version) = rules::find(&new.table, subject, &new.record, imported, false) {
                     return rules::registered(&new.table, version);
                 }
                 authorize(ctx, Permission::Write, Resource::Subject(subject))?;
+                claims::check_holder(&new.table, subject, None)?;
                 rules::check_addition(&new.table, subject, &new.record, imported)?;
                 self.metadata.check_memory_for("schemas")?;
                 if imported.id.is_some() {
                     authorize(ctx, Permission::Manage, Resource::Cluster)?;
                 } else {
-                    let findings = self.findings(ctx, &new, subject, None).await?.join(". ");
+                    let findings = self.findings(ctx, &new, subject, None, None).await?;
                     if !findings.is_empty() {
+                        let findings = findings.iter().map(Finding::to_string).collect::<Vec<_>>().join(". ");
                         let why = format!("the schema is incompatible with subject {subject:?}: {findings}");
                         return Err(Refusal::Incompatible.because(why));
                     }
@@ -78,14 +79,13 @@ impl Schemas {
     pub fn look_up<'a>(
         &'a self,
         ctx: &'a RequestContext,
-        parser: &'static dyn SchemaParser,
         subject: &'a str,
         content: &'a SchemaContent,
         deleted: bool,
     ) -> BoxFuture<'a, Result<Registered>> {
         Box::pin(async move {
             let Candidate { table, record, .. } =
-                self.candidate(ctx, parser, subject, content, Permission::Read).await?;
+                self.candidate(ctx, subject, content, &[], Permission::Read).await?;
             rules::select(&table, subject, None, deleted)?;
             match rules::find(&table, subject, &record, Imported::default(), deleted) {
                 Some(version) => rules::registered(&table, version),
@@ -96,21 +96,23 @@ impl Schemas {
         })
     }
 
-    /// Returns a schema's incompatibilities with one version, or with those that a registration would check.
+    /// Returns a schema's incompatibilities with one version, or with those that a registration would check. `level` replaces
+    /// the subject's, and references may name the `pending` versions.
     ///
     /// # Errors
     /// `InvalidSchema`; for a version number, `UnknownSubject` or `UnknownVersion`.
     pub fn check<'a>(
         &'a self,
         ctx: &'a RequestContext,
-        parser: &'static dyn SchemaParser,
         subject: &'a str,
         content: &'a SchemaContent,
+        pending: &'a [(VersionKey, SchemaContent)],
         against: Option<WhichVersion>,
-    ) -> BoxFuture<'a, Result<Vec<String>>> {
+        level: Option<Compatibility>,
+    ) -> BoxFuture<'a, Result<Vec<Finding>>> {
         Box::pin(async move {
-            let new = self.candidate(ctx, parser, subject, content, Permission::Read).await?;
-            self.findings(ctx, &new, subject, against).await
+            let new = self.candidate(ctx, subject, content, pending, Permission::Read).await?;
+            self.findings(ctx, &new, subject, against, level).await
         })
     }
 
@@ -121,12 +123,11 @@ impl Schemas {
     pub fn serialize<'a>(
         &'a self,
         ctx: &'a RequestContext,
-        parser: &'static dyn SchemaParser,
         record: &'a Arc<SchemaRecord>,
     ) -> BoxFuture<'a, Result<String>> {
         Box::pin(async move {
             // The text is copied only in the job, so that a waiting request holds no memory.
-            let (table, record) = (self.replica.cached(), record.clone());
+            let (parser, table, record) = (self.parser, self.replica.cached(), record.clone());
             let bytes = input_bytes(&*source::resolve(&table, &record.content)?);
             let job =
                 move || parser.parse(&*source::resolve(&table, &record.content).map_err(|e| e.to_string())?);
@@ -135,44 +136,64 @@ impl Schemas {
     }
 
     /// A caller that may not read the subject needs `permission`.
-    fn candidate<'a>(
+    pub(super) fn candidate<'a>(
         &'a self,
         ctx: &'a RequestContext,
-        parser: &'static dyn SchemaParser,
         subject: &'a str,
         content: &'a SchemaContent,
+        pending: &'a [(VersionKey, SchemaContent)],
         permission: Permission,
     ) -> BoxFuture<'a, Result<Candidate>> {
         Box::pin(async move {
             let table = self.table(ctx).await?;
-            if !grants::reads(ctx, &table, subject) {
+            if !self.grants(ctx, &table).reads(subject) {
                 authorize(ctx, permission, Resource::Subject(subject))?;
             }
             rules::check_subject(subject)?;
-            source::check_references(&content.references)?;
-            // Otherwise a reference would make any subject readable.
-            for reference in &content.references {
-                grants::authorize_read(ctx, &table, &reference.version.subject)?;
+            apply::check_pending(subject, pending)?;
+            let mut referenced = BTreeSet::new();
+            for content in pending.iter().map(|(_, content)| content).chain([content]) {
+                source::check_references(&content.references)?;
+                referenced.extend(content.references.iter().map(|reference| &reference.version.subject));
             }
+            // Otherwise a reference would make any subject readable.
+            for subject in referenced {
+                self.grants(ctx, &table).authorize_read(subject)?;
+            }
+            let table =
+                if pending.is_empty() { table } else { Arc::new(apply::with_pending(&table, pending)) };
             let source = source::resolve(&table, content)?;
             self.parsing.check_size(input_bytes(&source))?;
-            let (input, content) = (source.clone(), content.clone());
+            let (parser, input, content) = (self.parser, source.clone(), content.clone());
             let job = move || parser.parse(&input).map(|forms| source::record(parser, content, forms));
             let record = self.parsing.run(ctx, input_bytes(&source), Box::new(job)).await?;
-            Ok(Candidate { parser, table, source, record })
+            Ok(Candidate { table, source, record })
         })
     }
 
-    /// The findings for the newest version that has any. Each version waits for its own turn, so a long history delays nobody else.
+    /// `level` defaults to the subject's.
     async fn findings(
         &self,
         ctx: &RequestContext,
         new: &Candidate,
         subject: &str,
         against: Option<WhichVersion>,
-    ) -> Result<Vec<String>> {
-        let (parser, level) = (new.parser, rules::settings(&new.table, subject).compatibility);
-        for version in rules::compared(&new.table, subject, against)? {
+        level: Option<Compatibility>,
+    ) -> Result<Vec<Finding>> {
+        let level = level.unwrap_or(rules::settings(&new.table, subject).compatibility);
+        self.compare(ctx, new, rules::compared(&new.table, subject, against, level, false)?, level).await
+    }
+
+    /// The findings for the newest version that has any. Each version waits for its own turn, so a long history delays nobody else.
+    pub(super) async fn compare(
+        &self,
+        ctx: &RequestContext,
+        new: &Candidate,
+        versions: Vec<&SubjectVersion>,
+        level: Compatibility,
+    ) -> Result<Vec<Finding>> {
+        let parser = self.parser;
+        for version in versions {
             let (table, source, earlier) =
                 (new.table.clone(), new.source.clone(), rules::registered(&new.table, version)?.record);
             let bytes = input_bytes(&source) + input_bytes(&*source::resolve(&table, &earlier.content)?);
@@ -187,8 +208,8 @@ impl Schemas {
             let findings = self.parsing.run(ctx, bytes, Box::new(job)).await?;
             if !findings.is_empty() {
                 return Ok(findings
-                    .iter()
-                    .map(|finding| format!("version {}, {finding}", version.key.number))
+                    .into_iter()
+                    .map(|change| Finding { version: version.key.number, change })
                     .collect());
             }
         }

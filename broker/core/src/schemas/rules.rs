@@ -46,6 +46,7 @@ pub(super) fn select<'a>(
     match which {
         None => Ok(all),
         Some(WhichVersion::Latest) => Ok(vec![latest]),
+        Some(WhichVersion::Current) => Ok(vec![table.current(subject).unwrap_or(latest)]),
         Some(WhichVersion::Number(number)) => {
             let found = all.into_iter().find(|v| v.key.number == number).map(|v| vec![v]);
             found.ok_or_else(|| {
@@ -126,17 +127,19 @@ pub(super) fn check_addition(
     }
 }
 
-/// The versions that a schema is checked against, newest first. Without `which`, the subject's level selects them.
+/// The versions that a schema is checked against, newest first. Without `which`, the level selects them.
 pub(super) fn compared<'a>(
     table: &'a SchemaTable,
     subject: &str,
     which: Option<WhichVersion>,
+    level: Compatibility,
+    deleted: bool,
 ) -> Result<Vec<&'a SubjectVersion>> {
     let live = match which {
-        Some(WhichVersion::Number(_)) => select(table, subject, which, false)?,
-        _ => table.versions(subject).filter(|v| is_live(v)).collect(),
+        Some(WhichVersion::Number(_)) => select(table, subject, which, deleted)?,
+        _ => table.versions(subject).filter(|v| is_listed(v, deleted)).collect(),
     };
-    let count = match settings(table, subject).compatibility {
+    let count = match level {
         Compatibility::None => 0,
         Compatibility::BackwardTransitive
         | Compatibility::ForwardTransitive
@@ -147,7 +150,13 @@ pub(super) fn compared<'a>(
         }
         _ => 1,
     };
-    Ok(live.into_iter().rev().take(count).collect())
+    // After a revert, the newest records have the current version.
+    let current = table.current(subject).filter(|_| count > 0 && which.is_none());
+    let all = live.into_iter().rev().enumerate();
+    Ok(all
+        .filter(|(index, version)| *index < count || current == Some(*version))
+        .map(|(_, version)| version)
+        .collect())
 }
 
 /// The numbers of the versions that a deletion changes.

@@ -18,6 +18,7 @@ pub(crate) mod offsets;
 pub(crate) mod policy;
 pub(crate) mod queue;
 pub(crate) mod record;
+pub(crate) mod schemas;
 pub(crate) mod statistics;
 pub(crate) mod topic;
 pub(crate) mod transaction;

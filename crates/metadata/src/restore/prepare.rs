@@ -86,6 +86,7 @@ impl State {
             self.put_control(TopicControl { claim: None, ..control }, &mut Vec::new());
         }
         self.routing.release_all_claims();
+        self.schemas.release_all_claims();
         self.prepare_mirrors();
         self.counters.next_producer = self.counters.next_producer.saturating_add(PRODUCER_GAP);
         let moved = self.add_pending_offsets(offsets);

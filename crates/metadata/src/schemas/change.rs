@@ -131,6 +131,10 @@ impl SchemaTable {
         }
         let (key, is_new) = (VersionKey { subject: subject.clone(), number }, !self.schemas.contains(&id));
         match self.version(&key) {
+            Some(old) if old.id != id && old.state == VersionState::Purged => {
+                let version = SubjectVersion { key, id, state: VersionState::Live };
+                return self.import_version(&version, Some(record), Some(old.id));
+            }
             Some(old) if old.id != id => {
                 return Err(conflict(format_args!("{key} already has id {}", old.id)));
             }

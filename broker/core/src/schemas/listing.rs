@@ -1,0 +1,121 @@
+//! Descriptions of subjects, and lists in pages. A page ends at an item that the caller was shown, so its token reveals no other name.
+
+use futures::future::BoxFuture;
+use tidemill_metadata::SchemaTable;
+
+use super::{Result, Schemas, rules};
+use crate::{
+    access::{RequestContext, Work},
+    api::{
+        schemas::{Refusal, Registered, SubjectVersion, VersionKey, VersionState},
+        subjects::{Page, PageQuery, SubjectInfo},
+    },
+};
+
+/// A page of versions ends with the schema that takes it above this size.
+const PAGE_BYTES: usize = 1 << 20;
+
+pub(super) fn describe(table: &SchemaTable, subject: &str) -> Result<SubjectInfo> {
+    let in_state = |state| table.versions(subject).filter(move |version| version.state == state);
+    Ok(SubjectInfo {
+        name: subject.to_owned(),
+        settings: rules::settings(table, subject),
+        claim: table.control(subject).claim.clone(),
+        versions: in_state(VersionState::Live).count(),
+        deleted_versions: in_state(VersionState::SoftDeleted).count(),
+        latest: in_state(VersionState::Live).last().map(|version| version.key.number),
+        current: table.current(subject).map(|version| rules::registered(table, version)).transpose()?,
+    })
+}
+
+/// The versions that a query selects in the subjects that are shown, until `visit` returns false.
+fn scan(
+    ctx: &RequestContext,
+    table: &SchemaTable,
+    query: &PageQuery,
+    is_shown: &dyn Fn(&str) -> bool,
+    visit: &mut dyn FnMut(&SubjectVersion) -> Result<bool>,
+) -> Result<()> {
+    let first = VersionKey { subject: query.prefix.as_str().into(), number: 0 };
+    let after = query.after.as_ref().map_or(&first, |after| after.max(&first));
+    let (mut subject, mut shown, mut scanned) = ("", false, 0);
+    for version in table.versions_after(after) {
+        if *version.key.subject != *subject {
+            subject = &version.key.subject;
+            if !subject.starts_with(&query.prefix) || (query.exact && subject != query.prefix) {
+                break;
+            }
+            shown = is_shown(subject);
+        }
+        scanned += 1;
+        if shown && version.state <= query.up_to && !visit(version)? {
+            break;
+        }
+    }
+    ctx.principal.charge_work(Work::Items(scanned));
+    Ok(())
+}
+
+impl Schemas {
+    /// A page of the subjects that the caller may see.
+    ///
+    /// # Errors
+    /// Only those of every operation.
+    pub fn subject_page<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        query: &'a PageQuery,
+    ) -> BoxFuture<'a, Result<Page<SubjectInfo>>> {
+        Box::pin(async move {
+            let table = self.table(ctx).await?;
+            let grants = self.grants(ctx, &table);
+            let mut page = Page::<SubjectInfo> { items: Vec::new(), next: None };
+            scan(ctx, &table, query, &|subject| grants.sees(subject), &mut |version| {
+                match page.items.last() {
+                    Some(last) if last.name == *version.key.subject => {}
+                    Some(last) if page.items.len() >= query.limit => {
+                        page.next = Some(VersionKey { subject: last.name.as_str().into(), number: u32::MAX });
+                    }
+                    _ => page.items.push(describe(&table, &version.key.subject)?),
+                }
+                Ok(page.next.is_none())
+            })?;
+            Ok(page)
+        })
+    }
+
+    /// A page of the versions that the caller may read.
+    ///
+    /// # Errors
+    /// `UnknownSubject` for an exact name.
+    pub fn version_page<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        query: &'a PageQuery,
+    ) -> BoxFuture<'a, Result<Page<Registered>>> {
+        Box::pin(async move {
+            let table = self.table(ctx).await?;
+            let grants = self.grants(ctx, &table);
+            if query.exact {
+                grants.authorize_read(&query.prefix)?;
+            }
+            let is_shown =
+                |subject: &str| query.exact || (grants.reads_directly(subject) && grants.sees(subject));
+            let (mut page, mut bytes) = (Page::<Registered> { items: Vec::new(), next: None }, 0);
+            scan(ctx, &table, query, &is_shown, &mut |version| {
+                if page.items.len() >= query.limit || bytes > PAGE_BYTES {
+                    page.next = page.items.last().map(|last| last.version.key.clone());
+                    return Ok(false);
+                }
+                let item = rules::registered(&table, version)?;
+                bytes += item.record.content.bytes();
+                page.items.push(item);
+                Ok(true)
+            })?;
+            if query.exact && query.after.is_none() && page.items.is_empty() {
+                return Err(Refusal::UnknownSubject.because(format!("subject {:?} not found", query.prefix)));
+            }
+            Ok(page)
+        })
+    }
+}
