@@ -631,6 +631,10 @@ fn schemas(s: &mut Samples) {
     s.add("control-query", "Schemas", &query, encode_query, decode_query);
     s.add("control-answer", "Schemas", &c.state.query(&query), encode_answer, decode_answer);
     s.lines.insert("snapshot/schemas".into(), c.state.snapshot().encode().unwrap());
+    let (c, command) = crate::schemas::claims::sample();
+    s.command("/apply", command);
+    s.command("/import-steps", crate::schemas::imports::sample());
+    s.lines.insert("snapshot/schema-claims".into(), c.state.snapshot().encode().unwrap());
 }
 
 fn restores(s: &mut Samples) {

@@ -1,5 +1,8 @@
 //! The schema table: numbers, conditions, deletion, replicas and restores.
 
+pub(crate) mod claims;
+pub(crate) mod imports;
+
 use std::sync::Arc;
 
 use tidemill_metadata::{SchemaTable, State};
