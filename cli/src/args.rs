@@ -5,8 +5,8 @@ use std::{path::PathBuf, sync::LazyLock};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use tidemill_cli_admin::{
-    admin, cluster, exchange, group, ledger, manifest, mirror, offload, policy, queue, stats, tenant, top,
-    topic, transaction, user, vhost,
+    admin, cluster, exchange, group, ledger, manifest, mirror, offload, policy, queue, schema, stats, tenant,
+    top, topic, transaction, user, vhost,
 };
 use tidemill_cli_bench::BenchArgs;
 use tidemill_cli_common::{global::Global, stored_name::VirtualHost, table::Output};
@@ -79,7 +79,7 @@ pub(crate) enum Command {
     /// Save clusters and their credentials under names, and choose the current one.
     #[command(subcommand)]
     Context(tidemill_cli_admin::context::ContextCommand),
-    /// Print a shell completion script. In bash, zsh and fish it also completes the names of topics, groups, queues, exchanges and mirrors.
+    /// Print a shell completion script. In bash, zsh and fish it also completes the names of topics, groups, queues, exchanges, mirrors and subjects.
     Completion(CompletionArgs),
 }
 
@@ -183,6 +183,9 @@ pub(crate) enum ClientCommand {
     /// Manage the settings of AMQP virtual hosts.
     #[command(subcommand)]
     Vhost(vhost::VhostCommand),
+    /// Register, check and inspect Protobuf, Avro and JSON schemas.
+    #[command(subcommand)]
+    Schema(schema::SchemaCommand),
     /// Create users, and manage their grants, identities and quotas.
     #[command(subcommand)]
     User(user::UserCommand),

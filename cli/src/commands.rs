@@ -3,7 +3,7 @@
 use clap::ArgMatches;
 use tidemill_cli_admin::{
     admin, bookie_drain, bookie_inspect, cluster, context, exchange, group, ledger, manifest, mirror,
-    offload, policy, queue, stats, tenant, top, topic, transaction, user, vhost,
+    offload, policy, queue, schema, stats, tenant, top, topic, transaction, user, vhost,
 };
 use tidemill_cli_common::{error::CliError, global::Global, table};
 use tidemill_cli_records::{consume, copy, produce, publish, send, verify};
@@ -77,6 +77,7 @@ fn client(global: &Global, command: ClientCommand) -> Result<(), CliError> {
         ClientCommand::Transaction(c) => transaction::run(global, c),
         ClientCommand::Policy(c) => policy::run(global, c),
         ClientCommand::Vhost(c) => vhost::run(global, c),
+        ClientCommand::Schema(c) => schema::run(global, c),
         ClientCommand::User(c) => user::run(global, c),
         ClientCommand::Tenant(c) => tenant::run(global, c),
         ClientCommand::Auth(c) => user::run_auth(global, &c),

@@ -49,6 +49,7 @@ enum Names {
     Exchanges,
     Mirrors,
     Users,
+    Subjects,
 }
 
 pub(super) fn run(global: &Global, args: &CompletionArgs) -> Result<(), CliError> {
@@ -138,6 +139,7 @@ fn expected(words: &[String]) -> Option<Names> {
                 return match flag.get_id().as_str() {
                     "group" => Some(Names::Groups),
                     "topic" | "topics" | "dead_letter" => Some(Names::Topics),
+                    "subject" | "key_subject" => Some(Names::Subjects),
                     "queue" => Some(Names::Queues),
                     "exchange" | "alternate" | "dead_letter_exchange" => Some(Names::Exchanges),
                     _ => None,
@@ -156,6 +158,7 @@ fn expected(words: &[String]) -> Option<Names> {
             "consumergroup" | "consumergroups" | "group" | "groups" | "tmcg" => Some(Names::Groups),
             "queue" | "queues" => Some(Names::Queues),
             "exchange" | "exchanges" | "tmx" => Some(Names::Exchanges),
+            "schema" | "schemas" | "tms" => Some(Names::Subjects),
             "mirror" | "mirrors" | "tmm" => Some(Names::Mirrors),
             _ => None,
         },
@@ -168,6 +171,7 @@ fn expected(words: &[String]) -> Option<Names> {
         (["exchange", _], 0) => Some(Names::Exchanges),
         (["mirror", _], 0) => Some(Names::Mirrors),
         (["mirror", "promote" | "resync"], _) => Some(Names::Topics),
+        (["schema", "register" | "describe" | "get" | "config" | "delete"], 0) => Some(Names::Subjects),
         (["user", _], 0) => Some(Names::Users),
         _ => None,
     }
@@ -187,6 +191,7 @@ async fn list(client: &Client, names: Names) -> Result<Vec<String>, ClientError>
             .into_iter()
             .filter_map(|status| Some(status.mirror?.name))
             .collect(),
+        Names::Subjects => client.schemas().subjects("", false).await?.into_iter().map(|s| s.name).collect(),
         Names::Users => client.users().list().await?.into_iter().map(|u| u.name).collect(),
         Names::Queues => client.queues().list().await?.into_iter().map(|q| q.name).collect(),
     })

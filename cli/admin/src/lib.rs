@@ -24,6 +24,7 @@ mod owner;
 pub mod policy;
 pub mod queue;
 mod quorum_members;
+pub mod schema;
 mod setting;
 pub mod stats;
 pub mod tenant;

@@ -5,7 +5,7 @@ use clap::{Arg, Command};
 /// Every command that the help shows, under the heading of its task.
 pub(super) const TASKS: [(&str, &[&str]); 8] = [
     ("Get started", &["up", "context", "completion", "version"]),
-    ("Topics", &["topic", "produce", "consume", "group", "copy", "transaction"]),
+    ("Topics", &["topic", "produce", "consume", "group", "schema", "copy", "transaction"]),
     ("Queues", &["queue", "exchange", "policy", "vhost"]),
     ("Manifests", &["apply", "diff", "get", "delete"]),
     ("Users and limits", &["user", "tenant", "auth"]),

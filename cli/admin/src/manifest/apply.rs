@@ -17,13 +17,13 @@ use super::{
     kind::Kind,
     mirrors, observe, policies,
     read::{self, Manifest},
-    read_only, take_over,
+    read_only, schemas, take_over,
     topics::{self, Done},
     users, warnings,
 };
 use crate::confirm::Confirm;
 
-/// Applies everything that can be; what was refused is told at the end. Without `confirm`, it never asks.
+/// Applies what it can and reports refusals at the end, but applies nothing if a Schema is refused. Without `confirm`, it never asks.
 pub(super) async fn apply(
     client: &Client,
     manifests: &[Manifest],
@@ -33,6 +33,15 @@ pub(super) async fn apply(
     confirm: Option<Confirm>,
 ) -> Result<(), CliError> {
     cluster::warn(manifests);
+    if !dry_run {
+        // A version cannot be taken back, and a topic that validates needs its schema.
+        let mut refused = Box::pin(schemas::apply(client, manifests, true)).await?;
+        refused.retain(|(_, done)| matches!(done, Done::Refused(..)));
+        if !refused.is_empty() {
+            print(&refused, dry_run, form)?;
+            return refusals(&refused, true);
+        }
+    }
     let seen = observe::named(client, topics::names(manifests)).await?;
     let plans = topics::plans(manifests, &seen, false);
     warnings::of_patterns(manifests);
@@ -49,6 +58,7 @@ pub(super) async fn apply(
         }
     }
     let mut done = Box::pin(policies::apply(client, manifests, dry_run)).await?;
+    done.extend(Box::pin(schemas::apply(client, manifests, dry_run)).await?);
     done.extend(topics::apply(client, plans, dry_run, wait).await?);
     done.extend(groups::apply(client, manifests, group_plans, dry_run).await?);
     done.extend(Box::pin(exchanges::apply(client, manifests, dry_run)).await?);
@@ -152,9 +162,9 @@ pub(super) fn refusals(done: &[(&Manifest, Done)], dry_run: bool) -> Result<(), 
         "Conflict" if kind == Kind::User => ErrorCode::UserClaimed,
         "PermissionDenied" => ErrorCode::PermissionDenied,
         "WaitingForEmptyGroup" => ErrorCode::GroupNotEmpty,
-        "WaitingForTopic" | "WaitingForExchange" => ErrorCode::UnknownTopic,
+        "WaitingForTopic" | "WaitingForExchange" | "WaitingForReference" => ErrorCode::UnknownTopic,
         "Conflict" | "Exists" => ErrorCode::TopicClaimed,
-        "ReadOnly" | "LimitExceeded" => ErrorCode::WrongState,
+        "ReadOnly" | "LimitExceeded" | "Incompatible" | "Referenced" => ErrorCode::WrongState,
         "NotEmpty" => ErrorCode::TopicNotEmpty,
         // A code that has no reason of its own is at the end of the message.
         "Refused" => code_at_end(message).unwrap_or(ErrorCode::QuorumUnavailable),

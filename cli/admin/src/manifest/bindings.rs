@@ -124,7 +124,7 @@ pub(super) async fn export(client: &Client, kind: Kind, rows: &mut [Row]) -> Res
         Kind::Topic => ("topic", "topicName"),
         Kind::ConsumerGroup => ("queue", "groupName"),
         Kind::Exchange => ("exchange", "exchangeName"),
-        Kind::Cluster | Kind::Mirror | Kind::User => return Ok(()),
+        Kind::Cluster | Kind::Mirror | Kind::User | Kind::Schema => return Ok(()),
     };
     let claimed = Claimed::fetch(client).await?;
     for row in rows {

@@ -15,7 +15,7 @@ use super::{
     kind::Kind,
     mirrors, observe,
     read::Manifest,
-    show,
+    schemas, show,
     topics::{self, Done},
     users,
 };
@@ -44,6 +44,7 @@ pub(super) async fn confirm_manifests(all: &[Manifest], confirm: Confirm) -> Res
 
 /// What stands in manifests, by their own policies.
 pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) -> Result<(), CliError> {
+    let (_, ordered_schemas) = schemas::objects::ordered(all)?;
     // First, because a mirror would copy a deleted topic again.
     let mut done: Vec<(&Manifest, Done)> = Box::pin(mirrors::delete(client, all, dry_run)).await?;
     let seen = observe::named(client, topics::names(all)).await?;
@@ -95,6 +96,7 @@ pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) 
     }
     done.extend(groups::delete(client, all, &deleted_topics, dry_run).await?);
     done.extend(Box::pin(exchanges::delete(client, all, dry_run)).await?);
+    done.extend(Box::pin(schemas::delete(client, &ordered_schemas, dry_run)).await?);
     done.extend(users::delete(client, all, dry_run).await?);
     if !dry_run {
         // What is retained keeps its bindings, but they are no longer managed either.
@@ -121,6 +123,9 @@ pub(super) async fn named(
     }
     if kind == Kind::Exchange {
         return exchanges::delete_named(client, names, namespace, dry_run, confirm).await;
+    }
+    if kind == Kind::Schema {
+        return Box::pin(schemas::release_named(client, names, namespace, dry_run)).await;
     }
     if kind == Kind::Mirror {
         return Box::pin(mirrors::delete_named(client, names, namespace, dry_run, confirm)).await;

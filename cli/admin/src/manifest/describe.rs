@@ -7,7 +7,7 @@ use tidemill_types::text::escape;
 use super::{
     exchanges, get, groups,
     kind::{Kind, Selector},
-    mirrors, show,
+    mirrors, schemas, show,
 };
 
 pub(super) async fn describe(
@@ -22,6 +22,9 @@ pub(super) async fn describe(
     }
     if kind == Kind::Exchange {
         return exchanges::describe(client, names, namespace).await;
+    }
+    if kind == Kind::Schema {
+        return Box::pin(schemas::export::describe(client, names, namespace)).await;
     }
     if kind == Kind::Mirror {
         return Box::pin(mirrors::describe(client, names)).await;

@@ -11,6 +11,7 @@ use tidemill_client::Client;
 use super::{
     apply, bindings, cluster, exchanges, groups, mirrors, observe, policies,
     read::Manifest,
+    schemas,
     topics::{self, Done},
     users, warnings,
 };
@@ -23,7 +24,8 @@ pub(super) async fn diff(client: &Client, manifests: &[Manifest]) -> Result<(), 
     let of_diff = |e: CliError| if e.exit == Exit::Failed { e.exit(Exit::Usage) } else { e };
     let seen = observe::named(client, topics::names(manifests)).await.map_err(of_diff)?;
     let plans = topics::plans(manifests, &seen, false);
-    let mut done = topics::apply(client, plans, true, Duration::ZERO).await.map_err(of_diff)?;
+    let mut done = Box::pin(schemas::apply(client, manifests, true)).await.map_err(of_diff)?;
+    done.extend(topics::apply(client, plans, true, Duration::ZERO).await.map_err(of_diff)?);
     done.extend(groups::apply(client, manifests, groups::Plans::default(), true).await.map_err(of_diff)?);
     done.extend(Box::pin(exchanges::apply(client, manifests, true)).await.map_err(of_diff)?);
     done.extend(Box::pin(mirrors::apply(client, manifests, true)).await.map_err(of_diff)?);

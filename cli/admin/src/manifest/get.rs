@@ -9,7 +9,7 @@ use tidemill_client::{Client, v1};
 use super::{
     bindings, exchanges, groups,
     kind::{Kind, Selector},
-    mirrors, observe, show,
+    mirrors, observe, schemas, show,
 };
 
 /// The topics that are named, or all.
@@ -43,6 +43,7 @@ pub(super) async fn listing(
         Kind::ConsumerGroup => groups::listing(client, selector, names, namespace).await?,
         Kind::Exchange => exchanges::listing(client, names, namespace).await?,
         Kind::Mirror => Box::pin(mirrors::listing(client, names)).await?,
+        Kind::Schema => Box::pin(schemas::export::listing(client, names, namespace, form)).await?,
         _ => topic_listing(client, names, namespace).await?,
     };
     if matches!(form, Output::Json | Output::Yaml) {

@@ -11,14 +11,23 @@ pub(crate) enum Kind {
     Exchange,
     Mirror,
     User,
+    Schema,
 }
 
 impl Kind {
     /// By the name in a manifest.
     pub(super) fn of(kind: &str) -> Option<Self> {
-        [Self::Cluster, Self::Topic, Self::ConsumerGroup, Self::Exchange, Self::Mirror, Self::User]
-            .into_iter()
-            .find(|known| known.name().eq_ignore_ascii_case(kind))
+        [
+            Self::Cluster,
+            Self::Topic,
+            Self::ConsumerGroup,
+            Self::Exchange,
+            Self::Mirror,
+            Self::User,
+            Self::Schema,
+        ]
+        .into_iter()
+        .find(|known| known.name().eq_ignore_ascii_case(kind))
     }
 
     /// The name in a manifest.
@@ -30,6 +39,7 @@ impl Kind {
             Self::Exchange => "Exchange",
             Self::Mirror => "Mirror",
             Self::User => "User",
+            Self::Schema => "Schema",
         }
     }
 
@@ -41,6 +51,7 @@ impl Kind {
             "exchange" | "exchanges" | "tmx" => Self::Exchange,
             "mirror" | "mirrors" | "tmm" => Self::Mirror,
             "cluster" | "clusters" | "tmc" => Self::Cluster,
+            "schema" | "schemas" | "tms" => Self::Schema,
             "user" | "users" => Self::User,
             _ => return None,
         })
@@ -55,6 +66,7 @@ impl Kind {
             Self::Exchange => "exchange.tidemill.dev",
             Self::Mirror => "mirror.tidemill.dev",
             Self::User => "user.tidemill.dev",
+            Self::Schema => "schema.tidemill.dev",
         }
     }
 }
@@ -86,7 +98,7 @@ impl Selector {
 /// `KIND NAME...`, `KIND/NAME NAME...`.
 pub(super) fn parse(text: &str, mut names: Vec<String>) -> Result<(Selector, Vec<String>), CliError> {
     let (kind, first) = text.split_once('/').map_or((text, None), |(k, n)| (k, Some(n)));
-    let allowed = "topic (tmt), consumergroup (tmcg), queue, exchange (tmx) or mirror (tmm)";
+    let allowed = "topic (tmt), consumergroup (tmcg), queue, exchange (tmx), mirror (tmm) or schema (tms)";
     let selector = Selector::typed(kind)
         .ok_or_else(|| CliError::usage(format!("unknown kind {kind:?}"), format!("expected {allowed}")))?;
     if selector.kind == Kind::Cluster {

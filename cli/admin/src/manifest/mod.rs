@@ -8,6 +8,7 @@ mod delete;
 mod describe;
 mod diff;
 mod documents;
+mod duplicates;
 mod exchanges;
 mod folders;
 mod foreign;
@@ -20,6 +21,7 @@ mod observe;
 mod policies;
 mod read;
 mod read_only;
+pub(crate) mod schemas;
 mod show;
 mod take_over;
 mod topics;
@@ -36,7 +38,7 @@ pub use self::apply::apply_files;
 use self::kind::{Kind, Selector};
 pub(crate) use self::{
     foreign::{objects, validate},
-    read::content,
+    read::{Manifest, content},
 };
 use crate::confirm::Confirm;
 
@@ -78,7 +80,7 @@ pub struct ApplyArgs {
 /// `tidemill get`.
 #[derive(Debug, Args)]
 pub struct GetArgs {
-    /// Kind of object: topic, consumergroup, queue, exchange or mirror, optionally followed by /NAME.
+    /// Kind of object: topic, consumergroup, queue, exchange, mirror or schema, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]")]
     kind: String,
     /// Object names.
@@ -97,7 +99,7 @@ pub struct GetArgs {
 /// `tidemill describe`.
 #[derive(Debug, Args)]
 pub struct DescribeArgs {
-    /// Kind of object: topic, consumergroup, queue, exchange or mirror, optionally followed by /NAME.
+    /// Kind of object: topic, consumergroup, queue, exchange, mirror or schema, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]")]
     kind: String,
     /// Object names.
@@ -110,7 +112,7 @@ pub struct DescribeArgs {
 /// `tidemill delete`.
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
-    /// Kind of object: topic, consumergroup, queue, exchange or mirror, optionally followed by /NAME.
+    /// Kind of object: topic, consumergroup, queue, exchange, mirror or schema, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]", required_unless_present = "files", hide = true)]
     kind: Option<String>,
     /// Object names.

@@ -1,7 +1,6 @@
 //! From files to checked manifests. Every problem is told with file, document and field; with one of them nothing is done.
 
 use std::{
-    collections::BTreeMap,
     fs,
     io::Read,
     path::{Path, PathBuf},
@@ -14,14 +13,14 @@ use tidemill_cli_common::{
     output,
 };
 use tidemill_crd::{
-    Cluster, ConsumerGroup, Exchange, GROUP, Mirror, Topic, VERSION,
+    Cluster, ConsumerGroup, Exchange, GROUP, Mirror, Schema, Topic, VERSION,
     binding::DesiredBindings,
     exchange, group, mirror, plan, structure,
     topic::{self, Violation},
 };
 
 use super::{
-    documents, folders,
+    documents, duplicates, folders,
     kind::Kind,
     normalise::{normalise, normalise_choices},
     users,
@@ -44,7 +43,7 @@ pub(crate) struct Manifest {
     pub(crate) name: String,
     pub(crate) namespace: String,
     pub(crate) object: Object,
-    /// `get` printed it for a topic, group, exchange or mirror that no object manages. Applying it unedited must not claim that.
+    /// `get` printed it for something that no object manages. Applying it unedited must not claim that.
     pub(crate) unmanaged_export: bool,
 }
 
@@ -57,6 +56,7 @@ pub(crate) enum Object {
     Exchange(Box<Exchange>),
     Mirror(Box<Mirror>),
     User(Box<users::Desired>),
+    Schema(Box<Schema>),
 }
 
 impl Manifest {
@@ -68,6 +68,7 @@ impl Manifest {
             Object::Exchange(_) => Kind::Exchange,
             Object::Mirror(_) => Kind::Mirror,
             Object::User(_) => Kind::User,
+            Object::Schema(_) => Kind::Schema,
         }
     }
 
@@ -103,7 +104,7 @@ impl Manifest {
             Object::Topic(topic) => topic.desired_bindings(),
             Object::Group(group) => group.desired_bindings(),
             Object::Exchange(exchange) => exchange.desired_bindings(),
-            Object::Cluster(..) | Object::Mirror(_) | Object::User(_) => None,
+            Object::Cluster(..) | Object::Mirror(_) | Object::User(_) | Object::Schema(_) => None,
         }
     }
 }
@@ -121,7 +122,7 @@ pub(crate) fn all(files: &[PathBuf], recursive: bool, namespace: &str) -> Result
             return Err(CliError::usage("manifests", format!("more than {MAX_DOCUMENTS} documents")));
         }
     }
-    twice(&out, &mut problems);
+    duplicates::report(&out, &mut problems);
     if !problems.is_empty() {
         let more = problems.len().saturating_sub(MAX_PROBLEMS);
         problems.truncate(MAX_PROBLEMS);
@@ -230,7 +231,7 @@ pub(super) fn check(at: String, mut value: Value, namespace: &str) -> Result<Man
     let kind = Kind::of(&kind_name);
     if kind.is_none() {
         wrong.push(format!(
-            "kind: {kind_name:?} is not supported; expected Cluster, Topic, ConsumerGroup, Exchange, Mirror or User"
+            "kind: {kind_name:?} is not supported; expected Cluster, Topic, ConsumerGroup, Exchange, Mirror, User or Schema"
         ));
     }
     let name = text("/metadata/name").unwrap_or_default();
@@ -308,6 +309,11 @@ pub(super) fn check(at: String, mut value: Value, namespace: &str) -> Result<Man
             }
             Object::Mirror(Box::new(mirror))
         }
+        Kind::Schema => {
+            let schema: Schema = serde_json::from_value(value).map_err(malformed)?;
+            violations(tidemill_crd::schema::validate(&schema))?;
+            Object::Schema(Box::new(schema))
+        }
         Kind::User => {
             let user = serde_json::from_value(value).map_err(malformed)?;
             Object::User(Box::new(users::Desired::of(user, &namespace, &name).map_err(|why| vec![why])?))
@@ -318,7 +324,7 @@ pub(super) fn check(at: String, mut value: Value, namespace: &str) -> Result<Man
 
 /// Parsing a schema takes far longer than checking a manifest against it, so each is parsed once.
 fn schema(kind: Kind) -> &'static Result<Value, String> {
-    static SCHEMAS: [OnceLock<Result<Value, String>>; 6] = [const { OnceLock::new() }; 6];
+    static SCHEMAS: [OnceLock<Result<Value, String>>; 7] = [const { OnceLock::new() }; 7];
     let slot = match kind {
         Kind::Cluster => &SCHEMAS[0],
         Kind::Topic => &SCHEMAS[1],
@@ -326,6 +332,7 @@ fn schema(kind: Kind) -> &'static Result<Value, String> {
         Kind::User => &SCHEMAS[3],
         Kind::Exchange => &SCHEMAS[4],
         Kind::Mirror => &SCHEMAS[5],
+        Kind::Schema => &SCHEMAS[6],
     };
     slot.get_or_init(|| {
         structure::schema_of(kind.name()).map(Option::unwrap_or_default).map_err(|e| e.to_string())
@@ -340,55 +347,6 @@ fn is_object_name(name: &str) -> bool {
         && name.ends_with(inner)
 }
 
-/// Two manifests of one object, or two objects for one topic, group, exchange or mirror: the second would undo the first.
-fn twice(all: &[Manifest], problems: &mut Vec<String>) {
-    let mut objects: BTreeMap<(Kind, &str, &str), &str> = BTreeMap::new();
-    let mut topics: BTreeMap<&str, &Manifest> = BTreeMap::new();
-    let mut groups: BTreeMap<&str, &Manifest> = BTreeMap::new();
-    let mut exchanges: BTreeMap<&str, &Manifest> = BTreeMap::new();
-    let mut mirrors: BTreeMap<&str, &str> = BTreeMap::new();
-    for m in all {
-        if let Some(first) = objects.insert((m.kind(), &m.namespace, &m.name), &m.at) {
-            problems.push(format!("{}: {} is already defined in {first}", m.at, m.full_name()));
-        } else if let Object::Topic(t) = &m.object
-            && let Some(first) = topics.insert(t.topic_name(), m)
-        {
-            let name = t.topic_name();
-            problems.push(format!(
-                "{}: spec.topicName: topic {name} is already used by {} in {}",
-                m.at,
-                first.full_name(),
-                first.at
-            ));
-        } else if let Object::Group(g) = &m.object
-            && let Some(first) = groups.insert(g.group_name(), m)
-        {
-            let name = g.group_name();
-            problems.push(format!(
-                "{}: spec.groupName: group {name} is already used by {} in {}",
-                m.at,
-                first.full_name(),
-                first.at
-            ));
-        } else if let Object::Exchange(x) = &m.object
-            && let Some(first) = exchanges.insert(x.exchange_name(), m)
-        {
-            let name = x.exchange_name();
-            problems.push(format!(
-                "{}: spec.exchangeName: exchange {name} is already used by {} in {}",
-                m.at,
-                first.full_name(),
-                first.at
-            ));
-        } else if m.kind() == Kind::Mirror
-            && let Some(first) = mirrors.insert(&m.name, &m.at)
-        {
-            problems
-                .push(format!("{}: metadata.name: mirror {} is already defined in {first}", m.at, m.name));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -396,7 +354,7 @@ mod tests {
     fn read(text: &str) -> Result<Vec<Manifest>, Vec<String>> {
         let (mut out, mut problems) = (Vec::new(), Vec::new());
         documents("f.yaml", text, "default", &mut out, &mut problems);
-        twice(&out, &mut problems);
+        duplicates::report(&out, &mut problems);
         if problems.is_empty() { Ok(out) } else { Err(problems) }
     }
 
@@ -443,7 +401,7 @@ mod tests {
             ),
             (
                 topic("a", "").replace("Topic", "Pod"),
-                "f.yaml document 1: kind: \"Pod\" is not supported; expected Cluster, Topic, ConsumerGroup, Exchange, Mirror or User",
+                "f.yaml document 1: kind: \"Pod\" is not supported; expected Cluster, Topic, ConsumerGroup, Exchange, Mirror, User or Schema",
             ),
             (
                 topic("a", "").replace("v1alpha1", "v9"),

@@ -38,6 +38,7 @@ pub(super) fn not_found(selector: impl Into<Selector>, name: &str) -> CliError {
         _ if only_queues => (ErrorCode::UnknownQueue, "`tidemill queue list` shows the queues"),
         Kind::ConsumerGroup => (ErrorCode::UnknownGroup, "`tidemill get consumergroups` lists the groups"),
         Kind::Exchange => (ErrorCode::UnknownTopic, "`tidemill get exchanges` lists the exchanges"),
+        Kind::Schema => (ErrorCode::UnknownTopic, "`tidemill get schemas` lists the schemas"),
         Kind::Mirror => (ErrorCode::UnknownTopic, "`tidemill get mirrors` lists the mirrors"),
         _ => (ErrorCode::UnknownTopic, "`tidemill get topics` lists the topics"),
     };
@@ -67,7 +68,11 @@ pub(super) fn cluster_ref() -> Value {
 /// Adds the topic's retention, and every other setting that differs from the cluster's `defaults`, to `spec`.
 fn add_settings(spec: &mut Map<String, Value>, t: &v1::TopicState, defaults: &BTreeMap<String, String>) {
     let (mut retention, mut config) = (Map::new(), Map::new());
-    for (key, value) in t.config.iter().collect::<BTreeMap<_, _>>() {
+    let mut settings: BTreeMap<String, String> = t.config.clone().into_iter().collect();
+    if let Some(schema) = tidemill_crd::topic::TopicSchema::take(&mut settings) {
+        spec.insert("schema".to_owned(), json!(schema));
+    }
+    for (key, value) in &settings {
         let spelled =
             |format: fn(u64) -> String| json!(value.parse().map_or_else(|_| "Unlimited".to_owned(), format));
         match key.as_str() {
