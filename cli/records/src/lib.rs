@@ -10,6 +10,7 @@ pub mod events;
 pub mod pace;
 pub mod produce;
 pub mod publish;
+mod schemas;
 pub mod send;
 pub mod source;
 pub mod transactions;

@@ -14,6 +14,7 @@ use super::{
     format::{self, Format},
     idle::IdleArgs,
 };
+use crate::schemas::DecodeArgs;
 
 /// `tidemill consume`.
 #[derive(Clone, Debug, Args)]
@@ -66,6 +67,8 @@ pub struct ConsumeArgs {
     contains: Option<String>,
     #[command(flatten)]
     pub(super) idle: IdleArgs,
+    #[command(flatten)]
+    pub(super) decode: DecodeArgs,
     /// Output format, one record per line: value, json, or a template with %t (topic), %p (partition), %o (offset),
     /// %k (key), %v (value), %h (headers), %T (timestamp in ms), %% and the escapes `\t`, `\r`, `\0`, `\\` and
     /// `\n`. raw prints each value's bytes without a line end.

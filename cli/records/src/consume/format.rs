@@ -3,6 +3,7 @@
 use tidemill_client::{ConsumedBatch, RecordRef};
 
 use super::json;
+use crate::schemas::Decoded;
 
 /// What is printed per record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,6 +97,26 @@ fn unknown(mark: char, next: Option<char>) -> String {
 }
 
 impl Format {
+    /// Appends a record with its decoded key and value.
+    pub(super) fn write_decoded(
+        &self,
+        out: &mut Vec<u8>,
+        batch: &ConsumedBatch,
+        record: &RecordRef<'_>,
+        parts: &[Decoded; 2],
+    ) {
+        if *self == Self::Json {
+            json::write_decoded(out, batch, record, parts);
+            return out.push(b'\n');
+        }
+        let [key, value] = parts.each_ref().map(|part| part.json().map(str::as_bytes));
+        self.write(
+            out,
+            batch,
+            &RecordRef { key: key.or(record.key), value: value.or(record.value), ..*record },
+        );
+    }
+
     /// Appends a record.
     pub(super) fn write(&self, out: &mut Vec<u8>, batch: &ConsumedBatch, record: &RecordRef<'_>) {
         match self {

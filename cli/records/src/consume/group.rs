@@ -132,6 +132,7 @@ impl Member<'_> {
             {
                 last = Instant::now();
             }
+            printer.polled();
             let nothing = events.is_empty();
             for event in events {
                 if self.event(event, printer).await? {
@@ -186,11 +187,11 @@ impl Member<'_> {
                 ));
                 Ok(false)
             }
-            GroupEvent::Read(event) => self.print(event, printer),
+            GroupEvent::Read(event) => self.print(event, printer).await,
         }
     }
 
-    fn print(&mut self, event: Event, printer: &mut Printer) -> Result<bool, CliError> {
+    async fn print(&mut self, event: Event, printer: &mut Printer) -> Result<bool, CliError> {
         let (event, ended) = match &mut self.ends {
             Some(ends) => {
                 refuse_recreated(&event)?;
@@ -217,7 +218,7 @@ impl Member<'_> {
             Event::Gap(gap) => Some((gap.source.clone(), gap.to)),
             _ => None,
         };
-        let done = printer.event(event)?;
+        let done = printer.print(event).await?;
         self.printed.extend(next);
         Ok(done)
     }

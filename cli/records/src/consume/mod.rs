@@ -37,6 +37,7 @@ use self::{
 };
 use crate::{
     events::trouble,
+    schemas::Decoder,
     source::{Source, Step},
 };
 
@@ -72,6 +73,10 @@ async fn consume(
         IsolationArg::ReadUncommitted => Isolation::ReadUncommitted,
     });
     let what = format!("consume {}", args.topics.join(", "));
+    let decoder = tokio::select! {
+        decoder = Box::pin(Decoder::open(&client, &args.decode, &args.topics)) => decoder?,
+        () = stop.cancelled() => return Err(interrupted()),
+    };
     let begin = Instant::now();
     let done = Arc::new(AtomicU64::new(0));
     let progress = {
@@ -86,6 +91,7 @@ async fn consume(
         held: 0,
         broken: None,
         lost: 0,
+        decoder,
     };
     let result = match &args.group {
         // It has something to finish: what was printed is committed.
@@ -132,11 +138,12 @@ async fn read(
                 if events.iter().any(idle::is_progress) {
                     last = Instant::now();
                 }
+                printer.polled();
                 for mut event in events {
                     if let Event::Batch(batch) = &mut event {
                         batch.records.keep_matching(&filter);
                     }
-                    if printer.event(event)? {
+                    if printer.print(event).await? {
                         return Ok(());
                     }
                 }

@@ -9,7 +9,10 @@ use tidemill_cli_common::{error::CliError, output};
 use tidemill_client::{ConsumedBatch, Event, GapKind};
 
 use super::format::Format;
-use crate::events::{gap_text, trouble};
+use crate::{
+    events::{gap_text, trouble},
+    schemas::Decoder,
+};
 
 /// Output is written once there is so much of it, and whenever nothing more is there.
 const OUT_BYTES: usize = 64 << 10;
@@ -28,11 +31,39 @@ pub(super) struct Printer {
     pub(super) broken: Option<CliError>,
     /// Offsets of gaps by data loss.
     pub(super) lost: u64,
+    /// With `--decode`.
+    pub(super) decoder: Option<Decoder>,
 }
 
 impl Printer {
-    /// Prints it; true when it was the last one wanted.
-    pub(super) fn event(&mut self, event: Event) -> Result<bool, CliError> {
+    /// Call it before printing the events of a poll.
+    pub(super) fn polled(&mut self) {
+        self.decoder.iter_mut().for_each(Decoder::refresh);
+    }
+
+    /// Prints an event, and returns whether it had the last record that is wanted.
+    pub(super) async fn print(&mut self, event: Event) -> Result<bool, CliError> {
+        match event {
+            Event::Batch(batch) if self.decoder.is_some() => Box::pin(self.decoded_batch(&batch)).await,
+            other => self.event(other),
+        }
+    }
+
+    async fn decoded_batch(&mut self, batch: &ConsumedBatch) -> Result<bool, CliError> {
+        for record in batch.records.iter() {
+            let Some(decoder) = self.decoder.as_mut().filter(|_| self.left != Some(0)) else { break };
+            let parts = decoder.record(&batch.source, &record).await?;
+            self.form.write_decoded(&mut self.out, batch, &record, &parts);
+            self.left = self.left.map(|left| left - 1);
+            self.held += 1;
+            if self.out.len() >= OUT_BYTES {
+                self.write()?;
+            }
+        }
+        Ok(self.left == Some(0))
+    }
+
+    fn event(&mut self, event: Event) -> Result<bool, CliError> {
         match event {
             Event::Batch(batch) => self.batch(&batch),
             Event::Gap(gap) => {
@@ -119,7 +150,8 @@ mod tests {
         };
         let form = format::parse("value").unwrap();
         let (out, printed) = (Vec::new(), Arc::new(AtomicU64::new(0)));
-        let mut p = Printer { form, left: Some(4), printed, out, held: 0, broken: None, lost: 0 };
+        let mut p =
+            Printer { form, left: Some(4), printed, out, held: 0, broken: None, lost: 0, decoder: None };
         assert!(!p.event(batch(0)).unwrap());
         assert!(p.event(batch(3)).unwrap());
         assert_eq!(p.out, b"v0\nv1\nv2\nv3\n");

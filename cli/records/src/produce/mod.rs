@@ -1,6 +1,7 @@
 //! `tidemill produce`: records from standard input or a file.
 
 mod delimited;
+mod encoded;
 pub(crate) mod encoding;
 mod finish;
 mod json;
@@ -36,7 +37,10 @@ use self::{
     pump::Pump,
     verdict::{Counts, Stop},
 };
-use crate::pace::Pace;
+use crate::{
+    pace::Pace,
+    schemas::{EncodeArgs, Encoder},
+};
 
 pub use options::{Codec, ProducerArgs};
 pub(crate) use pump::warn_of_recreation;
@@ -83,6 +87,8 @@ pub struct ProduceArgs {
     /// converted to UTF-8.
     #[arg(long, conflicts_with = "json")]
     raw: bool,
+    #[command(flatten)]
+    encode: EncodeArgs,
     #[command(flatten)]
     producer: ProducerArgs,
     /// Maximum records per second, or 0 for no limit.
@@ -141,7 +147,7 @@ impl ProduceArgs {
 /// Runs it.
 pub fn run(global: &Global, mut args: ProduceArgs) -> Result<(), CliError> {
     output::warn(joined_pairs("--header", &args.headers));
-    args.raw |= args.whole_file;
+    args.raw |= args.whole_file && !args.encode.encode;
     let input = args.open()?;
     // A carriage return or NUL that separates records is no sign of a wrong encoding.
     let warn = !args.delimiter.as_ref().is_some_and(|delimiter| delimiter.contains(['\r', '\0']));
@@ -164,6 +170,11 @@ async fn produce(
     signals: Signals,
     input: Box<dyn Read + Send>,
 ) -> Result<(), CliError> {
+    let unsent = || interrupted(format!("produce to {}", args.topic), "nothing was sent");
+    let encoder = tokio::select! {
+        encoder = Box::pin(Encoder::open(&client, &args.encode, &args.topic)) => encoder?,
+        () = signals.stop.cancelled() => return Err(unsent()),
+    };
     let opened = async {
         let (producer, transaction) = match &args.transactional_id {
             Some(id) => {
@@ -181,15 +192,14 @@ async fn produce(
     };
     let (producer, transaction, topic) = tokio::select! {
         opened = opened => opened.map_err(|e| open_failed(&e, &args.topic))?,
-        () = signals.stop.cancelled() => {
-            return Err(interrupted(format!("produce to {}", args.topic), "nothing was sent"));
-        }
+        () = signals.stop.cancelled() => return Err(unsent()),
     };
     let headers: Vec<HeaderRef<'_>> =
         args.headers.iter().map(|(key, value)| HeaderRef { key, value: Some(value.as_bytes()) }).collect();
     let begin = Instant::now();
     let mut pump = Pump::new(&producer, &topic);
     pump.form = args.form();
+    pump.encoder = encoder.as_ref();
     pump.raw = args.raw;
     pump.headers = &headers;
     pump.partition = args.partition;

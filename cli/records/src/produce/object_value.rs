@@ -18,6 +18,27 @@ pub(super) fn find(line: &[u8]) -> Option<Range<usize>> {
     }
 }
 
+/// A member of an object, as it is written.
+pub(super) struct Member<'a> {
+    pub(super) name: String,
+    pub(super) value: &'a [u8],
+    /// The name, the colon and the value.
+    pub(super) text: &'a [u8],
+}
+
+/// The members of `line`, if it is one object.
+pub(super) fn members(line: &[u8]) -> Option<Vec<Member<'_>>> {
+    let (mut at, mut members) = (after(line, 0, b'{')?, Vec::new());
+    while after(line, at, b'}') != Some(line.len()) {
+        let first = if members.is_empty() { at } else { after(line, at, b',')? };
+        let (name, end) = token::<String>(line, first)?;
+        let start = after(line, end, b':')?;
+        at = token::<IgnoredAny>(line, start)?.1;
+        members.push(Member { name, value: &line[start..at], text: &line[first..at] });
+    }
+    Some(members)
+}
+
 /// The position after `byte` and the white space around it.
 fn after(line: &[u8], at: usize, byte: u8) -> Option<usize> {
     Some(line.len() - line[at..].trim_ascii_start().strip_prefix(&[byte])?.trim_ascii_start().len())

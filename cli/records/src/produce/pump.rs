@@ -9,12 +9,13 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    encoded,
     lines::{self, Block, InputError, MAX_LINE_BYTES},
     parse::{Form, parse},
     parsed::Parsed,
     verdict::Stop,
 };
-use crate::pace::Pace;
+use crate::{pace::Pace, schemas::Encoder};
 
 /// Records that are sent and not looked at; bounds memory while one slow partition holds up the oldest of them.
 const MAX_WAITING: usize = 1 << 20;
@@ -30,6 +31,8 @@ pub(super) struct Pump<'a> {
     producer: &'a Producer,
     topic: &'a TopicHandle,
     pub(super) form: Form,
+    /// With `--encode`.
+    pub(super) encoder: Option<&'a Encoder>,
     /// Whether lines keep their byte order marks and carriage returns.
     pub(super) raw: bool,
     pub(super) headers: &'a [HeaderRef<'a>],
@@ -61,6 +64,7 @@ impl<'a> Pump<'a> {
             producer,
             topic,
             form: Form::Plain,
+            encoder: None,
             raw: false,
             warned_of_timestamp: false,
             warned_of_recreation: false,
@@ -169,7 +173,12 @@ impl<'a> Pump<'a> {
         if self.form.skips(line) {
             return Ok(None);
         }
-        let parsed = match parse(&self.form, line) {
+        let parsed = match self.encoder {
+            Some(_) if line.trim_ascii().is_empty() => return Ok(None),
+            Some(encoder) => encoded::parse(encoder, &self.form, line, self.key),
+            None => parse(&self.form, line),
+        };
+        let parsed = match parsed {
             Ok(parsed) => parsed,
             Err(why) => {
                 return Ok(Some(Stop::Line { line: number, why, code: ErrorCode::InvalidArgument }));

@@ -1,0 +1,229 @@
+//! `consume --decode`.
+
+use std::collections::HashMap;
+
+use clap::Args;
+use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_client::{Client, RecordRef, TopicPartition};
+use tidemill_schema::{Format, Message, Schema};
+use tidemill_types::{
+    schema::SchemaId,
+    schema_framing::{Frame, SchemaTag},
+    topic_schema::{Framing, Part, TopicSchema},
+};
+
+use super::{
+    cache::{Cache, Failure},
+    loaded,
+};
+
+/// The undecodable keys and values that get a warning of their own.
+const MAX_WARNINGS: u64 = 20;
+
+/// The flags of `consume` for schemas.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct DecodeArgs {
+    /// Print keys and values as JSON, using their schemas. What cannot be decoded is printed raw, with a warning. Filters
+    /// still see the stored bytes.
+    #[arg(long)]
+    decode: bool,
+    /// With --decode, read values as plain messages of this schema, without a prefix. [default: as the topic's settings say]
+    #[arg(long, value_name = "ID", requires = "decode", value_parser = clap::value_parser!(u32).range(1..))]
+    schema_id: Option<u32>,
+    /// With --decode, the full name of the Protobuf message of values without a prefix. [default: the topic's, or the schema's first]
+    #[arg(long, value_name = "NAME", requires = "decode")]
+    message: Option<String>,
+}
+
+/// What became of a key or value.
+pub(crate) enum Decoded {
+    /// It is null, or has no schema.
+    Plain,
+    Json {
+        text: String,
+        id: u32,
+    },
+    Failed(String),
+}
+
+impl Decoded {
+    pub(crate) fn json(&self) -> Option<&str> {
+        if let Self::Json { text, .. } = self { Some(text) } else { None }
+    }
+}
+
+/// How the schema of a topic's keys or values is found.
+enum Rule {
+    /// By a prefix or header. Unless it is `expected`, data without one is plain.
+    Framed {
+        expected: bool,
+    },
+    Subject {
+        subject: String,
+        message: String,
+    },
+    Id {
+        id: u32,
+        message: String,
+    },
+}
+
+pub(crate) struct Decoder {
+    cache: Cache,
+    /// For the keys and the values of each topic.
+    rules: HashMap<String, [Rule; 2]>,
+    failures: u64,
+}
+
+impl Decoder {
+    /// Returns `None` without `--decode`.
+    pub(crate) async fn open(
+        client: &Client,
+        args: &DecodeArgs,
+        topics: &[String],
+    ) -> Result<Option<Self>, CliError> {
+        if !args.decode {
+            return Ok(None);
+        }
+        if let Some(id) = args.schema_id {
+            client.schemas().by_id(id).await.map_err(|e| failed(&e))?;
+        }
+        let mut rules = HashMap::new();
+        for topic in topics {
+            let [key, value] = loaded::settings(client, topic).await?;
+            let value = Rule::new(value, args.schema_id, args.message.clone(), key.is_none());
+            rules.insert(topic.clone(), [Rule::new(key, None, None, false), value]);
+        }
+        Ok(Some(Self { cache: Cache::new(client.schemas()), rules, failures: 0 }))
+    }
+
+    /// Call it after each poll: a version is registered before its first record is written.
+    pub(crate) fn refresh(&mut self) {
+        self.cache.refresh();
+    }
+
+    /// Decodes the key and the value.
+    pub(crate) async fn record(
+        &mut self,
+        source: &TopicPartition,
+        record: &RecordRef<'_>,
+    ) -> Result<[Decoded; 2], CliError> {
+        let mut both = [Decoded::Plain, Decoded::Plain];
+        let Some(rules) = self.rules.get(&*source.topic) else { return Ok(both) };
+        for (index, (part, data)) in Part::BOTH.into_iter().zip([record.key, record.value]).enumerate() {
+            let Some(data) = data else { continue };
+            let header =
+                record.headers.iter().rfind(|header| header.key == loaded::id_header(part).as_bytes());
+            let header = header.and_then(|header| header.value.as_deref());
+            both[index] = match rules[index].decode(&mut self.cache, header, data).await {
+                Ok(decoded) => decoded,
+                Err(Failure::Cluster(error)) => return Err(error),
+                Err(Failure::Record(why)) => {
+                    self.failures += 1;
+                    if self.failures <= MAX_WARNINGS {
+                        let place = format!(
+                            "{} partition {} offset {}",
+                            source.topic, source.partition, record.offset
+                        );
+                        output::note(&format!("warning: {place}: cannot decode the {}: {why}", part.name()));
+                    } else if self.failures == MAX_WARNINGS + 1 {
+                        output::note("warning: more records cannot be decoded; -o json shows every reason");
+                    }
+                    Decoded::Failed(why)
+                }
+            };
+        }
+        Ok(both)
+    }
+}
+
+impl Rule {
+    fn new(settings: Option<TopicSchema>, id: Option<u32>, message: Option<String>, expected: bool) -> Self {
+        let message = message.or_else(|| settings.as_ref()?.message.clone()).unwrap_or_default();
+        match (id, settings) {
+            (Some(id), _) => Self::Id { id, message },
+            (None, Some(TopicSchema { framing: Framing::None, subject, .. })) => {
+                Self::Subject { subject, message }
+            }
+            (None, settings) => Self::Framed { expected: expected || settings.is_some() },
+        }
+    }
+
+    async fn decode(
+        &self,
+        cache: &mut Cache,
+        header: Option<&[u8]>,
+        data: &[u8],
+    ) -> Result<Decoded, Failure> {
+        match self {
+            Self::Framed { expected } => {
+                // A small big-endian number, which is a common key, looks like the id 0.
+                let has_id =
+                    Frame::read(None, data).is_ok_and(|frame| frame.tag != SchemaTag::Id(SchemaId(0)));
+                if *expected || has_id || header.is_some() {
+                    framed(cache, header, data).await
+                } else {
+                    Ok(Decoded::Plain)
+                }
+            }
+            Self::Id { id, message } => plain(cache, &[*id], Message::Name(message), data).await,
+            Self::Subject { subject, message } => {
+                let decoded = match cache.ids(subject).await {
+                    Ok(ids) => plain(cache, &ids, Message::Name(message), data).await,
+                    Err(failure) => Err(failure),
+                };
+                let Err(Failure::Record(_)) = decoded else { return decoded };
+                // The topic's framing may have changed since the record was written.
+                match framed(cache, header, data).await {
+                    Err(Failure::Record(_)) => decoded,
+                    other => other,
+                }
+            }
+        }
+    }
+}
+
+async fn framed(cache: &mut Cache, header: Option<&[u8]>, data: &[u8]) -> Result<Decoded, Failure> {
+    let frame = Frame::read(header, data).map_err(|e| Failure::Record(e.to_string()))?;
+    let loaded = cache.schema(frame.tag).await?;
+    let id = loaded.id;
+    let text =
+        loaded.schema.framed_to_json(&frame).map_err(|e| Failure::Record(format!("schema {id}: {e}")))?;
+    Ok(Decoded::Json { text, id })
+}
+
+/// Decodes with the first schema that reads all of `data`, or else with the one that reads most.
+async fn plain(
+    cache: &mut Cache,
+    ids: &[u32],
+    message: Message<'_>,
+    data: &[u8],
+) -> Result<Decoded, Failure> {
+    let (mut best, mut first_error) = (None::<(usize, Decoded)>, None);
+    for &id in ids {
+        let loaded = cache.schema(SchemaTag::Id(SchemaId(id))).await?;
+        match loaded.schema.to_json(&message, data) {
+            Ok(text) => {
+                let skipped =
+                    if ids.len() > 1 { skipped_bytes(&loaded.schema, message, data, &text) } else { 0 };
+                if best.as_ref().is_none_or(|(fewest, _)| skipped < *fewest) {
+                    best = Some((skipped, Decoded::Json { text, id }));
+                }
+                if skipped == 0 {
+                    break;
+                }
+            }
+            Err(e) => drop(first_error.get_or_insert_with(|| format!("schema {id}: {e}"))),
+        }
+    }
+    let why = || Failure::Record(first_error.unwrap_or_else(|| "the subject has no versions".to_owned()));
+    best.map(|(_, decoded)| decoded).ok_or_else(why)
+}
+
+/// Protobuf skips unknown fields, so an unrelated schema can decode a record to `{}`.
+fn skipped_bytes(schema: &Schema, message: Message<'_>, data: &[u8], json: &str) -> usize {
+    if schema.format() != Format::Protobuf {
+        return 0;
+    }
+    data.len().saturating_sub(schema.from_json(&message, json).map_or(0, |again| again.len()))
+}
