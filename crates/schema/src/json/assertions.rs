@@ -36,7 +36,7 @@ impl<'a> Assertions<'a> {
         let is_valid = match (&node.rule, &node.check) {
             (Rule::Type(types), check) => has_type(value, *types, check),
             (Rule::Enum(types, _), _) if !types.overlaps(exact_type(value)) => true,
-            (Rule::Enum(_, allowed), _) => {
+            (Rule::Enum(_, allowed), _) | (_, Check::Constants(allowed)) => {
                 self.canonical.clear();
                 self.write(value, true)?;
                 allowed.contains(&self.canonical)

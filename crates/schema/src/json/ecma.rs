@@ -15,6 +15,8 @@ type Result<T> = std::result::Result<T, &'static str>;
 pub(super) struct Translation<'a> {
     rest: &'a str,
     pub(super) regex: String,
+    /// The number of terms after counted repetitions are written out.
+    pub(super) terms: usize,
     /// A feature of the pattern that `regex` does not express.
     pub(super) unsupported: Option<&'static str>,
 }
@@ -22,27 +24,29 @@ pub(super) struct Translation<'a> {
 enum Atom {
     Character(u32),
     Class(String),
+    Unsupported,
 }
 
 /// Returns why the pattern is invalid, if it is.
 pub(super) fn translate(pattern: &str) -> Result<Translation<'_>> {
-    let mut to = Translation { rest: pattern, regex: String::new(), unsupported: None };
-    let (mut depth, mut can_repeat) = (0_usize, false);
+    let mut to = Translation { rest: pattern, regex: String::new(), terms: 0, unsupported: None };
+    // The terms before each open group, and before what a quantifier would repeat.
+    let (mut groups, mut repeatable) = (Vec::new(), None);
     loop {
-        while to.quantifier()? {
-            if !std::mem::take(&mut can_repeat) {
-                return Err("a quantifier has nothing to repeat");
-            }
+        while let Some(copies) = to.quantifier()? {
+            let before: usize = repeatable.take().ok_or("a quantifier has nothing to repeat")?;
+            to.terms = (to.terms - before).saturating_mul(copies).saturating_add(before);
         }
         let Some(next) = to.next() else { break };
-        can_repeat = !matches!(next, '(' | '|' | '^' | '$');
+        repeatable = (!matches!(next, '(' | '|' | '^' | '$')).then_some(to.terms);
+        to.terms = to.terms.saturating_add(1);
         match next {
             '(' => {
-                depth += 1;
+                groups.push(to.terms);
                 to.group()?;
             }
             ')' => {
-                depth = depth.checked_sub(1).ok_or("a `)` has no `(`")?;
+                repeatable = Some(groups.pop().ok_or("a `)` has no `(`")?);
                 to.regex.push(')');
             }
             '|' | '^' | '$' => to.regex.push(next),
@@ -51,7 +55,7 @@ pub(super) fn translate(pattern: &str) -> Result<Translation<'_>> {
             '\\' if to.rest.starts_with(['b', 'B']) => {
                 let boundary = if to.next() == Some('b') { r"(?-u:\b)" } else { r"(?-u:\B)" };
                 to.regex.push_str(boundary);
-                can_repeat = false;
+                repeatable = None;
             }
             _ => {
                 let atom = to.atom(next)?;
@@ -59,7 +63,7 @@ pub(super) fn translate(pattern: &str) -> Result<Translation<'_>> {
             }
         }
     }
-    if depth > 0 { Err("a `(` is not closed") } else { Ok(to) }
+    if groups.is_empty() { Ok(to) } else { Err("a `(` is not closed") }
 }
 
 impl<'a> Translation<'a> {
@@ -85,26 +89,30 @@ impl<'a> Translation<'a> {
         self.unsupported.get_or_insert(feature);
     }
 
-    fn quantifier(&mut self) -> Result<bool> {
-        let start = self.rest;
+    /// Returns how many copies of the preceding term the automaton needs.
+    fn quantifier(&mut self) -> Result<Option<usize>> {
+        let (start, mut copies) = (self.rest, 1);
         if let Some(range) = self.enclosed("{", |c| c.is_ascii_digit() || c == ',', "}") {
             let (min, max) = range.split_once(',').unwrap_or((range, ""));
             if min.is_empty() || max.contains(',') {
                 self.rest = start;
-                return Ok(false);
+                return Ok(None);
             }
-            if !max.is_empty() && min.parse().unwrap_or(u64::MAX) > max.parse().unwrap_or(u64::MAX) {
+            let [min, max] = [min, if max.is_empty() { min } else { max }]
+                .map(|count| count.parse().unwrap_or(usize::MAX));
+            copies = max.max(1);
+            if min > max {
                 return Err("the numbers of a quantifier are out of order");
             }
         } else if !(self.eat("*") || self.eat("+") || self.eat("?")) {
-            return Ok(false);
+            return Ok(None);
         }
         self.regex.push_str(&start[..start.len() - self.rest.len()]);
         // Laziness does not change whether there is a match.
         if !self.eat("?") && self.eat("+") {
             self.lacks("a possessive quantifier");
         }
-        Ok(true)
+        Ok(Some(copies))
     }
 
     fn group(&mut self) -> Result<()> {
@@ -148,9 +156,7 @@ impl<'a> Translation<'a> {
                         self.lacks("half of a surrogate pair");
                     }
                     (Atom::Character(first), Atom::Character(last)) if first > last => {
-                        if self.unsupported.is_none() {
-                            return Err("a range of characters is out of order");
-                        }
+                        return Err("a range of characters is out of order");
                     }
                     (Atom::Character(_), Atom::Character(_)) => self.regex.push('-'),
                     _ => self.regex.push_str(r"\-"),
@@ -200,10 +206,7 @@ impl<'a> Translation<'a> {
             }
             _ => (!letter.is_ascii_alphanumeric()).then_some(letter.into()),
         };
-        if code.is_none() {
-            self.lacks("an escape whose meaning depends on the dialect");
-        }
-        Ok(Atom::Character(code.unwrap_or(letter.into())))
+        Ok(code.map_or(Atom::Unsupported, Atom::Character))
     }
 
     fn hex(&mut self, digits: usize) -> Option<u32> {
@@ -230,6 +233,7 @@ impl<'a> Translation<'a> {
 
     fn write(&mut self, atom: &Atom) {
         match atom {
+            Atom::Unsupported => self.lacks("an escape whose meaning depends on the dialect"),
             Atom::Class(class) => self.regex.push_str(class),
             Atom::Character(code) => match char::from_u32(*code) {
                 Some(plain) if plain.is_ascii_alphanumeric() => self.regex.push(plain),

@@ -56,12 +56,13 @@ impl<'a> Evaluation<'a> {
             (_, Check::Unsupported(what)) => Err(Reason::Unsupported(what).at(value)),
             (_, Check::LastChild) => self.apply(node.rest(), value),
             (_, Check::Unevaluated) => self.unevaluated(node, value),
+            (_, Check::Constants(_)) => self.assertions.check(node, value),
             (Rule::AllOf, _) => self.all(&node.children, value),
             (Rule::AnyOf | Rule::OneOf, _) => self.union(id, value),
             (rule, _) if !rule.applies_to().overlaps(Types::of_kind(value.kind())) => Ok(()),
             (Rule::Properties { names, .. }, _) => self.properties(node, names, value),
             (Rule::Items, _) => self.items(node, value),
-            (_, Check::Contains(min, max)) => self.contains(node, *min, *max, value),
+            (_, Check::Contains(min, max, marks)) => self.contains(node, *min, *max, *marks, value),
             (_, Check::PropertyNames) => self.property_names(node, value),
             (_, Check::Not) => self.not(node, value),
             (_, Check::If) => self.condition(node, value),
@@ -208,12 +209,21 @@ impl<'a> Evaluation<'a> {
         Ok(())
     }
 
-    fn contains(&mut self, node: &'a Node, min: u64, max: Option<u64>, array: Json<'a>) -> Outcome<'a> {
+    fn contains(
+        &mut self,
+        node: &'a Node,
+        min: u64,
+        max: Option<u64>,
+        marks: bool,
+        array: Json<'a>,
+    ) -> Outcome<'a> {
         let mut count = 0;
         for item in array.children() {
             if self.passes(node.rest(), item)? {
                 count += 1;
-                self.mark(array, item)?;
+                if marks {
+                    self.mark(array, item)?;
+                }
             }
         }
         if (min..=max.unwrap_or(u64::MAX)).contains(&count) {

@@ -39,7 +39,9 @@ impl Failure<'_> {
     pub(super) fn progress(&self, value: Json<'_>) -> u8 {
         match self.reason {
             Reason::Violates(Node { rule: Rule::Type(_), .. }) if self.value.index == value.index => 0,
-            Reason::Violates(Node { rule: Rule::Enum(..), .. }) => 1,
+            Reason::Violates(Node { rule: Rule::Enum(..), .. } | Node { check: Check::Constants(_), .. }) => {
+                1
+            }
             _ => 2,
         }
     }
@@ -70,7 +72,7 @@ fn violation(node: &Node, value: Json<'_>) -> String {
             let names = types.names().replace("integer or number", "number");
             format!("expected {names}, found {}", value.kind().name())
         }
-        (Rule::Enum(_, texts), _) => {
+        (Rule::Enum(_, texts), _) | (_, Check::Constants(texts)) => {
             let shown: Vec<_> = texts.iter().take(10).map(|text| format!("{text:.80}")).collect();
             format!("expected one of {}{}", shown.join(", "), if texts.len() > 10 { ", ..." } else { "" })
         }
@@ -90,8 +92,10 @@ fn violation(node: &Node, value: Json<'_>) -> String {
         (Rule::Other { value, .. }, Check::Pattern(_)) => {
             format!("expected a match of the pattern `{value:.200}`")
         }
-        (_, Check::Contains(min, None)) => format!("at least {min} of the items must match `contains`"),
-        (_, Check::Contains(min, Some(max))) => format!("{min} to {max} of the items must match `contains`"),
+        (_, Check::Contains(min, None, _)) => format!("at least {min} of the items must match `contains`"),
+        (_, Check::Contains(min, Some(max), _)) => {
+            format!("{min} to {max} of the items must match `contains`")
+        }
         (_, Check::UniqueItems) => "the item repeats an earlier one (`uniqueItems`)".into(),
         (_, Check::PropertyNames) => "the name does not match `propertyNames`".into(),
         (Rule::Other { keyword, .. }, _) => format!("the value is not allowed by `{keyword}`"),

@@ -253,7 +253,7 @@ impl<'a> Keywords<'a, '_> {
             let range = (self.count("minContains")?.unwrap_or(1), self.count("maxContains")?);
             self.other(
                 "contains",
-                Check::Contains(range.0, range.1),
+                Check::Contains(range.0, range.1, self.at.draft >= Draft::V2020),
                 Types::ARRAY,
                 &format!("{range:?}"),
                 vec![schema],
@@ -266,7 +266,11 @@ impl<'a> Keywords<'a, '_> {
         for (keyword, rule) in [("allOf", Rule::AllOf), ("anyOf", Rule::AnyOf), ("oneOf", Rule::OneOf)] {
             if self.get(keyword).is_some() {
                 let branches = self.schemas(keyword)?;
-                self.add(rule, branches);
+                let constants = self
+                    .get(keyword)
+                    .filter(|_| rule.is_union() && self.at.draft >= Draft::V6)
+                    .and_then(constants);
+                self.add_checked(rule, constants.map_or(Check::Rule, Check::Constants), branches);
             }
         }
         if let Some(schema) = self.schema("not")? {
@@ -303,6 +307,22 @@ impl<'a> Keywords<'a, '_> {
 fn types(value: &Value) -> Option<Types> {
     let names = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     names.iter().try_fold(Types::NONE, |all, name| Some(all.or(Types::named(name.as_str()?)?)))
+}
+
+/// Recognizes the usual way to document the values of an enum. Trying hundreds of branches would exceed the work limit.
+fn constants(branches: &Value) -> Option<BTreeSet<String>> {
+    let mut texts = BTreeSet::new();
+    for branch in branches.as_array()? {
+        let value = branch.get("const").filter(|value| !value.is_array() && !value.is_object())?;
+        let is_plain = branch.as_object()?.iter().all(|(key, setting)| match key.as_str() {
+            "type" => types(setting).is_some_and(|types| Types::of(value).without(types) == Types::NONE),
+            key => matches!(key, "const" | "title" | "description" | "deprecated" | "$comment"),
+        });
+        if !is_plain || !texts.insert(value.to_string()) {
+            return None;
+        }
+    }
+    Some(texts).filter(|texts| !texts.is_empty())
 }
 
 fn strings(value: &Value) -> Option<BTreeSet<String>> {

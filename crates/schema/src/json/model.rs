@@ -112,8 +112,10 @@ pub(super) enum Check {
     PropertyNames,
     Dependency,
     UniqueItems,
-    /// The least and the greatest number of matching items.
-    Contains(u64, Option<u64>),
+    /// The least and the greatest number of matching items, and whether they count as evaluated.
+    Contains(u64, Option<u64>, bool),
+    /// A union of distinct constants, with their canonical texts.
+    Constants(BTreeSet<String>),
     Not,
     If,
     Unevaluated,

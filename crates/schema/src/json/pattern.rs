@@ -38,17 +38,19 @@ impl Patterns {
             .map_err(|why| format!("invalid regular expression `{pattern:.200}`: {why}"))?;
         let compiled = match translation.unsupported {
             Some(feature) => Err(format!("{feature} is not supported")),
-            None => self.compile(&translation.regex),
+            None => self.compile(&translation.regex, translation.terms),
         };
         self.compiled.push(compiled.map_err(|why| format!("the pattern `{pattern:.200}`, because {why}")));
         self.indexes.insert(pattern.to_owned(), self.compiled.len() - 1);
         Ok(self.compiled.len() - 1)
     }
 
-    fn compile(&mut self, regex: &str) -> Result<NFA, String> {
+    fn compile(&mut self, regex: &str, terms: usize) -> Result<NFA, String> {
         let too_large = || format!("it needs more than {MAX_PATTERN_BYTES} bytes");
         // An estimate for the syntax tree, which the compiler's limit does not cover.
         let tree = 2048 + 64 * regex.len() + 8192 * regex.matches(r"\p").count();
+        // The compiler also takes time for repeated terms that add no state.
+        let tree = terms.saturating_mul(16).saturating_add(tree);
         if tree > MAX_PATTERN_BYTES {
             return Err(too_large());
         }
@@ -68,9 +70,7 @@ impl Patterns {
                 self.bytes += MAX_PATTERN_BYTES;
                 Err(too_large())
             }
-            Err(_) => {
-                Err("it has an unknown Unicode property, too many nested groups or a huge count".into())
-            }
+            Err(_) => Err("it has an unknown Unicode property or too many nested groups".into()),
         }
     }
 }

@@ -11,6 +11,9 @@ use crate::data::check_output;
 /// How deeply arrays and objects may be nested. The readers are recursive.
 const MAX_NESTING: usize = 256;
 
+/// The values and keys in a document. Only a text of more than 2 MB can exceed this.
+const MAX_TOKENS: usize = 1_000_000;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Null,
@@ -102,6 +105,11 @@ impl<'a> Tokens<'a> {
     }
 
     fn value(&mut self, depth: usize) -> Result<(), DataError> {
+        if self.tokens.len() >= MAX_TOKENS {
+            return Err(DataError::new(format!(
+                "the record has more than {MAX_TOKENS} JSON values and keys"
+            )));
+        }
         let (kind, word) = match self.peek() {
             Some(b'"') => return self.string(),
             Some(b'-' | b'0'..=b'9') => return self.number(),
