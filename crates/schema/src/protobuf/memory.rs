@@ -1,15 +1,19 @@
 //! Estimates the memory of a linked file and its imports. A test compares the estimate with the allocator's count.
 
+use prost::Message;
 use protox::prost_reflect::DescriptorPool;
 
 /// The descriptors, indexes and tables of one declaration, without its names.
-const DECLARATION_BYTES: usize = 1400;
+const DECLARATION_BYTES: usize = 1100;
 
 /// The copies of a declaration's full name.
 const NAME_COPIES: usize = 4;
 
 /// The memory for each byte of a descriptor, which has the short names, the defaults and the options.
 const DESCRIPTOR_FACTOR: usize = 8;
+
+/// The memory for each byte of custom options, which are kept as dynamic messages.
+const OPTION_FACTOR: usize = 60;
 
 /// The two copies of a source location.
 const LOCATION_BYTES: usize = 400;
@@ -22,7 +26,8 @@ pub(super) fn estimate(pool: &DescriptorPool) -> usize {
         let locations = descriptor.source_code_info.as_ref().map_or(0, |info| info.location.len());
         bytes += declarations(file.name(), 8) + LOCATION_BYTES * locations;
         // Only the encoded file has the custom options.
-        bytes += DESCRIPTOR_FACTOR * file.encode_to_vec().len();
+        let plain = descriptor.encoded_len();
+        bytes += DESCRIPTOR_FACTOR * plain + OPTION_FACTOR * file.encode_to_vec().len().saturating_sub(plain);
     }
     for message in pool.all_messages() {
         let members = message.fields().len() + message.oneofs().len() + message.extension_ranges().len();

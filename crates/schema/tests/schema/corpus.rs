@@ -3,12 +3,20 @@
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+#[path = "../../../../fuzz/exercises/avro_record.rs"]
+mod avro_record;
 #[path = "../../../../fuzz/exercises/avro_schema.rs"]
 mod avro_schema;
+#[path = "../../../../fuzz/exercises/json_record.rs"]
+mod json_record;
 #[path = "../../../../fuzz/exercises/json_schema.rs"]
 mod json_schema;
+#[path = "../../../../fuzz/exercises/protobuf_record.rs"]
+pub(crate) mod protobuf_record;
 #[path = "../../../../fuzz/exercises/protobuf_schema.rs"]
 mod protobuf_schema;
+#[path = "../../../../fuzz/shared/record.rs"]
+mod record;
 #[path = "../../../../fuzz/shared/schema.rs"]
 mod schema;
 
@@ -18,12 +26,12 @@ fn mutated_protobuf_schemas_are_refused_or_consistent() {
 }
 
 #[test]
-fn mutated_avro_schemas_are_refused_or_consistent() {
+pub(crate) fn mutated_avro_schemas_are_refused_or_consistent() {
     run(avro_schema::exercise, "avro_schema");
 }
 
 #[test]
-fn mutated_json_schemas_are_refused_or_consistent() {
+pub(crate) fn mutated_json_schemas_are_refused_or_consistent() {
     run(json_schema::exercise, "json_schema");
 }
 
@@ -56,8 +64,44 @@ fn run(exercise: fn(&[u8]) -> bool, target: &str) {
     }
 }
 
+#[test]
+fn mutated_protobuf_records_are_rejected_or_consistent() {
+    run_records(protobuf_record::exercise, "protobuf_record");
+}
+
+#[test]
+fn mutated_avro_records_are_rejected_or_consistent() {
+    run_records(avro_record::exercise, "avro_record");
+}
+
+#[test]
+fn mutated_json_records_are_rejected_or_consistent() {
+    run_records(json_record::exercise, "json_record");
+}
+
+fn run_records(exercise: fn(&[u8]) -> bool, target: &str) {
+    let rounds = if std::env::var_os("TIDEMILL_FULL").is_some() { 6000 } else { 300 };
+    let (mut accepted, mut total) = (0, 0);
+    for entry in
+        std::fs::read_dir(format!("{}/../../fuzz/corpus/{target}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+    {
+        let path = entry.unwrap().path();
+        let sample = std::fs::read(&path).unwrap();
+        let is_valid = path.extension().is_none_or(|extension| extension != "invalid");
+        assert_eq!(exercise(&sample), is_valid, "{}", path.display());
+        let record_start = record::split(&sample).map_or(0, |(_, record)| sample.len() - record.len().max(1));
+        for seed in 0..rounds {
+            let (kept, changed) = sample.split_at(if seed % 4 == 0 { 0 } else { record_start });
+            accepted +=
+                u32::from(exercise(&[kept, &mutate(changed, &mut StdRng::seed_from_u64(seed))].concat()));
+            total += 1;
+        }
+    }
+    assert!((total / 20..total).contains(&accepted), "{accepted} of {total} were accepted");
+}
+
 /// Changes a byte, a word or a line. Words and lines often leave the syntax intact, and so reach the later stages.
-fn mutate(data: &[u8], random: &mut StdRng) -> Vec<u8> {
+pub(crate) fn mutate(data: &[u8], random: &mut StdRng) -> Vec<u8> {
     const EXTREMES: [&str; 8] = ["0", "-1", "2147483647", "18446744073709551616", "1e999", "é", "\\", "null"];
     let mut pieces: Vec<&[u8]> = match random.random_range(0..4) {
         0 => data.chunks(1).collect(),

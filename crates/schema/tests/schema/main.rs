@@ -3,10 +3,15 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod avro;
+mod avro_records;
 mod corpus;
+mod framing;
 mod input;
 mod json;
+mod json_records;
+mod offline;
 mod protobuf;
 mod protobuf_changes;
 mod protobuf_limits;
+mod protobuf_records;
 mod tree_mutations;

@@ -206,8 +206,9 @@ impl Printer<'_> {
         let mut printed = Vec::new();
         for path in paths {
             let path = well_known::print_path(wire::text(path)?);
-            printed
-                .push(path.ok_or_else(|| DataError::new("the paths of a field mask must be in snake case"))?);
+            printed.push(
+                path.ok_or_else(|| DataError::new("each path of a field mask must be a name in snake case"))?,
+            );
         }
         self.push(&scalar::quote(&printed.join(","))?)
     }

@@ -164,7 +164,7 @@ impl Encoder<'_> {
         let name = well_known::type_name(url);
         let message = self.tables.named(name);
         let value = match (message, &members[..]) {
-            (_, [(key, json)]) if key == ANY_BYTES => self.single(&any.fields[1], json, depth),
+            (None, [(key, json)]) if key == ANY_BYTES => self.single(&any.fields[1], json, depth),
             (Some(message), _) if message.well_known.is_none() => {
                 self.members(message, &members, deeper(depth)?)
             }

@@ -79,7 +79,22 @@ impl Tables {
         };
         tables.top_level = file.messages().map(|one| tables.message_names[one.full_name()]).collect();
         tables.messages = pool.all_messages().map(|one| tables.message(&one, file)).collect();
+        tables.require_map_values();
         tables
+    }
+
+    /// A map entry without a value stands for an empty message, which would lack its required fields.
+    fn require_map_values(&mut self) {
+        for position in 0..self.messages.len() {
+            let entry = &self.messages[position];
+            if entry.is_map_entry
+                && self.message_of(&entry.fields[1]).is_some_and(|value| value.required_count > 0)
+            {
+                let entry = &mut self.messages[position];
+                entry.fields[1].shape = Shape::Required(0);
+                entry.required_count = 1;
+            }
+        }
     }
 
     pub(super) fn named(&self, name: &str) -> Option<&MessageType> {
@@ -162,7 +177,14 @@ impl Tables {
             shape: match declared.label() {
                 Label::Optional => Shape::Optional,
                 Label::Required => Shape::Required(0),
-                Label::Repeated => Shape::Repeated { is_packed },
+                Label::Repeated => Shape::Repeated {
+                    // The library's value ignores the option in a file that was parsed from text.
+                    is_packed: declared
+                        .options
+                        .as_ref()
+                        .and_then(|options| options.packed)
+                        .unwrap_or(is_packed),
+                },
             },
             oneof: declared.oneof_index,
             name: declared.name().to_owned(),
