@@ -66,10 +66,11 @@ impl State {
             ControlAction::ApplyTopics(_)
             | ControlAction::TombstoneTopics(_)
             | ControlAction::ChangeMirror { .. }
+            | ControlAction::ChangeSchemas(_)
             | ControlAction::ChangeRouting(_) => self.clone().control(command, &mut Vec::new()),
             _ => Err(invalid(
                 "dry_run",
-                "a dry run is supported only for changes to topics, exchanges, bindings and mirrors",
+                "a dry run is supported only for changes to topics, exchanges, bindings, mirrors and schemas",
             )),
         }
     }
