@@ -18,20 +18,22 @@ def length(n):
 
 
 def encode(layout, value):
-    """Encode by a layout: "str", "id", a struct format, [element] for an array, or a tuple for a structure."""
+    """Encode by a layout: "str", "bytes", "id", a struct format, [element] for an array, or a tuple of fields."""
     if value is None:
         return b"\0"
     if isinstance(layout, tuple):
         return b"".join(encode(*field) for field in zip(layout, value, strict=True)) + b"\0"
     if isinstance(layout, list):
         return length(len(value)) + b"".join(encode(layout[0], element) for element in value)
+    if layout == "bytes":
+        return length(len(value)) + value
     if layout == "str":
         return length(len(value.encode())) + value.encode()
     return value if layout == "id" else struct.pack(">" + layout, value)
 
 
 def decode(layout, data):
-    """Decode by a layout as for `encode`, which may also be "bytes"."""
+    """Decode by a layout as for `encode`."""
     if isinstance(layout, tuple):
         fields = tuple(decode(field, data) for field in layout)
         assert data.read(1) == b"\0"
