@@ -35,6 +35,16 @@ def test_every_broker_serves_a_version_at_once(registries, name):
     assert other(f"GET /schemas/ids/{added['id']}/versions") == [{"subject": added["subject"], "version": 5}]
 
 
+def test_the_latest_version_with_metadata_is_found(api, name):
+    for major, minor in ["10", "11", "20"]:
+        api.register(name, avro("tagged") | {"metadata": {"properties": {"major": major, "minor": minor}}})
+    find = f"GET /subjects/{name}/metadata?key=major&value=1"
+    assert [api(find + more)["version"] for more in ("", "&key=minor&value=0")] == [2, 1]
+    api(f"DELETE /subjects/{name}/versions/2")
+    assert [api(find + more)["version"] for more in ("", "&deleted=true")] == [1, 2]
+    assert [api.code(find + more) for more in ("&key=minor&value=7", "&key=minor")] == [40403, 400]
+
+
 def test_identity_ignores_spelling_but_not_references_or_metadata(api, name):
     first = api.register(name, avro("identity"))
     respelled = {"schema": "\ufeff" + avro("identity")["schema"].replace(", ", ",\r\n"), "metadata": {}, "id": -1}

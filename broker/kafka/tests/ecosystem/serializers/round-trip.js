@@ -1,4 +1,5 @@
-// Usage: round-trip.js URL FORMAT. Writes and reads an order whose schema has a reference, and prints the record in hex.
+// Usage: round-trip.js URL FORMAT [HEX...]. Reads the given records.
+// Then writes and reads an order whose schema has a reference, and prints the record in hex.
 const assert = require("node:assert/strict");
 const { create, createFileRegistry, fromJson } = require("@bufbuild/protobuf");
 const { FileDescriptorSetSchema } = require("@bufbuild/protobuf/wkt");
@@ -8,7 +9,7 @@ const load = (module) => require(`@confluentinc/schemaregistry/dist/${module}`);
 const { SchemaRegistryClient } = load("schemaregistry-client");
 const { SerdeType, HeaderSchemaIdSerializer } = load("serde/serde");
 
-const [url, format] = process.argv.slice(2);
+const [url, format, ...records] = process.argv.slice(2);
 const serde = load(`serde/${format.toLowerCase()}`);
 // Each user gets its own client, so that no cache hides a request.
 const client = () => new SchemaRegistryClient({ baseURLs: [url] });
@@ -26,9 +27,13 @@ async function roundTrip(topic, config, message, type) {
   if (type) serializer.registry.add(type);
   const headers = {};
   const bytes = await serializer.serialize(topic, message, headers);
+  await read(topic, bytes, headers);
+  return bytes;
+}
+
+async function read(topic, bytes, headers) {
   const deserializer = new serde[`${format}Deserializer`](client(), SerdeType.VALUE, { validate: true });
   assert.equal((await deserializer.deserialize(topic, bytes, headers)).total.units, 12);
-  return bytes;
 }
 
 function protobufType() {
@@ -45,6 +50,7 @@ function protobufType() {
 }
 
 async function main() {
+  for (const record of records) await read(format, Buffer.from(record, "hex"), {});
   if (format === "Avro") {
     const record = (name, field) => ({ type: "record", namespace: "shop", name, fields: [field] });
     const money = record("Money", { name: "units", type: "int" });
