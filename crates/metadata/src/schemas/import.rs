@@ -44,7 +44,7 @@ impl SchemaTable {
         Ok(())
     }
 
-    fn import_version(
+    pub(super) fn import_version(
         &mut self,
         version: &SubjectVersion,
         record: Option<&Arc<SchemaRecord>>,

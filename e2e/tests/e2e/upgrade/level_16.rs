@@ -12,6 +12,7 @@ mod moves;
 mod policies;
 mod reverts;
 mod routing;
+mod schema_imports;
 mod schemas;
 mod streams;
 mod subject_claims;
@@ -126,6 +127,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         routing::check(&set)?;
         schemas::check(&set, registry)?;
         subject_claims::check(&set)?;
+        schema_imports::check(&set)?;
         validation::check(&set)?;
         streams::check(&set, amqp)?;
         policies::check(&set)?;
@@ -214,6 +216,7 @@ fn record(set: &Set<'_>, source: &mirrors::Source, management: SocketAddr) -> Re
     logins::create(set, management)?;
     routing::create(set)?;
     subject_claims::create(set)?;
+    schema_imports::create(set)?;
     validation::create(set)?;
     policies::create(set)?;
     record_share_owner(set)?;

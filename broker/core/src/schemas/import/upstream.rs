@@ -40,9 +40,13 @@ impl UpstreamSlot {
         }
     }
 
+    pub(in crate::schemas) async fn follower(&self, ctx: &RequestContext) -> Result<Option<String>> {
+        let Some(upstream) = self.0.get().and_then(Weak::upgrade) else { return Ok(None) };
+        Ok(upstream.follower(ctx).await?)
+    }
+
     pub(in crate::schemas) async fn check_writable(&self, ctx: &RequestContext) -> Result<()> {
-        let Some(upstream) = self.0.get().and_then(Weak::upgrade) else { return Ok(()) };
-        let Some(mirror) = upstream.follower(ctx).await? else { return Ok(()) };
+        let Some(mirror) = self.follower(ctx).await? else { return Ok(()) };
         Err(Refusal::NotPermitted.because(format!(
             "the registry is read-only while mirror {mirror} copies its source's schemas; make the change at the source, or \
              promote all topics of the mirror"

@@ -1,10 +1,12 @@
 //! Registers the schemas that only this cluster has at the source, with their ids, before the records that use them.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::json;
 use tidemill_auth::login::RegistryClient;
-use tidemill_broker_core::api::schema_import::{ImportProblemKind, RESERVED_IDS, SourceVersion};
+use tidemill_broker_core::api::schema_import::{
+    ImportProblemKind, RESERVED_IDS, RegistrySnapshot, SourceVersion,
+};
 use tidemill_types::schema::{MAX_NUMBER, SubjectVersion, VersionState};
 
 use crate::{
@@ -23,8 +25,14 @@ async fn plan(run: &Run<'_>) -> Result<Option<Missing>> {
     let Some(login) = &run.registry else { return Ok(None) };
     let unreadable = |why| refused(format!("cannot read the source's schema registry: {why}"));
     let registry = Arc::new(Registry::open(login).await.map_err(unreadable)?);
-    let source = registry.read_all().await.map_err(unreadable)?;
-    let missing = run.retry(|| run.job.schemas_missing_from(&source)).await?;
+    let mut source = registry.read_all().await.map_err(unreadable)?;
+    // The number of a purged version is free, and its id is still served.
+    let all = source.versions.values().map(|v| &v.version);
+    let purged: BTreeMap<_, _> =
+        all.filter(|v| v.state == VersionState::Purged).map(|v| (v.key.clone(), v.id)).collect();
+    source.versions.retain(|key, _| !purged.contains_key(key));
+    let mut missing = run.retry(|| run.job.schemas_missing_from(&source)).await?;
+    missing.versions.retain(|key, v| purged.get(key) != Some(&v.version.id));
     for problem in missing.problems.iter().filter(|problem| problem.kind == ImportProblemKind::Conflict) {
         run.error("SchemaConflict", None, format!("{problem}; delete it permanently at the source")).await;
     }
@@ -39,6 +47,13 @@ async fn plan(run: &Run<'_>) -> Result<Option<Missing>> {
 
 /// Reports what a revert would do, and changes nothing.
 pub(super) async fn check(run: &Run<'_>) -> Result<()> {
+    let nothing = RegistrySnapshot::default();
+    if run.registry.is_none()
+        && !run.retry(|| run.job.schemas_missing_from(&nothing)).await?.versions.is_empty()
+    {
+        let why = "the source has no registry configured, so the schemas here are not registered there";
+        run.warn("RegistryNotConfigured", None, why.to_owned()).await;
+    }
     if let Some(Missing { versions, .. }) = plan(run).await? {
         let count = counted(versions.len() as u64, "schema version");
         let why = format!("the revert registers {count} at the source, which must allow IMPORT mode");

@@ -1,0 +1,42 @@
+//! An imported version that has replaced a purged one. Its ids are below those of [`super::schemas`], so the next id stays.
+
+use anyhow::Result;
+use tidemill_e2e::security::with_token;
+use tidemill_proto::v1::{self, schema_import_client::SchemaImportClient};
+use tokio::runtime::Runtime;
+
+use super::Set;
+
+/// Returns the number of changes.
+fn import(set: &Set<'_>, id: u32, purged: bool) -> Result<usize> {
+    let subject = format!("{}-replaced", set.prefix);
+    let json = format!(r#"{{"id": {id}, "schema": "\"bytes\""}}"#);
+    let request = v1::ImportSchemasRequest {
+        versions: vec![v1::ImportedSchema {
+            subject: subject.clone(),
+            version: 1,
+            json,
+            deleted: purged,
+            purged,
+        }],
+        levels: vec![v1::ImportedSchemaLevel { subject, level: "FORWARD".into() }],
+        ..Default::default()
+    };
+    Runtime::new()?.block_on(async {
+        let mut client = SchemaImportClient::new(set.secure.channel().await?);
+        let response = client.import_schemas(with_token(&set.secure.admin, request)?).await?.into_inner();
+        assert_eq!(response.problems, []);
+        Ok(response.changes.len())
+    })
+}
+
+pub(super) fn create(set: &Set<'_>) -> Result<()> {
+    import(set, 400, true)?;
+    import(set, 401, false).map(drop)
+}
+
+pub(super) fn check(set: &Set<'_>) -> Result<()> {
+    assert_eq!(import(set, 401, false)?, 0);
+    assert!(set.run("schema get --id 400")?.contains("bytes"));
+    Ok(())
+}
