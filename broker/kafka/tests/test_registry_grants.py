@@ -1,6 +1,7 @@
 """Credentials, grants and quotas in the schema registry."""
 
 import base64
+import json
 import ssl
 
 import pytest
@@ -117,3 +118,35 @@ def test_a_user_over_its_quota_is_refused_alone(cluster, name):
     api = with_token(cluster, cluster.user(name, "--allow=read:subject:base", "--quota-bytes-in=1KiB"))
     wait_until("a refusal", lambda: api.code("POST /subjects/base", {"schema": " " * 500_000}) == 429)
     assert with_token(cluster, cluster.token).code("GET /schemas/ids/1") == 200
+
+
+def test_a_topics_readers_read_the_subject_that_its_settings_name(cluster, name):
+    api = with_token(cluster, cluster.user(name, f"--allow=read:topic:{name}"))
+
+    def readable():
+        return [number for number in range(1, 5) if api.code(f"GET /schemas/ids/{number}") == 200]
+
+    assert readable() == []
+    for command, subject, ids in [("create", "middle", [1, 2]), ("alter", "secret", [4])]:
+        cluster.cli("topic", command, name, f"--config=schema.value.subject={subject}")
+        wait_until(subject, lambda ids=ids: readable() == ids)
+    cluster.cli("topic", "delete", name, "--yes")
+    wait_until("the deletion", lambda: readable() == [])
+
+
+def test_a_claimed_subject_serves_serializers_and_refuses_changes(cluster, tmp_path):
+    spec = {"clusterRef": {"name": "main"}, "type": "Avro", "definition": avro()["schema"]}
+    manifest = {"apiVersion": "tidemill.dev/v1alpha1", "kind": "Schema", "metadata": {"name": "claimed"}, "spec": spec}
+    (tmp_path / "schema.json").write_text(json.dumps(manifest))
+    cluster.cli("apply", "-f", str(tmp_path / "schema.json"))
+    api = with_token(cluster, cluster.token)
+    assert api.register("claimed", avro())["id"] == 1
+    for line, body in [
+        ("POST /subjects/claimed/versions", avro("more")),
+        ("PUT /config/claimed", {"compatibility": "NONE"}),
+        ("DELETE /config/claimed", None),
+        ("DELETE /subjects/claimed", None),
+        ("DELETE /subjects/claimed/versions/1", None),
+    ]:
+        _, error = api.send(line, body)
+        assert (error["error_code"], "is claimed by" in error["message"]) == (42205, True), line

@@ -247,7 +247,7 @@ async fn bad_requests_name_their_field_and_change_nothing() {
         (apply(Apply { pending, ..order(FIRST) }).await, "pending"),
         (apply(claimed("", FIRST, Adoption::Take, Level::Full)).await, "claim.uid"),
         (apply(claimed("a", "Absent a = 1;", Adoption::Take, Level::Full)).await, "Absent"),
-        (apply(order(&" ".repeat(600 << 10))).await, "invalid schema"),
+        (apply(order(&" ".repeat(600 << 10))).await, "INVALID_SCHEMA"),
         (apply(message("Order", FIRST, &["A"; 101])).await, "references"),
         (list(1_001, "").await, "page_size"),
         (list(0, "x").await, "page_token"),
