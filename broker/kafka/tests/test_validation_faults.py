@@ -1,4 +1,4 @@
-"""Validation with grants, without the quorum, after a restore, and beside expensive batches."""
+"""Validation with grants, without the quorum, after a restore, in a mirror, and beside expensive batches."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -8,6 +8,7 @@ from cluster import CheckError, Cluster, wait_until
 from confluent_kafka import KafkaError
 from helpers import credentials
 from registries import start_registries
+from test_mirror_schemas import standby_of, url_of
 from test_registry_grants import with_token
 from validating import (
     BROKEN_ORDER,
@@ -21,6 +22,7 @@ from validating import (
     framed,
     is_refused,
     send,
+    stored,
 )
 
 
@@ -68,6 +70,17 @@ def test_known_schemas_work_without_the_quorum_and_after_a_restore(tmp_path):
         producer = cluster.producer()
         assert not is_refused(producer, "t", framed(known))
         assert is_refused(producer, "t", framed(known, BROKEN_ORDER))
+
+
+def test_a_mirror_copies_records_that_are_older_than_the_setting(tmp_path):
+    with start_registries(tmp_path / "source") as source:
+        create(source, "orders", NUMBERS, {})
+        source.write("orders", ["old"])
+        source.cli("topic", "alter", "orders", PLAIN_FLAG)
+        with standby_of(source, url_of(source), tmp_path / "target") as target:
+            wait_until("the copy", lambda: "orders" in target.cli("topic", "list") and stored(target, "orders"))
+            assert stored(target, "orders") == ["old"]
+            assert "schema.value.validation=Payload" in target.cli("topic", "describe", "orders")
 
 
 def test_large_batches_are_checked_to_their_end_while_others_write(tmp_path):

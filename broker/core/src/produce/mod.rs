@@ -43,6 +43,7 @@ pub struct Writes {
     transactions: Arc<Transactions>,
     tenants: Arc<Tenants>,
     schemas: Arc<Schemas>,
+    violation_log: schemas::ViolationLog,
     rooms: room::Rooms,
 }
 
@@ -68,6 +69,7 @@ impl Writes {
             transactions,
             tenants,
             schemas,
+            violation_log: schemas::ViolationLog::default(),
             rooms: room::Rooms::new(queues),
         }
     }

@@ -3,9 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tidemill_partition_log::{BatchOutcome, PartitionLog, producers::Sequenced};
 use tidemill_record::Batch;
-use tidemill_types::Subcode;
+use tidemill_types::{Subcode, TopicId};
 use tokio::time::Instant;
 
 use super::Writes;
@@ -13,6 +14,24 @@ use crate::{access::RequestContext, api::Record, error::RequestError, metadata::
 
 /// Longest wait to learn whether an invalid batch is already stored.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(5);
+/// A topic's violations are logged at most once in this time.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// The most topics that are logged in that time.
+const MAX_LOGGED: usize = 100;
+
+/// When each topic was last logged.
+#[derive(Default)]
+pub(super) struct ViolationLog(Mutex<Vec<(TopicId, Instant)>>);
+
+impl ViolationLog {
+    fn is_due(&self, topic: TopicId) -> bool {
+        let (mut logged, now) = (self.0.lock(), Instant::now());
+        logged.retain(|(_, at)| now < *at + LOG_INTERVAL);
+        let is_due = logged.len() < MAX_LOGGED && logged.iter().all(|(other, _)| *other != topic);
+        logged.extend(is_due.then_some((topic, now)));
+        is_due
+    }
+}
 
 impl Writes {
     /// Checks records that are not encoded yet. `list` is their name in the request.
@@ -28,7 +47,7 @@ impl Writes {
             self.schemas
                 .validate_records(ctx, topic, input, arrived)
                 .await
-                .map_err(|e| self.count_violation(e))
+                .map_err(|e| self.report_violation(topic, e))
         })
     }
 
@@ -54,12 +73,18 @@ impl Writes {
                     return Ok(false);
                 }
             }
-            Err(self.count_violation(error))
+            Err(self.report_violation(topic, error))
         })
     }
 
-    fn count_violation(&self, error: RequestError) -> RequestError {
-        self.node.metrics().schema_violations.inc_by(error.has_subcode(Subcode::SCHEMA_VIOLATION).into());
+    /// An AMQP nack has no reason, and some Kafka clients hide it, so the log has it too.
+    fn report_violation(&self, topic: &Topic, error: RequestError) -> RequestError {
+        if error.has_subcode(Subcode::SCHEMA_VIOLATION) {
+            self.node.metrics().schema_violations.inc();
+            if self.violation_log.is_due(topic.id) {
+                tracing::warn!(topic = %topic.name, %error, "refused a write");
+            }
+        }
         error
     }
 }
