@@ -198,7 +198,7 @@ run_docs() {
         # The guides in the order of the index, and then any that it lacks.
         local guides
         mapfile -t guides < <({ grep -o 'guides/[a-z-]*\.md' docs/README.md; (cd docs && ls guides/*.md); } | awk '!seen[$0]++')
-        set -- README.md docs/client.md "${guides[@]/#/docs/}"
+        set -- README.md docs/client.md examples/messages.md examples/mirror-maker/README.md "${guides[@]/#/docs/}"
     fi
     "$python" examples/check/docs.py --tidemill "$tidemill" "$@"
 }
