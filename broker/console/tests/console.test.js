@@ -31,18 +31,19 @@ function start(...args) {
 }
 
 async function up(name, ...flags) {
-  const off = ["kafka", "sqs", "amqp"].filter((front) => !flags.some((flag) => flag.startsWith(`--${front}=`))).map((front) => `--${front}=off`);
+  const off = ["kafka", "sqs", "amqp", "schema-registry"].filter((front) => !flags.some((flag) => flag.startsWith(`--${front}=`))).map((front) => `--${front}=off`);
   const child = start("up", `--data-dir=${join(folder, name)}`, "--listen=127.0.0.1:0", "--http=127.0.0.1:0", ...off, ...flags);
-  let server, kafka, amqp, management;
+  let server, kafka, amqp, management, registry;
   for await (const line of createInterface(child.stderr)) {
     server ??= line.match(/serves on (\S+)/)?.[1];
     kafka ??= line.match(/^Kafka bootstrap server: (\S+)/)?.[1];
     amqp ??= line.match(/^AMQP URL: amqp:\/\/(\S+)/)?.[1];
     management ??= line.match(/^RabbitMQ management API: (\S+)/)?.[1];
+    registry ??= line.match(/^schema registry: (\S+)/)?.[1];
     const url = line.match(/^console: (\S+)/)?.[1];
     if (url) {
       child.stderr.resume();
-      return { server, kafka, amqp, management, url, child };
+      return { server, kafka, amqp, management, registry, url, child };
     }
   }
   throw new Error("tidemill up exited");
@@ -67,7 +68,7 @@ async function launch(...flags) {
 }
 
 before(async () => {
-  cluster = await up("data", "--brokers=2", "--kafka=127.0.0.1:0", "--amqp=127.0.0.1:0", "--amqp-management=127.0.0.1:0");
+  cluster = await up("data", "--brokers=2", "--kafka=127.0.0.1:0", "--amqp=127.0.0.1:0", "--amqp-management=127.0.0.1:0", "--schema-registry=127.0.0.1:0");
   await launch();
 });
 
@@ -87,6 +88,8 @@ test("empty pages and errors say what to do", async () => {
   await see("tidemill topic create orders");
   await click("link", "Queues");
   await see("tidemill queue create jobs");
+  await click("link", "Schemas");
+  await see("There are no schemas yet.");
   await click("link", "Mirrors");
   await see("tidemill up --mirror-from");
   await page.goto(`${cluster.url}topics/missing`);
@@ -529,6 +532,106 @@ test("a queue has the same state as a group and as a topic", async () => {
   }
 });
 
+async function registry(method, subject, suffix, body) {
+  const url = `${cluster.registry}/subjects/${encodeURIComponent(subject)}${suffix}`;
+  const [response] = await once(request(url, { method, agent: false }).end(JSON.stringify(body)), "response");
+  const result = JSON.parse(Buffer.concat(await response.toArray()));
+  assert.equal(response.statusCode, 200, result.message);
+  return result;
+}
+
+const register = (subject, schemaType, schema, references) => registry("POST", subject, "/versions", { schemaType, schema, references });
+const binary = (...parts) => ({ base64: Buffer.concat(parts.map((part) => Buffer.from(part))).toString("base64") });
+const framed = (id, ...parts) => binary([0, 0, 0, id >> 8, id & 255], ...parts);
+const write = (topic, ...records) => cli(["produce", topic, "--json"], records.map((record) => JSON.stringify(record)).join("\n"));
+const schemaManifest = (name, field) => `{apiVersion: tidemill.dev/v1alpha1, kind: Schema, metadata: {name: ${name}},
+  spec: {clusterRef: {name: demo}, type: Protobuf, definition: 'syntax = "proto3"; message Item { int32 ${field} = 1; }'}}`;
+
+test("records with a schema are decoded, also after their subject is deleted and created again", async () => {
+  const money = "shop/money.proto";
+  await register(money, "PROTOBUF", 'syntax = "proto3";\nmessage Money { int32 cents = 1; }');
+  const definition = `syntax = "proto3";\nimport "${money}";\n\n// ${HOSTILE}\nmessage Sale {\n  Money total = 1;\n  string note = 2;\n}`;
+  const sale = await register("sales-value", "PROTOBUF", definition, [{ name: money, subject: money, version: 1 }]);
+  const [long, json] = [await register("sales-key", "AVRO", '"long"'), await register(HOSTILE, "JSON", "{}")];
+  cli(["topic", "create", "sales", "--partitions=1"]);
+  cli(["queue", "create", "sales-work", "--topic=sales", "--from=earliest"]);
+  write("sales",
+    { key: framed(long.id, [254], Buffer.alloc(8, 255), [1]), value: framed(sale.id, [0, 10, 2, 8, 42, 18, HOSTILE.length], HOSTILE) },
+    { value: binary([10, 2, 8, 43]), headers: { __value_schema_id: binary([1], Buffer.from(sale.guid.replaceAll("-", ""), "hex"), [0]) } },
+    { value: framed(sale.id, [0, 10, 9]) },
+    { value: framed(60_000, "unknown") },
+    { key: binary([0, 0, 0, 0, 0, 0, 0, 7]), value: "plain" },
+    { key: framed(long.id, [2]), value: null },
+    ...[50_000, 200_000].map((size) => ({ value: framed(json.id, `["${"x".repeat(size)}",18446744073709551615]`) })));
+  const open = (offset) => page.locator(`summary[data-key="sales/0/${offset}"]`).click();
+  async function check(path) {
+    await page.goto(cluster.url + path);
+    await see('{"total":{"cents":43}');
+    await open(7);
+    await click("button", "Whole record");
+    const whole = page.getByRole("group", { name: "Decoded value" });
+    await click("button", "Last", whole);
+    await whole.getByText("18446744073709551615").waitFor();
+    await screenshot("decoded-whole");
+    await confirm("Close");
+    for (const offset of [7, 2, 0]) await open(offset);
+    await see(/Value not decoded: .*total/);
+    await see('"cents": 42');
+    await page.locator("pre", { hasText: "9223372036854775807" }).waitFor();
+    await page.locator('summary[data-key="raw sales/0/0"]').click();
+    await see("0a 02 08 2a");
+    assert.equal(await page.locator("main img").count(), 0);
+  }
+  await check("topics/sales");
+  await page.screenshot({ path: "decoded.png", fullPage: true });
+  const { rows } = await (await fetch(`${cluster.url}api/records?name=sales&from=earliest`)).json();
+  assert.match(rows[3].value.undecodable, /60000/);
+  assert.deepEqual([rows[4].key.undecodable, rows[4].value, rows[5].value], [undefined, { text: "plain", size: 5, cut: false }, null]);
+  assert.deepEqual([rows[6].value.decoded.text.length, rows[6].value.decoded.cut], [16 << 10, true]);
+
+  for (const suffix of ["", "?permanent=true"]) await registry("DELETE", "sales-value", suffix);
+  await click("link", "sales-value");
+  await see("This version is permanently deleted.");
+  await register("sales-value", "AVRO", '"string"');
+  await check("queues/sales-work");
+  await click("link", "sales-value");
+  await see("Version 2");
+  await see(HOSTILE);
+  await screenshot("subject");
+  await click("link", money);
+  await see("int32 cents = 1;");
+});
+
+test("a topic's schema decodes plain messages and their dead letters, and leads to its subject", async () => {
+  cli(["apply", "-f", "-"], schemaManifest("stock", "units"));
+  cli(["apply", "-f", "-"], `{apiVersion: tidemill.dev/v1alpha1, kind: Topic, metadata: {name: stock},
+    spec: {clusterRef: {name: demo}, partitions: 1, schema: {value: {subject: stock, framing: None, validation: Payload}}}}`);
+  cli(["queue", "create", "restock", "--topic=stock", "--from=earliest", "--dead-letter=restock-dead"]);
+  write("stock", { value: binary([8, 5]) });
+  cli(["queue", "reject", "restock", cli(["queue", "receive", "restock", "--wait=60s", "-o", "receipt"]).trim()]);
+  for (const path of ["queues/restock-dead", "topics/stock"]) {
+    await page.goto(cluster.url + path);
+    await see('{"units":5}');
+  }
+  await click("link", "stock", page.getByRole("row").filter({ hasText: "Payload" }));
+  await see("BackwardTransitive");
+  await see("read-only here");
+});
+
+test("schemas are paged through and searched, and deleted ones are marked", async () => {
+  await Promise.all(Array.from({ length: 55 }, (_, i) => register(`many/${100 + i}`, "AVRO", '"int"')));
+  await registry("DELETE", "many/154", "");
+  await page.goto(`${cluster.url}schemas?search=many`);
+  await see("1 to 50 of 55");
+  await click("button", "Next");
+  await see("many/154 (deleted)");
+  await screenshot("subjects");
+  await click("link", "many/154");
+  await see("This version is deleted.");
+  await page.goto(`${cluster.url}schemas?name=many/154&version=9`);
+  await see("has no version 9");
+});
+
 test("the console works under a proxy's sub-path", async (t) => {
   const [prefix, outside] = ["/tools/tidemill", []];
   const proxy = createServer((incoming, response) => {
@@ -554,6 +657,13 @@ test("the console works under a proxy's sub-path", async (t) => {
   await click("button", "Send a test record");
   await confirm("Send");
   await see("The record is stored in partition 0 at offset 0.");
+  await register("proxied/schema", "AVRO", '"boolean"');
+  await click("link", "Schemas");
+  await page.getByLabel("Search subjects").fill("proxied");
+  await click("link", "proxied/schema");
+  await click("link", "Version 1");
+  await page.waitForURL(`${url}/schemas?name=proxied%2Fschema&version=1`);
+  await see('"boolean"');
   await click("link", "Tenants");
   await heading("Tenants");
   assert.deepEqual(outside, []);
@@ -819,6 +929,9 @@ test("a secure console shows each user what its grants allow", async () => {
   const manage = (...args) => execFileSync(BINARY, [`--server=${server}`, ...args], { env, encoding: "utf8", stdio: "pipe" }).trim();
   for (const name of ["orders", "salaries"]) manage("topic", "create", name, "--partitions=1");
   manage("queue", "create", "payroll");
+  const feed = (input, ...args) => execFileSync(BINARY, [`--server=${server}`, ...args], { env, input, stdio: "pipe" });
+  for (const name of ["orders", "salaries"]) feed(schemaManifest(`${name}-value`, `${name}_field`), "apply", "-f", "-");
+  for (const id of [1, 2]) feed(JSON.stringify({ value: framed(id, [0, 8, 7]) }), "produce", "orders", "--json");
   const token = manage("user", "create", "reader", "--allow=read:topic:orders", "-o", "token");
   const slow = manage("user", "create", "slow", "--allow=read:queue:jobs-*", "--quota-bytes-out=1", "-o", "token");
   await browser.close();
@@ -843,6 +956,16 @@ test("a secure console shows each user what its grants allow", async () => {
   assert.doesNotMatch(await page.locator("body").innerText(), /salaries|Users|Tenants/);
   await click("link", "orders");
   await see("End offset");
+  await see(/orders_?field/i);
+  await page.locator("summary", { hasText: "not decoded" }).click();
+  await see(/Value not decoded: .*read:subject/);
+  assert.doesNotMatch(await page.locator("body").textContent(), /salaries/);
+  await click("link", "Schemas");
+  await see("orders-value");
+  assert.doesNotMatch(await page.locator("body").textContent(), /salaries/);
+  await click("link", "orders-value");
+  await see("int32 orders_field");
+  await page.goto(`${url}topics/orders`);
   await click("button", "Send a test record");
   await confirm("Send");
   await see("lacks the grant write:topic:orders");
@@ -851,7 +974,7 @@ test("a secure console shows each user what its grants allow", async () => {
   await click("link", "Connections");
   await page.getByRole("cell", { name: "reader", exact: true }).first().waitFor();
   assert.deepEqual(new Set(await page.locator("tbody td:first-child").allTextContents()), new Set(["reader"]));
-  for (const path of ["cluster", "disks", "traffic", "users", "tenants", "backlog?name=q", "bindings?name=q", "mirrors", "mirror?name=m", "workers?name=q", "groups?topic=salaries", "queues?topic=salaries", "topic?name=salaries", "records?name=salaries", "record?name=salaries&partition=0&offset=0", "group?name=g", "queue?name=q", "messages?name=q", "message?name=q&from=1-0-0", "exchange?name=x", "route?name=x"]) {
+  for (const path of ["cluster", "disks", "traffic", "users", "tenants", "backlog?name=q", "bindings?name=q", "mirrors", "mirror?name=m", "workers?name=q", "groups?topic=salaries", "queues?topic=salaries", "topic?name=salaries", "records?name=salaries", "record?name=salaries&partition=0&offset=0", "group?name=g", "queue?name=q", "messages?name=q", "message?name=q&from=1-0-0", "exchange?name=x", "route?name=x", "subject?name=salaries-value", "record?name=orders&partition=0&offset=1&decode=value"]) {
     assert.deepEqual([await status(path), await status(path, token)], [401, 403], path);
   }
   const resolved = (bearer) => page.evaluate((bearer) =>
