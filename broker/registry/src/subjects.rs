@@ -1,7 +1,9 @@
 //! `/subjects` and `/compatibility`.
 
+use std::sync::Arc;
+
 use serde_json::json;
-use tidemill_broker_core::api::schemas::VersionState;
+use tidemill_broker_core::api::schemas::{SchemaType, VersionState};
 
 use crate::{
     call::Call,
@@ -19,7 +21,12 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply> {
 
 pub(crate) async fn register(call: &Call<'_>) -> Result<Reply> {
     let (content, imported) = (submission::content(&call.body)?, submission::imported(&call.body)?);
-    let registered = call.schemas.register(call.ctx, call.subject(), &content, imported).await?;
+    let mut registered = call.schemas.register(call.ctx, call.subject(), &content, imported).await?;
+    // Confluent's Python client caches this response, and its deserializer reads only descriptors.
+    let is_base64 = content.text.bytes().all(|b| b.is_ascii_alphanumeric() || b"+/=".contains(&b));
+    if content.schema_type == SchemaType::Protobuf && is_base64 {
+        Arc::make_mut(&mut registered.record).content.text = content.text;
+    }
     Reply::schemas(call, &[registered], Shape::Version).await
 }
 
