@@ -15,11 +15,12 @@ const CORE: &str = "api/v1";
 const TIDEMILL: &str = "apis/tidemill.dev/v1alpha1";
 
 /// The namespaced resources that tests poll, with the path of their API group.
-const RESOURCES: [(&str, &str); 13] = [
+const RESOURCES: [(&str, &str); 14] = [
     ("clusters", TIDEMILL),
     ("consumergroups", TIDEMILL),
     ("exchanges", TIDEMILL),
     ("mirrors", TIDEMILL),
+    ("schemas", TIDEMILL),
     ("topics", TIDEMILL),
     ("configmaps", CORE),
     ("persistentvolumeclaims", CORE),

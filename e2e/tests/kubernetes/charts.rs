@@ -41,7 +41,7 @@ fn charts_make_what_they_made() -> Result<()> {
     };
     // The definitions have a golden form already: what is generated from the types.
     let definitions = made("tidemill-crds", &[])?;
-    for name in ["clusters", "consumergroups", "exchanges", "mirrors", "topics", "users"] {
+    for name in ["clusters", "consumergroups", "exchanges", "mirrors", "schemas", "topics", "users"] {
         let path = checkout(&format!("charts/tidemill-crds/templates/{name}.yaml"));
         let text = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
         ensure!(definitions.contains(text.trim()), "helm makes something else of {}", path.display());

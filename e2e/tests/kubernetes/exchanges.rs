@@ -1,5 +1,5 @@
 //! One `kubectl apply` creates a routing topology. Stock AMQP and Kafka clients use it while the brokers are killed.
-//! The Cluster then takes part in [`crate::mirrors`], which saves starting another.
+//! The Cluster then takes part in [`crate::schemas`] and [`crate::mirrors`], which saves starting others.
 
 use std::{
     collections::BTreeSet,
@@ -22,7 +22,7 @@ use tidemill_e2e::{
     run,
 };
 
-use crate::{listeners::node_address, merge::merged, mirrors};
+use crate::{listeners::node_address, merge::merged, mirrors, schemas};
 
 const LIMIT: Duration = Duration::from_secs(180);
 const BROKERS: u8 = 2;
@@ -113,6 +113,7 @@ fn every_confirmed_line_reaches_its_queues_and_the_topic() -> Result<()> {
     let listeners = json!([
         { "name": "amqp", "port": 5672, "protocol": "AMQP", "external": { "type": "NodePort" } },
         { "name": "kafka", "port": 9092, "protocol": "Kafka", "external": { "type": "NodePort", "nodePort": 30020 } },
+        { "name": "registry", "port": 8081, "protocol": "SchemaRegistry", "external": { "type": "NodePort" } },
     ]);
     let base = mirrors::with_standby_source(&cluster(Size { brokers: BROKERS, ..Size::SMALL }));
     let namespace =
@@ -158,6 +159,7 @@ fn every_confirmed_line_reaches_its_queues_and_the_topic() -> Result<()> {
         publisher.retries
     ))?;
     drop(publisher);
+    schemas::validate_and_evolve(&namespace).map_err(|error| namespace.explain(&error))?;
     mirrors::fail_over_and_back(&namespace).map_err(|error| namespace.explain(&error))
 }
 

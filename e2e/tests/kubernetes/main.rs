@@ -37,6 +37,7 @@ mod roles;
 mod rolling;
 mod rules;
 mod scale;
+mod schemas;
 mod security;
 mod security_rollout;
 mod steady;

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 use tidemill_e2e::kube::{CLUSTER, Namespace, Operator, Size, apply, cluster, refused, seen, topic};
 
-use crate::{golden, merge::merged};
+use crate::{golden, merge::merged, schemas};
 
 /// What is wrong, as a difference from a good manifest, and a part of the message that says so.
 type Case = (&'static str, Value, &'static str);
@@ -158,7 +158,10 @@ fn new_clusters() -> Vec<Case> {
 }
 
 fn changed_clusters() -> Vec<Case> {
+    let registry = json!({ "url": "http://registry", "basic": { "secretRef": { "name": "user" } } });
+    let source = json!({ "name": "old", "bootstrapServers": ["kafka:9092"], "schemaRegistry": registry });
     vec![
+        ("a registry password without TLS", spec(json!({ "mirrorSources": [source] })), "or allowPlaintext"),
         (
             "a smaller quorum",
             spec(json!({ "meta": { "replicas": 1 } })),
@@ -214,6 +217,28 @@ fn bad_consumer_groups_are_refused_with_a_reason() -> Result<()> {
     bad("bad-groups", "ConsumerGroups", &good, &new_groups(), &changed_groups())
 }
 
+#[test]
+fn bad_schemas_are_refused_with_a_reason() -> Result<()> {
+    const EITHER: &str = "either schemaRef, or subject and version";
+    let reference = |fields: Value| spec(json!({ "references": [merged(&json!({ "name": "a" }), &fields)] }));
+    let twice = json!({ "name": "a", "schemaRef": "a" });
+    let new = [
+        ("no type", spec(json!({ "type": null })), "spec.type: Required value"),
+        ("an empty definition", spec(json!({ "definition": "" })), "spec.definition"),
+        ("an unknown level", spec(json!({ "compatibility": "BACKWARD" })), "BackwardTransitive"),
+        ("a reference without a target", reference(json!({})), EITHER),
+        ("a subject without a version", reference(json!({ "subject": "a" })), EITHER),
+        ("a schemaRef with a version", reference(json!({ "schemaRef": "a", "version": 1 })), EITHER),
+        ("version 0", reference(json!({ "subject": "a", "version": 0 })), "spec.references[0].version"),
+        ("two references with one name", spec(json!({ "references": [twice, twice] })), "Duplicate value"),
+    ];
+    let changed = [
+        ("another Cluster", spec(json!({ "clusterRef": { "name": "other" } })), "clusterRef is immutable"),
+        ("another subject", spec(json!({ "subject": "other" })), "subject is immutable"),
+    ];
+    bad("bad-schemas", "Schemas", &schemas::manifest("orders-value"), &new, &changed)
+}
+
 /// Objects that name a Cluster which is not there: the definition judges them all the same.
 fn bad(prefix: &str, of: &str, good: &Value, new: &[Case], changed: &[Case]) -> Result<()> {
     Operator::installed()?;
@@ -258,6 +283,16 @@ fn new_topics() -> Vec<Case> {
         ("an unknown policy", spec(json!({ "deletionPolicy": "Forget" })), "spec.deletionPolicy"),
         ("an adoption that is none", spec(json!({ "adoption": "Steal" })), "spec.adoption"),
         ("a delay without a unit", spec(json!({ "purgeAfter": "72" })), "spec.purgeAfter"),
+        (
+            "schema IDs without framing",
+            spec(json!({ "schema": { "value": { "validation": "Id", "framing": "None" } } })),
+            "requires framing Confluent",
+        ),
+        (
+            "an invalid message name",
+            spec(json!({ "schema": { "key": { "message": "shop/Order" } } })),
+            "spec.schema.key.message",
+        ),
     ]
 }
 

@@ -9,7 +9,7 @@ use tidemill_e2e::kube::{
     topic, until,
 };
 
-use crate::merge::merged;
+use crate::{merge::merged, schemas};
 
 const LIMIT: Duration = Duration::from_secs(240);
 const STANDBY: &str = "standby";
@@ -34,7 +34,9 @@ fn standby() -> Value {
             "config": { "broker.max-copies": "1", "broker.internal-partitions": "1" },
         },
     });
-    merged(&merged(&cluster(Size { metas: 1, bookies: 1, brokers: 1 }), &own), &source(CLUSTER))
+    let mut source = source(CLUSTER);
+    source["spec"]["mirrorSources"][0]["schemaRegistry"] = json!({ "url": format!("http://{CLUSTER}:8081") });
+    merged(&merged(&cluster(Size { metas: 1, bookies: 1, brokers: 1 }), &own), &source)
 }
 
 /// One Cluster. Its Topic and its Mirror are objects named after it.
@@ -124,6 +126,7 @@ pub(crate) fn fail_over_and_back(namespace: &Namespace) -> Result<()> {
     let is_true = |kind| condition(&mirror, kind).is_some_and(|(status, ..)| status == "True");
     ensure!(is_true("SourceReachable") && is_true("LagWithinLimit"), "{}", mirror["status"]);
     west.refuses_writes()?;
+    schemas::adopts_the_copy(namespace, STANDBY)?;
 
     let begin = Instant::now();
     commit(vec![east.topic(true), west.mirror(true)])?;

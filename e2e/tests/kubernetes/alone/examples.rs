@@ -22,7 +22,7 @@ struct Scenario {
 const SCENARIOS: [Scenario; 6] = [
     Scenario {
         namespaces: &["example-quickstart"],
-        folders: &["quickstart", "queue", "replay", "exchanges"],
+        folders: &["quickstart", "queue", "replay", "exchanges", "schemas"],
     },
     Scenario { namespaces: &["example-kustomize"], folders: &["kustomize/base"] },
     Scenario { namespaces: &["messaging"], folders: &["kustomize/overlays/production"] },
