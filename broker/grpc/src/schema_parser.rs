@@ -88,6 +88,13 @@ impl RecordCodec for Codec {
         self.0.to_json(&message(which), payload).map_err(|error| error.to_string())
     }
 
+    fn skipped_bytes(&self, which: WhichMessage<'_>, payload: &[u8], json: &str) -> usize {
+        if self.0.format() != Format::Protobuf {
+            return 0;
+        }
+        payload.len().saturating_sub(self.0.from_json(&message(which), json).map_or(0, |again| again.len()))
+    }
+
     fn memory_bytes(&self) -> usize {
         self.0.memory_bytes()
     }

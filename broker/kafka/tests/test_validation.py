@@ -1,5 +1,6 @@
 """Brokers validate records against the schemas of their topics."""
 
+import json
 import urllib.error
 import urllib.request
 import uuid
@@ -10,7 +11,7 @@ from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import ConfigResource, NewTopic
 from confluent_kafka.serialization import SerializationContext
 from helpers import WAIT, error_of, retried
-from registries import start_registries
+from registries import avro, start_registries
 from test_protocol import Partition, batch
 from test_registry_records import CONFIGS, VALUES, new_client, serializer
 from validating import (
@@ -219,6 +220,20 @@ def test_the_cli_and_the_console_show_the_reason(cluster, name, tmp_path):
         urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=WAIT)
     assert b"does not match the schema" in caught.value.read()
     assert stored(cluster, name) == []
+
+
+def test_the_cli_and_the_console_decode_older_records_without_framing_alike(cluster, name):
+    api, subject = cluster.registries[0], f"{name}-value"
+    first = create(cluster, name, avro("a"), {"schema.value.framing": "None"})
+    api(f"PUT /config/{subject}", {"compatibility": "NONE"})
+    for schema in [avro("a", "b"), ORDERS, {**ORDERS, "schema": PROTO.replace("id = 1", "other = 2")}]:
+        api.register(subject, schema)
+    cluster.write(name, [b"\2", b"\2\4", ORDER, framed(first, b"\6", b"")])
+    url = f"http://{cluster.http}/ui/api/records?name={name}&from=earliest"
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=WAIT) as response:
+        shown = [row["value"]["decoded"]["text"] for row in json.load(response)["rows"]]
+    for texts in [shown, cluster.cli("consume", name, "--until-end", "--decode").splitlines()]:
+        assert [json.loads(text) for text in texts] == [{"a": 1}, {"a": 1, "b": 2}, {"id": "a"}, {"a": 3}]
 
 
 @pytest.mark.parametrize("action", ["fail", "skip"])

@@ -32,6 +32,9 @@ pub trait RecordCodec: Send + Sync {
     /// As [`Self::validate`], or the result is too large.
     fn to_json(&self, message: WhichMessage<'_>, payload: &[u8]) -> Result<String, String>;
 
+    /// An estimate of the bytes of `payload` that are missing from its `json`, because they are unknown Protobuf fields.
+    fn skipped_bytes(&self, message: WhichMessage<'_>, payload: &[u8], json: &str) -> usize;
+
     /// An estimate of the memory that it takes.
     fn memory_bytes(&self) -> usize;
 }

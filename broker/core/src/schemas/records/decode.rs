@@ -1,6 +1,6 @@
 //! Decodes a stored key or value for a person to read. Deleted versions still decode their records.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
@@ -19,13 +19,19 @@ use crate::{
     api::{
         Record,
         schema_records::{Decoded, WhichMessage},
-        schemas::{Refusal, Registered},
+        schemas::{Refusal, Registered, RegistryError},
     },
     schemas::{Result, Schemas, rules},
 };
 
 /// The records of one page share a read of the table.
 const MAX_TABLE_AGE: Duration = Duration::from_millis(100);
+/// The versions besides the current one that are tried for a record without framing.
+const MAX_OTHER_VERSIONS: usize = 16;
+
+fn invalid(why: String) -> RegistryError {
+    Refusal::InvalidSchema.because(why)
+}
 
 /// The version for a record with `tag`, or else the current one. `None` if the table has no such schema.
 fn find(
@@ -65,10 +71,7 @@ impl Schemas {
         Box::pin(async move {
             require_caller(ctx)?;
             let Some(field) = Field::of(record, part) else { return Ok(None) };
-            let (settings, invalid) =
-                (super::settings::of_topic(&self.metadata, topic, part), |why: String| {
-                    Refusal::InvalidSchema.because(why)
-                });
+            let settings = super::settings::of_topic(&self.metadata, topic, part);
             let frame = match (Frame::read(field.header, field.data), &settings) {
                 (_, Some(settings)) if settings.framing == Framing::None => None,
                 (Err(_), None) if field.header.is_none() => return Ok(None),
@@ -91,24 +94,87 @@ impl Schemas {
                 };
                 found = find(self, ctx, &table, &subject, tag)?;
             }
-            let Registered { version, record: schema } = found.ok_or_else(|| {
+            let first = found.ok_or_else(|| {
                 let why =
                     tag.map_or_else(|| rule::no_version(&subject), |tag| format!("schema {tag} not found"));
                 Refusal::UnknownSchema.because(why)
             })?;
-            let (codec, schema_type) =
-                (self.parsed(ctx, &table, version.id).await?.map_err(invalid)?, schema.content.schema_type);
+            let reading = Reading { schemas: self, ctx, table: &table, field, message };
+            Ok(Some(if frame.is_some() {
+                reading.with(first, frame).await?.0
+            } else {
+                reading.unframed(first).await?
+            }))
+        })
+    }
+}
+
+/// A key or value that is being decoded.
+struct Reading<'a> {
+    schemas: &'a Schemas,
+    ctx: &'a RequestContext,
+    table: &'a Arc<SchemaTable>,
+    field: Field<'a>,
+    message: Option<String>,
+}
+
+impl Reading<'_> {
+    /// Tries the current version and then the others, newest first. The first that reads all of the data wins, or else the one
+    /// that reads most.
+    async fn unframed(&self, current: Registered) -> Result<Decoded> {
+        let (subject, id) = (current.version.key.subject.clone(), current.version.id);
+        let others: Vec<_> = self.table.versions(&subject).filter(|version| version.id != id).collect();
+        let mut best = self.with(current, None).await;
+        for version in others.into_iter().rev().take(MAX_OTHER_VERSIONS) {
+            if matches!(best, Ok((_, 0)) | Err(RegistryError::Request(_))) {
+                break;
+            }
+            let other = rules::registered(self.table, version)?;
+            match self.with(other, None).await {
+                Ok(read) if !best.as_ref().is_ok_and(|best| best.1 <= read.1) => best = Ok(read),
+                Err(RegistryError::Request(error)) => return Err(error.into()),
+                Ok(_) | Err(_) => {}
+            }
+        }
+        // The topic's framing may have changed since the record was written.
+        if best.is_err()
+            && let Ok(frame) = Frame::read(self.field.header, self.field.data)
+            && let Ok(Some(named)) = find(self.schemas, self.ctx, self.table, &subject, Some(frame.tag))
+        {
+            best = self.with(named, Some(frame)).await.or(best);
+        }
+        best.map(|(decoded, _)| decoded)
+    }
+
+    /// Decodes with one version. Without a frame, it also returns how many bytes that has skipped.
+    fn with<'a>(
+        &'a self,
+        schema: Registered,
+        frame: Option<Frame<'a>>,
+    ) -> BoxFuture<'a, Result<(Decoded, usize)>> {
+        Box::pin(async move {
+            let (version, schema_type) = (schema.version, schema.record.content.schema_type);
+            let codec = self.schemas.parsed(self.ctx, self.table, version.id).await?.map_err(invalid)?;
             let body =
                 frame.map(|frame| frame.body(schema_type)).transpose().map_err(|e| invalid(e.to_string()))?;
             let (indexes, payload) = body.unzip();
-            let payload = payload.unwrap_or(field.data).to_vec();
+            let (payload, message) = (payload.unwrap_or(self.field.data).to_vec(), self.message.clone());
             let job = move || {
                 let which =
                     indexes.as_deref().map_or(WhichMessage::Name(message.as_deref()), WhichMessage::Indexes);
-                Ok(codec.to_json(which, &payload))
+                Ok(codec.to_json(which, &payload).map(|json| {
+                    let skipped =
+                        if indexes.is_none() { codec.skipped_bytes(which, &payload, &json) } else { 0 };
+                    (json, skipped)
+                }))
             };
-            let json = self.parsing.run(ctx, field.data.len(), Box::new(job)).await?.map_err(invalid)?;
-            Ok(Some(Decoded { json, id: version.id, version: version.key, schema_type }))
+            let (json, skipped) = self
+                .schemas
+                .parsing
+                .run(self.ctx, self.field.data.len(), Box::new(job))
+                .await?
+                .map_err(invalid)?;
+            Ok((Decoded { json, id: version.id, version: version.key, schema_type }, skipped))
         })
     }
 }
