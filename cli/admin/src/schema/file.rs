@@ -104,6 +104,7 @@ impl File {
         let is_avro = |value: &Value| {
             value.is_array()
                 || value.is_string()
+                || value["fields"].is_array() && value["type"] != "object"
                 || matches!(value["type"].as_str(), Some("record" | "enum" | "fixed" | "map"))
         };
         match (self.extension().as_str(), self.first_json_value()) {

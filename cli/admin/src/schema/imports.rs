@@ -39,8 +39,10 @@ struct Loader {
 
 impl Loader {
     fn add(&mut self, file: &File, subject: &str) -> Result<usize, CliError> {
-        let mut used = external_names(self.format, &file.text)
-            .map_err(|e| CliError::usage(&file.name, e.to_string()))?;
+        let mut used = external_names(self.format, &file.text).map_err(|e| {
+            CliError::usage(&file.name, e.to_string())
+                .help(format!("it was read as {}; --type chooses another language", self.format))
+        })?;
         // A bundled JSON schema can name its own parts by URLs that only the parser resolves.
         if self.format == Format::Json && Schema::parse(self.format, &file.text, &[]).is_ok() {
             used.clear();

@@ -58,7 +58,9 @@ async fn apply_one(
     let verdict = plan::schema_verdict(schema, &response);
     let Some(version) = response.schema else { return Ok(Done::Refused(verdict.reason, verdict.message)) };
     let (before, number) = (response.before.unwrap_or_default(), version.version);
-    resolver.record(version);
+    // A dry run restores no deleted subject, so its version is pending, as a new one is.
+    let id = if dry_run && before.versions == 0 { 0 } else { version.id };
+    resolver.record(v1::SchemaVersion { id, ..version });
     if !response.changed {
         return Ok(Done::Unchanged);
     }
