@@ -309,7 +309,7 @@ pub enum ImportStep {
         version: SubjectVersion,
         /// Its schema. It may be left out if the id exists.
         record: Option<Arc<SchemaRecord>>,
-        /// Another id that may have this number now, and is then [replaced](SubjectVersion::replaced).
+        /// Another id that may have this number now, and is then replaced.
         replaces: Option<SchemaId>,
     },
     /// Sets or removes a compatibility level.
