@@ -169,7 +169,7 @@ def test_deletion_follows_the_policy_and_an_export_claims_nothing(sh, name):
     sh("delete -f all.json")
     sh(f"get schemas {name} {name}/money.proto -o yaml | tidemill apply -f -")
     assert owners() == [None, None]
-    assert "adoption" in sh.error("apply -f all.json", 4)
+    assert "TOPIC_CLAIMED" in sh.error("apply -f all.json", 4)
     declare(sh, name, adoption="IfMatches")
     sh("apply -f all.json")
     assert all(owners())
