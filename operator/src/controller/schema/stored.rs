@@ -2,11 +2,12 @@
 
 use futures::future::BoxFuture;
 use kube::{Resource, ResourceExt, runtime::events::EventType};
-use tidemill_client::{ClientError, Schemas, Subcode, v1};
+use tidemill_client::{Client, ClientError, Schemas, Subcode, v1};
 use tidemill_crd::{
     Cluster, Outcome, Reason, Schema, Verdict,
     plan::{self, Claim, ResolvedReferences},
 };
+use tidemill_types::schema::SCHEMAS_LEVEL;
 
 use crate::{
     context::{Connection, Context},
@@ -34,6 +35,16 @@ async fn call<T>(
         Err(Failed::Refused(refusal)) => Err(plan::schema_refused(&refusal)),
         other => other.map_err(verdict_of),
     }
+}
+
+/// Whether the Cluster has a registry. A request for a service that brokers lack would time out, and delay all other objects.
+pub(super) async fn has_registry(connection: &Connection) -> Result<bool, Verdict> {
+    let ask = |client: Client| async move {
+        client.control().get_feature_level(v1::GetFeatureLevelRequest::default()).await
+    };
+    let response =
+        Box::pin(connection.groups.run_with(connection.link.client(), ask)).await.map_err(verdict_of)?;
+    Ok(response.level >= SCHEMAS_LEVEL)
 }
 
 async fn describe(connection: &Connection, schema: &Schema) -> Result<v1::Subject, Verdict> {
@@ -69,6 +80,10 @@ pub(super) async fn apply(
 ) -> Result<Accepted, Verdict> {
     let ResolvedReferences { references, targets, pending } = resolved;
     let connection = context.connection(cluster);
+    if !has_registry(&connection).await? {
+        let why = format!("Schemas need feature level {SCHEMAS_LEVEL}: finish the upgrade of the Cluster");
+        return Err(Verdict::new(Outcome::Working, Reason::WaitingForUpgrade, why));
+    }
     let owner = plan::owner("Schema", &schema.namespace().unwrap_or_default(), &schema.name_any());
     let claim = Claim { uid: schema.uid().unwrap_or_default(), owner };
     let plan = plan::plan_schema(schema, &claim, references.clone(), &describe(&connection, schema).await?)?;
@@ -124,11 +139,12 @@ pub(super) async fn apply(
 /// Soft-deletes the subject if this object holds its claim (rules 1 and 8).
 pub(super) async fn delete(context: &Context, cluster: &Cluster, schema: &Schema) -> Result<(), Verdict> {
     let (connection, claim_uid) = (context.connection(cluster), schema.uid().unwrap_or_default());
+    if !has_registry(&connection).await? {
+        return Ok(());
+    }
     let stored = match describe(&connection, schema).await {
-        // The Cluster has no registry, or no subject can have this name.
-        Err(v)
-            if v.is(Reason::Unsupported) || v.is(Reason::WaitingForUpgrade) || v.is(Reason::InvalidSpec) =>
-        {
+        // No subject can have this name.
+        Err(v) if v.is(Reason::InvalidSpec) => {
             return Ok(());
         }
         found => found?,

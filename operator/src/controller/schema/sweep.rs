@@ -3,10 +3,10 @@
 use std::{collections::HashSet, sync::Arc};
 
 use kube::{Api, ResourceExt, api::ListParams, runtime::reflector::Store};
-use tidemill_client::{ErrorCode, v1};
+use tidemill_client::v1;
 use tidemill_crd::{Cluster, Schema, plan::is_manifest_uid};
 
-use super::belongs_to;
+use super::{belongs_to, stored::has_registry};
 use crate::{
     context::Context,
     controller::{cluster::scoped, periodic},
@@ -22,14 +22,13 @@ pub(super) async fn run(context: Arc<Context>, clusters: Store<Cluster>) {
 }
 
 async fn sweep(context: &Context, cluster: &Cluster) -> Result<(), String> {
-    let link = context.connection(cluster).link;
+    let connection = context.connection(cluster);
+    if !has_registry(&connection).await.map_err(|verdict| verdict.message)? {
+        return Ok(());
+    }
+    let link = connection.link;
     let registry = link.schemas().await?;
-    let subjects = match registry.subjects("", false).await {
-        Err(e) if matches!(e.code, Some(ErrorCode::Unsupported | ErrorCode::FeatureLevelTooLow)) => {
-            return Ok(());
-        }
-        listed => listed.map_err(|e| link.unanswered(&e))?,
-    };
+    let subjects = registry.subjects("", false).await.map_err(|e| link.unanswered(&e))?;
     let claims: Vec<_> =
         subjects.into_iter().filter_map(|subject| Some((subject.name, subject.claim?))).collect();
     if claims.is_empty() {
