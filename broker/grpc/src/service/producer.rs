@@ -158,9 +158,12 @@ fn ack(event: ProduceEvent, max_credit: u64) -> v1::ProduceAck {
             duplicate: done.duplicate,
             error: None,
         },
-        Err(e) => {
-            v1::ProduceResult { correlation, error: Some(error::item(&e)), ..v1::ProduceResult::default() }
-        }
+        Err(e) => v1::ProduceResult {
+            correlation,
+            base_offset: -1,
+            error: Some(error::item(&e)),
+            ..v1::ProduceResult::default()
+        },
     };
     match event {
         ProduceEvent::Credit(c) => v1::ProduceAck {

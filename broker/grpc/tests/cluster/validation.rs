@@ -58,9 +58,8 @@ async fn a_stream_keeps_its_order_and_recognises_a_stored_batch() {
     for (n, base_sequence) in [(41, 0), (42, 0), (47, 1), (48, 1)] {
         s.send(n, "t", 0, batch(&[value(n)], Some(ProducerFields { id: 7, epoch: 0, base_sequence }))).await;
     }
-    let offsets: Vec<_> =
-        s.results(4).await.iter().map(|r| r.error.is_none().then_some(r.base_offset)).collect();
-    assert_eq!(offsets, [Some(32), Some(32), None, Some(33)]);
+    let offsets: Vec<_> = s.results(4).await.iter().map(|r| (r.error.is_none(), r.base_offset)).collect();
+    assert_eq!(offsets, [(true, 32), (true, 32), (false, -1), (true, 33)]);
     assert_eq!(stored(&b).await[32..], [41, 48]);
     s.finish().await;
     c.stop().await;
