@@ -85,12 +85,13 @@ impl Names {
             None | Some("null" | "boolean" | "int" | "long" | "float" | "double" | "bytes" | "string") => {}
             Some("array") => self.avro(&value["items"], namespace)?,
             Some("map") => self.avro(&value["values"], namespace)?,
-            Some("record" | "error" | "enum" | "fixed") => {
+            Some(kind @ ("record" | "error" | "enum" | "fixed")) => {
                 let namespace = value["namespace"].as_str().unwrap_or(namespace);
                 let full = self.qualify(value["name"].as_str().unwrap_or_default(), namespace)?;
                 self.defined.insert(full.clone());
                 let namespace = full.rsplit_once('.').map_or("", |(namespace, _)| namespace);
-                for field in value["fields"].as_array().into_iter().flatten() {
+                let fields = value["fields"].as_array().filter(|_| matches!(kind, "record" | "error"));
+                for field in fields.into_iter().flatten() {
                     self.avro(&field["type"], namespace)?;
                 }
             }
