@@ -134,7 +134,10 @@ impl Schemas {
 
     /// Changes one setting of a subject, or a global one.
     pub fn configure(&self, request: v1::ConfigureSubjectRequest) -> Reply<'_, ()> {
-        let what = format!("configure subject {:?}", request.subject);
+        let what = match request.subject.as_str() {
+            "" => "change the global schema settings".to_owned(),
+            subject => format!("configure subject {subject:?}"),
+        };
         Box::pin(async move {
             self.call(&what, request, |mut stub, r| async move { stub.configure_subject(r).await })
                 .await

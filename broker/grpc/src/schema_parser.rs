@@ -1,14 +1,21 @@
 //! Gives the core the parsers of `tidemill-schema`.
 
-use std::sync::Arc;
+use std::{any::Any, sync::Arc};
 
-use tidemill_broker_core::api::schema_records::{RecordCodec, WhichMessage};
+use tidemill_broker_core::api::schema_records::{MAX_UNFRAMED_VERSIONS, RecordCodec, WhichMessage};
 use tidemill_broker_core::api::schemas::{
     Compatibility, Incompatibility, SchemaForms, SchemaParser, SchemaSource, SchemaType,
 };
-use tidemill_schema::{Direction, Format, Message, Reference, Schema};
+use tidemill_schema::{Direction, Finding, Format, Message, Reference, Schema};
+
+// The console and the CLI must try the same versions.
+const _: () = assert!(MAX_UNFRAMED_VERSIONS == tidemill_schema::MAX_UNFRAMED_VERSIONS);
 
 pub(crate) struct Parser;
+
+fn incompatibility(Finding { path, message, fix }: Finding) -> Incompatibility {
+    Incompatibility { path, message, fix }
+}
 
 fn parse(source: &SchemaSource) -> Result<Schema, String> {
     let format = match source.schema_type {
@@ -47,14 +54,19 @@ impl SchemaParser for Parser {
             Compatibility::Full | Compatibility::FullTransitive => &[Direction::Backward, Direction::Forward],
         };
         let (new, earlier) = (parse(new)?, parse(earlier)?);
-        let mut findings: Vec<_> = directions
-            .iter()
-            .flat_map(|d| new.check(&earlier, *d))
-            .map(|f| Incompatibility { path: f.path, message: f.message, fix: f.fix })
-            .collect();
+        let mut findings: Vec<_> =
+            directions.iter().flat_map(|d| new.check(&earlier, *d)).map(incompatibility).collect();
         findings.sort();
         findings.dedup();
         Ok(findings)
+    }
+
+    fn compare_unframed(
+        &self,
+        new: &SchemaSource,
+        earlier: &SchemaSource,
+    ) -> Result<Vec<Incompatibility>, String> {
+        Ok(parse(new)?.check_unframed(&parse(earlier)?).into_iter().map(incompatibility).collect())
     }
 
     fn codec(&self, source: &SchemaSource) -> Result<Arc<dyn RecordCodec>, String> {
@@ -89,10 +101,11 @@ impl RecordCodec for Codec {
     }
 
     fn skipped_bytes(&self, which: WhichMessage<'_>, payload: &[u8], json: &str) -> usize {
-        if self.0.format() != Format::Protobuf {
-            return 0;
-        }
-        payload.len().saturating_sub(self.0.from_json(&message(which), json).map_or(0, |again| again.len()))
+        self.0.skipped_bytes(&message(which), payload, json)
+    }
+
+    fn contradicts(&self, other: &dyn RecordCodec) -> bool {
+        (other as &dyn Any).downcast_ref::<Self>().is_none_or(|other| self.0.contradicts(&other.0))
     }
 
     fn memory_bytes(&self) -> usize {

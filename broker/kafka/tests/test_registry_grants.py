@@ -150,3 +150,18 @@ def test_a_claimed_subject_serves_serializers_and_refuses_changes(cluster, tmp_p
     ]:
         _, error = api.send(line, body)
         assert (error["error_code"], "is claimed by" in error["message"]) == (42205, True), line
+
+
+def test_a_fetch_by_id_names_the_denial(cluster, name):
+    own = with_token(cluster, cluster.token).register(name, avro("denied"))["id"]
+    api = with_token(cluster, cluster.user(name, "--allow=read:subject:*", f"--deny=read:subject:{name}"))
+    assert "is denied by" in api.send(f"GET /schemas/ids/{own}")[1]["message"]
+
+
+def test_a_finding_names_only_a_topic_that_the_caller_may_describe(cluster, name):
+    cluster.cli("topic", "create", "hidden", f"--config=schema.value.framing=None,schema.value.subject={name}")
+    api = with_token(cluster, cluster.user(name, f"--allow=write:subject:{name}"))
+    api.register(name, avro("a", "b"))
+    for caller, is_named in [(api, False), (with_token(cluster, cluster.token), True)]:
+        status, result = caller.send(f"POST /subjects/{name}/versions", avro("b", "a"))
+        assert (status, "hidden" in result["message"]) == (409, is_named)

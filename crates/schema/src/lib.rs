@@ -15,6 +15,7 @@ mod json;
 pub mod limits;
 mod protobuf;
 mod schema;
+mod unframed;
 
 pub use codec::Message;
 pub use data::DataError;
@@ -23,3 +24,4 @@ pub use external::external_names;
 pub use finding::{Direction, Finding};
 pub use protobuf::is_built_in;
 pub use schema::{Format, Reference, Schema};
+pub use unframed::MAX_UNFRAMED_VERSIONS;

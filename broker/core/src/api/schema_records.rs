@@ -1,7 +1,12 @@
 //! Validating and decoding records with registered schemas.
 
+use std::any::Any;
+
 use tidemill_types::schema::{SchemaId, SchemaType, VersionKey};
 pub use tidemill_types::topic_schema::Part;
+
+/// The versions of a subject that are tried for a record without a schema id.
+pub const MAX_UNFRAMED_VERSIONS: usize = 100;
 
 /// Selects a message of a Protobuf schema. The other formats ignore it.
 #[derive(Clone, Copy, Debug)]
@@ -13,7 +18,7 @@ pub enum WhichMessage<'a> {
 }
 
 /// A parsed schema. Its errors are messages for the user.
-pub trait RecordCodec: Send + Sync {
+pub trait RecordCodec: Any + Send + Sync {
     /// The full name of a Protobuf message, or `None` for another format.
     ///
     /// # Errors
@@ -34,6 +39,9 @@ pub trait RecordCodec: Send + Sync {
 
     /// An estimate of the bytes of `payload` that are missing from its `json`, because they are unknown Protobuf fields.
     fn skipped_bytes(&self, message: WhichMessage<'_>, payload: &[u8], json: &str) -> usize;
+
+    /// Whether a record is ambiguous if `other`, which is from the same parser, decodes it to different JSON.
+    fn contradicts(&self, other: &dyn RecordCodec) -> bool;
 
     /// An estimate of the memory that it takes.
     fn memory_bytes(&self) -> usize;

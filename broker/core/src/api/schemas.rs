@@ -28,6 +28,16 @@ pub trait SchemaParser: Sync {
         level: Compatibility,
     ) -> Result<Vec<Incompatibility>, String>;
 
+    /// Returns the changes since `earlier` that could give a record without a schema id another meaning.
+    ///
+    /// # Errors
+    /// One of the two cannot be parsed.
+    fn compare_unframed(
+        &self,
+        new: &SchemaSource,
+        earlier: &SchemaSource,
+    ) -> Result<Vec<Incompatibility>, String>;
+
     /// Parses a schema for use on records.
     ///
     /// # Errors

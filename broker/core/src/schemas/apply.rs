@@ -100,8 +100,7 @@ impl Schemas {
         plan.check_mode(table, subject)?;
         if applied.registered {
             self.metadata.check_memory_for("schemas")?;
-            let earlier = rules::compared(table, subject, None, plan.level, plan.update.undelete)?;
-            let findings = self.compare(ctx, &new, earlier, plan.level).await?;
+            let findings = self.compare(ctx, &new, subject, None, plan.level, plan.update.undelete).await?;
             if !findings.is_empty() {
                 let outcome = Err(findings);
                 return Ok(Some(SubjectApplied {

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 
 use tidemill_metadata::SchemaTable;
+use tidemill_types::{schema::SubjectVersion, user::ResourceKind};
 
 use super::{Result, Schemas, rules};
-use crate::access::{Permission, RequestContext, Resource, Work, authorize, permits, require_caller};
+use crate::access::{Permission, RequestContext, Resource, Work, authorize, deny, permits, require_caller};
+use crate::error::RequestError;
 
 /// A caller's access to the subjects of a table.
 #[derive(Clone, Copy)]
@@ -70,6 +72,19 @@ impl Grants<'_> {
             authorize(self.ctx, Permission::Read, Resource::Subject(subject))?;
         }
         rules::check_subject(subject)
+    }
+
+    /// The error for a schema of which the caller may read no version. It names a denial, because no grant would help then.
+    pub(super) fn refuse_schema<'v>(
+        self,
+        name: &str,
+        mut versions: impl Iterator<Item = &'v SubjectVersion>,
+    ) -> RequestError {
+        versions
+            .find_map(|v| {
+                self.ctx.require_not_denied(Permission::Read, Resource::Subject(&v.key.subject)).err()
+            })
+            .unwrap_or_else(|| deny(self.ctx, Permission::Read, ResourceKind::Subject, name))
     }
 
     /// Whether a list may show the subject's name.

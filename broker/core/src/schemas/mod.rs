@@ -16,6 +16,7 @@ mod replica;
 mod rules;
 mod source;
 mod topics;
+mod unframed;
 
 use std::{sync::Arc, time::Duration};
 

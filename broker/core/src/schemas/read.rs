@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
-use tidemill_types::user::ResourceKind;
 
 use super::{Result, Schemas, grants::Grants, rules, source};
 use crate::{
-    access::{Permission, RequestContext, Resource, Work, deny, require_caller},
+    access::{Permission, RequestContext, Resource, Work, require_caller},
     api::schemas::{
         Refusal, Registered, SchemaId, SchemaRecord, SubjectVersion, VersionKey, WhichSchema, WhichVersion,
     },
@@ -28,7 +27,7 @@ fn readable_use(grants: Grants<'_>, which: WhichSchema) -> Option<&SubjectVersio
 }
 
 fn authorize_schema(grants: Grants<'_>, which: WhichSchema) -> Result<Registered> {
-    let Grants { ctx, table, .. } = grants;
+    let table = grants.table;
     let name = match which {
         WhichSchema::Id(id) => format!("schema {id}"),
         WhichSchema::Guid(guid) => format!("schema {}", uuid::Uuid::from_bytes(guid)),
@@ -36,7 +35,7 @@ fn authorize_schema(grants: Grants<'_>, which: WhichSchema) -> Result<Registered
     match readable_use(grants, which) {
         Some(version) => rules::registered(table, version),
         None if uses(table, which).next().is_some() => {
-            Err(deny(ctx, Permission::Read, ResourceKind::Subject, &name).into())
+            Err(grants.refuse_schema(&name, uses(table, which)).into())
         }
         None => Err(Refusal::UnknownSchema.because(format!("{name} not found"))),
     }

@@ -11,7 +11,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::schemas::{
         Compatibility, Finding, Imported, Refusal, Registered, SchemaContent, SchemaRecord, SchemaSource,
-        SubjectVersion, VersionKey, WhichVersion,
+        VersionKey, WhichVersion,
     },
 };
 
@@ -181,7 +181,7 @@ impl Schemas {
         level: Option<Compatibility>,
     ) -> Result<Vec<Finding>> {
         let level = level.unwrap_or(rules::settings(&new.table, subject).compatibility);
-        self.compare(ctx, new, rules::compared(&new.table, subject, against, level, false)?, level).await
+        self.compare(ctx, new, subject, against, level, false).await
     }
 
     /// The findings for the newest version that has any. Each version waits for its own turn, so a long history delays nobody else.
@@ -189,11 +189,13 @@ impl Schemas {
         &self,
         ctx: &RequestContext,
         new: &Candidate,
-        versions: Vec<&SubjectVersion>,
+        subject: &str,
+        against: Option<WhichVersion>,
         level: Compatibility,
+        deleted: bool,
     ) -> Result<Vec<Finding>> {
         let parser = self.parser;
-        for version in versions {
+        for version in rules::compared(&new.table, subject, against, level, deleted)? {
             let (table, source, earlier) =
                 (new.table.clone(), new.source.clone(), rules::registered(&new.table, version)?.record);
             let bytes = input_bytes(&source) + input_bytes(&*source::resolve(&table, &earlier.content)?);
@@ -213,6 +215,6 @@ impl Schemas {
                     .collect());
             }
         }
-        Ok(Vec::new())
+        self.unframed_findings(ctx, new, subject, against, level, deleted).await
     }
 }

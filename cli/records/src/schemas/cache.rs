@@ -4,19 +4,20 @@ use std::{collections::HashMap, sync::Arc};
 
 use tidemill_cli_common::{connect::failed, error::CliError};
 use tidemill_client::{ClientError, ErrorCode, Schemas, v1};
+use tidemill_schema::MAX_UNFRAMED_VERSIONS;
 use tidemill_types::schema_framing::SchemaTag;
 
 use super::loaded::Loaded;
 
 /// The memory of the parsed schemas. When it is used up, they are fetched again.
 const MAX_BYTES: usize = 256 << 20;
-/// The versions that are tried for a record without a schema id.
-const MAX_VERSIONS: usize = 100;
 
 /// Why a key or value was not decoded.
 pub(super) enum Failure {
     /// The record is printed raw, with this reason.
     Record(String),
+    /// The schemas with these ids read different values. The record is printed raw.
+    Ambiguous(u32, u32),
     /// The cluster did not respond. The command ends, so that a group commits nothing that a retry would decode.
     Cluster(CliError),
 }
@@ -104,6 +105,6 @@ impl Cache {
             let current = self.registry.describe(subject).await?.current_version;
             versions.sort_by_key(|one| one.version == current);
         }
-        Ok(versions.iter().rev().take(MAX_VERSIONS).map(|one| one.id).collect())
+        Ok(versions.iter().rev().take(MAX_UNFRAMED_VERSIONS).map(|one| one.id).collect())
     }
 }

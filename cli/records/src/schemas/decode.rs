@@ -1,11 +1,11 @@
 //! `consume --decode`.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use clap::Args;
 use tidemill_cli_common::{connect::failed, error::CliError, output};
 use tidemill_client::{Client, RecordRef, TopicPartition};
-use tidemill_schema::{Format, Message, Schema};
+use tidemill_schema::{Format, Message};
 use tidemill_types::{
     schema::SchemaId,
     schema_framing::{Frame, SchemaTag},
@@ -14,7 +14,7 @@ use tidemill_types::{
 
 use super::{
     cache::{Cache, Failure},
-    loaded,
+    loaded::{self, Loaded},
 };
 
 /// The undecodable keys and values that get a warning of their own.
@@ -115,23 +115,27 @@ impl Decoder {
             let header =
                 record.headers.iter().rfind(|header| header.key == loaded::id_header(part).as_bytes());
             let header = header.and_then(|header| header.value.as_deref());
-            both[index] = match rules[index].decode(&mut self.cache, header, data).await {
-                Ok(decoded) => decoded,
+            let why = match rules[index].decode(&mut self.cache, header, data).await {
+                Ok(decoded) => {
+                    both[index] = decoded;
+                    continue;
+                }
                 Err(Failure::Cluster(error)) => return Err(error),
-                Err(Failure::Record(why)) => {
-                    self.failures += 1;
-                    if self.failures <= MAX_WARNINGS {
-                        let place = format!(
-                            "{} partition {} offset {}",
-                            source.topic, source.partition, record.offset
-                        );
-                        output::note(&format!("warning: {place}: cannot decode the {}: {why}", part.name()));
-                    } else if self.failures == MAX_WARNINGS + 1 {
-                        output::note("warning: more records cannot be decoded; -o json shows every reason");
-                    }
-                    Decoded::Failed(why)
+                Err(Failure::Record(why)) => why,
+                Err(Failure::Ambiguous(one, other)) => {
+                    let advice = if part == Part::Value { "; choose one with --schema-id" } else { "" };
+                    format!("it is ambiguous: schemas {one} and {other} read it as different values{advice}")
                 }
             };
+            self.failures += 1;
+            if self.failures <= MAX_WARNINGS {
+                let place =
+                    format!("{} partition {} offset {}", source.topic, source.partition, record.offset);
+                output::note(&format!("warning: {place}: cannot decode the {}: {why}", part.name()));
+            } else if self.failures == MAX_WARNINGS + 1 {
+                output::note("warning: more records cannot be decoded; -o json shows every reason");
+            }
+            both[index] = Decoded::Failed(why);
         }
         Ok(both)
     }
@@ -192,24 +196,33 @@ async fn framed(cache: &mut Cache, header: Option<&[u8]>, data: &[u8]) -> Result
     Ok(Decoded::Json { text, id })
 }
 
-/// Decodes with the first schema that reads all of `data`, or else with the one that reads most.
+/// Decodes with the first schema that reads all of `data`, or else with the one that reads most. An Avro schema is chosen
+/// only if no other contradicts it.
 async fn plain(
     cache: &mut Cache,
     ids: &[u32],
     message: Message<'_>,
     data: &[u8],
 ) -> Result<Decoded, Failure> {
-    let (mut best, mut first_error) = (None::<(usize, Decoded)>, None);
+    let (mut best, mut first_error) = (None::<(usize, Arc<Loaded>, String)>, None);
     for &id in ids {
-        let loaded = cache.schema(SchemaTag::Id(SchemaId(id))).await?;
+        let loaded = match cache.schema(SchemaTag::Id(SchemaId(id))).await {
+            // An older version that cannot be loaded must not make every record unreadable.
+            Err(Failure::Record(_)) if best.is_some() => continue,
+            other => other?,
+        };
         match loaded.schema.to_json(&message, data) {
             Ok(text) => {
                 let skipped =
-                    if ids.len() > 1 { skipped_bytes(&loaded.schema, message, data, &text) } else { 0 };
-                if best.as_ref().is_none_or(|(fewest, _)| skipped < *fewest) {
-                    best = Some((skipped, Decoded::Json { text, id }));
+                    if ids.len() > 1 { loaded.schema.skipped_bytes(&message, data, &text) } else { 0 };
+                match &best {
+                    Some((0, chosen, json)) if *json != text && chosen.schema.contradicts(&loaded.schema) => {
+                        return Err(Failure::Ambiguous(chosen.id, id));
+                    }
+                    Some((fewest, ..)) if *fewest <= skipped => {}
+                    _ => best = Some((skipped, loaded, text)),
                 }
-                if skipped == 0 {
+                if matches!(&best, Some((0, chosen, _)) if chosen.schema.format() != Format::Avro) {
                     break;
                 }
             }
@@ -217,13 +230,5 @@ async fn plain(
         }
     }
     let why = || Failure::Record(first_error.unwrap_or_else(|| "the subject has no versions".to_owned()));
-    best.map(|(_, decoded)| decoded).ok_or_else(why)
-}
-
-/// Protobuf skips unknown fields, so an unrelated schema can decode a record to `{}`.
-fn skipped_bytes(schema: &Schema, message: Message<'_>, data: &[u8], json: &str) -> usize {
-    if schema.format() != Format::Protobuf {
-        return 0;
-    }
-    data.len().saturating_sub(schema.from_json(&message, json).map_or(0, |again| again.len()))
+    best.map(|(_, chosen, text)| Decoded::Json { text, id: chosen.id }).ok_or_else(why)
 }

@@ -9,7 +9,7 @@ use crate::Direction;
 use crate::finding::Findings;
 
 /// The fields, aliases, symbols and branches that one comparison looks at. Aliases can pair each type with many others.
-const MAX_STEPS: usize = 500_000;
+pub(super) const MAX_STEPS: usize = 500_000;
 
 pub(crate) fn compare(new: &Parsed, earlier: &Parsed, direction: Direction, findings: &mut Findings) {
     let is_backward = direction == Direction::Backward;
@@ -180,7 +180,7 @@ impl<'a> Check<'a> {
 }
 
 /// Whether a reader takes a type of another name or kind for its own.
-fn is_match(read: &Type, written: &Type) -> bool {
+pub(super) fn is_match(read: &Type, written: &Type) -> bool {
     match (read.name(), written.name()) {
         (Some(own), Some(other)) => {
             read.kind() == written.kind()

@@ -7,13 +7,13 @@ use jiff::tz::Offset;
 const DAY_NANOS: i128 = 86_400_000_000_000;
 const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Time {
     form: Form,
     unit_nanos: i128,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Form {
     Date,
     TimeOfDay,

@@ -56,7 +56,7 @@ impl Failure<'_> {
             }
             Reason::SeveralBranches => "the value matches more than one branch of `oneOf`".into(),
             Reason::Unsupported(what) => {
-                format!("cannot check {what}: change the schema, or use `Id` validation")
+                format!("cannot check {what}: register a version of the schema without it")
             }
             Reason::TooMuchWork => TOO_MUCH_WORK.into(),
             Reason::TooDeep => "values and their schemas are nested too deeply".into(),

@@ -15,3 +15,4 @@ mod protobuf_changes;
 mod protobuf_limits;
 mod protobuf_records;
 mod tree_mutations;
+mod unframed;

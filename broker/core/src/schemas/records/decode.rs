@@ -6,19 +6,18 @@ use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
 use tidemill_types::{
     ErrorCode,
-    schema::SchemaId,
+    schema::{SchemaId, SchemaType},
     schema_framing::{Frame, SchemaTag},
     topic_schema::{Framing, Part},
-    user::ResourceKind,
 };
 use tokio::time::Instant;
 
 use super::rule::{self, Field};
 use crate::{
-    access::{Permission, RequestContext, deny, require_caller},
+    access::{RequestContext, require_caller},
     api::{
         Record,
-        schema_records::{Decoded, WhichMessage},
+        schema_records::{Decoded, MAX_UNFRAMED_VERSIONS, WhichMessage},
         schemas::{Refusal, Registered, RegistryError},
     },
     schemas::{Result, Schemas, rules},
@@ -26,8 +25,6 @@ use crate::{
 
 /// The records of one page share a read of the table.
 const MAX_TABLE_AGE: Duration = Duration::from_millis(100);
-/// The versions besides the current one that are tried for a record without framing.
-const MAX_OTHER_VERSIONS: usize = 16;
 
 fn invalid(why: String) -> RegistryError {
     Refusal::InvalidSchema.because(why)
@@ -51,7 +48,7 @@ fn find(
     match own.chain(rule::tagged(table, tag)).find(|version| grants.reads(&version.key.subject)) {
         Some(version) => rules::registered(table, version).map(Some),
         None if rule::tagged(table, tag).next().is_none() => Ok(None),
-        None => Err(deny(ctx, Permission::Read, ResourceKind::Subject, &format!("schema {tag}")).into()),
+        None => Err(grants.refuse_schema(&format!("schema {tag}"), rule::tagged(table, tag)).into()),
     }
 }
 
@@ -60,7 +57,7 @@ impl Schemas {
     /// nor the topic names a schema.
     ///
     /// # Errors
-    /// `UnknownSchema`, or `InvalidSchema` if the record does not match.
+    /// `UnknownSchema`, or `InvalidSchema` if the record does not match or is ambiguous.
     pub fn decode<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -120,20 +117,24 @@ struct Reading<'a> {
 
 impl Reading<'_> {
     /// Tries the current version and then the others, newest first. The first that reads all of the data wins, or else the one
-    /// that reads most.
+    /// that reads most. An Avro version wins only if no other contradicts it.
     async fn unframed(&self, current: Registered) -> Result<Decoded> {
-        let (subject, id) = (current.version.key.subject.clone(), current.version.id);
-        let others: Vec<_> = self.table.versions(&subject).filter(|version| version.id != id).collect();
+        let (subject, number) = (current.version.key.subject.clone(), current.version.key.number);
+        let others: Vec<_> =
+            self.table.versions(&subject).filter(|version| version.key.number != number).collect();
         let mut best = self.with(current, None).await;
-        for version in others.into_iter().rev().take(MAX_OTHER_VERSIONS) {
-            if matches!(best, Ok((_, 0)) | Err(RegistryError::Request(_))) {
-                break;
+        for version in others.into_iter().rev().take(MAX_UNFRAMED_VERSIONS - 1) {
+            match &best {
+                Ok((decoded, 0)) if decoded.schema_type != SchemaType::Avro => break,
+                Err(RegistryError::Request(_)) => break,
+                _ => {}
             }
             let other = rules::registered(self.table, version)?;
-            match self.with(other, None).await {
-                Ok(read) if !best.as_ref().is_ok_and(|best| best.1 <= read.1) => best = Ok(read),
-                Err(RegistryError::Request(error)) => return Err(error.into()),
-                Ok(_) | Err(_) => {}
+            match (self.with(other, None).await, &best) {
+                (Ok((read, 0)), Ok((chosen, 0))) => self.check_agreement(chosen, &read).await?,
+                (Ok(read), _) if !best.as_ref().is_ok_and(|best| best.1 <= read.1) => best = Ok(read),
+                (Err(RegistryError::Request(error)), _) => return Err(error.into()),
+                _ => {}
             }
         }
         // The topic's framing may have changed since the record was written.
@@ -144,6 +145,23 @@ impl Reading<'_> {
             best = self.with(named, Some(frame)).await.or(best);
         }
         best.map(|(decoded, _)| decoded)
+    }
+
+    /// Fails if two complete readings have different values.
+    async fn check_agreement(&self, chosen: &Decoded, other: &Decoded) -> Result<()> {
+        if chosen.json == other.json {
+            return Ok(());
+        }
+        let first = self.schemas.parsed(self.ctx, self.table, chosen.id).await?.map_err(invalid)?;
+        let second = self.schemas.parsed(self.ctx, self.table, other.id).await?.map_err(invalid)?;
+        let job = move || Ok(first.contradicts(&*second));
+        if self.schemas.parsing.run(self.ctx, self.field.data.len(), Box::new(job)).await? {
+            return Err(invalid(format!(
+                "it is ambiguous: schemas {} and {} read it as different values",
+                chosen.id, other.id
+            )));
+        }
+        Ok(())
     }
 
     /// Decodes with one version. Without a frame, it also returns how many bytes that has skipped.

@@ -4,7 +4,7 @@ mod cache;
 mod decode;
 mod rule;
 mod scan;
-mod settings;
+pub(super) mod settings;
 #[cfg(test)]
 mod test_support;
 mod validate;

@@ -35,7 +35,7 @@ pub(crate) fn authorize_subjects(
     Ok(())
 }
 
-pub(super) fn of_topic(metadata: &Metadata, topic: &str, part: Part) -> Option<TopicSchema> {
+pub(in crate::schemas) fn of_topic(metadata: &Metadata, topic: &str, part: Part) -> Option<TopicSchema> {
     let id = metadata.topic_id_of(topic)?;
     TopicSchema::of(topic, part, &metadata.mirror().table().topic(id)?.config.settings)
 }

@@ -30,6 +30,10 @@ impl SchemaParser for NoParser {
         Err(NO_PARSER.to_owned())
     }
 
+    fn compare_unframed(&self, _: &SchemaSource, _: &SchemaSource) -> Result<Vec<Incompatibility>, String> {
+        Err(NO_PARSER.to_owned())
+    }
+
     fn codec(&self, _: &SchemaSource) -> Result<Arc<dyn RecordCodec>, String> {
         Err(NO_PARSER.to_owned())
     }
