@@ -10,7 +10,8 @@ use tokio::time::Instant;
 
 use crate::{
     Admin, ClientConfig, ClientError, Connection, Consumer, ConsumerConfig, Control, Isolation, OffsetQuery,
-    OffsetResult, Producer, ProducerConfig, Security, offsets, pool::Pool, topology::Topology,
+    OffsetResult, Producer, ProducerConfig, Security, connection::NO_TOPIC, offsets, pool::Pool,
+    topology::Topology,
 };
 
 /// A connection to a cluster. Clones are cheap and share connections and the topology cache.
@@ -69,8 +70,7 @@ impl Client {
                 })),
                 isolation: Isolation::default(),
             };
-            // A name that hardly exists keeps the answer small: only brokers and cluster id come.
-            let described = client.describe_raw("connect", vec!["__connect".to_owned()]).await;
+            let described = client.describe_raw("connect", vec![NO_TOPIC.to_owned()]).await;
             let described = described.map_err(|mut error| {
                 if error.message.ends_with("listener requires TLS") {
                     error.message += "; connect with https:// or the cluster's CA, and with credentials";

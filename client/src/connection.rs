@@ -13,6 +13,7 @@ use std::{
 use tidemill_proto::{
     CLUSTER_ID,
     convert::{self, Details, code_of},
+    v1::{DescribeRequest, metadata_client::MetadataClient},
 };
 use tidemill_types::ErrorCode;
 use tonic::{
@@ -24,6 +25,11 @@ use tonic::{
 
 use crate::security::{Token, Trust};
 
+/// Describing a topic that does not exist keeps the response small: it has only the brokers and the cluster's id.
+pub(crate) const NO_TOPIC: &str = "__connect";
+/// Every version of the broker serves this method.
+const DESCRIBE: &str = "/tidemill.v1.Metadata/Describe";
+
 /// The id of the cluster that responded first.
 pub(crate) type ClusterPin = Arc<OnceLock<http::HeaderValue>>;
 
@@ -31,15 +37,26 @@ pub(crate) type ClusterPin = Arc<OnceLock<http::HeaderValue>>;
 #[derive(Clone, Debug)]
 pub struct Connection {
     channel: Channel,
-    cluster: ClusterPin,
     shared: Arc<Shared>,
 }
 
 #[derive(Debug)]
 struct Shared {
+    /// For probes, so that a request need not clone its own channel.
+    channel: Channel,
+    cluster: ClusterPin,
     misdirected: AtomicBool,
     token: Option<Arc<Token>>,
     trust: Trust,
+}
+
+impl Shared {
+    /// Succeeds if the server is a broker of this cluster.
+    fn probe(self: Arc<Self>) -> BoxFuture<(), Status> {
+        let mut client = MetadataClient::new(Connection { channel: self.channel.clone(), shared: self });
+        let request = DescribeRequest { topics: vec![NO_TOPIC.to_owned()] };
+        Box::pin(async move { client.describe(request).await.map(drop) })
+    }
 }
 
 impl Connection {
@@ -50,9 +67,8 @@ impl Connection {
         trust: Trust,
     ) -> Self {
         Self {
-            channel,
-            cluster,
-            shared: Arc::new(Shared { misdirected: AtomicBool::new(false), token, trust }),
+            channel: channel.clone(),
+            shared: Arc::new(Shared { channel, cluster, misdirected: AtomicBool::new(false), token, trust }),
         }
     }
 
@@ -76,11 +92,12 @@ impl Service<http::Request<Body>> for Connection {
         if let Some(token) = &sent {
             request.headers_mut().insert(http::header::AUTHORIZATION, token.clone());
         }
-        let cluster = self.cluster.get();
+        let cluster = self.shared.cluster.get();
         if let Some(cluster) = cluster {
             request.headers_mut().insert(CLUSTER_ID, cluster.clone());
         }
         let is_pinned = cluster.is_some();
+        let is_describe = request.uri().path() == DESCRIBE;
         let (response, shared) = (self.channel.call(request), self.shared.clone());
         Box::pin(async move {
             let response = match response.await {
@@ -105,6 +122,10 @@ impl Service<http::Request<Body>> for Connection {
             }
             let code = status.as_ref().and_then(code_of).map(|(code, _)| code);
             let unimplemented = code.is_none() && status.is_some_and(|s| s.code() == Code::Unimplemented);
+            if unimplemented && !is_describe && shared.clone().probe().await.is_ok() {
+                let why = "the broker is too old for this request; upgrade the cluster";
+                return Ok(Status::unimplemented(why).into_http());
+            }
             let no_broker = unimplemented || response.status() == http::StatusCode::NOT_FOUND;
             if no_broker || code == Some(ErrorCode::WrongCluster) {
                 shared.misdirected.store(true, Ordering::Relaxed);
@@ -116,5 +137,35 @@ impl Service<http::Request<Body>> for Connection {
             }
             Ok(response)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_proto::v1::{GetFeatureLevelRequest, control_client::ControlClient};
+    use tonic::{
+        service::Routes,
+        transport::{Server, server::TcpIncoming},
+    };
+
+    use super::*;
+    use crate::testing::Cluster;
+
+    #[tokio::test]
+    async fn an_unknown_method_fails_on_a_broker_and_is_retried_after_another_server() {
+        let cluster = Cluster::start(1, 1, 1).await;
+        let client = cluster.client().await;
+        client.inner.pool.pin_cluster("ours");
+        let error = client.control().get_feature_level(GetFeatureLevelRequest::default()).await.unwrap_err();
+        assert_eq!(error.code, Some(ErrorCode::Unsupported), "{error}");
+
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let other = client.open_connection(&listener.local_addr().unwrap().to_string()).unwrap();
+        tokio::spawn(
+            Server::builder().add_routes(Routes::default()).serve_with_incoming(TcpIncoming::from(listener)),
+        );
+        let result =
+            ControlClient::new(other.clone()).get_feature_level(GetFeatureLevelRequest::default()).await;
+        assert_eq!((result.unwrap_err().code(), other.is_misdirected()), (Code::Unavailable, true));
     }
 }
