@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from cluster import wait_until
 from mirroring import MIRROR, records, status, wait_for_state
 from registries import avro, start_registries, using
-from test_schema_import import CONFLICT, EVERYTHING, run
+from test_schema_import import CONFLICT, EVERYTHING, apply_schema, current, run
 
 VALIDATION = "schema.value.validation"
 RESERVED_IDS = 1_000_000
@@ -40,13 +40,19 @@ def test_a_standby_follows_fails_over_and_reverts(tmp_path):
         first = there.register("orders-value", avro("a"))["id"]
         source.create("orders", schema_value_validation="Id")
         source.write("orders", [framed(first)])
+        # This subject shares its first id with the other one.
+        for field in "aza":
+            apply_schema(source, tmp_path, "managed", avro(field))
         check = ["mirror", "check", f"--from={source.kafka}"]
         assert "RegistryNotConfigured" in source.cli(*check)
-        assert source.cli_json(*check, f"--mirror-registry={url_of(source)}")["schemaVersions"] == 1
+        report = source.cli_json(*check, f"--mirror-registry={url_of(source)}")
+        assert report["schemaVersions"] == 3
+        assert "SchemasIncomplete" not in json.dumps(report)
 
         with standby_of(source, url_of(source), tmp_path / "target", brokers=2) as target:
             here = target.registries[0]
             assert (here(EVERYTHING), status(target)["schemaRegistry"]) == (there(EVERYTHING), "Following")
+            assert current(target, "managed") == 1
             assert target.cli_json("topic", "describe", "orders")["config"][VALIDATION] == "Id"
             assert here.register("orders-value", avro("a"))["id"] == first
             assert (here("GET /mode"), problems(target)) == ({"mode": "READONLY"}, "")
@@ -75,4 +81,6 @@ def test_a_standby_follows_fails_over_and_reverts(tmp_path):
             target.cli("mirror", "revert", MIRROR, "--yes")
             assert there(EVERYTHING) == here(EVERYTHING)
             assert [record.value for record in records(source, "orders")] == [framed(first), framed(second)]
-            assert there.register("orders-value", avro("d"))["version"] == 3
+            third = there.register("orders-value", avro("d"))
+            assert (third["version"], third["id"]) == (3, second + 1)
+            assert here.register("own", avro("own"))["id"] > second + RESERVED_IDS

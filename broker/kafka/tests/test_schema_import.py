@@ -30,6 +30,17 @@ def counts(report):
     return report["added"], report["changed"], report["levels"]
 
 
+def apply_schema(cluster, folder, subject, body):
+    spec = {"clusterRef": {"name": "demo"}, "type": "Avro", "definition": body["schema"]}
+    manifest = {"apiVersion": "tidemill.dev/v1alpha1", "kind": "Schema", "metadata": {"name": subject}, "spec": spec}
+    (folder / "schema.yaml").write_text(json.dumps(manifest))
+    cluster.cli("apply", "-f", str(folder / "schema.yaml"))
+
+
+def current(cluster, subject):
+    return cluster.cli_json("schema", "get", subject)["version"]
+
+
 @pytest.fixture
 def target(tmp_path):
     with start_registries(tmp_path / "target") as cluster:
@@ -77,6 +88,23 @@ def test_a_secure_registry_is_copied_exactly_with_each_login(target, tmp_path):
             error = run(target, "schema", "import", "--from", *flags, code=code).stderr
             assert expected in error
             assert "s3cret" not in error
+
+
+def test_a_reverted_manifest_keeps_its_current_version(target, tmp_path):
+    with start_registries(tmp_path / "source") as source:
+        url = f"http://{source.registries[0].address}"
+        # The first version fills a request, so the second one is sent in another.
+        first, second = {"schema": json.dumps({**json.loads(avro("a")["schema"]), "doc": "x" * 200_000})}, avro("b")
+        source.registries[0].register("filler", first)
+        for body in [first, second]:
+            apply_schema(source, tmp_path, "orders", body)
+        for body, version in [(first, 1), (second, 2), (first, 1)]:
+            apply_schema(source, tmp_path, "orders", body)
+            reports = [imported(target, url, *flags) for flags in [["--dry-run"], [], []]]
+            assert [report["currentVersions"] for report in reports] == [1, 1, 0]
+            assert current(target, "orders") == version
+        target.registries[0].register("orders", avro("own"))
+        assert (imported(target, url)["problems"], current(target, "orders")) == ([], 3)
 
 
 def test_problems_are_reported_before_anything_is_written(target):

@@ -14,6 +14,11 @@ pub(crate) async fn purged(call: &Call<'_>) -> Result<Reply> {
     Reply::list(call, all.iter().map(object)).await
 }
 
+pub(crate) async fn reverted(call: &Call<'_>) -> Result<Reply> {
+    let all = call.schemas.reverted(call.ctx).await?;
+    Reply::list(call, all.iter().map(object)).await
+}
+
 pub(crate) async fn uses(call: &Call<'_>) -> Result<Reply> {
     let all = call.schemas.stored_uses(call.ctx, call.schema()?).await?;
     Reply::list(call, all.iter().map(object)).await

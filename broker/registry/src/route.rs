@@ -40,6 +40,7 @@ pub(crate) const ROUTES: &[Route] = &[
     route("ListSchemaUses", "GET", "schemas/ids/:id/versions", |c| Box::pin(schemas::versions(c))),
     route("ListSchemaUses", "GET", "schemas/guids/:guid/versions", |c| Box::pin(copies::uses(c))),
     route("ListSchemas", "GET", "schemas/purged", |c| Box::pin(copies::purged(c))),
+    route("ListSchemas", "GET", "schemas/reverted", |c| Box::pin(copies::reverted(c))),
     route("ListSchemas", "GET", "schemas", |c| Box::pin(schemas::list(c))),
     route("EraseSchema", "DELETE", "schemas/ids/:id", |c| Box::pin(schemas::erase(c))),
     route("ListSubjects", "GET", "subjects", |c| Box::pin(subjects::list(c))),

@@ -321,4 +321,6 @@ pub enum ImportStep {
     },
     /// Keeps this many ids after the highest stored one from being assigned.
     ReserveIds(u32),
+    /// Makes a live version the current one of its subject.
+    Current(VersionKey),
 }

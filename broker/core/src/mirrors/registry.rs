@@ -135,7 +135,13 @@ impl Mirrors {
         mirror: &'a MirrorRecord,
     ) -> Reply<'a, ()> {
         Box::pin(async move {
-            if self.registry_of(mirror).is_none() || self.metadata.feature_level(ctx).await? < SCHEMAS_LEVEL {
+            if self.registry_of(mirror).is_none() { Ok(()) } else { self.skip_schema_ids(ctx).await }
+        })
+    }
+
+    fn skip_schema_ids<'a>(&'a self, ctx: &'a RequestContext) -> Reply<'a, ()> {
+        Box::pin(async move {
+            if self.metadata.feature_level(ctx).await? < SCHEMAS_LEVEL {
                 return Ok(());
             }
             let hash = Sha256::digest(self.node.cluster_id().to_string());
@@ -222,6 +228,11 @@ impl Upstream for Mirrors {
 }
 
 impl MirrorJob {
+    /// Leaves the ids after the highest one here to the source.
+    pub fn reserve_schema_ids(&self) -> Reply<'_, ()> {
+        Box::pin(async move { self.mirrors.skip_schema_ids(&round_context()).await })
+    }
+
     /// The versions here that the source lacks, with the problems that an import of the source would have.
     pub fn schemas_missing_from<'a>(&'a self, source: &'a RegistrySnapshot) -> Reply<'a, RegistrySnapshot> {
         Box::pin(async move {

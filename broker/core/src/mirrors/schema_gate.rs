@@ -33,7 +33,8 @@ impl SchemaGate {
     pub(super) fn blocker(&mut self, is_ready: bool, now: Instant) -> Option<&'static str> {
         self.ready_since = is_ready.then(|| self.ready_since.unwrap_or(now));
         self.needs_final_pass().then_some(if self.is_failing() {
-            "the source's schemas are not all copied; see SchemasNotCopied"
+            "the source's schemas are not all copied; see SchemasNotCopied. To promote without those, remove \
+             --mirror-registry or schemaRegistry from the source, then run `tidemill schema import --partial`"
         } else {
             "the source's schemas are being copied once more"
         })

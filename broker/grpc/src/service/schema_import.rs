@@ -39,7 +39,7 @@ impl SchemaImport for SchemaImportService {
 
 fn snapshot(request: v1::ImportSchemasRequest) -> Result<RegistrySnapshot, RequestError> {
     let mut snapshot = RegistrySnapshot::default();
-    for v1::ImportedSchema { subject, version, json, deleted, purged } in request.versions {
+    for v1::ImportedSchema { subject, version, json, deleted, purged, current_version } in request.versions {
         let state = match (purged, deleted) {
             (true, _) => VersionState::Purged,
             (false, true) => VersionState::SoftDeleted,
@@ -48,6 +48,16 @@ fn snapshot(request: v1::ImportSchemasRequest) -> Result<RegistrySnapshot, Reque
         let key = VersionKey { subject: subject.as_str().into(), number: version };
         if snapshot.versions.contains_key(&key) {
             return Err(RequestError::invalid("versions", quoted(&key.to_string()), "each version once"));
+        }
+        if current_version > version {
+            return Err(RequestError::invalid(
+                "versions.current_version",
+                current_version,
+                "at most the version",
+            ));
+        }
+        if current_version > 0 {
+            snapshot.current.insert(key.clone(), current_version);
         }
         match SourceVersion::from_text(key.clone(), state, &json) {
             Ok(version) => drop(snapshot.versions.insert(key, version)),
@@ -70,11 +80,12 @@ fn response(ImportReport { problems, changes, room }: ImportReport) -> v1::Impor
         version: key.number,
         message,
     };
-    let change = |ImportChange { key, id, is_added, bytes }| v1::SchemaImportChange {
+    let change = |ImportChange { key, id, is_added, is_made_current, bytes }| v1::SchemaImportChange {
         subject: key.subject.to_string(),
         version: key.number,
         id: id.0,
         added: is_added,
+        made_current: is_made_current,
         bytes: bytes as u64,
     };
     v1::ImportSchemasResponse {

@@ -8,7 +8,7 @@ from mirroring import MIRROR, kafka_source, promote, records, status, wait_for_s
 from registries import avro, start_registries
 from registry_mocks import foreign_registry
 from test_mirror_schemas import RESERVED_IDS, VALIDATION, framed, problems, standby_of, url_of
-from test_schema_import import CONFLICT, EVERYTHING, run
+from test_schema_import import CONFLICT, EVERYTHING, apply_schema, current, imported, run
 
 
 def requests_per_pass(registry):
@@ -101,4 +101,40 @@ def test_deleting_the_mirror_ends_the_read_only_state(tmp_path):
         source.create("orders")
         with standby_of(source, url_of(source), tmp_path / "target") as target:
             target.cli("mirror", "delete", MIRROR, "--yes")
+            assert target.registries[0].register("own", avro("own"))["id"] > RESERVED_IDS
+
+
+def test_a_standby_follows_a_reverted_manifest_and_its_end(tmp_path):
+    with start_registries(tmp_path / "source") as source:
+        source.create("orders")
+        for field in "aba":
+            apply_schema(source, tmp_path, "orders-value", avro(field))
+        with standby_of(source, url_of(source), tmp_path / "target") as target:
+            apply_schema(source, tmp_path, "orders-value", avro("b"))
+            wait_until("the latest version", lambda: current(target, "orders-value") == 2)
+            apply_schema(source, tmp_path, "orders-value", avro("a"))
+            promote(target, ["orders"])
+            assert current(target, "orders-value") == 1
+
+
+def test_a_planned_promotion_can_leave_unsupported_schemas_behind(tmp_path):
+    with start_registries(tmp_path / "source") as source, foreign_registry() as there:
+        source.registries[0].register("orders-value", avro("a"))
+        source.create("orders", schema_value_validation="Id")
+        source.write("orders", [framed(1)])
+        there.add("orders-value", 1, 1, avro("a"))
+        with standby_of(source, there.url, tmp_path / "target") as target:
+            there.add("rules", 1, 2, avro(), ruleSet={"domainRules": [{"type": "ENCRYPT"}]})
+            there.add(":.tenant:orders", 1, 1, avro())
+            run(target, "mirror", "promote", MIRROR, "--yes", "--wait=1s", code=5)
+            wait_until("the advice", lambda: "schema import --partial" in problems(target))
+
+        source.write("orders", [framed(1)])
+        there.add("orders-value", 2, 3, avro("late"))
+        with start_registries(tmp_path / "target", f"--mirror-from={source.kafka}") as target:
+            wait_for_state(target, ["orders"], "Promoted")
+            assert imported(target, there.url, "--partial")["added"] == 1
+            target.write("orders", [framed(3)])
+            assert [record.value for record in records(target, "orders")] == [framed(n) for n in [1, 1, 3]]
+            assert target.cli_json("topic", "describe", "orders")["config"][VALIDATION] == "Id"
             assert target.registries[0].register("own", avro("own"))["id"] > RESERVED_IDS

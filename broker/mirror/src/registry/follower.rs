@@ -131,7 +131,14 @@ impl Follower {
         self.global_problems = store(mirrors, mirror, &index.global, read_at).await?;
         let (highest_id, changed) =
             if is_final || self.problems.is_empty() { (0, None) } else { self.probe(&registry).await? };
-        let names = self.select(&index.subjects, changed.unwrap_or_else(|| index.subjects.clone()));
+        let mut changed = changed.unwrap_or_else(|| index.subjects.clone());
+        // A manifest's revert adds no id.
+        for (name, outline) in &self.outlines {
+            if outline.reverted_to != index.reverted.get(name).copied() {
+                changed.insert(name.clone());
+            }
+        }
+        let names = self.select(&index.subjects, changed);
         for names in names.chunks(CHUNK) {
             let (snapshot, outlines) =
                 registry.read(&index, names.iter().cloned().collect(), &self.outlines).await?;

@@ -28,11 +28,13 @@ pub(super) struct Index {
     pub(super) subjects: Names,
     /// The ids of permanently deleted versions, by subject and number. Only Tidemill keeps and lists them.
     pub(super) purged: Option<BTreeMap<Arc<str>, BTreeMap<u32, u32>>>,
+    /// The current version of each subject whose manifest was reverted. Only Tidemill has them.
+    pub(super) reverted: BTreeMap<Arc<str>, u32>,
     /// The global level and warnings.
     pub(super) global: RegistrySnapshot,
 }
 
-fn purged_version(item: &Value) -> Option<(&str, u32, u32)> {
+fn listed_version(item: &Value) -> Option<(&str, u32, u32)> {
     Some((item["subject"].as_str()?, item["version"].as_u64()?.try_into().ok()?, positive(&item["id"])?))
 }
 
@@ -61,10 +63,15 @@ impl Registry {
                 let purged = index.purged.insert(BTreeMap::new());
                 for item in response.items()? {
                     let (name, number, id) =
-                        purged_version(&item).ok_or("GET /schemas/purged does not return versions")?;
+                        listed_version(&item).ok_or("GET /schemas/purged does not return versions")?;
                     purged.entry(name.into()).or_default().insert(number, id);
                 }
                 index.subjects.extend(purged.keys().cloned());
+                for item in self.get("/schemas/reverted".to_owned()).await?.items()? {
+                    let (name, number, _) =
+                        listed_version(&item).ok_or("GET /schemas/reverted does not return versions")?;
+                    index.reverted.insert(name.into(), number);
+                }
             } else if index.subjects.len() == APICURIO_SUBJECTS {
                 let why = "exactly 1000 subjects are listed; on Apicurio, raise ccompat.max-subjects to list any others";
                 index.global.problems.push(Warning.at(GLOBAL, 0, why));
@@ -100,6 +107,9 @@ impl Registry {
                     }
                     if let Some(outline) = subject.outline {
                         snapshot.levels.insert(subject.name.clone(), outline.level);
+                        if index.purged.is_some() {
+                            snapshot.current.extend(outline.current(&subject.name));
+                        }
                         outlines.insert(subject.name.clone(), outline);
                     }
                     snapshot.problems.extend(subject.problems);

@@ -43,6 +43,19 @@ pub(super) struct Outline {
     /// The number and id of the last listed version. A subject that is created again repeats its numbers.
     last: Option<(u32, u32)>,
     pub(super) highest_id: u32,
+    pub(super) reverted_to: Option<u32>,
+}
+
+impl Outline {
+    /// The latest live version, and the number of the current one.
+    pub(super) fn current(&self, subject: &Arc<str>) -> Option<(VersionKey, u32)> {
+        let is_live = |number: &u32| self.states.get(number) == Some(&VersionState::Live);
+        let number = self.states.keys().copied().rfind(is_live)?;
+        Some((
+            VersionKey { subject: subject.clone(), number },
+            self.reverted_to.filter(is_live).unwrap_or(number),
+        ))
+    }
 }
 
 #[derive(Default)]
@@ -95,13 +108,17 @@ impl Registry {
                 states.entry(*number).or_insert(VersionState::Purged);
             }
             let level = self.level(&name, &mut found.problems).await?;
-            if let Some(known) = known.filter(|known| known.states == states && known.level == level) {
+            let reverted_to = index.reverted.get(&name).copied();
+            if let Some(known) =
+                known.filter(|k| k.states == states && k.level == level && k.reverted_to == reverted_to)
+            {
                 let Some((number, id)) = known.last else { return Ok(None) };
                 if positive(&self.version(&name, number, None).await?["id"]) == Some(id) {
                     return Ok(None);
                 }
             }
-            let (mut outline, mut requests) = (Outline { level, ..Outline::default() }, Vec::new());
+            let (mut outline, mut requests) =
+                (Outline { level, reverted_to, ..Outline::default() }, Vec::new());
             for number in states.keys() {
                 requests.push(self.version(&name, *number, purged.and_then(|ids| ids.get(number)).copied()));
             }

@@ -31,6 +31,7 @@ impl SchemaTable {
                     self.write(SchemaRow::Subject { name: subject.clone(), settings });
                 }
             }
+            ImportStep::Current(key) => self.import_current(key)?,
             ImportStep::ReserveIds(count) => {
                 let highest = self.schemas.iter().last().map_or(0, |(id, _)| id.0);
                 // Near the limit, half of the remaining ids stay available here.
@@ -40,6 +41,20 @@ impl SchemaTable {
                     (self.last_id, self.position.version.0) = (reserved, self.position.version.0 + 1);
                 }
             }
+        }
+        Ok(())
+    }
+
+    fn import_current(&mut self, key: &VersionKey) -> Result<(), Rejection> {
+        let (subject, is_live) = (&key.subject, |v: &SubjectVersion| v.state == VersionState::Live);
+        if !self.version(key).is_some_and(is_live) {
+            return Err(not_found("the current", key));
+        }
+        if self.current(subject).is_none_or(|current| current.key != *key) {
+            let has_newer = self.versions(subject).any(|v| is_live(v) && v.key.number > key.number);
+            let reverted_to = has_newer.then_some(key.number);
+            self.set_control(subject, SubjectControl { reverted_to, ..self.control(subject).clone() });
+            self.write(SchemaRow::Subject { name: subject.clone(), settings: self.settings(subject) });
         }
         Ok(())
     }

@@ -27,6 +27,8 @@ pub struct SourceVersion {
 /// Some subjects of another registry.
 #[derive(Clone, Debug, Default)]
 pub struct RegistrySnapshot {
+    /// The number of each subject's current version, by its latest live version. Only Tidemill tells them apart.
+    pub current: BTreeMap<VersionKey, u32>,
     /// Their versions.
     pub versions: BTreeMap<VersionKey, SourceVersion>,
     /// The own level of each subject that was read. The empty name has the global level.
@@ -105,6 +107,8 @@ pub struct ImportChange {
     pub id: SchemaId,
     /// Whether the version is new here.
     pub is_added: bool,
+    /// Whether the change is that the version becomes the subject's current one.
+    pub is_made_current: bool,
     /// The size of its schema, if that is new here.
     pub bytes: usize,
 }

@@ -4,6 +4,7 @@ mod plan;
 mod upstream;
 
 use futures::future::BoxFuture;
+use tidemill_metadata::SchemaTable;
 use tidemill_types::{
     ErrorCode,
     schema::{GLOBAL, ImportStep, MAX_NAME_BYTES, SchemaAction, SchemaPosition},
@@ -12,7 +13,7 @@ use tidemill_types::{
 use self::plan::Plan;
 pub(super) use self::upstream::UpstreamSlot;
 pub(crate) use self::{plan::Importer, upstream::Upstream};
-use super::{read::uses, Result, Schemas, parsing::input_bytes, rules};
+use super::{Result, Schemas, parsing::input_bytes, read::uses, rules};
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     api::{
@@ -123,14 +124,32 @@ impl Schemas {
     /// # Errors
     /// Only those of every operation.
     pub fn purged<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Result<Vec<SubjectVersion>>> {
+        self.readable_versions(ctx, |_, version| version.state == VersionState::Purged)
+    }
+
+    /// The versions that the caller may read and that are current because a manifest was reverted.
+    ///
+    /// # Errors
+    /// Only those of every operation.
+    pub fn reverted<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Result<Vec<SubjectVersion>>> {
+        self.readable_versions(ctx, |table, v| {
+            table.control(&v.key.subject).reverted_to == Some(v.key.number)
+        })
+    }
+
+    fn readable_versions<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        is_wanted: fn(&SchemaTable, &SubjectVersion) -> bool,
+    ) -> BoxFuture<'a, Result<Vec<SubjectVersion>>> {
         Box::pin(async move {
             let table = self.table(ctx).await?;
             ctx.principal.charge_work(Work::Items(table.versions_under("").count()));
             let is_shown = |subject: &str| {
                 self.grants(ctx, &table).reads_directly(subject) && self.grants(ctx, &table).sees(subject)
             };
-            let purged = table.versions_under("").filter(|v| v.state == VersionState::Purged);
-            Ok(purged.filter(|v| is_shown(&v.key.subject)).cloned().collect())
+            let wanted = table.versions_under("").filter(|v| is_wanted(&table, v));
+            Ok(wanted.filter(|v| is_shown(&v.key.subject)).cloned().collect())
         })
     }
 

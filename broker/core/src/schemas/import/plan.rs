@@ -68,8 +68,11 @@ impl RegistrySnapshot {
         let mut plan = Plan::new(SchemaTable::default(), self, Importer::User);
         while let Some((version, input)) = plan.next_to_parse() {
             // The source is trusted to have one schema for each id, so identities are not computed.
-            let record =
-                SchemaRecord { guid: [0; 16], fingerprint: [0; 32], content: version.content.clone() };
+            let record = SchemaRecord {
+                guid: version.guid.unwrap_or_default(),
+                fingerprint: [0; 32],
+                content: version.content.clone(),
+            };
             plan.add(version, validate(&input).map(|()| record));
         }
         plan.finish().1.problems
@@ -138,8 +141,13 @@ impl<'a> Plan<'a> {
         let (old, stored) = (self.table.version(key), self.table.schema(id));
         let has_other_guid = stored.zip(*guid).is_some_and(|(stored, guid)| stored.guid != guid);
         let bytes = record.as_ref().filter(|_| stored.is_none()).map_or(0, |record| record.content.bytes());
-        let change =
-            ImportChange { key: key.clone(), id, is_added: old.is_none_or(|old| old.id != id), bytes };
+        let change = ImportChange {
+            key: key.clone(),
+            id,
+            is_added: old.is_none_or(|old| old.id != id),
+            is_made_current: false,
+            bytes,
+        };
         let replaces =
             old.filter(|old| self.is_standby() || old.state == VersionState::Purged).map(|old| old.id);
         if old != Some(version) && !self.may_change(key) {
@@ -168,6 +176,9 @@ impl<'a> Plan<'a> {
             }
             self.set_level(subject, *level);
         }
+        for (latest, number) in &self.snapshot.current {
+            self.set_current(latest, *number);
+        }
         self.report.problems.sort();
         (self.steps, self.report)
     }
@@ -194,6 +205,29 @@ impl<'a> Plan<'a> {
         if !is_same && !is_kept && self.may_change(&key) {
             let step = ImportStep::Level { subject: subject.clone(), compatibility };
             self.take(step, ImportChange { key, ..ImportChange::default() });
+        }
+    }
+
+    /// Follows a manifest's revert at the source, or its end, unless the subject has a newer version here.
+    fn set_current(&mut self, latest: &VersionKey, number: u32) {
+        let (subject, key) = (&latest.subject, VersionKey { number, ..latest.clone() });
+        if self.missing.contains(&key) || self.missing.contains(latest) {
+            return;
+        }
+        let Some(source) = self.snapshot.versions.get(&key) else {
+            return self.note(
+                Unsupported,
+                latest,
+                &format!("the current version {number} is not in the request"),
+            );
+        };
+        let last = self.table.versions(subject).filter(|v| rules::is_live(v)).last();
+        let is_kept = last.is_none_or(|last| last.key != *latest)
+            || self.table.current(subject).is_some_and(|current| current.key == key)
+            || (self.table.control(subject).claim.is_some() && !self.is_standby());
+        if !is_kept && self.may_change(&key) {
+            let (step, id) = (ImportStep::Current(key.clone()), source.version.id);
+            self.take(step, ImportChange { key, id, is_made_current: true, ..ImportChange::default() });
         }
     }
 

@@ -67,6 +67,10 @@ pub(super) async fn carry_back(run: &Run<'_>) -> Result<()> {
     if run.has_errors() {
         return Err(refused("the source's schemas conflict with those here"));
     }
+    // Both registries stay writable, and the source continues after the highest id that it gets, also by other means.
+    if run.registry.is_some() {
+        run.retry(|| run.job.reserve_schema_ids()).await?;
+    }
     let Some(Missing { registry, versions }) = missing else { return Ok(()) };
     run.begin("registering schemas", 0).await;
     // Deletions come last, because a version must be live to be referenced.

@@ -101,8 +101,10 @@ async fn execute(global: &Global, args: SchemaImportArgs) -> Result<(), CliError
     let object = |p: &ImportProblem| json!({"kind": p.kind.name(), "subject": *p.key.subject, "version": p.key.number, "message": p.message});
     let (problems, [added, changed, levels]) =
         (outcome.problems.iter().map(object).collect::<Vec<_>>(), outcome.counts());
-    let value =
-        json!({"stored": stores, "added": added, "changed": changed, "levels": levels, "problems": problems});
+    let value = json!({
+        "stored": stores, "added": added, "changed": changed, "levels": levels,
+        "currentVersions": outcome.current.len(), "problems": problems,
+    });
     table::object(args.output, "", &format!("{}\n", outcome.summary(stores)), &value)?;
     if outcome.is_blocked() && !args.partial {
         let why = if stores { "this registry has changed during the import" } else { "nothing was imported" };

@@ -7,7 +7,7 @@ use tidemill_broker_core::api::{
         ImportProblem, ImportProblemKind::Unsupported, MAX_IMPORT_ITEMS, RegistrySnapshot, SourceVersion,
         level_name,
     },
-    schemas::VersionState,
+    schemas::{VersionKey, VersionState},
 };
 use tidemill_client::v1;
 use tidemill_types::schema::MAX_REFERENCES;
@@ -26,6 +26,7 @@ fn message(source: &SourceVersion) -> v1::ImportedSchema {
         json: source.to_json(),
         deleted: version.state != VersionState::Live,
         purged: version.state == VersionState::Purged,
+        current_version: 0,
     }
 }
 
@@ -36,8 +37,15 @@ pub(super) fn split(
 ) -> Vec<v1::ImportSchemasRequest> {
     let (mut all, mut current) = (Vec::new(), v1::ImportSchemasRequest::default());
     let (mut included, mut bytes) = (BTreeSet::new(), 0);
-    for key in snapshot.versions.keys() {
-        let mut group = snapshot.in_reference_order(vec![key]);
+    // A new version ends a revert, so the current version is set after all others of its subject. The latest version
+    // of a reverted subject is first taken alone, so that a problem of the current one does not leave it out.
+    let groups = snapshot.versions.keys().flat_map(|key| {
+        let in_use = snapshot.current.get(key).map(|&number| VersionKey { number, ..key.clone() });
+        let is_reverted = in_use.as_ref().is_some_and(|in_use| in_use != key);
+        is_reverted.then_some((key, None)).into_iter().chain([(key, in_use)])
+    });
+    for (key, in_use) in groups {
+        let mut group = snapshot.in_reference_order(in_use.iter().chain([key]).collect());
         let mut references = group.iter().flat_map(|version| &version.content.references);
         if let Some(missing) = references.find(|r| !snapshot.versions.contains_key(&r.version)) {
             let why = format!("it references {}, which is not copied", missing.version);
@@ -55,6 +63,11 @@ pub(super) fn split(
         }
         included.extend(group.iter().map(|source| source.version.key.clone()));
         current.versions.extend(messages);
+        let latest =
+            current.versions.iter_mut().rfind(|v| v.version == key.number && *v.subject == *key.subject);
+        if let Some((latest, in_use)) = latest.zip(in_use.as_ref()) {
+            latest.current_version = in_use.number;
+        }
         bytes += size;
         if bytes >= FULL_BYTES || included.len() >= FULL_VERSIONS {
             all.push(std::mem::take(&mut current));

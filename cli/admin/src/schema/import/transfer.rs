@@ -19,6 +19,8 @@ pub(crate) struct Outcome {
     /// Whether each changed version is new. The number 0 stands for a level.
     changes: BTreeMap<(String, u32), bool>,
     new_bytes: BTreeMap<u32, u64>,
+    /// The subjects whose current version changes by a manifest's revert, or by its end.
+    pub(super) current: BTreeSet<String>,
 }
 
 impl Outcome {
@@ -36,8 +38,12 @@ impl Outcome {
     pub(crate) fn summary(&self, is_stored: bool) -> String {
         let ([added, changed, levels], suffix) =
             (self.counts(), if is_stored { "" } else { " (not stored)" });
+        let current = match self.current.len() {
+            0 => String::new(),
+            count => format!(", current versions changed: {count}"),
+        };
         format!(
-            "schema versions added: {added}, deleted or restored: {changed}, levels changed: {levels}{suffix}"
+            "schema versions added: {added}, deleted or restored: {changed}, levels changed: {levels}{current}{suffix}"
         )
     }
 
@@ -78,6 +84,10 @@ pub(crate) async fn transfer(
             ));
         }
         for change in response.changes {
+            if change.made_current {
+                outcome.current.insert(change.subject);
+                continue;
+            }
             outcome.new_bytes.entry(change.id).or_insert(change.bytes);
             outcome.changes.insert((change.subject, change.version), change.added);
         }

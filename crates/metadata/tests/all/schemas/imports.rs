@@ -59,3 +59,17 @@ fn ids_stay_reserved_in_an_empty_registry() {
     send(&mut c, "a", add(1, &[])).unwrap();
     assert_eq!(numbers_and_ids(&read(&c), "a"), [(1, 51)]);
 }
+
+#[test]
+fn only_a_live_version_becomes_the_current_one() {
+    let mut c = registry();
+    for n in [1, 2] {
+        send(&mut c, "a", add(n, &[])).unwrap();
+    }
+    for (number, is_live, reverted_to) in [(1, true, Some(1)), (3, false, Some(1)), (2, true, None)] {
+        let step = ImportStep::Current(VersionKey { subject: "a".into(), number });
+        assert_eq!(import(&mut c, &[step]).is_ok(), is_live);
+        c.state = State::decode(&c.state.snapshot().encode().unwrap()).unwrap();
+        assert_eq!(read(&c).control("a").reverted_to, reverted_to);
+    }
+}

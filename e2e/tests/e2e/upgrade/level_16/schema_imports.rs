@@ -18,6 +18,7 @@ fn import(set: &Set<'_>, id: u32, purged: bool) -> Result<usize> {
             json,
             deleted: purged,
             purged,
+            current_version: 0,
         }],
         levels: vec![v1::ImportedSchemaLevel { subject, level: "FORWARD".into() }],
         ..Default::default()
