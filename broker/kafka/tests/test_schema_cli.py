@@ -36,11 +36,32 @@ def test_files_and_manifests_are_compared_without_a_cluster(offline):
             rows = offline.json(f"schema check {bad} --against {old}", code=4)
             assert [row["findings"][0]["path"] for row in rows] == ["shop.Money.cents"] * 2
     piped = "schema check v3/order.proto --against <(cat v1/order.proto)"
-    assert "its changes are not checked" in offline.error(piped, 0)
+    assert "--against-import-dir" in offline.error(piped, 3)
     offline(f"{piped} --against-import-dir v1", code=4)
     several = "schema check v3.yaml --against v1.yaml --against v3.yaml"
     assert "against v1.yaml" in offline(several, code=4)
     offline(f"{several} --compatibility BACKWARD")
+
+
+def test_an_import_is_compared_with_itself_only_on_request(offline):
+    for tree, money in (("old", WIDER), ("new", BROKEN)):
+        offline.write(f"{tree}/shop/money.proto", proto(f"message Money {{ {money} }}"))
+        offline.write(f"{tree}/vendor/tag.proto", proto("message Tag {}"))
+        order = proto("message Order { Money total = 1; Tag tag = 2; }", "shop/money.proto", "tag.proto")
+        offline.write(f"{tree}/shop/order.proto", order)
+    new = "new/shop/order.proto -I new -I new/vendor"
+    assert "shop/money.proto: incompatible" in offline(f"schema check {new} --against old/shop/order.proto", code=4)
+    offline.write("new/shop/before.proto", order)
+    beside = f"schema check {new} --against new/shop/before.proto"
+    assert "--against-import-dir" in offline.error(beside, 3)
+    offline.shop(".")
+    assert offline("schema check order.proto --against order.proto", code=2) == ""
+    assert "--against-import-dir" in offline.stderr
+    assert "not checked" in offline.error(f"{beside} --against-import-dir new --against-import-dir old/vendor", 0)
+    objects = offline.json(f"schema manifest {new}")
+    offline.write("new.json", json.dumps(objects))
+    assert "give --against" in offline.error("schema check new.json --against -", 2, json.dumps(objects[-1]))
+    assert "--against-import-dir" in offline.error("schema check new.json -I new -I new/vendor --against -", 3, order)
 
 
 def test_a_failed_check_is_not_an_incompatibility(offline):
@@ -82,7 +103,8 @@ def test_avro_types_are_found_by_their_names(offline):
     offline.write("order.avsc", record("Order", total="Money", unit="Unit"))
     _, order = offline.json("schema manifest order.avsc")
     assert order["spec"]["references"] == [{"name": "shop.Money", "schemaRef": "shop-money"}]
-    assert "unit" in offline("schema check order.avsc --against -", record("Order", total="Money"), code=4)
+    check = "schema check order.avsc --against - --against-import-dir ."
+    assert "unit" in offline(check, record("Order", total="Money"), code=4)
 
 
 def test_a_subject_from_registration_to_erasure(sh, name, tmp_path):
@@ -173,6 +195,48 @@ def test_deletion_follows_the_policy_and_an_export_claims_nothing(sh, name):
     declare(sh, name, adoption="IfMatches")
     sh("apply -f all.json")
     assert all(owners())
+
+
+def test_deleted_schemas_return_with_their_references(sh, name):
+    for money, version in (("int64 cents = 1;", 1), ("int64 cents = 1;", 1), (WIDER, 2), ("int64 cents = 1;", 1)):
+        declare(sh, name, money, deletionPolicy="Delete")
+        sh("diff -f all.json", code=1)
+        sh("apply -f all.json")
+        assert [row["version"] for row in sh.json(f"schema list --prefix {name}")] == [version] * 2
+        sh("delete -f all.json")
+
+
+def test_a_refused_adoption_names_the_fix(sh, name):
+    _, (money, _) = declare(sh, name)
+    sh(f"schema register {name} order.proto")
+    assert "set adoption to IfMatches or Take" in sh.error("apply -f all.json", 4)
+    declare(sh, name, WIDER, adoption="IfMatches")
+    assert "another definition in version 1; set adoption to Take" in sh.error("apply -f all.json", 4)
+    # The subjects of a mirror are read-only, and need no adoption.
+    money["spec"]["compatibility"] = "Backward"
+    sh(f"schema config {name}/money.proto --mode ReadOnly")
+    sh("apply -f -", json.dumps(money))
+    money["metadata"]["name"] = "other"
+    assert "is managed by Schema default/" in sh.error("apply -f -", 4, json.dumps(money))
+
+
+def test_topic_settings_warn_of_a_missing_subject_or_message(sh, name):
+    settings = "-c schema.value.validation=Payload,schema.value.framing=None"
+    assert f"{name}-value" in sh.error(f"topic create {name} {settings}", 0)
+    sh(f"schema register {name}-value -", proto("message Order {}"))
+    assert "warning" in sh.error(f"topic alter {name} -c schema.value.message=Absent", 0)
+    assert "warning" not in sh.error(f"topic alter {name} -c schema.value.message=shop.Order", 0)
+
+
+def test_an_invalid_record_is_named_by_its_place_in_the_input(sh, name):
+    sh(f"schema register {name} -", '{"type": "integer"}')
+    settings = f"--config schema.value.validation=Payload,schema.value.framing=None,schema.value.subject={name}"
+    sh(f"topic create {name} --partitions 2 {settings}")
+    lines = [json.dumps({"partition": n % 2, "value": "bad" if n == 7 else "1"}) for n in range(10)]
+    assert "line 9: the value does not match" in sh.error(f"produce {name} --json", 1, "\n".join(["", *lines]))
+    sh(f"queue create {name}-q {settings}")
+    assert "message 2: " in sh.error(f"queue send {name}-q 1 bad 2", 2)
+    assert " 0 messages stored" in sh.stderr
 
 
 def test_nested_json_references_are_registered_and_exported(sh, name):

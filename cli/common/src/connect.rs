@@ -187,6 +187,9 @@ pub fn failed(e: &ClientError) -> CliError {
         return error
             .help("let the queue's consumers catch up, or raise its limit with `tidemill queue alter`");
     }
+    if e.subcode() == Some(Subcode::TENANT_LIMIT) && why.contains("share of the schema registry") {
+        return error.help("the share is fixed; to free space, run `tidemill schema delete --permanent` and then `tidemill schema erase ID`");
+    }
     let retried = code_at_end(why).filter(|last| *last == ErrorCode::QuotaExceeded);
     if let Some(help) = security_help(why).or_else(|| help(retried.unwrap_or(code))) {
         error = error.help(help);
@@ -401,5 +404,15 @@ mod tests {
         assert!(help(ErrorCode::DeadlineExceeded, full).contains("`tidemill queue alter`"));
         let internal = "publish to exchange x: cannot publish to the internal exchange \"x\"";
         assert!(help(ErrorCode::PermissionDenied, internal).contains("--internal false"));
+    }
+
+    #[test]
+    fn a_share_of_the_registry_cannot_be_raised() {
+        let help = |limit: &str| {
+            let message = format!("apply: tenant t would exceed its {limit} [subcode TENANT_LIMIT]");
+            failed(&ClientError::new(ErrorCode::WrongState, message)).help.unwrap()
+        };
+        assert!(help("share of the schema registry").contains("the share is fixed"));
+        assert!(help("limit of 2 queues").contains("have its limit raised"));
     }
 }

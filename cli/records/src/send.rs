@@ -17,7 +17,7 @@ use tidemill_cli_common::{
     values::{joined_pairs, key_value},
 };
 use tidemill_client::{ClientError, Queues, v1};
-use tidemill_types::{ErrorCode, units::parse_millis};
+use tidemill_types::{ErrorCode, Subcode, units::parse_millis};
 
 use crate::produce::{
     encoding::{self, Utf8Reader},
@@ -119,7 +119,9 @@ pub fn run(global: &Global, host: &VirtualHost, mut args: SendArgs) -> Result<()
         } else {
             sender.send("message", (1..).zip(args.body.iter().map(String::as_bytes)).collect()).await
         };
-        if !global.quiet && (result.is_ok() || sender.stored > 0) {
+        // One invalid message rejects the valid ones of its request too. After other errors, the outcome may be unknown.
+        let is_rejected = result.as_ref().is_err_and(|e| e.why.contains(Subcode::SCHEMA_VIOLATION.wire()));
+        if !global.quiet && (result.is_ok() || is_rejected || sender.stored > 0) {
             let duplicates = match sender.duplicates {
                 0 => String::new(),
                 n => format!(", and {n} dropped as duplicates"),

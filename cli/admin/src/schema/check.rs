@@ -40,7 +40,8 @@ pub struct CheckArgs {
     pub(super) compatibility: Option<Compatibility>,
     #[command(flatten)]
     pub(super) reading: FileArgs,
-    /// Directory with the imports of the earlier versions. Repeatable. [default: an earlier file's own directory, and then those of --import-dir]
+    /// Directory with the imports of the earlier versions. Repeatable. [default: the counterparts of --import-dir
+    /// in an earlier file's tree, and its own directory]
     #[arg(long = "against-import-dir", value_name = "DIR", requires = "against")]
     pub(super) against_dirs: Vec<PathBuf>,
     /// Output format.

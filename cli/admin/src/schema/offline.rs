@@ -1,8 +1,9 @@
 //! `tidemill schema check --against`: compares files without a cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tidemill_cli_common::{error::CliError, output};
+use tidemill_schema::Schema;
 use tidemill_types::schema::Compatibility;
 
 use super::{
@@ -29,13 +30,20 @@ pub(super) fn check<'a>(
         let versions: Vec<(&Set, &Entry)> =
             history.iter().filter_map(|set| Some((set, set.find(&entry.subject)?))).collect();
         let schema = new.parse(entry)?;
-        let parsed = versions.iter().map(|(set, old)| set.parse(old)).collect::<Result<Vec<_>, _>>()?;
+        let parsed =
+            versions.iter().map(|(set, old)| parse_earlier(set, old)).collect::<Result<Vec<_>, _>>()?;
         let findings = schema.check_level(level, &parsed.iter().collect::<Vec<_>>());
         let findings =
             findings.into_iter().map(|(index, finding)| (versions[index].1.at.clone(), finding)).collect();
         results.push(Checked { entry, level: names::wire(level), is_new: versions.is_empty(), findings });
     }
     Ok(results)
+}
+
+fn parse_earlier(set: &Set, entry: &Entry) -> Result<Schema, CliError> {
+    // Only the error for a missing reference has help.
+    let help = "give --against one directory or file that also has the earlier Schemas that it references";
+    set.parse(entry).map_err(|e| if e.help.is_some() { e.help(help) } else { e })
 }
 
 /// Reads an earlier version. A schema file has no subject, so it gets that of its counterpart.
@@ -54,17 +62,15 @@ fn earlier(args: &CheckArgs, input: &Input, new: &Set, path: &PathBuf) -> Result
         (Input::Schema(file), _) => {
             let counterpart = &new.entries[main(new)?];
             let format = args.reading.format(&file, Some(counterpart.format));
-            let old = imports::load(&file, format, &counterpart.subject, &import_dirs(args, input, &file))?;
-            let is_shared = |entry: &&Entry| new.find(&entry.subject).is_some_and(|new| new.at == entry.at);
-            output::warn(old.entries.iter().rev().skip(1).filter(is_shared).map(|entry| {
-                format!("both versions import the same file {}, so its changes are not checked; see --against-import-dir", entry.subject)
-            }));
+            let old = imports::load(&file, format, &counterpart.subject, &import_dirs(args, input, &file))
+                .map_err(|e| CliError {
+                    help: e.help.map(|help| help.replace("--import-dir", "--against-import-dir")),
+                    ..e
+                })?;
+            check_shared_imports(args, &file, &old, new)?;
             Ok(old)
         }
-        (Input::Manifests(mut old), Input::Manifests(current)) => {
-            objects::add_referenced(&mut old, current);
-            Ok(objects::ordered(&old)?.0)
-        }
+        (Input::Manifests(old), Input::Manifests(_)) => Ok(objects::ordered(&old)?.0),
         (Input::Manifests(old), Input::Schema(_)) => {
             let mut old = objects::ordered(&old)?.0;
             let index = main(&old)?;
@@ -74,10 +80,40 @@ fn earlier(args: &CheckArgs, input: &Input, new: &Set, path: &PathBuf) -> Result
     }
 }
 
+/// An import that is compared with itself hides its changes, so the user must ask for that.
+fn check_shared_imports(args: &CheckArgs, file: &File, old: &Set, new: &Set) -> Result<(), CliError> {
+    let imports = old.entries.iter().rev().skip(1);
+    for shared in imports.filter(|import| new.entries.iter().any(|entry| entry.at == import.at)) {
+        let why = format!(
+            "both versions import the same file {:?}, so its changes are not checked",
+            shared.subject
+        );
+        if args.against_dirs.is_empty() {
+            return Err(CliError::usage(&file.name, why).help(
+"give the earlier imports with --against-import-dir DIR; if they have not changed, give their current directory"));
+        }
+        output::warn([why]);
+    }
+    Ok(())
+}
+
+/// Where the imports of an earlier file are. The current import directories are no fallback, because they have the new versions.
 fn import_dirs(args: &CheckArgs, input: &Input, old: &File) -> Vec<PathBuf> {
     if !args.against_dirs.is_empty() {
         return args.against_dirs.clone();
     }
-    let new = if let Input::Schema(file) = input { file } else { old };
-    old.dir.iter().cloned().chain(args.reading.dirs(new)).collect()
+    let mut dirs = Vec::new();
+    if let (Input::Schema(new @ File { dir: Some(new_dir), .. }), Some(old_dir)) = (input, &old.dir) {
+        dirs.extend(args.reading.dirs(new).iter().filter_map(|dir| in_earlier_tree(dir, new_dir, old_dir)));
+    }
+    dirs.extend(old.dir.clone().filter(|dir| !dirs.contains(dir)));
+    dirs
+}
+
+/// For files in `new/shop` and `old/shop`, the directory `new/vendor` becomes `old/vendor`, if that exists.
+fn in_earlier_tree(dir: &Path, new: &Path, old: &Path) -> Option<PathBuf> {
+    let (new_root, old_root) =
+        new.ancestors().zip(old.ancestors()).find(|(new, old)| new.file_name() != old.file_name())?;
+    let found = old_root.join(dir.canonicalize().ok()?.strip_prefix(new_root).ok()?);
+    found.canonicalize().ok().filter(|found| found.is_dir())
 }

@@ -200,6 +200,7 @@ async fn warn_of_unused(client: &Client, given: &[(String, String)], topic: &v1:
     tidemill_cli_common::output::warn(no_effect::of_topic(&given, &Config::new(&topic.config)));
     tidemill_cli_common::output::warn(no_effect::without_bucket(client, &given).await);
     tidemill_cli_common::output::warn(no_effect::without_members(client, &given).await);
+    tidemill_cli_common::output::warn(state::schema_problems(client, topic).await.unwrap_or_default());
 }
 
 fn json_of(t: &v1::Topic) -> serde_json::Value {

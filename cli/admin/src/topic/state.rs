@@ -35,6 +35,13 @@ pub(crate) async fn affected_queues(client: &Client, topic: &str) -> String {
     }
 }
 
+/// What the topic's schema settings name but the registry lacks. `None` if it has no such settings, or the lookup fails.
+pub(super) async fn schema_problems(client: &Client, topic: &v1::Topic) -> Option<Vec<String>> {
+    topic.config.keys().find(|key| key.starts_with(tidemill_types::topic_schema::PREFIX))?;
+    let found = tokio::time::timeout(TIMEOUT, client.schemas().check_topics(vec![topic.name.clone()])).await;
+    Some(found.ok()?.ok()?.concat())
+}
+
 /// Adds the state to `json`, and returns it as lines. What cannot be looked up in time is left out.
 pub(super) async fn describe(client: &Client, topic: &v1::Topic, json: &mut Value) -> String {
     let queues = async {
@@ -44,12 +51,8 @@ pub(super) async fn describe(client: &Client, topic: &v1::Topic, json: &mut Valu
         }
         Ok::<_, ClientError>(described)
     };
-    let schemas = async {
-        topic.config.keys().find(|key| key.starts_with(tidemill_types::topic_schema::PREFIX))?;
-        Some(client.schemas().check_topics(vec![topic.name.clone()]).await)
-    };
     let (schemas, stored, queues) = tokio::join!(
-        tokio::time::timeout(TIMEOUT, schemas),
+        schema_problems(client, topic),
         tokio::time::timeout(TIMEOUT, find(client, &topic.name)),
         tokio::time::timeout(TIMEOUT, queues)
     );
@@ -70,9 +73,9 @@ pub(super) async fn describe(client: &Client, topic: &v1::Topic, json: &mut Valu
             text += &format!("managed by: {}\n", escape(&claim.owner));
         }
     }
-    if let Ok(Some(Ok(problems))) = schemas {
-        json["schemaProblems"] = json!(problems.concat());
-        text.extend(problems.iter().flatten().map(|why| format!("warning: {}\n", escape(why))));
+    if let Some(problems) = schemas {
+        json["schemaProblems"] = json!(problems);
+        text.extend(problems.iter().map(|why| format!("warning: {}\n", escape(why))));
     }
     if let Ok(Ok(queues)) = queues {
         json["queues"] = queues.iter().map(|queue| queue.name.as_str()).collect();

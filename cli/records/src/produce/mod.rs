@@ -3,6 +3,7 @@
 mod delimited;
 mod encoded;
 pub(crate) mod encoding;
+mod failure;
 mod finish;
 mod json;
 pub(crate) mod lines;
@@ -260,7 +261,7 @@ async fn produce(
         ));
     }
     let why = if matches!(why, Stop::End) && signals.stop.is_cancelled() { Stop::Interrupted } else { why };
-    verdict::verdict(&args.topic, &why, pump.lines, counts, pump.first.as_ref())
+    verdict::verdict(&args.topic, &why, pump.lines, counts, pump.first.as_ref().map(|first| &first.error))
 }
 
 #[cfg(test)]

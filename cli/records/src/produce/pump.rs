@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     encoded,
+    failure::Failure,
     lines::{self, Block, InputError, MAX_LINE_BYTES},
     parse::{Form, parse},
     parsed::Parsed,
@@ -51,10 +52,11 @@ pub(super) struct Pump<'a> {
     /// Bytes of the input that were taken.
     pub(super) bytes: u64,
     /// The first record that was not delivered.
-    pub(super) first: Option<DeliveryError>,
+    pub(super) first: Option<Failure>,
     warned_of_timestamp: bool,
     warned_of_recreation: bool,
-    waiting: VecDeque<Delivery>,
+    /// Each with its line number.
+    waiting: VecDeque<(Delivery, u64)>,
     out: Vec<u8>,
 }
 
@@ -203,7 +205,7 @@ impl<'a> Pump<'a> {
         match sent? {
             Err(why) => Ok(Some(why)),
             Ok(Ok(delivery)) => {
-                self.waiting.push_back(delivery);
+                self.waiting.push_back((delivery, number));
                 Ok(None)
             }
             Ok(Err(e)) => Ok(Some(Stop::Line { line: number, why: refused(&e), code: e.code() })),
@@ -253,7 +255,7 @@ impl<'a> Pump<'a> {
 
     /// Takes note of all that was decided, oldest first.
     fn look(&mut self) -> Result<(), CliError> {
-        while let Some(done) = self.waiting.front().and_then(Delivery::try_get) {
+        while let Some(done) = self.waiting.front().and_then(|(delivery, _)| delivery.try_get()) {
             self.done(done)?;
         }
         Ok(())
@@ -261,7 +263,7 @@ impl<'a> Pump<'a> {
 
     /// The oldest record was decided.
     fn done(&mut self, done: Result<tidemill_client::RecordMeta, DeliveryError>) -> Result<(), CliError> {
-        self.waiting.pop_front();
+        let Some((delivery, line)) = self.waiting.pop_front() else { return Ok(()) };
         warn_of_recreation(self.topic, &mut self.warned_of_recreation);
         match done {
             Ok(meta) if self.print => {
@@ -277,7 +279,8 @@ impl<'a> Pump<'a> {
             }
             Ok(_) => {}
             Err(e) => {
-                self.first.get_or_insert(e);
+                let partition = delivery.partition();
+                self.first.get_or_insert_with(|| Failure::new(e, partition)).add(partition, line);
             }
         }
         Ok(())
@@ -321,9 +324,11 @@ pub(crate) fn warn_of_recreation(topic: &TopicHandle, warned: &mut bool) {
 }
 
 /// The outcome of the oldest record; never when there is none.
-async fn oldest(waiting: &mut VecDeque<Delivery>) -> Result<tidemill_client::RecordMeta, DeliveryError> {
+async fn oldest(
+    waiting: &mut VecDeque<(Delivery, u64)>,
+) -> Result<tidemill_client::RecordMeta, DeliveryError> {
     match waiting.front_mut() {
-        Some(delivery) => delivery.await,
+        Some((delivery, _)) => delivery.await,
         None => std::future::pending().await,
     }
 }

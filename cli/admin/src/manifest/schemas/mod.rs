@@ -54,7 +54,10 @@ async fn apply_one(
     }
     let pending = resolver.pending(&definition);
     let request = plan::schema_request(schema, &m.claim(), definition.references);
-    let response = schemas.apply(v1::ApplySchemaRequest { dry_run, pending, ..request }).await?;
+    let response = match send(schemas, v1::ApplySchemaRequest { dry_run, pending, ..request }).await? {
+        Ok(response) => response,
+        Err(refused) => return Ok(refused),
+    };
     let verdict = plan::schema_verdict(schema, &response);
     let Some(version) = response.schema else { return Ok(Done::Refused(verdict.reason, verdict.message)) };
     let (before, number) = (response.before.unwrap_or_default(), version.version);
@@ -80,6 +83,35 @@ async fn apply_one(
         changes.push(format!("claimed by {}", m.owner()));
     }
     Ok(Done::Configured(changes))
+}
+
+/// Sends the request, and explains a refusal that is about ownership.
+async fn send(
+    schemas: &Schemas,
+    mut request: v1::ApplySchemaRequest,
+) -> Result<Result<v1::ApplySchemaResponse, Done>, ClientError> {
+    loop {
+        let error = match schemas.apply(request.clone()).await {
+            Err(e) if e.subcode() == Some(Subcode::SUBJECT_CLAIMED) => e,
+            other => return other.map(Ok),
+        };
+        let (stored, subject) = (schemas.describe(&request.subject).await?, &request.subject);
+        let (reason, why) = if let Some(claim) = &stored.claim {
+            ("Conflict", format!("subject {subject} is managed by {}", claim.owner))
+        } else if request.adoption() == v1::Adoption::IfMatches {
+            let why = failed(&error).why;
+            let difference = why.rsplit_once(" [subcode ").map_or(why.as_str(), |(text, _)| text);
+            ("Exists", format!("{difference}; set adoption to Take to change it"))
+        } else if stored.mode() == v1::SubjectMode::ReadOnly {
+            // As in the operator: a mirror copies no claims, and two regions can share their manifests.
+            request.set_adoption(v1::Adoption::IfMatches);
+            continue;
+        } else {
+            let why = "already exists and no object manages it; set adoption to IfMatches or Take";
+            ("Exists", format!("subject {subject} {why}"))
+        };
+        return Ok(Err(Done::Refused(reason.to_owned(), why)));
+    }
 }
 
 fn is_own(m: &Manifest, stored: &v1::Subject) -> bool {

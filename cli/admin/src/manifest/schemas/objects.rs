@@ -5,7 +5,7 @@ use std::{
     path::Path,
 };
 
-use tidemill_cli_common::{error::CliError, output};
+use tidemill_cli_common::error::CliError;
 use tidemill_crd::{Schema, schema::ReferenceSpec};
 use tidemill_types::schema::SchemaType;
 
@@ -64,26 +64,6 @@ pub(crate) fn check_unique(all: &[Manifest]) -> Result<(), CliError> {
     let mut problems = Vec::new();
     duplicates::report(all, &mut problems);
     problems.first().map_or(Ok(()), |problem| Err(CliError::usage("manifests", problem)))
-}
-
-/// Adds the objects of `current` that `old` refers to but lacks.
-pub(crate) fn add_referenced(old: &mut Vec<Manifest>, current: &[Manifest]) {
-    let key = |m: &Manifest| (m.namespace.clone(), m.name.clone());
-    let mut absent: HashMap<_, _> = current.iter().map(|m| (key(m), m)).collect();
-    for m in &*old {
-        absent.remove(&key(m));
-    }
-    let mut next = 0;
-    while let Some((m, schema)) = old.get(next).and_then(declared) {
-        let needed =
-            schema.schema_refs().filter_map(|name| absent.remove(&(m.namespace.clone(), name.to_owned())));
-        let needed: Vec<Manifest> = needed.cloned().collect();
-        output::warn(needed.iter().map(|m| {
-            format!("the earlier manifests lack {}, so its changes are not checked", m.full_name())
-        }));
-        old.extend(needed);
-        next += 1;
-    }
 }
 
 /// The Schema objects in reference order, as a set and as manifests.
