@@ -48,7 +48,8 @@ impl Schemas {
                     continue;
                 }
                 let finding = |change: Incompatibility| {
-                    let message = format!("{}, and {topic} takes records without a schema id", change.message);
+                    let message =
+                        format!("{}, and {topic} takes records without a schema id", change.message);
                     Finding { version: version.key.number, change: Incompatibility { message, ..change } }
                 };
                 return Ok(changes.into_iter().map(finding).collect());
