@@ -36,6 +36,7 @@ impl Schemas {
             let table = self.table(ctx).await?;
             if let Some(subject) = subject {
                 rules::check_subject(subject)?;
+                ctx.require_not_denied(Permission::Describe, Resource::Subject(subject))?;
                 ctx.require_not_denied(Permission::Inspect, Resource::Subject(subject))?;
                 if !self.grants(ctx, &table).reads(subject) {
                     authorize(ctx, Permission::Inspect, Resource::Subject(subject))?;
