@@ -211,8 +211,8 @@ def test_confluents_switch_validates_ids(cluster, name):
 def test_the_cli_and_the_console_show_the_reason(cluster, name, tmp_path):
     create(cluster, name, NUMBERS, PLAIN)
     (tmp_path / "lines").write_text("true\n")
-    for flags in [[], [f"--transactional-id={name}"]]:
-        with pytest.raises(CheckError, match=r"(?s)records\[0\]\.value.*SCHEMA_VIOLATION"):
+    for flags, place in [([], "line 1: the value"), ([f"--transactional-id={name}"], r"records\[0\]\.value")]:
+        with pytest.raises(CheckError, match=f"(?s){place}.*SCHEMA_VIOLATION"):
             cluster.cli("produce", name, f"--file={tmp_path / 'lines'}", *flags)
     form, url = f"name={name}&value=true".encode(), f"http://{cluster.http}/ui/api/publish"
     request = urllib.request.Request(url, form, {"tidemill-console": "1"})

@@ -410,7 +410,7 @@ mod tests {
     fn a_share_of_the_registry_cannot_be_raised() {
         let help = |limit: &str| {
             let message = format!("apply: tenant t would exceed its {limit} [subcode TENANT_LIMIT]");
-            failed(&ClientError::new(ErrorCode::WrongState, message)).help.unwrap()
+            failed(&ClientError { message, ..ClientError::new(ErrorCode::WrongState, "") }).help.unwrap()
         };
         assert!(help("share of the schema registry").contains("the share is fixed"));
         assert!(help("limit of 2 queues").contains("have its limit raised"));

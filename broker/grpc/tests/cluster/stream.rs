@@ -142,7 +142,7 @@ async fn an_idempotent_producer_writes_once() {
             ("OK", 2, false),
             ("OK", 2, true),
             ("OK", 0, true),
-            ("OUT_OF_ORDER_SEQUENCE", 0, false)
+            ("OUT_OF_ORDER_SEQUENCE", -1, false)
         ]
     );
     assert_eq!(r[4].error.as_ref().unwrap().expected_sequence, 4);
