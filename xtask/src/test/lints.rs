@@ -92,7 +92,8 @@ pub(super) fn go_vet(job: &Job<'_>) -> anyhow::Result<()> {
     packages.into_iter().try_for_each(|dir| {
         go_program::fetch(job.workspace, dir, ".")?;
         let mut command = job.workspace.program(&vet.to_string_lossy(), &["."], dir);
-        job.exec(command.env("CGO_ENABLED", "0").env("GOGC", "400"))
+        // Confluent's client compiles only with cgo.
+        job.exec(command.env("CGO_ENABLED", "1").env("GOGC", "400"))
     })
 }
 
