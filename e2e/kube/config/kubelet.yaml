@@ -25,3 +25,6 @@ imageGCHighThresholdPercent: 100
 evictionHard: { nodefs.available: "1%", imagefs.available: "1%", memory.available: 100Mi }
 nodeStatusUpdateFrequency: 4s
 syncFrequency: 5s
+featureGates:
+  # The kubelet can mistake a force-deleted pod for a resized one. It then crashes, because `cgroupsPerQOS` is off.
+  InPlacePodVerticalScaling: false
