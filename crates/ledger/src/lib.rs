@@ -6,6 +6,7 @@ pub mod core;
 mod driver;
 mod error;
 mod gather;
+mod look;
 mod meta;
 mod spares;
 mod traffic;
@@ -16,5 +17,6 @@ pub use driver::{
     LedgerReader, LedgerWriter, PendingEntry, Recovered, RecoveredEnd, WriterEvent,
 };
 pub use error::{AppendError, AppendRefused, BarrierError, CloseError, ReadError, RecoverError};
+pub use look::look;
 pub use meta::{BookieInfo, BookieTable, LedgerMeta, MetaError};
 pub use traffic::{Locality, Traffic, TrafficMeter};

@@ -152,6 +152,12 @@ impl BookieTable {
         self
     }
 
+    /// The same bookies, with one of them draining.
+    pub(crate) fn with_draining(mut self, id: BookieId) -> Self {
+        self.bookies.entry(id).and_modify(|bookie| bookie.state = BookieState::Draining);
+        self
+    }
+
     /// A bookie.
     #[must_use]
     pub fn get(&self, id: BookieId) -> Option<&BookieInfo> {

@@ -6,8 +6,9 @@ use tidemill_ledger::{
     BookieTable, Locality,
     core::{
         MetaOutcome, ReadAnswer,
-        repair::{Abort, Input, Output, RepairCore, RepairRules},
+        repair::{Abort, Input, Output, RepairCore, RepairRules, Verdict, may_replace_read_only, replacing},
     },
+    look,
     transport::GrpcTransport,
 };
 use tidemill_meta_client::{MetaClient, MetaError};
@@ -78,6 +79,7 @@ impl Worker {
                 wishes.record = false;
                 record = self.record(ledger).await;
                 (table, copies) = self.surroundings(record.as_ref()).await;
+                table = self.replacing_read_only(record.as_ref(), &table, copies).await.unwrap_or(table);
                 core.step(Input::Record(record.clone()), &table, copies, &mut out);
             } else if wishes.list {
                 wishes.list = false;
@@ -166,6 +168,20 @@ impl Worker {
                     tokio::time::sleep(PAUSE).await;
                 }
             }
+        }
+    }
+
+    /// The table to work with, if this repair replaces an incomplete replica on a read-only bookie.
+    async fn replacing_read_only(
+        &self,
+        record: Option<&LedgerRecord>,
+        table: &BookieTable,
+        copies: usize,
+    ) -> Option<BookieTable> {
+        let record = record.filter(|record| may_replace_read_only(record, table, copies, self.serving.id))?;
+        match look(&self.transport, self.serving.cluster, table, record).await {
+            Verdict::Lacks { bookie, .. } => replacing(record, table, bookie),
+            Verdict::Complete | Verdict::Unknown => None,
         }
     }
 

@@ -2,12 +2,14 @@
 
 use std::{
     collections::BTreeMap,
+    fs::File,
+    io::{self, Read},
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use tidemill_client::{ProducerConfig, v1};
-use tidemill_e2e::{Cluster, Load, Options, check, client, read_all};
+use tidemill_client::{Client, ProducerConfig, v1};
+use tidemill_e2e::{Cluster, Load, Options, check, client, compare_replicas, read_all, repaired_at_rest};
 
 use super::LIMIT;
 
@@ -49,19 +51,41 @@ fn patience(delivery: Duration) -> ProducerConfig {
 }
 
 /// `Publish` reports full disks as a definite refusal, not as an unknown outcome at its deadline.
-async fn publish_is_refused(cluster: &Cluster) -> Result<()> {
+async fn publish_is_refused(
+    cluster: &Cluster,
+    topic: &str,
+    value: Option<&'static str>,
+    why: &str,
+) -> Result<()> {
     let channel = tonic::transport::Endpoint::from_shared(cluster.server())?.connect_lazy();
     let mut messages = v1::messages_client::MessagesClient::new(channel);
-    let records = vec![v1::Record::default()];
-    let request = v1::PublishRequest { topic: PUBLISHED.to_owned(), records, ..Default::default() };
+    let records = vec![v1::Record { value: value.map(Into::into), ..Default::default() }];
+    let request = v1::PublishRequest { topic: topic.to_owned(), records, ..Default::default() };
     let end = Instant::now() + LIMIT;
     loop {
         let result = messages.publish(request.clone()).await;
-        if result.as_ref().is_err_and(|status| status.message().ends_with("(DISK_FULL)")) {
+        if result.as_ref().is_err_and(|status| status.message().contains(why)) {
             return Ok(());
         }
         ensure!(Instant::now() < end, "Publish is not refused: {result:?}");
     }
+}
+
+/// Schemas are stored in the quorum, so one can be registered and enforced while the bookies are full.
+async fn schemas_still_apply(cluster: &Cluster, client: &Client) -> Result<()> {
+    const TOPIC: &str = "validated";
+    let text = r#"{"type": "integer"}"#.to_owned();
+    let definition =
+        Some(v1::SchemaDefinition { r#type: v1::SchemaType::Json.into(), text, ..Default::default() });
+    let request =
+        v1::ApplySchemaRequest { subject: format!("{TOPIC}-value"), definition, ..Default::default() };
+    client.schemas().apply(request).await?;
+    let config = [("schema.value.validation", "Payload"), ("schema.value.framing", "None")];
+    client.admin().create_topic(TOPIC, 1, config.map(|(k, v)| (k.to_owned(), v.to_owned())), false).await?;
+    publish_is_refused(cluster, TOPIC, Some("true"), "does not match the schema").await?;
+    publish_is_refused(cluster, TOPIC, Some("1"), "(DISK_FULL)").await?;
+    client.admin().delete_topic(TOPIC).await?;
+    Ok(())
 }
 
 /// The last two fill up together, or one stays a segment short: with the other full it is sent nothing more.
@@ -73,6 +97,35 @@ async fn full_disks_lose_nothing_and_deleted_topics_make_room() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_disk_with_room_is_as_none_and_truncation_makes_room() -> Result<()> {
     fill_and_empty([("bookie-0", 64), ("bookie-1", 128), ("bookie-2", 256)], Free::Truncate).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_bookie_replaces_the_incomplete_replica_of_a_full_one() -> Result<()> {
+    let disks = [("bookie-0", 64)];
+    let options = Options { set: SET.map(String::from).to_vec(), ..Options::default() };
+    let mut cluster = tokio::task::block_in_place(|| Cluster::with_disks(options, &disks))?;
+    let client = client(&cluster.server()).await?;
+    client.admin().create_topic(BULK, 1, [], false).await?;
+    let bulk = Load::with(&client, BULK, 100, patience(LIMIT)).await?.paced();
+    bulk.progress(200, LIMIT).await?;
+    // It misses some entries, and has no room for them when it returns.
+    cluster.freeze("bookie-0")?;
+    bulk.progress(500, LIMIT).await?;
+    let written = bulk.finish().await?;
+    tokio::task::block_in_place(|| cluster.kill_all())?;
+    let mut ballast = File::create(cluster.data().join("bookie-0/ballast"))?;
+    let filled = io::copy(&mut io::repeat(1).take(64 << 20), &mut ballast);
+    ensure!(filled.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::StorageFull), "{filled:?}");
+    ballast.set_len(ballast.metadata()?.len() - (1 << 20))?;
+    drop(ballast);
+
+    cluster.options_mut().bookies = 4;
+    tokio::task::block_in_place(|| cluster.up())?;
+    check(&written, &read_all(&client, BULK, LIMIT).await?)?;
+    repaired_at_rest(&client, LIMIT).await?;
+    ensure!(read_only(&cluster, &disks)? == 1, "the disk is not full");
+    ensure!(compare_replicas(&client, 3).await?.ledgers > 0, "no ledger is closed");
+    tokio::task::block_in_place(|| cluster.stop())
 }
 
 /// How the test frees space on the full disks.
@@ -119,7 +172,8 @@ async fn fill_and_empty(disks: [(&'static str, u64); 3], free: Free) -> Result<(
     };
     let written = bulk.finish().await?;
     check(&written, &read_all(&client, BULK, LIMIT).await?).context("on full disks")?;
-    publish_is_refused(&cluster).await?;
+    publish_is_refused(&cluster, PUBLISHED, None, "(DISK_FULL)").await?;
+    schemas_still_apply(&cluster, &client).await?;
     client.admin().delete_topic(PUBLISHED).await?;
 
     // Full is no reason not to start, to fence, or to be taken over.

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
-use tidemill_ledger::{BookieTable, core::repair::Verdict};
-use tidemill_types::{LedgerId, LedgerRecord, LedgerState, meta::Command};
+use tidemill_ledger::{
+    BookieTable,
+    core::repair::{Verdict, replacement},
+};
+use tidemill_types::{BookieId, LedgerId, LedgerRecord, LedgerState, meta::Command};
 
 use super::{
     compare::Compared,
@@ -98,10 +101,27 @@ impl Memory {
             }
             Compared::Lacks { bookie, limbo_count } => {
                 tracing::warn!(ledger = %record.id, %bookie, "a bookie is missing entries of a closed ledger");
-                self.pause(record.id, record.fragment_seq, Some(bookie), now);
-                table.get(bookie).is_some_and(|b| b.live).then(|| start(record, bookie, limbo_count))
+                self.repair_incomplete(record, bookie, limbo_count, table, now)
             }
         }
+    }
+
+    /// Fills the replica on `bookie`, or replaces it if that is read-only.
+    fn repair_incomplete(
+        &mut self,
+        record: &LedgerRecord,
+        bookie: BookieId,
+        limbo_count: u32,
+        table: &BookieTable,
+        now: Duration,
+    ) -> Option<Command> {
+        // After a failure the two ways take turns: a spare of an older version abandons the replacement.
+        let spare = replacement(record, table, bookie)
+            .filter(|_| self.last_target(record).is_none_or(|last| last == bookie));
+        let (target, limbo_count) =
+            spare.map_or((bookie, limbo_count), |spare| (spare.id, spare.limbo_count));
+        self.pause(record.id, record.fragment_seq, Some(target), now);
+        table.get(target).is_some_and(|b| b.live).then(|| start(record, target, limbo_count))
     }
 
     fn looked(
@@ -126,8 +146,7 @@ impl Memory {
                 None
             }
             Verdict::Lacks { bookie, limbo_count } => {
-                self.pause(record.id, record.fragment_seq, Some(bookie), now);
-                table.get(bookie).is_some_and(|b| b.live).then(|| start(record, bookie, limbo_count))
+                self.repair_incomplete(record, bookie, limbo_count, table, now)
             }
             Verdict::Unknown => {
                 self.pause(record.id, record.fragment_seq, None, now);

@@ -10,7 +10,6 @@ mod compare;
 mod crowding;
 mod divergence;
 mod findings;
-mod look;
 mod lost;
 mod moves;
 mod pass;

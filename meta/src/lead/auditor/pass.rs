@@ -313,6 +313,11 @@ impl Memory {
         self.pauses.get(&l.id).is_some_and(|p| p.seq == l.fragment_seq && p.until > now)
     }
 
+    /// The target of the last repair, unless the ensembles have changed since.
+    pub(super) fn last_target(&self, l: &LedgerRecord) -> Option<BookieId> {
+        self.pauses.get(&l.id).filter(|p| p.seq == l.fragment_seq)?.target
+    }
+
     /// It went well: no pause.
     pub(super) fn unpause(&mut self, ledger: LedgerId) {
         self.pauses.remove(&ledger);

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use tidemill_ledger::{BookieTable, LedgerClient, LedgerConfig, transport::GrpcTransport};
+use tidemill_ledger::{BookieTable, LedgerClient, LedgerConfig, look, transport::GrpcTransport};
 use tidemill_metadata::State;
 use tidemill_types::meta::Command;
 use tokio::{
@@ -16,7 +16,6 @@ use super::{
     access::Access,
     compare::{Compared, compare},
     findings::Finding,
-    look::look,
     pass::{COMPARES, Memory, Pass, Settings, members},
     recover::recover,
 };
@@ -74,7 +73,7 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
             let (transport, table) = (transport.clone(), table.clone());
             tasks.spawn(async move {
                 let as_of = members(&record, &table);
-                let verdict = look(transport, cluster, table, &record).await;
+                let verdict = look(&transport, cluster, &table, &record).await;
                 Finding::Looked { record: Box::new(record), as_of, verdict }
             });
         }

@@ -1,6 +1,7 @@
 //! The auditor's decisions against the real state machine: what it proposes is applied, and the end is what was wished.
 
 mod cluster;
+mod read_only;
 mod spread;
 
 use std::time::Duration;

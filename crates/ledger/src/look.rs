@@ -1,23 +1,24 @@
 //! Asking the members of a ledger what they hold of it (1.6 step 7).
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
-use tidemill_ledger::{
+use tidemill_types::{BookieId, ClusterId, EntryId, LedgerRecord};
+
+use crate::{
     BookieTable,
     core::repair::{Held, LookRules, Verdict, expected, verdict},
     transport::{GrpcTransport, Target, Transport},
 };
-use tidemill_types::{BookieId, ClusterId, EntryId, LedgerRecord};
 
 /// No answer within this time is no answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Asks everybody at once and judges the answers against the very record that was asked about.
-pub(super) async fn look(
-    transport: GrpcTransport,
+pub async fn look(
+    transport: &GrpcTransport,
     cluster: ClusterId,
-    table: Arc<BookieTable>,
+    table: &BookieTable,
     record: &LedgerRecord,
 ) -> Verdict {
     let members: std::collections::BTreeSet<BookieId> =
@@ -31,5 +32,5 @@ pub(super) async fn look(
         Some(async move { (b, tokio::time::timeout(TIMEOUT, call).await.unwrap_or(Held::Unknown)) })
     });
     let answers: BTreeMap<BookieId, Held> = join_all(asked).await.into_iter().collect();
-    verdict(record, &table, |b| answers.get(&b).cloned().unwrap_or(Held::Unknown), LookRules::default())
+    verdict(record, table, |b| answers.get(&b).cloned().unwrap_or(Held::Unknown), LookRules::default())
 }
