@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use tidemill_ledger::{
-    BookieTable,
-    core::repair::{Verdict, replacement},
-};
+use tidemill_ledger::{BookieTable, core::repair::Verdict};
 use tidemill_types::{BookieId, LedgerId, LedgerRecord, LedgerState, meta::Command};
 
 use super::{
@@ -106,7 +103,7 @@ impl Memory {
         }
     }
 
-    /// Fills the replica on `bookie`, or replaces it if that is read-only.
+    /// Fills the replica on `bookie`, unless a pass will replace it.
     fn repair_incomplete(
         &mut self,
         record: &LedgerRecord,
@@ -115,13 +112,11 @@ impl Memory {
         table: &BookieTable,
         now: Duration,
     ) -> Option<Command> {
-        // After a failure the two ways take turns: a spare of an older version abandons the replacement.
-        let spare = replacement(record, table, bookie)
-            .filter(|_| self.last_target(record).is_none_or(|last| last == bookie));
-        let (target, limbo_count) =
-            spare.map_or((bookie, limbo_count), |spare| (spare.id, spare.limbo_count));
-        self.pause(record.id, record.fragment_seq, Some(target), now);
-        table.get(target).is_some_and(|b| b.live).then(|| start(record, target, limbo_count))
+        if self.replacements.request(record, table, bookie) {
+            return None;
+        }
+        self.pause(record.id, record.fragment_seq, Some(bookie), now);
+        table.get(bookie).is_some_and(|b| b.live).then(|| start(record, bookie, limbo_count))
     }
 
     fn looked(

@@ -15,6 +15,7 @@ mod moves;
 mod pass;
 mod progress;
 mod recover;
+mod replacements;
 mod run;
 #[cfg(test)]
 mod tests;

@@ -22,6 +22,7 @@ use super::{
     lost::Away,
     moves::Moves,
     progress::{Progress, Report},
+    replacements::Replacements,
 };
 use crate::lead::warnings::Holders;
 
@@ -59,6 +60,7 @@ pub(super) struct Memory {
     pub(super) settings: Settings,
     away: Away,
     pub(super) moves: Moves,
+    pub(super) replacements: Replacements,
     progress: Progress,
     /// Since when an owner has been expected to roll.
     waits: HashMap<LedgerId, Duration>,
@@ -108,6 +110,7 @@ impl Memory {
             settings,
             away: Away::default(),
             moves: Moves::default(),
+            replacements: Replacements::default(),
             progress: Progress::default(),
             waits: HashMap::new(),
             pauses: HashMap::new(),
@@ -128,6 +131,7 @@ impl Memory {
         let due = usize::try_from(seconds).unwrap_or(usize::MAX).saturating_mul(COMPARES);
         self.compare_limit = due.clamp(COMPARES, MAX_QUEUED_COMPARES);
         self.away.see(state, now);
+        self.replacements.see(state);
         let table = Arc::new(BookieTable::from_members(state.members()).with_topics(state.topics()));
         let mut pass = Pass { table: table.clone(), ..Pass::default() };
         for bookie in self.away.lost(state, self.settings.lost_after, now) {
@@ -214,6 +218,8 @@ impl Memory {
             }
             return false;
         }
+        let replacing = self.replacements.table_for(l, table);
+        let table = replacing.as_ref().unwrap_or(table);
         let pause = self.pauses.get(&l.id).copied().filter(|p| p.seq == l.fragment_seq);
         let per_bookie = self.settings.per_bookie;
         let room = |b: BookieId| {
@@ -228,7 +234,7 @@ impl Memory {
         if n.copies == Copies::Busy {
             n = needs(l, table, copies, room);
         }
-        if self.complete.get(&l.id) == Some(&(l.version, members(l, table))) {
+        if replacing.is_some() || self.complete.get(&l.id) == Some(&(l.version, members(l, table))) {
             n.look = false;
         }
         let ownerless = l.state != LedgerState::Closed
@@ -311,11 +317,6 @@ impl Memory {
 
     pub(super) fn is_paused(&self, l: &LedgerRecord, now: Duration) -> bool {
         self.pauses.get(&l.id).is_some_and(|p| p.seq == l.fragment_seq && p.until > now)
-    }
-
-    /// The target of the last repair, unless the ensembles have changed since.
-    pub(super) fn last_target(&self, l: &LedgerRecord) -> Option<BookieId> {
-        self.pauses.get(&l.id).filter(|p| p.seq == l.fragment_seq)?.target
     }
 
     /// It went well: no pause.

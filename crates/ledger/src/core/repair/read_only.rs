@@ -8,29 +8,18 @@ use super::{
     job::{Job, job},
     needs::{Copies, needs},
 };
-use crate::{BookieInfo, BookieTable};
+use crate::BookieTable;
 
 fn is_replaceable(record: &LedgerRecord, table: &BookieTable, member: BookieId) -> bool {
     record.state == LedgerState::Closed && table.get(member).is_some_and(|b| b.state == BookieState::Ro)
 }
 
-/// The table in which `incomplete` leaves the ledger, or `None` if it is to be filled.
+/// The table in which `incomplete` leaves the ledger. `None` if it is to be filled, because it is writable or there is no spare.
 #[must_use]
 pub fn replacing(record: &LedgerRecord, table: &BookieTable, incomplete: BookieId) -> Option<BookieTable> {
-    is_replaceable(record, table, incomplete).then(|| table.clone().with_draining(incomplete))
-}
-
-/// The bookie that should take the place of `incomplete`, if that is read-only and there is a spare.
-#[must_use]
-pub fn replacement<'a>(
-    record: &LedgerRecord,
-    table: &'a BookieTable,
-    incomplete: BookieId,
-) -> Option<&'a BookieInfo> {
-    match needs(record, &replacing(record, table, incomplete)?, 0, |_| true).copies {
-        Copies::Target { bookie, .. } => table.get(bookie),
-        Copies::Enough | Copies::Busy | Copies::NoTarget => None,
-    }
+    is_replaceable(record, table, incomplete)
+        .then(|| table.clone().with_draining(incomplete))
+        .filter(|table| matches!(needs(record, table, 0, |_| true).copies, Copies::Target { .. }))
 }
 
 /// Whether `target` must ask the members before it knows its job: the record does not say which replica is incomplete.

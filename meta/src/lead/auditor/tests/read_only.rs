@@ -6,44 +6,68 @@ use tidemill_ledger::{
 };
 use tidemill_types::{BookieId, BookieState, EntryId, EntryRange, LedgerId, meta::RepairOutcome};
 
-use super::{Cluster, Memory, all, id, looked_at, memory, s};
+use super::{Cluster, Memory, all, id, looked_at, memory, s, spread::on_nodes};
 
-fn with_read_only(bookies: &[u128]) -> (Cluster, LedgerId) {
-    let mut c = Cluster::new();
-    let ledger = c.ledger(&[1, 2, 3]);
-    c.close(ledger, vec![EntryRange { first: EntryId(5), last: EntryId(9) }]);
-    for bookie in bookies {
+/// Closed ledgers on bookies 1 to 3, before some bookies become read-only.
+fn ledgers<const N: usize>(c: &mut Cluster, read_only: &[u128]) -> [LedgerId; N] {
+    let ledgers = [(); N].map(|()| {
+        let ledger = c.ledger(&[1, 2, 3]);
+        c.close(ledger, vec![EntryRange { first: EntryId(5), last: EntryId(9) }]);
+        ledger
+    });
+    for bookie in read_only {
         c.set(*bookie, BookieState::Ro);
     }
-    (c, ledger)
+    ledgers
 }
 
 /// Reports that bookie 2 lacks entries, and returns the target of the repair that starts.
-fn start_repair(c: &mut Cluster, m: &mut Memory, ledger: LedgerId) -> BookieId {
+fn start_repair(c: &mut Cluster, m: &mut Memory, ledger: LedgerId, now: u64) -> Option<BookieId> {
+    let table = c.pass(m, s(now)).table;
     let finding = looked_at(c, ledger, Verdict::Lacks { bookie: id(2), limbo_count: 0 });
-    c.lead(m.found(finding, &BookieTable::from_members(c.state.members()), s(0)).unwrap());
-    c.record(ledger).repair.unwrap().target
+    if let Some(command) = m.found(finding, &table, s(now)) {
+        c.lead(command);
+    }
+    c.pass(m, s(now));
+    c.record(ledger).repair.map(|repair| repair.target)
 }
 
 #[test]
 fn the_spare_replaces_the_incomplete_one_among_read_only_members() {
-    let (mut c, ledger) = with_read_only(&[1, 2, 3]);
-    assert_eq!(start_repair(&mut c, &mut memory(), ledger), id(4));
+    let mut c = on_nodes("");
+    let [ledger] = ledgers(&mut c, &[1, 2, 3]);
+    assert_eq!(start_repair(&mut c, &mut memory(), ledger, 0), Some(id(4)));
     let (record, table) = (c.record(ledger), BookieTable::from_members(c.state.members()));
     assert_eq!([2, 4].map(|target| may_replace_read_only(&record, &table, 3, id(target))), [false, true]);
     let table = replacing(&record, &table, id(2)).unwrap();
     assert_eq!(job(&record, &table, 3, id(4)), Some(Job::Replace { from: id(2), fragments: all(0) }));
-    c.finish(ledger, RepairOutcome::Replaced { from: id(2), fragments: all(0) });
-    assert_eq!(c.ensemble(ledger), [1, 4, 3].map(id));
 }
 
 #[test]
-fn a_member_is_filled_if_it_is_writable_has_no_spare_or_was_not_replaced() {
-    for (read_only, targets) in [(&[1][..], [2, 2, 2]), (&[2, 4], [2, 2, 2]), (&[2], [4, 2, 4])] {
-        let ((mut c, ledger), mut m) = (with_read_only(read_only), memory());
-        for target in targets {
-            assert_eq!(start_repair(&mut c, &mut m, ledger), id(target), "{read_only:?}");
-            c.finish(ledger, RepairOutcome::Abandoned);
-        }
+fn a_member_is_filled_if_it_is_writable_or_has_no_spare_or_the_level_is_low() {
+    for (mut c, read_only) in [(on_nodes(""), &[1][..]), (on_nodes(""), &[2, 4]), (Cluster::new(), &[2])] {
+        let [ledger] = ledgers(&mut c, read_only);
+        assert_eq!(start_repair(&mut c, &mut memory(), ledger, 0), Some(id(2)), "{read_only:?}");
     }
+}
+
+#[test]
+fn another_spare_is_tried_after_a_failure() {
+    let (mut c, mut m) = (on_nodes(""), memory());
+    c.bookie(5, "");
+    let [ledger] = ledgers(&mut c, &[2]);
+    assert_eq!(start_repair(&mut c, &mut m, ledger, 0), Some(id(4)));
+    c.finish(ledger, RepairOutcome::Abandoned);
+    assert_eq!(start_repair(&mut c, &mut m, ledger, 1), Some(id(5)));
+}
+
+#[test]
+fn a_busy_spare_is_waited_for() {
+    let (mut c, mut m) = (on_nodes(""), memory());
+    let ledgers: [_; 3] = ledgers(&mut c, &[2]);
+    assert_eq!(ledgers.map(|l| start_repair(&mut c, &mut m, l, 0)), [Some(id(4)), Some(id(4)), None]);
+    assert!(c.pass(&mut m, s(1)).looks.is_empty());
+    c.finish(ledgers[0], RepairOutcome::Replaced { from: id(2), fragments: all(0) });
+    c.pass(&mut m, s(2));
+    assert_eq!(c.record(ledgers[2]).repair.unwrap().target, id(4));
 }

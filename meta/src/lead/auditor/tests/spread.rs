@@ -8,7 +8,7 @@ use tidemill_types::{
 use super::{Cluster, all, id, memory, s};
 
 /// One letter for the node of each bookie.
-fn on_nodes(nodes: &str) -> Cluster {
+pub(super) fn on_nodes(nodes: &str) -> Cluster {
     let mut c = Cluster::new();
     let mut control = |action| c.lead(Command::Control(ControlCommand { epoch: None, action }));
     control(ControlAction::RaiseFeatureLevel { level: NODES_LEVEL });
