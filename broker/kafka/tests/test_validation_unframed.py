@@ -4,10 +4,10 @@ import json
 import urllib.request
 
 import pytest
-from cluster import CheckError
+from cluster import CheckError, wait_until
 from helpers import WAIT
 from registries import avro, start_registries
-from schema_cli import Shell
+from schema_cli import Shell, proto
 from validating import ORDERS, PLAIN, PROTO, create
 
 
@@ -98,3 +98,19 @@ def test_contradicting_versions_make_a_record_ambiguous_and_can_still_evolve(clu
         assert f"ambiguous: schemas {second} and {first}" in reason
     chosen = cluster.cli("consume", name, "--until-end", "--decode", f"--schema-id={first}")
     assert json.loads(chosen) == {"price": 3, "qty": 2}
+
+
+def test_a_re_created_subject_with_another_first_message_is_ambiguous_until_the_topic_names_one(cluster, name):
+    api, subject = cluster.registries[0], f"{name}-value"
+    order, refund = "message Order { int32 qty = 1; }", "message Refund { int32 cents = 1; }"
+    first = create(cluster, name, {**ORDERS, "schema": proto(order + refund)}, PLAIN)
+    cluster.write(name, [b"\x08\5"])
+    api(f"DELETE /subjects/{subject}")
+    second = api.register(subject, {**ORDERS, "schema": proto(refund + order)})["id"]
+    shown, printed = first_record(cluster, name)
+    for reason in [shown["undecodable"], printed["valueError"]]:
+        assert f"ambiguous: schemas {second} and {first}" in reason
+    cluster.cli("topic", "alter", name, "--config=schema.value.message=shop.Order")
+    wait_until("the setting", lambda: first_record(cluster, name)[0].get("decoded"))
+    shown, printed = first_record(cluster, name)
+    assert json.loads(shown["decoded"]["text"]) == printed["value"] == {"qty": 5}

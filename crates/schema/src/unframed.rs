@@ -28,9 +28,10 @@ impl Schema {
     }
 
     /// Whether a record is ambiguous if the two versions decode it to different JSON. It is not if they only present the
-    /// same values differently, as after a field was renamed with an alias.
+    /// same values differently, as after a field was renamed with an alias. For Protobuf, it compares only the names of
+    /// the first messages.
     pub fn contradicts(&self, other: &Self) -> bool {
-        self.format() == Format::Avro && !self.check_unframed(other).is_empty()
+        !self.check_unframed(other).is_empty()
     }
 
     /// An estimate of the bytes of `payload` that are missing from its `json`. Protobuf skips unknown fields, so an

@@ -196,8 +196,8 @@ async fn framed(cache: &mut Cache, header: Option<&[u8]>, data: &[u8]) -> Result
     Ok(Decoded::Json { text, id })
 }
 
-/// Decodes with the first schema that reads all of `data`, or else with the one that reads most. An Avro schema is chosen
-/// only if no other contradicts it.
+/// Decodes with the first schema that reads all of `data`, or else with the one that reads most. An Avro schema, or the
+/// first message of a Protobuf file, is chosen only if no other contradicts it.
 async fn plain(
     cache: &mut Cache,
     ids: &[u32],
@@ -205,24 +205,34 @@ async fn plain(
     data: &[u8],
 ) -> Result<Decoded, Failure> {
     let (mut best, mut first_error) = (None::<(usize, Arc<Loaded>, String)>, None);
+    let can_be_ambiguous =
+        |format| format == Format::Avro || (format == Format::Protobuf && message == Message::Name(""));
     for &id in ids {
         let loaded = match cache.schema(SchemaTag::Id(SchemaId(id))).await {
             // An older version that cannot be loaded must not make every record unreadable.
             Err(Failure::Record(_)) if best.is_some() => continue,
             other => other?,
         };
+        if let Some((0, chosen, _)) = &best
+            && chosen.schema.format() == Format::Protobuf
+            && !chosen.schema.contradicts(&loaded.schema)
+        {
+            continue;
+        }
         match loaded.schema.to_json(&message, data) {
             Ok(text) => {
                 let skipped =
                     if ids.len() > 1 { loaded.schema.skipped_bytes(&message, data, &text) } else { 0 };
                 match &best {
-                    Some((0, chosen, json)) if *json != text && chosen.schema.contradicts(&loaded.schema) => {
+                    Some((0, chosen, json))
+                        if skipped == 0 && *json != text && chosen.schema.contradicts(&loaded.schema) =>
+                    {
                         return Err(Failure::Ambiguous(chosen.id, id));
                     }
                     Some((fewest, ..)) if *fewest <= skipped => {}
                     _ => best = Some((skipped, loaded, text)),
                 }
-                if matches!(&best, Some((0, chosen, _)) if chosen.schema.format() != Format::Avro) {
+                if matches!(&best, Some((0, chosen, _)) if !can_be_ambiguous(chosen.schema.format())) {
                     break;
                 }
             }

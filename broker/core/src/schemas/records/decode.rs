@@ -117,7 +117,7 @@ struct Reading<'a> {
 
 impl Reading<'_> {
     /// Tries the current version and then the others, newest first. The first that reads all of the data wins, or else the one
-    /// that reads most. An Avro version wins only if no other contradicts it.
+    /// that reads most. An Avro version, or the first message of a Protobuf file, wins only if no other contradicts it.
     async fn unframed(&self, current: Registered) -> Result<Decoded> {
         let (subject, number) = (current.version.key.subject.clone(), current.version.key.number);
         let others: Vec<_> =
@@ -125,6 +125,11 @@ impl Reading<'_> {
         let mut best = self.with(current, None).await;
         for version in others.into_iter().rev().take(MAX_UNFRAMED_VERSIONS - 1) {
             match &best {
+                Ok((decoded, 0)) if decoded.schema_type == SchemaType::Protobuf && self.message.is_none() => {
+                    if !self.first_messages_differ(decoded.id, version.id).await? {
+                        continue;
+                    }
+                }
                 Ok((decoded, 0)) if decoded.schema_type != SchemaType::Avro => break,
                 Err(RegistryError::Request(_)) => break,
                 _ => {}
@@ -145,6 +150,16 @@ impl Reading<'_> {
             best = self.with(named, Some(frame)).await.or(best);
         }
         best.map(|(decoded, _)| decoded)
+    }
+
+    /// Costs far less than decoding with `other`. A version that cannot be parsed reads nothing, so it does not differ.
+    async fn first_messages_differ(&self, chosen: SchemaId, other: SchemaId) -> Result<bool> {
+        let chosen = self.schemas.parsed(self.ctx, self.table, chosen).await?.map_err(invalid)?;
+        Ok(self
+            .schemas
+            .parsed(self.ctx, self.table, other)
+            .await?
+            .is_ok_and(|other| chosen.contradicts(&*other)))
     }
 
     /// Fails if two complete readings have different values.
