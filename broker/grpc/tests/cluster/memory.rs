@@ -169,3 +169,45 @@ async fn partitions_that_do_not_fit_the_memory_are_refused_for_topics_and_queues
     }
     b.create("small", 3, &[]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unread_schema_lists_count_against_the_budget_until_the_client_leaves() {
+    const SCHEMAS: usize = 20;
+    const SCHEMA_BYTES: usize = 30_000;
+    const LISTS: usize = 8;
+    let c = Cluster::start(3).await;
+    let b = small_broker(&c).await;
+    let mut schemas = v1::schemas_client::SchemasClient::new(b.channel());
+    for n in 0..SCHEMAS {
+        let text = format!(r#"{{"const": "{n}{}"}}"#, "x".repeat(SCHEMA_BYTES));
+        let definition =
+            Some(v1::SchemaDefinition { r#type: v1::SchemaType::Json.into(), text, ..Default::default() });
+        let request = v1::ApplySchemaRequest { subject: format!("s{n}"), definition, ..Default::default() };
+        schemas.apply_schema(request).await.unwrap();
+    }
+
+    // The generated client would read each response to its end.
+    let list = v1::ListSchemasRequest { include_text: true, ..Default::default() };
+    let message = prost::Message::encode_to_vec(&list);
+    let frame =
+        bytes::Bytes::from([vec![0, 0, 0, 0, u8::try_from(message.len()).unwrap()], message].concat());
+    let endpoint = Endpoint::from_shared(format!("http://{}", b.address)).unwrap();
+    let channel = endpoint.initial_stream_window_size(1_000).connect().await.unwrap();
+    let mut unread = Vec::new();
+    for _ in 0..LISTS {
+        let request = http::Request::post("/tidemill.v1.Schemas/ListSchemas")
+            .header("content-type", "application/grpc")
+            .body(tonic::body::Body::new(http_body_util::Full::new(frame.clone())));
+        unread.push(tower::ServiceExt::oneshot(channel.clone(), request.unwrap()).await.unwrap());
+    }
+    let counts = |lists: usize| {
+        b.metric(r#"tidemill_broker_memory_used_bytes{member="a",pool="responses"}"#)
+            >= f64::from(u32::try_from(lists * SCHEMAS * SCHEMA_BYTES).unwrap())
+    };
+    eventually("the charges", async || counts(LISTS).then_some(())).await;
+    assert_eq!(schemas.list_schemas(list).await.unwrap().into_inner().schemas.len(), SCHEMAS);
+    drop((unread, channel));
+    eventually("their release", async || (!counts(1)).then_some(())).await;
+    b.stop().await;
+    c.stop().await;
+}
