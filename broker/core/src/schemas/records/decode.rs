@@ -126,7 +126,8 @@ impl Reading<'_> {
         for version in others.into_iter().rev().take(MAX_UNFRAMED_VERSIONS - 1) {
             match &best {
                 Ok((decoded, 0)) if decoded.schema_type == SchemaType::Protobuf && self.message.is_none() => {
-                    if !self.first_messages_differ(decoded.id, version.id).await? {
+                    let can_contradict = self.first_messages_differ(decoded.id, version.id).await?;
+                    if !can_contradict {
                         continue;
                     }
                 }
