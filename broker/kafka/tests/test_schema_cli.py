@@ -128,6 +128,8 @@ def test_a_subject_from_registration_to_erasure(sh, name, tmp_path):
     sh(f"schema config {name} --mode default")
     _, second = sh.json(register)
     sh(f"schema delete {money}", code=4)
+    for command in ["get", "delete"]:
+        assert "[VERSION]" in sh.error(f"schema {command} {name} --version 2", 2)
     sh(f"schema delete {name} 2")
     assert [row["deleted"] for row in sh.json(f"schema describe {name}")["versions"]] == [False, True]
     sh(f"schema delete {name} 2 --permanent")
