@@ -184,7 +184,8 @@ pub(crate) enum ClientCommand {
     #[command(subcommand)]
     Vhost(vhost::VhostCommand),
     /// Register, check and inspect Protobuf, Avro and JSON schemas.
-    #[command(subcommand)]
+    // `--version 2` looks like a schema's version, but would print the program's and succeed.
+    #[command(subcommand, disable_version_flag = true)]
     Schema(schema::SchemaCommand),
     /// Create users, and manage their grants, identities and quotas.
     #[command(subcommand)]
@@ -285,6 +286,14 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         command().debug_assert();
+    }
+
+    #[test]
+    fn schema_commands_reject_the_version_flag() {
+        for sub in command().find_subcommand("schema").unwrap().get_subcommands() {
+            let line = ["tidemill", "schema", sub.get_name(), "--version", "2"];
+            assert_eq!(command().try_get_matches_from(line).unwrap_err().exit_code(), 2, "{line:?}");
+        }
     }
 
     #[test]

@@ -49,13 +49,10 @@ pub enum SchemaCommand {
         output: Output,
     },
     /// Print a schema's definition.
-    // Otherwise `--version 2` would print the program's version and succeed.
-    #[command(disable_version_flag = true)]
     Get(show::GetArgs),
     /// Show or change the compatibility level or the mode, of one subject or of all.
     Config(settings::ConfigArgs),
     /// Delete a subject or one version. Its records stay readable. On a terminal, this asks for confirmation.
-    #[command(disable_version_flag = true)]
     Delete(delete::DeleteArgs),
     /// Free the space of a permanently deleted schema. Its records become unreadable.
     Erase(delete::EraseArgs),
