@@ -14,12 +14,13 @@ use crate::kube;
 use crate::workspace::Workspace;
 
 /// The files of the checkout that go into the archive beside the binary.
-const FILES: [&str; 5] = [
+const FILES: [&str; 6] = [
     "CHANGELOG.md",
     "LICENSE",
     "examples/quickstart/cluster.yaml",
     "examples/quickstart/group.yaml",
     "examples/quickstart/topic.yaml",
+    "examples/schemas/payments.yaml",
 ];
 
 /// The archive's own README. That of the checkout needs the sources.
