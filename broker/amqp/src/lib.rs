@@ -6,7 +6,7 @@
 //! ```
 //!
 //! `message` converts between messages and records. [`Topology`] declares and binds in RabbitMQ's terms, with the names of a
-//! [`VirtualHost`] and RabbitMQ's [`arguments`]. `docs/guides/from-rabbitmq.md` lists the differences from RabbitMQ.
+//! [`VirtualHost`] and RabbitMQ's [`arguments`]. `docs/reference/amqp.md` lists the differences from RabbitMQ.
 
 pub mod arguments;
 mod channel;

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A handler translates one request into operations of [`tidemill_broker_core`], and their results into Kafka's terms. The APIs
-//! and the differences from Kafka are documented in `docs/guides/from-kafka.md`.
+//! and the differences from Kafka are documented in `docs/reference/kafka.md`.
 
 mod acl;
 mod annotations;

@@ -1,4 +1,4 @@
-//! Stores a message's attributes as record headers. `docs/guides/from-sqs.md` describes the format.
+//! Stores a message's attributes as record headers. `docs/reference/sqs.md` describes the format.
 //!
 //! An attribute is a header with the same name and the raw value, so that it means the same to gRPC clients. The names of the
 //! other headers contain a colon, which no attribute name does.

@@ -2,7 +2,7 @@
 //!
 //! `server` and `service` handle HTTP, `protocol` decodes and encodes JSON and Query, and each function in `actions` checks
 //! SQS's limits and calls the core. `intake` authenticates each request. `actions::sns` serves the topics of Amazon SNS.
-//! `docs/guides/from-sqs.md` lists the differences from SQS.
+//! `docs/reference/sqs.md` lists the differences from SQS.
 
 mod action;
 mod actions;

@@ -1,4 +1,4 @@
-//! Stores a message as a record, and presents any record as a message. `docs/guides/from-rabbitmq.md` describes the format.
+//! Stores a message as a record, and presents any record as a message. `docs/reference/amqp.md` describes the format.
 
 mod deaths;
 mod decode;

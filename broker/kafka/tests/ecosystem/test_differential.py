@@ -21,7 +21,7 @@ from test_security import Secure
 for module in ("scenarios_admin", "scenarios_groups", "scenarios_log"):
     import_module(module)
 
-GUIDE = Path(__file__).parents[4] / "docs/guides/from-kafka.md"
+GUIDE = Path(__file__).parents[4] / "docs/reference/kafka.md"
 RELEASES = ("4.4", "3.9")
 # Both advertise Produce from version 0 for librdkafka's sake, and serve it from this one.
 FIRST_PRODUCE = 3
