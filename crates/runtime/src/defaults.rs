@@ -106,6 +106,9 @@ pub const CONNECTION_WINDOW: u32 = 32 << 20;
 pub const FRAME_BYTES: u32 = 1 << 20;
 /// Keep-alive interval and time-out: a black-holed link is seen before the ensemble changes.
 pub const KEEP_ALIVE: Duration = Duration::from_secs(2);
+/// Timeout of a ping between a bookie and its client. The ping may wait behind megabytes of data, and the client notices a dead link
+/// sooner because no bytes move.
+pub const BUSY_PING_TIMEOUT: Duration = Duration::from_mins(1);
 /// Keepalive interval and timeout of a broker towards clients. An application may be busy for seconds, and on a slow link a ping
 /// waits behind megabytes of data. Together they stay below [`GROUP_SESSION`].
 pub const CLIENT_KEEP_ALIVE: Duration = Duration::from_secs(20);

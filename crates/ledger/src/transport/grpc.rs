@@ -63,7 +63,8 @@ impl GrpcTransport {
         let e = net::endpoint(&net::host_port(&t.endpoint.host, t.endpoint.port))
             .map_err(|_| Unknown::Refused)?;
         let dialer = net::Dialer::to(tidemill_types::role::Role::Bookie);
-        let (data, reads, control) = (dialer.lazy(&e), Crowd::new(dialer.lazy_bulk(&e)), dialer.lazy(&e));
+        let (data, control) = (dialer.lazy_patient(&e), dialer.lazy_patient(&e));
+        let reads = Crowd::new(dialer.lazy_bulk(&e));
         let lacs = Crowd::new(control.clone());
         let links = Arc::new(Links { address: t.endpoint.clone(), data, reads, control, lacs });
         bookies.insert(t.bookie, links.clone());

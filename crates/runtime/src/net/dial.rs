@@ -53,10 +53,19 @@ impl Dialer {
     #[must_use]
     pub fn lazy(&self, endpoint: &Endpoint) -> Channel {
         if self.is_ours_to_dial(endpoint) {
-            self.with_scheme(endpoint).connect_with_connector_lazy(self.connector())
+            self.with_scheme(endpoint).connect_with_connector_lazy(self.connector(|io| io))
         } else {
             endpoint.connect_lazy()
         }
+    }
+
+    /// As [`Self::lazy`], for a connection that may fill its link. It is closed when no bytes move, and not when a ping is late.
+    #[cfg(feature = "server")]
+    #[must_use]
+    pub fn lazy_patient(&self, endpoint: &Endpoint) -> Channel {
+        let endpoint = self.with_scheme(endpoint).keep_alive_timeout(crate::defaults::BUSY_PING_TIMEOUT);
+        endpoint
+            .connect_with_connector_lazy(self.connector(|io| Box::new(super::watchdog::Watchdog::new(io))))
     }
 
     /// The same for one that brings much: see [`super::bulk`].
@@ -64,8 +73,8 @@ impl Dialer {
     #[must_use]
     pub fn lazy_bulk(&self, endpoint: &Endpoint) -> Channel {
         match super::bulk::threads() {
-            Some(threads) => self.lazy(&endpoint.clone().executor(threads)),
-            None => self.lazy(endpoint),
+            Some(threads) => self.lazy_patient(&endpoint.clone().executor(threads)),
+            None => self.lazy_patient(endpoint),
         }
     }
 
@@ -76,7 +85,7 @@ impl Dialer {
     pub fn connect<'a>(&'a self, endpoint: &'a Endpoint) -> BoxFuture<'a, Result<Channel, Error>> {
         Box::pin(async move {
             if self.is_ours_to_dial(endpoint) {
-                self.with_scheme(endpoint).connect_with_connector(self.connector()).await
+                self.with_scheme(endpoint).connect_with_connector(self.connector(|io| io)).await
             } else {
                 endpoint.connect().await
             }
@@ -110,11 +119,11 @@ impl Dialer {
         }
     }
 
-    fn connector(&self) -> BoxService<Uri, TokioIo<BoxIo>, io::Error> {
+    fn connector(&self, wrap: fn(BoxIo) -> BoxIo) -> BoxService<Uri, TokioIo<BoxIo>, io::Error> {
         let dialer = self.clone();
         BoxService::new(service_fn(move |uri: Uri| {
             let dialer = dialer.clone();
-            async move { dialer.open(&uri).await.map(TokioIo::new) }
+            async move { dialer.open(&uri).await.map(wrap).map(TokioIo::new) }
         }))
     }
 

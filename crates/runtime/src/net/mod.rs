@@ -21,6 +21,8 @@ mod serve;
 mod socket;
 pub mod tls;
 #[cfg(feature = "server")]
+mod watchdog;
+#[cfg(feature = "server")]
 mod watched;
 
 pub use self::{

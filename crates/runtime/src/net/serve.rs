@@ -41,7 +41,8 @@ pub async fn serve<I, S>(
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send,
 {
-    let settings = settings(max_streams, defaults::KEEP_ALIVE);
+    let mut settings = settings(max_streams, defaults::KEEP_ALIVE);
+    settings.keep_alive_timeout(defaults::BUSY_PING_TIMEOUT);
     let (open, ending) = (TaskTracker::new(), CancellationToken::new());
     {
         let _ends = ending.clone().drop_guard();
