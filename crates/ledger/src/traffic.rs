@@ -60,11 +60,14 @@ impl BookieMeter {
         }
     }
 
-    pub(crate) fn add_response(&self, items: &[ReadItem]) {
+    /// Returns the bytes that it has counted.
+    pub(crate) fn add_response(&self, items: &[ReadItem]) -> usize {
         let size = |(_, answer): &ReadItem| match answer {
             ReadAnswer::Found(bytes) => bytes.len(),
             ReadAnswer::Negative(_) | ReadAnswer::Unknown(_) => 0,
         };
-        self.add(items.iter().map(size).sum());
+        let bytes = items.iter().map(size).sum();
+        self.add(bytes);
+        bytes
     }
 }

@@ -33,6 +33,8 @@ pub struct LedgerConfig {
     pub cluster: ClusterId,
     /// How long one add or request may stay without an answer.
     pub add_timeout: Duration,
+    /// A read, a fence or a recovery add is given up when its bookie has responded to none of them for this long.
+    pub silence_timeout: Duration,
     /// Away longer than this starts an ensemble change (R28).
     pub ensemble_change_delay: Duration,
     /// The same after an announced restart.
@@ -50,7 +52,7 @@ pub struct LedgerConfig {
     pub zone: String,
     /// Counts the bytes that are exchanged with bookies.
     pub meter: Option<Arc<dyn TrafficMeter>>,
-    /// Longest recovery of one ledger.
+    /// A recovery gives up when it has to start over after this long, because others keep changing the ledger's record.
     pub recovery_timeout: Duration,
     /// A LAC that no entry carries is told to the bookies when it has not moved for so long (1.7), or up to ten times
     /// as long with thousands of open ledgers.
@@ -64,6 +66,7 @@ impl LedgerConfig {
         Self {
             cluster,
             add_timeout: Duration::from_secs(2),
+            silence_timeout: Duration::from_secs(20),
             ensemble_change_delay: Duration::from_secs(5),
             restart_delay: Duration::from_mins(1),
             max_backlog: 64 << 20,

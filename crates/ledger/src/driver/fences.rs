@@ -35,11 +35,11 @@ async fn send(shared: Arc<Shared>, bookie: BookieId, mut list: Vec<Waiting>) {
         let rest = list.split_off(list.len().min(MAX_CALL));
         let ledgers = list.iter().map(|(l, _)| *l).collect();
         let call = shared.transport.fence(target.clone(), ledgers);
-        let answers = tokio::time::timeout(shared.config.add_timeout, call).await;
+        let answers = shared.response(bookie, call).await;
         for (n, (_, tx)) in list.into_iter().enumerate() {
             let answer = match &answers {
-                Ok(a) => a.get(n).copied().unwrap_or(FenceAnswer::Unknown(Unknown::Refused)),
-                Err(_) => FenceAnswer::Unknown(Unknown::TimedOut),
+                Some(a) => a.get(n).copied().unwrap_or(FenceAnswer::Unknown(Unknown::Refused)),
+                None => FenceAnswer::Unknown(Unknown::TimedOut),
             };
             let _ = tx.send(answer);
         }

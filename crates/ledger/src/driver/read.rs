@@ -6,7 +6,9 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_types::{BookieId, Entry, EntryHeader, EntryId, LedgerId, LedgerRecord};
 
-use super::{local_reads::LocalRequests, read_times::SLOW_BYTES_PER_US, shared::Shared};
+use super::{
+    duplicates::Duplicates, local_reads::LocalRequests, read_times::SLOW_BYTES_PER_US, shared::Shared,
+};
 use crate::{
     Locality, ReadError, Traffic,
     core::{
@@ -19,6 +21,8 @@ use crate::{
 
 /// Most bytes asked for in one call.
 const MAX_READ: usize = 32 << 20;
+/// How often a slow read checks whether the budget allows a duplicate.
+const BUDGET_CHECK: Duration = Duration::from_millis(100);
 
 /// Reads one ledger up to a fixed bound. Cheap to clone.
 #[derive(Clone)]
@@ -52,7 +56,9 @@ struct Want {
     header_only: bool,
 }
 
-type Answers<T> = FuturesUnordered<BoxFuture<'static, (BookieId, ReadAnswer<Vec<T>>)>>;
+/// A replica, its response, and the bytes of entries in it.
+type Response<T> = (BookieId, ReadAnswer<Vec<T>>, usize);
+type Answers<T> = FuturesUnordered<BoxFuture<'static, Response<T>>>;
 
 impl LedgerReader {
     pub(crate) fn new(shared: Arc<Shared>, record: LedgerRecord, last: EntryId) -> Self {
@@ -224,6 +230,7 @@ impl LedgerReader {
         let transfer = Duration::from_micros((bytes / SLOW_BYTES_PER_US).into());
         let slow = self.shared.read_times.slow(self.shared.config.speculative_read) + transfer;
         let running = self.shared.read_times.start(bytes);
+        let mut duplicates = Duplicates::new(&self.shared.duplicates, bytes as usize, self.shared.now());
         loop {
             for o in std::mem::take(&mut out) {
                 match o {
@@ -252,6 +259,11 @@ impl LedgerReader {
             if first.is_err() && !queueing.is_zero() {
                 first = tokio::time::timeout(queueing, answers.next()).await;
             }
+            while first.is_err()
+                && core.next_replica().is_some_and(|next| !duplicates.try_add(next, self.shared.now()))
+            {
+                first = tokio::time::timeout(BUDGET_CHECK, answers.next()).await;
+            }
             let response = match first {
                 Ok(response) => response,
                 Err(_) => {
@@ -266,7 +278,12 @@ impl LedgerReader {
                     answers.next().await
                 }
             };
-            let Some((bookie, answer)) = response else { return Err(ReadError::Unknown { ledger, entry }) };
+            let Some((bookie, answer, size)) = response else {
+                return Err(ReadError::Unknown { ledger, entry });
+            };
+            if matches!(answer, ReadAnswer::Found(_)) {
+                duplicates.finish(bookie, size, self.shared.now());
+            }
             local.received(&self.shared, bookie, &answer);
             core.step(Input::Answer { bookie, answer }, &mut out);
         }
@@ -277,7 +294,7 @@ impl LedgerReader {
         bookie: BookieId,
         want: Want,
         check: impl Fn(Vec<ReadItem>) -> ReadAnswer<Vec<T>> + Send + 'static,
-    ) -> BoxFuture<'static, (BookieId, ReadAnswer<Vec<T>>)> {
+    ) -> BoxFuture<'static, Response<T>> {
         let spec = ReadSpec {
             ledger: self.record.id,
             first: want.from,
@@ -286,19 +303,18 @@ impl LedgerReader {
             header_only: want.header_only,
             fence: false,
         };
-        let timeout = self.shared.config.add_timeout;
         match self.shared.target(bookie) {
-            None => futures::future::ready((bookie, ReadAnswer::Unknown(Unknown::Closed))).boxed(),
+            None => futures::future::ready((bookie, ReadAnswer::Unknown(Unknown::Closed), 0)).boxed(),
             Some(target) => {
                 let call = self.shared.transport.read(target, spec);
-                let meter = self.shared.meter(Traffic::Read, bookie);
+                let (shared, meter) = (self.shared.clone(), self.shared.meter(Traffic::Read, bookie));
                 async move {
-                    match tokio::time::timeout(timeout, call).await {
-                        Ok(items) => {
-                            meter.add_response(&items);
-                            (bookie, check(items))
+                    match shared.response(bookie, call).await {
+                        Some(items) => {
+                            let size = meter.add_response(&items);
+                            (bookie, check(items), size)
                         }
-                        Err(_) => (bookie, ReadAnswer::Unknown(Unknown::TimedOut)),
+                        None => (bookie, ReadAnswer::Unknown(Unknown::TimedOut), 0),
                     }
                 }
                 .boxed()

@@ -19,7 +19,7 @@ use crate::{
 
 /// Entries asked for ahead of the decision. Most ledgers end one or two behind their LAC, and each entry beyond costs every member a "no".
 const WINDOW: usize = 8;
-/// Tries of one request before its unknown counts.
+/// Tries of one request before its unknown counts. One that timed out is not sent again, because the bookie may still work on it.
 const TRIES: u32 = 3;
 const PAUSE: Duration = Duration::from_millis(100);
 /// Bytes of one call of recovery adds.
@@ -70,18 +70,10 @@ type Writes = BTreeMap<(BookieId, u8, u32), Vec<Entry>>;
 pub(crate) async fn recover(
     shared: &Arc<Shared>,
     ledger: LedgerId,
-    known: Option<LedgerRecord>,
-) -> Result<Recovered, RecoverError> {
-    tokio::time::timeout(shared.config.recovery_timeout, run(shared, ledger, known))
-        .await
-        .unwrap_or(Err(RecoverError::DeadlineExceeded(ledger)))
-}
-
-async fn run(
-    shared: &Arc<Shared>,
-    ledger: LedgerId,
     mut known: Option<LedgerRecord>,
 ) -> Result<Recovered, RecoverError> {
+    // Each request ends by itself, so a recovery that is merely slow needs no deadline.
+    let last_restart = shared.now() + shared.config.recovery_timeout;
     let mut core = RecoveryCore::new(ledger, WINDOW, Rules::default());
     let mut calls: Calls = FuturesUnordered::new();
     let mut frozen: Option<LedgerRecord> = None;
@@ -100,6 +92,9 @@ async fn run(
                     calls = FuturesUnordered::new();
                     (unsent, writes) = Default::default();
                     if restarts > 0 {
+                        if shared.now() >= last_restart {
+                            return Err(RecoverError::DeadlineExceeded(ledger));
+                        }
                         tokio::time::sleep(PAUSE).await;
                     }
                     restarts += 1;
@@ -257,7 +252,7 @@ fn fence(
         let mut answer = FenceAnswer::Unknown(Unknown::Closed);
         for _ in 0..TRIES {
             answer = Fences::fence(&shared, bookie, ledger).await;
-            if matches!(answer, FenceAnswer::Confirmed { .. }) {
+            if matches!(answer, FenceAnswer::Confirmed { .. } | FenceAnswer::Unknown(Unknown::TimedOut)) {
                 break;
             }
             tokio::time::sleep(PAUSE).await;
@@ -287,11 +282,10 @@ fn read(
         while left <= last && tries < TRIES {
             let spec = ReadSpec { ledger, first: left, last, max_bytes: 8 << 20, header_only: false, fence };
             let items = match shared.target(bookie) {
-                None => Vec::new(),
-                Some(t) => tokio::time::timeout(shared.config.add_timeout, shared.transport.read(t, spec))
-                    .await
-                    .unwrap_or_default(),
+                None => Some(Vec::new()),
+                Some(t) => shared.response(bookie, shared.transport.read(t, spec)).await,
             };
+            let Some(items) = items else { break };
             shared.meter(Traffic::Recovery, bookie).add_response(&items);
             let before = left;
             for (entry, answer) in items {
@@ -369,7 +363,10 @@ async fn write_batch(shared: &Arc<Shared>, bookie: BookieId, entries: &[Entry]) 
                 *answer = now;
             }
         }
-        if answers.iter().all(|a| matches!(a, AddAnswer::Ok | AddAnswer::Conflict)) {
+        let is_final = |a: &AddAnswer| {
+            matches!(a, AddAnswer::Ok | AddAnswer::Conflict | AddAnswer::Unknown(Unknown::TimedOut))
+        };
+        if answers.iter().all(is_final) {
             break;
         }
         tokio::time::sleep(PAUSE).await;

@@ -12,8 +12,9 @@ use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    LedgerConfig, fences::Fences, headroom::Headroom, link::Link, local_reads::StalledBookies,
-    read_times::ReadTimes, write_backs::WriteBacks, writer::WriterShared,
+    LedgerConfig, duplicates::DuplicateBudget, fences::Fences, headroom::Headroom, link::Link,
+    local_reads::StalledBookies, patience::LastResponses, read_times::ReadTimes, write_backs::WriteBacks,
+    writer::WriterShared,
 };
 use crate::{
     BookieTable, LedgerMeta, Locality, Traffic,
@@ -39,6 +40,8 @@ pub(crate) struct Shared {
     pub(crate) fences: Fences,
     pub(crate) write_backs: WriteBacks,
     pub(crate) read_times: ReadTimes,
+    pub(crate) duplicates: DuplicateBudget,
+    pub(crate) last_responses: LastResponses,
     pub(crate) stalled: StalledBookies,
     pub(crate) headroom: Headroom,
     start: Instant,
@@ -63,6 +66,8 @@ impl Shared {
             fences: Fences::default(),
             write_backs: WriteBacks::default(),
             read_times: ReadTimes::default(),
+            duplicates: DuplicateBudget::default(),
+            last_responses: LastResponses::default(),
             stalled: StalledBookies::default(),
             headroom: Headroom::default(),
             start: Instant::now(),
@@ -123,6 +128,7 @@ impl Shared {
     /// Closes the links and connections to bookies that are retired or removed, once no writer uses them.
     pub(crate) fn drop_retired_links(&self, table: &BookieTable) {
         let is_member = |bookie| table.get(bookie).is_some_and(|b| b.state != BookieState::Retired);
+        self.last_responses.retain(is_member);
         let mut links = self.links.lock();
         links.retain(|bookie, link| {
             // This map and the link's task have one reference each. Writers get theirs under this lock.

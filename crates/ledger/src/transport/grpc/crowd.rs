@@ -1,11 +1,8 @@
 //! Questions to a bookie go alone and at once while few are under way, and share calls when there are many (docs/data-path.md).
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
 };
 
 use futures::future::join_all;
@@ -16,8 +13,6 @@ use crate::gather::{Gather, MAX_CALL};
 
 /// So many may be under way before the next one waits for company.
 const FEW: usize = 8;
-/// A shared call does not hear when those who asked give up, so it ends by itself: later than they usually do.
-const LONGEST: Duration = Duration::from_secs(30);
 
 /// A question that may be asked twice, and has a call for one and a call for many.
 pub(super) trait Question: Clone + Send + Sync + 'static {
@@ -37,7 +32,12 @@ pub(super) trait Question: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = ()> + Send;
 }
 
-type Waiting<Q> = (Q, oneshot::Sender<<Q as Question>::Answer>);
+struct Waiting<Q: Question> {
+    question: Q,
+    answer: oneshot::Sender<Q::Answer>,
+    /// Closed when the caller no longer waits.
+    caller: oneshot::Receiver<()>,
+}
 
 /// The questions of one kind on one connection.
 pub(super) struct Crowd<Q: Question> {
@@ -63,9 +63,10 @@ impl<Q: Question> Crowd<Q> {
         let others = self.under_way.fetch_add(1, Ordering::Relaxed);
         let _counted = UnderWay(&self.under_way);
         if others >= Q::UNBATCHED {
-            let (tx, rx) = oneshot::channel();
-            let channel = self.channel.clone();
-            self.waiting.join((), (question.clone(), tx), move |list| send(channel, list));
+            let ((answer, rx), (_waits, caller)) = (oneshot::channel(), oneshot::channel());
+            let (channel, waiting) =
+                (self.channel.clone(), Waiting { question: question.clone(), answer, caller });
+            self.waiting.join((), waiting, move |list| send(channel, list));
             if let Ok(answer) = rx.await {
                 return answer;
             }
@@ -76,21 +77,69 @@ impl<Q: Question> Crowd<Q> {
 }
 
 async fn send<Q: Question>(channel: Channel, mut list: Vec<Waiting<Q>>) {
+    list.retain(|waiting| !waiting.answer.is_closed());
     // One without company is better off alone: that call ends when it gives up.
     let mut calls = Vec::new();
     while list.len() > 1 {
-        let (all, answers) = list.drain(..list.len().min(MAX_CALL)).unzip();
-        calls.push(Q::together(all, answers, channel.clone()));
+        calls.push(share_call(list.drain(..list.len().min(MAX_CALL)).collect(), channel.clone()));
     }
     drop(list);
-    if tokio::time::timeout(LONGEST, join_all(calls)).await.is_err() {
-        tracing::debug!("a batched request to a bookie was cancelled");
+    join_all(calls).await;
+}
+
+/// The call is cancelled when no caller waits for it any more, so that the bookie stops working on it.
+async fn share_call<Q: Question>(list: Vec<Waiting<Q>>, channel: Channel) {
+    let (all, answers, callers): (Vec<_>, Vec<_>, Vec<_>) =
+        list.into_iter().map(|waiting| (waiting.question, waiting.answer, waiting.caller)).collect();
+    let abandoned = async {
+        for caller in callers {
+            let _has_left = caller.await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = Q::together(all, answers, channel) => {}
+        () = abandoned => {}
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use tokio::time::timeout;
+
     use super::*;
+
+    /// Never answered. Its shared call keeps a reference while it runs.
+    #[derive(Clone)]
+    struct Endless(Arc<()>);
+
+    impl Question for Endless {
+        type Answer = ();
+
+        const UNBATCHED: usize = 0;
+
+        async fn alone(self, _: Channel) {
+            panic!("the shared call has ended");
+        }
+
+        async fn together(all: Vec<Self>, answers: Vec<oneshot::Sender<()>>, _: Channel) {
+            std::future::pending::<()>().await;
+            drop((all, answers));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_shared_call_runs_exactly_as_long_as_a_caller_waits() {
+        let crowd = Crowd::new(Channel::from_static("http://127.0.0.1:1").connect_lazy());
+        let question = Endless(Arc::default());
+        let ask = |seconds| timeout(Duration::from_secs(seconds), crowd.clone().ask(question.clone()));
+        assert!(join_all([ask(1), ask(3_600)]).await.iter().all(Result::is_err));
+        // The clock is paused, so this returns once all tasks are idle.
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        assert_eq!(Arc::strong_count(&question.0), 1);
+    }
 
     /// Answered with itself, and with how many shared its call. A shared call leaves out the odd ones.
     #[derive(Clone)]
