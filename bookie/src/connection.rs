@@ -23,6 +23,8 @@ use tonic::transport::server::Connected;
 const READ_UNIT: usize = 1 << 10;
 /// Reads of `ReadMany` that a connection may have under way. Each takes about 1 KiB while it waits.
 pub(crate) const SHARED_READS: usize = 32_000;
+/// One bulk read may compete for the read budget for each so many bytes of it. That is about twice what it reserves.
+const BUDGET_PER_BULK_READ: usize = 2 << 20;
 
 /// What one connection may have under way. Clones share the budgets.
 #[derive(Clone, Debug)]
@@ -31,6 +33,7 @@ pub(crate) struct Budgets {
     reads: Arc<Semaphore>,
     read_units: u32,
     shared_reads: Arc<Semaphore>,
+    bulk_reads: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
@@ -55,6 +58,7 @@ impl Budgets {
             reads: Arc::new(Semaphore::new(read_units as usize)),
             read_units,
             shared_reads: Arc::new(Semaphore::new(SHARED_READS)),
+            bulk_reads: Arc::new(Semaphore::new(read_bytes.div_ceil(BUDGET_PER_BULK_READ).max(1))),
         }
     }
 
@@ -69,6 +73,11 @@ impl Budgets {
     /// Places for so many reads of one `ReadMany`, or nothing.
     pub(crate) fn try_shared_reads(&self, reads: usize) -> Option<OwnedSemaphorePermit> {
         self.shared_reads.clone().try_acquire_many_owned(u32::try_from(reads).ok()?).ok()
+    }
+
+    /// Waits until a bulk read may compete for the read budget. Only a few do, so that small reads do not queue behind them all.
+    pub(crate) async fn bulk_read(&self) -> Option<OwnedSemaphorePermit> {
+        self.bulk_reads.clone().acquire_owned().await.ok()
     }
 
     /// Waits for room for an answer of so many bytes (at most the whole budget). `None`: whoever wanted it is `gone`.

@@ -15,7 +15,7 @@ use tidemill_storage::Engine;
 use tidemill_types::{BookieId, BookieState, ClusterId, Incarnation};
 use tokio::sync::{Notify, Semaphore};
 
-use crate::{config::BookieConfig, counters::Counters, lac::LacWaiters, touch::Touches};
+use crate::{config::BookieConfig, counters::Counters, lac::LacWaiters, service::ReadTurns, touch::Touches};
 
 /// One bookie.
 #[derive(Debug)]
@@ -25,6 +25,7 @@ pub(crate) struct Core {
     pub(crate) counters: Counters,
     /// Control requests under way.
     pub(crate) controls: Arc<Semaphore>,
+    pub(crate) read_turns: ReadTurns,
     /// Told when the lanes have something to do, where they have no threads.
     pub(crate) lane_work: Arc<Notify>,
     /// Messages with adds that came from others: repairs leave the lanes to them.
@@ -64,6 +65,7 @@ impl Core {
     pub(crate) fn new(config: BookieConfig, sup: Supervisor, counters: Counters) -> Arc<Self> {
         let controls = Arc::new(Semaphore::new(config.control_queue));
         Arc::new(Self {
+            read_turns: ReadTurns::new(config.data_dirs.len()),
             config,
             sup,
             counters,

@@ -8,11 +8,13 @@ mod lac;
 mod list;
 mod read;
 mod read_answers;
+mod read_turns;
 mod recovery_add;
 mod sink;
 
 pub(crate) use add::AddService as DataService;
 pub(crate) use control::ControlService;
+pub(crate) use read_turns::ReadTurns;
 pub(crate) use recovery_add::run as recovery_add;
 use tidemill_proto::convert::{self, Details};
 use tidemill_types::ErrorCode;

@@ -1,12 +1,15 @@
 //! Reads: the disk is waited for on threads that may block, answers in flight are bounded per connection.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt, stream};
 use tidemill_proto::bookie::{Code, ReadManyResponse, ReadRequest, ReadResponse, ReadResult};
 use tidemill_storage::{Engine, ReadMode, ReadOutcome};
 use tidemill_types::{EntryId, LedgerId};
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::{
+    sync::OwnedSemaphorePermit,
+    time::{Instant, sleep_until},
+};
 
 use super::{
     fence,
@@ -25,6 +28,10 @@ const MAX_BYTES: u32 = 64 << 20;
 const DEFAULT_BYTES: u32 = 4 << 20;
 /// A part is filled up to [`MESSAGE_BYTES`] or so many results.
 const MESSAGE_RESULTS: usize = 4_096;
+/// A read of several entries and at least this many bytes is a bulk read.
+const BULK_BYTES: usize = 64 << 10;
+/// A bulk read returns what it has after this long. Its caller asks for the rest if it still wants it.
+const BULK_TIME: Duration = Duration::from_millis(100);
 
 /// Starts to answer `Read`.
 pub(super) fn one(
@@ -79,6 +86,12 @@ struct Plan {
     fence: bool,
 }
 
+impl Plan {
+    fn is_bulk(self) -> bool {
+        !self.fence && self.first < self.last && self.max_bytes >= BULK_BYTES
+    }
+}
+
 /// `None`: a field outside what is allowed.
 fn plan(r: &ReadRequest) -> Option<Plan> {
     let ordered = 0 <= r.first && r.first <= r.last;
@@ -117,12 +130,18 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, 
     let mut next = plan.first;
     let mut left = plan.max_bytes;
     let mut first_message = true;
+    let start = Instant::now();
     while next <= plan.last && (left > 0 || first_message) {
         let want = left.min(MESSAGE_BYTES);
         // Also where one byte is asked for: a whole entry comes, and its size is not known yet.
         let expected = MESSAGE_BYTES + MESSAGE_RESULTS * RESULT_BYTES;
-        let part = budgets.answer(expected, to.gone(), || part(&serving.engine, plan, next, want)).await;
-        let Some((outcomes, permit)) = part else { return };
+        let until = (plan.is_bulk() && !first_message).then_some(start + BULK_TIME);
+        let wait = Wait { to, until };
+        let place = if plan.is_bulk() { wait.bound(budgets.bulk_read()).await } else { Some(None) };
+        let Some(place) = place else { return };
+        let make = || part(core, &serving.engine, plan, (next, want), wait);
+        let Some((outcomes, permit)) = budgets.answer(expected, wait.ended(), make).await else { return };
+        drop(place);
         let bytes: usize = outcomes.iter().map(|(_, o)| len(o)).sum();
         let Some(&(last, ref last_outcome)) = outcomes.last() else { return };
         // Another entry like the last would pass the limit, and cost a message of its own.
@@ -140,17 +159,47 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, 
     }
 }
 
+/// How long a read waits for memory and for the disk: until its caller has gone, or it is time to return what it has.
+#[derive(Clone, Copy)]
+struct Wait<'a> {
+    to: &'a Outlet,
+    until: Option<Instant>,
+}
+
+impl Wait<'_> {
+    async fn ended(self) {
+        let Some(until) = self.until else { return self.to.gone().await };
+        tokio::select! {
+            biased;
+            () = self.to.gone() => {}
+            () = sleep_until(until) => {}
+        }
+    }
+
+    async fn bound<T>(self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = self.ended() => None,
+            done = work => Some(done),
+        }
+    }
+}
+
 /// The answers from `next` on that go together, and the bytes of memory that they take.
 async fn part(
+    core: &Core,
     engine: &Engine,
     plan: Plan,
-    next: i64,
-    want: usize,
+    (next, want): (i64, usize),
+    wait: Wait<'_>,
 ) -> Option<(Vec<(EntryId, ReadOutcome)>, usize)> {
     let mut outcomes = cached(engine, plan, next, want);
     if outcomes.is_empty() {
-        let engine = engine.clone();
-        let filled = tidemill_runtime::work::blocking(move || fill(&engine, plan, next, want)).await;
+        let _turn = wait.bound(core.read_turns.wait(engine.disk_of(plan.ledger), plan.is_bulk())).await?;
+        let (engine, to, until) = (engine.clone(), wait.to.clone(), Instant::now() + BULK_TIME);
+        let should_stop = move || plan.is_bulk() && (to.is_gone() || Instant::now() >= until);
+        let filled =
+            tidemill_runtime::work::blocking(move || fill(&engine, plan, next, want, &should_stop)).await;
         // The caller takes what stays unanswered for unknown.
         outcomes = filled
             .inspect_err(
@@ -183,14 +232,21 @@ fn cached(engine: &Engine, plan: Plan, next: i64, want: usize) -> Vec<(EntryId, 
 }
 
 /// One message's worth of answers from `next` on.
-fn fill(engine: &Engine, plan: Plan, next: i64, want: usize) -> Vec<(EntryId, ReadOutcome)> {
+fn fill(
+    engine: &Engine,
+    plan: Plan,
+    next: i64,
+    want: usize,
+    should_stop: &dyn Fn() -> bool,
+) -> Vec<(EntryId, ReadOutcome)> {
     let mut out = Vec::new();
     let mut next = next;
     let mut left = want;
     while next <= plan.last && out.len() < MESSAGE_RESULTS {
         let entries =
             usize::try_from(plan.last - next + 1).unwrap_or(usize::MAX).min(MESSAGE_RESULTS - out.len());
-        let got = engine.read_range(plan.ledger, EntryId(next), entries, left.max(1), plan.mode);
+        let got =
+            engine.read_range_until(plan.ledger, EntryId(next), entries, left.max(1), plan.mode, should_stop);
         let bytes: usize = got.iter().map(|(_, o)| len(o)).sum();
         let Some(&(last, ref outcome)) = got.last() else { break };
         let negative = !matches!(outcome, ReadOutcome::Entry(_));

@@ -28,6 +28,7 @@ pub(super) fn channel(reads: usize) -> (Vec<Outlet>, Answers) {
 }
 
 /// Where one read puts its results.
+#[derive(Clone)]
 pub(super) struct Outlet {
     read: u32,
     tx: mpsc::Sender<Queued>,
@@ -37,6 +38,10 @@ impl Outlet {
     /// False when the caller is gone.
     pub(super) async fn send(&self, results: Vec<ReadResult>, room: OwnedSemaphorePermit) -> bool {
         self.tx.send((ReadPart { read: self.read, last: false, results }, Some(room))).await.is_ok()
+    }
+
+    pub(super) fn is_gone(&self) -> bool {
+        self.tx.is_closed()
     }
 
     /// Ends when the caller is gone.

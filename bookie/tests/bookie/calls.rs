@@ -107,15 +107,27 @@ impl Adds {
     }
 }
 
-/// A read with these fields.
+/// Whether the bookie may return only the first entries, because it is busy.
+pub(crate) fn is_bulk(request: &ReadRequest) -> bool {
+    !request.fence && (request.max_bytes == 0 || request.max_bytes >= 64 << 10)
+}
+
+/// A read with these fields. A bulk read is continued until its range ends, or an entry is not found.
 pub(crate) async fn read(bookie: &Bookie, request: ReadRequest) -> Vec<ReadResult> {
-    let request = ReadRequest { identity: Some(bookie.identity().await), ..request };
-    let mut rx = bookie.data.clone().read(request).await.unwrap().into_inner();
-    let mut all = Vec::new();
-    while let Some(m) = soon("a read's answer", rx.message()).await.unwrap() {
-        all.extend(m.results);
+    let mut request = ReadRequest { identity: Some(bookie.identity().await), ..request };
+    let mut all: Vec<ReadResult> = Vec::new();
+    loop {
+        let mut rx = bookie.data.clone().read(request.clone()).await.unwrap().into_inner();
+        while let Some(m) = soon("a read's answer", rx.message()).await.unwrap() {
+            all.extend(m.results);
+        }
+        let last = all.last().unwrap();
+        assert!(last.entry >= request.first);
+        if !is_bulk(&request) || last.code() != Code::Ok || last.entry == request.last {
+            return all;
+        }
+        request.first = last.entry + 1;
     }
-    all
 }
 
 /// Codes of a plain read of this range.

@@ -6,7 +6,7 @@ use tidemill_proto::bookie::{
 
 use crate::{
     broker::Broker,
-    calls::{Adds, fence, read},
+    calls::{Adds, fence, is_bulk, read},
     quorum::Quorum,
     shelf::{Bookie, Disks, config},
     wait::soon,
@@ -66,10 +66,8 @@ async fn reads_in_one_call_are_answered_as_alone_also_when_they_are_more_than_th
     assert_eq!(adds.add(short, 4, b"s").await, Code::Fenced);
     for (n, kind) in kinds.iter().enumerate() {
         let alone = read(&bookie, kind.clone()).await;
-        assert!(
-            !alone.is_empty() && answers.iter().skip(n).step_by(kinds.len()).all(|a| *a == alone),
-            "{kind:?}"
-        );
+        let agrees = |a: &Vec<_>| *a == alone || (is_bulk(kind) && !a.is_empty() && alone.starts_with(a));
+        assert!(answers.iter().skip(n).step_by(kinds.len()).all(agrees), "{kind:?}");
     }
     assert!(read_many(&bookie, Vec::new()).await.is_empty());
     let too_many = ReadManyRequest { reads: vec![ReadRequest::default(); 1_001] };

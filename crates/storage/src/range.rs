@@ -14,16 +14,18 @@ pub(crate) type Item = (EntryId, ReadOutcome);
 
 /// Consecutive entries.
 #[derive(Clone, Copy)]
-pub(crate) struct Wanted {
+pub(crate) struct Wanted<'a> {
     pub(crate) ledger: LedgerId,
     pub(crate) first: EntryId,
     pub(crate) max_entries: usize,
     /// At least one entry is read, whatever its size.
     pub(crate) max_bytes: usize,
+    /// Whether to return what has been read so far.
+    pub(crate) should_stop: &'a dyn Fn() -> bool,
 }
 
 /// See [`crate::Engine::read_range`].
-pub(crate) fn read_range(shared: &Shared, wanted: Wanted, mode: ReadMode) -> Vec<Item> {
+pub(crate) fn read_range(shared: &Shared, wanted: Wanted<'_>, mode: ReadMode) -> Vec<Item> {
     let mut out = Vec::new();
     if mode == ReadMode::Head {
         read_heads(shared, wanted, &mut out);
@@ -36,9 +38,9 @@ pub(crate) fn read_range(shared: &Shared, wanted: Wanted, mode: ReadMode) -> Vec
     out
 }
 
-fn read_heads(shared: &Shared, wanted: Wanted, out: &mut Vec<Item>) {
+fn read_heads(shared: &Shared, wanted: Wanted<'_>, out: &mut Vec<Item>) {
     let (mut entry, mut bytes) = (wanted.first, 0);
-    while out.len() < wanted.max_entries {
+    while out.len() < wanted.max_entries && (out.is_empty() || !(wanted.should_stop)()) {
         let outcome = lookup::read(shared, wanted.ledger, entry, ReadMode::Head);
         let ReadOutcome::Entry(b) = &outcome else {
             out.push((entry, outcome));

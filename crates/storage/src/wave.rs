@@ -154,7 +154,7 @@ enum Step {
 }
 
 /// The steps of a run, and the first entry behind it when only `max_bytes` ended it.
-fn steps(shared: &Shared, wanted: Wanted) -> (Vec<Step>, Option<EntryId>) {
+fn steps(shared: &Shared, wanted: Wanted<'_>) -> (Vec<Step>, Option<EntryId>) {
     let mut steps = Vec::new();
     let (mut entry, mut bytes) = (wanted.first, 0);
     for count in 0..wanted.max_entries.min(MAX_AHEAD) {
@@ -216,7 +216,7 @@ fn read_bulk(steps: &mut [Step]) -> bool {
 
 /// Reads a run of entries in full. A segment holds what many ledgers wrote, so a run of one of them may lie in many pieces: unless they are read in bulk, the disk is told of
 /// all of them before the first is waited for, and of as much again behind them, where a reader that was cut off goes on.
-pub(crate) fn read(shared: &Shared, wanted: Wanted, out: &mut Vec<Item>) {
+pub(crate) fn read(shared: &Shared, wanted: Wanted<'_>, out: &mut Vec<Item>) {
     let (mut now, behind) = steps(shared, wanted);
     let through_cache = !read_bulk(&mut now);
     if through_cache && now.len() > 1 {
@@ -227,6 +227,10 @@ pub(crate) fn read(shared: &Shared, wanted: Wanted, out: &mut Vec<Item>) {
     }
     let mut window = Window::default();
     for step in now {
+        // What was read in bulk is in memory already.
+        if through_cache && !out.is_empty() && (wanted.should_stop)() {
+            return;
+        }
         match step {
             Step::Memory(entry, bytes) => out.push((entry, ReadOutcome::Entry(bytes))),
             Step::Read(wave) => wave.read(shared, wanted.ledger, &mut window, out),

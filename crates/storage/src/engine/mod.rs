@@ -210,7 +210,27 @@ impl Engine {
         max_bytes: usize,
         mode: ReadMode,
     ) -> Vec<(EntryId, ReadOutcome)> {
-        range::read_range(&self.shared, Wanted { ledger, first, max_entries, max_bytes }, mode)
+        self.read_range_until(ledger, first, max_entries, max_bytes, mode, &|| false)
+    }
+
+    /// As [`Self::read_range`], but once it has an entry, it returns early if `should_stop` is true.
+    #[must_use]
+    pub fn read_range_until(
+        &self,
+        ledger: LedgerId,
+        first: EntryId,
+        max_entries: usize,
+        max_bytes: usize,
+        mode: ReadMode,
+        should_stop: &dyn Fn() -> bool,
+    ) -> Vec<(EntryId, ReadOutcome)> {
+        range::read_range(&self.shared, Wanted { ledger, first, max_entries, max_bytes, should_stop }, mode)
+    }
+
+    /// The index of the data directory that stores a ledger, if it is held.
+    #[must_use]
+    pub fn disk_of(&self, ledger: LedgerId) -> Option<usize> {
+        self.shared.ledgers.get(ledger).map(|ledger| usize::from(ledger.lane))
     }
 
     /// The highest entry held.

@@ -54,6 +54,16 @@ fn the_disk_is_told_of_all_pieces_of_a_run_and_of_the_next_one() {
 }
 
 #[test]
+fn a_read_that_is_told_to_stop_returns_what_it_has_and_at_least_one_entry() {
+    let (_bench, engine) = written();
+    for mode in [ReadMode::Full, ReadMode::Head] {
+        let all = engine.read_range(LedgerId(2), EntryId(0), 20, 1 << 20, mode);
+        let stopped = engine.read_range_until(LedgerId(2), EntryId(0), 20, 1 << 20, mode, &|| true);
+        assert_eq!((all.len(), &stopped[..]), (20, &all[..1]));
+    }
+}
+
+#[test]
 fn a_single_piece_is_just_read() {
     let (bench, engine) = written();
     let one = entry_of(2, 0, LEN, 0).len();
