@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidemill_runtime::defaults;
 use tidemill_types::TopicConfig;
 
-/// Limits and times that all partitions of a broker share. A broker replaces the three sizes of memory with a
+/// Limits and times that all partitions of a broker share. A broker replaces the sizes of memory with a
 /// [`LogMemory`](crate::LogMemory).
 #[derive(Clone, Debug)]
 pub struct PartitionLogConfig {
@@ -17,6 +17,8 @@ pub struct PartitionLogConfig {
     pub tail_cache_bytes: u64,
     /// Bytes of read-ahead of catch-up reads, over all partitions.
     pub catch_up_bytes: usize,
+    /// Bytes that all takeovers together read at a time.
+    pub takeover_bytes: u64,
     /// How much a catch-up read asks of the bookies at once.
     pub read_ahead_bytes: usize,
     /// A `state` entry after so many bytes of a ledger.
@@ -122,6 +124,7 @@ impl Default for PartitionLogConfig {
             produce_wait: defaults::PRODUCE_WAIT,
             tail_cache_bytes: 32 << 20,
             catch_up_bytes: 16 << 20,
+            takeover_bytes: 16 << 20,
             read_ahead_bytes: 1 << 20,
             state_entry_every: defaults::STATE_ENTRY_EVERY,
             roll_bytes: defaults::ROLL_BYTES,

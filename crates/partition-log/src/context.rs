@@ -92,6 +92,9 @@ pub struct LogContext {
     /// Since when appends find the bookies' disks full: ms of the boot clock and one, 0 = they are not.
     pub(crate) full_since: AtomicU64,
     pub(crate) catch_up: Pool,
+    pub(crate) takeovers: Pool,
+    /// Held while a takeover that no client waits for queues for that pool.
+    pub(crate) takeover_line: tokio::sync::Mutex<()>,
     pub(crate) producers: Pool,
     pub(crate) compaction_keys: Pool,
     pub(crate) uploads: Pool,
@@ -140,7 +143,7 @@ impl LogContext {
         session: Arc<dyn OwnerSession>,
         config: PartitionLogConfig,
         bucket: Option<Bucket>,
-        LogMemory { in_flight, catch_up, tail_cache, producers, compaction_keys, uploads }: LogMemory,
+        LogMemory { in_flight, catch_up, takeovers, tail_cache, producers, compaction_keys, uploads }: LogMemory,
     ) -> Arc<Self> {
         let tier = Tier::new(meta.clone(), bucket);
         let permits = |count: usize| Arc::new(Semaphore::new(count));
@@ -155,6 +158,8 @@ impl LogContext {
             calls: AtomicU64::new(0),
             full_since: AtomicU64::new(0),
             catch_up,
+            takeovers,
+            takeover_line: tokio::sync::Mutex::default(),
             write_priority: WritePriority::new(),
             tail_cache: TailCache::new(move |used| tail_cache.fit_cache(used)),
             trims: permits(TRIMS),

@@ -49,7 +49,6 @@ pub(crate) type Position = (Offset, EntryId);
 #[derive(Clone, Copy)]
 pub(crate) struct Read {
     pub(crate) offset: Offset,
-    pub(crate) max_bytes: usize,
     pub(crate) isolation: Isolation,
 }
 

@@ -14,6 +14,8 @@ pub struct LogMemory {
     pub in_flight: Pool,
     /// The read-ahead of catch-up reads.
     pub catch_up: Pool,
+    /// What takeovers are reading.
+    pub takeovers: Pool,
     /// The newest entries.
     pub tail_cache: Pool,
     /// What partitions remember of idempotent producers.
@@ -30,6 +32,7 @@ impl LogMemory {
         Self {
             in_flight: Pool::fixed(config.in_flight_bytes as u64),
             catch_up: Pool::fixed(config.catch_up_bytes as u64),
+            takeovers: Pool::fixed(config.takeover_bytes),
             tail_cache: Pool::fixed(config.tail_cache_bytes),
             producers: Pool::fixed(config.producer_bytes),
             compaction_keys: Pool::fixed(config.compaction_keys_bytes),

@@ -56,6 +56,7 @@ impl Memory {
         LogMemory {
             in_flight: pools.writes.clone(),
             catch_up: pools.catch_up.clone(),
+            takeovers: pools.takeovers.clone(),
             tail_cache: pools.tail_cache.clone(),
             producers: pools.producers.clone(),
             compaction_keys: pools.compaction_keys.clone(),

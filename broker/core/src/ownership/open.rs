@@ -9,12 +9,10 @@ use tokio::time::Instant;
 
 use super::Ownership;
 
-/// How long one take-over counts against the bound of those that run at once. One that takes longer (bookies are down)
-/// goes on beside the others.
-const SLOW_TAKEOVER: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Reads the partition's records after the `Acquire` and takes its log over. Returns when it serves.
+/// Reads the partition's records after the `Acquire` and takes its log over. Returns when it serves, however slow that is,
+/// or when an attempt has failed: a partition whose bookies are down must not keep the others from being opened.
 pub(super) async fn open(
     ownership: Arc<Ownership>,
     session: Session,
@@ -29,10 +27,8 @@ pub(super) async fn open(
             let log = PartitionLog::open(ownership.logs.clone(), view, epoch, config);
             if ownership.owned.opened(id, &log) {
                 // Ends with the log, whatever becomes of it.
-                let report = tokio::spawn(ready(ownership.clone(), log, since));
-                if tokio::time::timeout(SLOW_TAKEOVER, report).await.is_err() {
-                    tracing::warn!(partition = %id, "the takeover is slow and continues in the background");
-                }
+                tokio::spawn(ready(ownership.clone(), log.clone(), since));
+                log.first_attempt().await;
             } else {
                 log.abandon();
             }
@@ -42,7 +38,7 @@ pub(super) async fn open(
 }
 
 async fn ready(ownership: Arc<Ownership>, log: Arc<PartitionLog>, since: Instant) {
-    let state = log.ready().await;
+    let state = log.taken_over().await;
     if state == LogState::Serving {
         ownership.node.metrics().take_overs.inc();
         ownership.node.metrics().take_over_duration.observe(since.elapsed().as_secs_f64());

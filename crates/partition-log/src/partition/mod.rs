@@ -146,9 +146,20 @@ impl PartitionLog {
         self.appender.phase()
     }
 
-    /// Waits until the state is not [`LogState::Recovering`] and returns it.
+    /// Waits until the state is not [`LogState::Recovering`] and returns it. The takeover goes before those that nobody waits for.
     pub async fn ready(&self) -> LogState {
+        self.appender.hurry();
+        self.taken_over().await
+    }
+
+    /// As [`Self::ready`], for a caller that only observes the takeover.
+    pub async fn taken_over(&self) -> LogState {
         self.appender.wait_for_phase(|s| s != LogState::Recovering).await
+    }
+
+    /// Waits until the takeover has ended or has failed once. It is retried in the background.
+    pub async fn first_attempt(&self) {
+        self.appender.first_attempt().await;
     }
 
     /// Offset behind the last acknowledged record, from memory.

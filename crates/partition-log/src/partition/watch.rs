@@ -47,7 +47,7 @@ impl PartitionLog {
         max_bytes: usize,
         isolation: Isolation,
     ) -> Result<ReadResult, FetchError> {
-        let read = Read { offset, max_bytes, isolation };
+        let read = Read { offset, isolation };
         let mut unfinished = Unfinished { log: self, read, began: Some(self.owner.ctx.clock.boottime()) };
         let result = self.reader().read_visible(offset, max_bytes, isolation).await;
         unfinished.began.take();
@@ -77,14 +77,15 @@ impl PartitionLog {
         }
     }
 
-    /// The log repeats a failed read itself, so the failure is known exactly as long as it lasts, with or without consumers.
+    /// The log repeats a failed read itself, so the failure is known exactly as long as it lasts, with or without consumers. It
+    /// asks for a single entry, because the read may have failed from overload.
     async fn repeat(&self, read: Read) {
-        let reader = self.reader();
+        let reader = self.reader().without_read_ahead();
         // Records that were deleted since are no longer missing.
         let why = if read.offset < self.log_start() {
             None
         } else {
-            let reading = Box::pin(reader.read_visible(read.offset, read.max_bytes, read.isolation));
+            let reading = Box::pin(reader.read_visible(read.offset, 1, read.isolation));
             match tokio::time::timeout(READ_TIMEOUT, reading).await {
                 Ok(result) => result.err().filter(is_failure).map(|error| error.to_string()),
                 Err(_) => Some(NO_RESPONSE.to_owned()),

@@ -51,6 +51,11 @@ pub(crate) struct Bookie {
     /// Calls of readers.
     reads: AtomicUsize,
     header_reads: AtomicUsize,
+    /// How long each read takes. They run one at a time.
+    read_time: Mutex<Duration>,
+    disk: tokio::sync::Mutex<()>,
+    /// Reads fail once it has served this many.
+    max_reads: AtomicUsize,
 }
 
 impl Bookie {
@@ -66,6 +71,9 @@ impl Bookie {
             sent: AtomicUsize::new(0),
             reads: AtomicUsize::new(0),
             header_reads: AtomicUsize::new(0),
+            read_time: Mutex::default(),
+            disk: tokio::sync::Mutex::default(),
+            max_reads: AtomicUsize::new(usize::MAX),
         })
     }
 
@@ -170,6 +178,21 @@ impl Network {
         self.bookies.iter().map(|b| b.header_reads.load(Ordering::SeqCst)).sum()
     }
 
+    pub(crate) fn slow_down_reads(&self, each: Duration) {
+        for bookie in &self.bookies {
+            *bookie.read_time.lock() = each;
+        }
+    }
+
+    /// The bookie that has sent the most serves `count` more reads, and the others none. `usize::MAX` ends that.
+    pub(crate) fn fail_reads_after(&self, count: usize) {
+        let busiest = self.bookies.iter().max_by_key(|b| b.sent.load(Ordering::SeqCst)).unwrap().id;
+        for b in &self.bookies {
+            let more = if b.id == busiest || count == usize::MAX { count } else { 0 };
+            b.max_reads.store(b.reads.load(Ordering::SeqCst).saturating_add(more), Ordering::SeqCst);
+        }
+    }
+
     fn bookie(&self, t: &Target) -> Arc<Bookie> {
         self.bookies.iter().find(|b| b.id == t.bookie).unwrap().clone()
     }
@@ -207,7 +230,16 @@ impl Transport for Network {
 
     fn read(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Vec<ReadItem>> {
         let b = self.bookie(&target);
-        async move { if b.is_gone() { Vec::new() } else { b.read(spec) } }.boxed()
+        async move {
+            let time = *b.read_time.lock();
+            if !time.is_zero() {
+                let _disk = b.disk.lock().await;
+                tokio::time::sleep(time).await;
+            }
+            let fails = b.is_gone() || b.reads.load(Ordering::SeqCst) >= b.max_reads.load(Ordering::SeqCst);
+            if fails { Vec::new() } else { b.read(spec) }
+        }
+        .boxed()
     }
 
     fn fence(&self, target: Target, ledgers: Vec<LedgerId>) -> BoxFuture<'static, Vec<FenceAnswer>> {

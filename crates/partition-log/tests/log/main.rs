@@ -20,6 +20,7 @@ mod known_bugs;
 mod mirror;
 mod mirror_faults;
 mod outcomes;
+mod overload;
 mod placement;
 mod produce;
 mod quorum;

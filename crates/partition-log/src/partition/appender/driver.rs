@@ -93,6 +93,7 @@ impl Appender {
         let mut events: Option<Events> = None;
         let mut retry = self.owner.retry();
         let mut stall = Stall::default();
+        let mut replay = None;
         loop {
             let action = {
                 let mut state = self.state.lock();
@@ -106,7 +107,11 @@ impl Appender {
                 action
             };
             let result = match action {
-                Action::TakeOver => Box::pin(self.take_over()).await,
+                Action::TakeOver => tokio::select! {
+                    biased;
+                    result = Box::pin(self.take_over(&mut replay)) => result,
+                    () = self.stopped() => Ok(None),
+                },
                 Action::RecoverOwn => Box::pin(self.recover_own()).await,
                 Action::Roll => Box::pin(self.roll()).await,
                 Action::Close => Box::pin(self.close_open()).await,
@@ -135,6 +140,7 @@ impl Appender {
                 }
                 Err(Stop::Drop(why)) => self.drop_log(&why),
                 Err(Stop::Retry(why)) => {
+                    self.note_failed_attempt();
                     self.owner.ctx.failures.explain_wait(self.owner.log_id(), &why);
                     if stall.should_warn(Instant::now()) {
                         tracing::warn!(partition = %self.owner.id, epoch = self.owner.epoch.0, why, "the partition is unavailable; retrying. Check the bookies and the metadata quorum");
@@ -190,13 +196,17 @@ impl Appender {
 
     /// Waits until the log is in a matching phase.
     pub(in crate::partition) async fn wait_for_phase(&self, is: impl Fn(LogState) -> bool) -> LogState {
+        self.until(|| Some(self.phase()).filter(|phase| is(*phase))).await
+    }
+
+    /// Waits until `check` returns a value. It is called again whenever the log has made progress.
+    pub(super) async fn until<T>(&self, check: impl Fn() -> Option<T>) -> T {
         loop {
             let moved = self.tail.progress.notified();
             tokio::pin!(moved);
             moved.as_mut().enable();
-            let state = self.state.lock().phase;
-            if is(state) {
-                return state;
+            if let Some(found) = check() {
+                return found;
             }
             moved.await;
         }

@@ -15,9 +15,10 @@ mod since_snapshot;
 mod space;
 mod state;
 mod submit;
+mod takeover_turn;
 mod transactions;
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::AtomicBool};
 
 use parking_lot::Mutex;
 use tidemill_types::{EntryId, LedgerId, LedgerRecord, Offset, TopicConfig, meta::PartitionView};
@@ -42,6 +43,10 @@ pub(super) struct Appender {
     chain: Arc<Chain>,
     tail: Arc<Tail>,
     state: Mutex<State>,
+    /// A client has waited for the takeover.
+    is_awaited: AtomicBool,
+    /// An attempt of the driver has failed.
+    has_failed: AtomicBool,
 }
 
 /// What the other parts may know about the open ledger.
@@ -63,7 +68,14 @@ impl Appender {
         view: PartitionView,
         config: Arc<TopicConfig>,
     ) -> Arc<Self> {
-        let appender = Arc::new(Self { owner, chain, tail, state: Mutex::new(State::new(view, config)) });
+        let appender = Arc::new(Self {
+            owner,
+            chain,
+            tail,
+            state: Mutex::new(State::new(view, config)),
+            is_awaited: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
+        });
         appender.drive_if_needed(&mut appender.state.lock());
         appender
     }

@@ -12,7 +12,12 @@ use super::{Appender, Proposal, Proposed, driver::Events, fullness::live_bytes};
 use crate::{
     LogState, ProduceError,
     envelope::Envelope,
-    partition::{owner::Stop, pending::LogPosition, replay},
+    partition::{
+        owner::Stop,
+        pending::LogPosition,
+        replay::{self, Replay},
+    },
+    producers::Producers,
 };
 
 /// A ledger whose end is stored.
@@ -26,8 +31,11 @@ struct ClosedLedger {
 
 impl Appender {
     /// Reads the chain, recovers and closes the last ledger, and rebuilds the producer state (1.8, Ownership). Produce
-    /// requests are served only after that.
-    pub(super) async fn take_over(self: &Arc<Self>) -> Result<Option<Events>, Stop> {
+    /// requests are served only after that. `interrupted` keeps a replay for the next attempt if one of its reads fails.
+    pub(super) async fn take_over(
+        self: &Arc<Self>,
+        interrupted: &mut Option<Box<Replay>>,
+    ) -> Result<Option<Events>, Stop> {
         let given = self.state.lock().view.take();
         let view = match given {
             Some(view) => *view,
@@ -55,7 +63,14 @@ impl Appender {
             Some(entry) => replay::position_after(entry)?,
             None => LogPosition::start(self.chain.log_start()),
         };
-        let producers = replay::producers(&*self.owner.ctx.source, &ledgers, last_entry).await?;
+        let producers = match Replay::newest(&*self.owner.ctx.source, &ledgers, last_entry).await? {
+            Some(replay) => {
+                let replay = replay.continuing(interrupted.take());
+                let _share = self.admit_replay(replay.read_bytes()).await;
+                replay.run(interrupted).await?
+            }
+            None => Producers::default(),
+        };
         let mut state = self.state.lock();
         if state.phase != LogState::Recovering {
             return Err(Stop::released());

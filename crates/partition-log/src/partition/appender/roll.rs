@@ -145,7 +145,11 @@ impl Appender {
 
     /// Closes an idle ledger, or the last one before a release.
     pub(super) async fn close_open(self: &Arc<Self>) -> Result<Option<Events>, Stop> {
-        self.state.lock().want_close = false;
+        {
+            let mut state = self.state.lock();
+            state.want_close = false;
+            state.append_final_state();
+        }
         let Some(ticket) = self.begin_close().await else { return Ok(None) };
         let Some((records, _)) = self.records_at(&ticket) else { return Ok(None) };
         let epoch = Some(self.owner.epoch);

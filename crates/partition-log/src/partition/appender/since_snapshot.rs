@@ -4,6 +4,8 @@
 const MAX_ENTRIES: u32 = 1_024;
 /// For that limit, the entries must be this many times as large as the last snapshot.
 const MIN_SIZE_RATIO: u64 = 16;
+/// A takeover gets this much in one small read, so a snapshot would save nothing.
+const SHORT_REPLAY_BYTES: u64 = 16 << 10;
 
 /// What was appended after the last snapshot.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,6 +25,11 @@ impl SinceSnapshot {
     pub(super) fn add(&mut self, bytes: u64) {
         self.bytes += bytes;
         self.entries = self.entries.saturating_add(1);
+    }
+
+    /// Whether a ledger that is closed without a successor should end with a snapshot, which its next owner then reads instead.
+    pub(super) fn needs_a_final_one(self) -> bool {
+        self.bytes > SHORT_REPLAY_BYTES.max(self.snapshot_bytes.into())
     }
 
     /// Whether a snapshot is due. One always is after `max_bytes`.

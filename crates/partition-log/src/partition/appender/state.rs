@@ -260,6 +260,13 @@ impl State {
         }
     }
 
+    /// Appends a snapshot before the ledger is closed without a successor, if that shortens the next takeover.
+    pub(super) fn append_final_state(&mut self) {
+        if self.open.as_ref().is_some_and(|open| open.since_state.needs_a_final_one()) {
+            self.append_state(self.submitted_epoch());
+        }
+    }
+
     /// The envelope of an entry without records that would be appended now.
     pub(super) fn internal_envelope(&self, kind: Kind) -> Envelope {
         Envelope {

@@ -71,7 +71,10 @@ impl Appender {
         self.owner.ctx.calls.fetch_add(1, Ordering::Relaxed);
         let mut state = self.state.lock();
         match state.phase {
-            LogState::Recovering => state.deferred.push_back(request),
+            LogState::Recovering => {
+                state.deferred.push_back(request);
+                self.hurry();
+            }
             LogState::Serving => {
                 self.sequence(&mut state, request);
                 self.drive_if_needed(&mut state);

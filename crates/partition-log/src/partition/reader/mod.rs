@@ -62,6 +62,7 @@ pub(super) struct Reader<'a> {
     chain: &'a Chain,
     tail: &'a Tail,
     appender: &'a Arc<Appender>,
+    reads_ahead: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -72,7 +73,12 @@ impl<'a> Reader<'a> {
         tail: &'a Tail,
         appender: &'a Arc<Appender>,
     ) -> Self {
-        Self { cache: &state.0, ctx, chain, tail, appender }
+        Self { cache: &state.0, ctx, chain, tail, appender, reads_ahead: true }
+    }
+
+    /// A reader that asks the bookies for no more than its caller wants.
+    pub(super) fn without_read_ahead(self) -> Self {
+        Self { reads_ahead: false, ..self }
     }
 
     pub(super) async fn read(&self, offset: Offset, max_bytes: usize) -> Result<ReadResult, FetchError> {

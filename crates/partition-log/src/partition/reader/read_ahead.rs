@@ -61,7 +61,7 @@ impl Reader<'_> {
             read
         } else {
             // With so many consumers, what is read ahead would be evicted before the next fetch.
-            let is_wasted = previous.origin == Origin::Resumed;
+            let is_wasted = previous.origin == Origin::Resumed || !self.reads_ahead;
             let ahead = if is_wasted { 0 } else { self.ctx.config.read_ahead_bytes.min(self.free_share()) };
             let free = self.free();
             let want = affordable(max_bytes, free).max(ahead);
@@ -75,7 +75,7 @@ impl Reader<'_> {
         // Prefetch only for a consumer that came back for more, so that fetching one record stays one read.
         if previous.origin != Origin::Located && run.next <= last {
             self.yield_to_writes(bytes).await;
-            if previous.origin == Origin::Read {
+            if previous.origin == Origin::Read && self.reads_ahead {
                 run.prefetch = self.prefetch(handle, run.next, max_bytes, bytes);
             }
         }
