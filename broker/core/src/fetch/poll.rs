@@ -9,7 +9,13 @@ use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use prometheus_client::metrics::gauge::Gauge;
 use tidemill_record::Limits;
 
-use super::{FetchSession, Reads, SessionKey, items::Item, read, records, room::Room};
+use super::{
+    FetchSession, Reads, SessionKey,
+    items::Item,
+    read::{self, Cutoff},
+    records,
+    room::Room,
+};
 use crate::{
     access::{Patience, ReadTurn, RequestContext, Work},
     api::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition, Isolation},
@@ -200,7 +206,8 @@ impl Reads {
                 _ => ReadTurn::default(),
             };
             let before = room.used;
-            let read = ctx.deadline.bound(read::round(self, items, start, room)).await;
+            let read =
+                ctx.deadline.bound(read::round(self, items, start, room, Cutoff::before(ctx.deadline))).await;
             if pacing.is_some() {
                 ctx.principal.charge_read(room.used - before);
             }

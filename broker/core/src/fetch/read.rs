@@ -13,6 +13,7 @@ use super::{
     share,
     slow_reads::{self, Outcome, Position},
 };
+use crate::deadline::Deadline;
 
 /// Concurrent reads; catch-up reads wait for bookies.
 const CONCURRENCY: usize = 16;
@@ -21,9 +22,28 @@ const BUCKET_GRACE: Duration = Duration::from_millis(150);
 /// When a round first checks what its reads are waiting for. The interval doubles up to [`BUCKET_GRACE`].
 const FIRST_CHECK: Duration = Duration::from_millis(5);
 
+/// When a round that has found records returns them, although it has not read every partition. With slow bookies it would otherwise
+/// run into the deadline of its request, and the client would discard the response and ask for the same records again.
+#[derive(Clone, Copy)]
+pub(super) struct Cutoff {
+    /// No more reads are started.
+    start: Deadline,
+    /// The running reads are cancelled.
+    finish: Deadline,
+}
+
+impl Cutoff {
+    /// Leaves at least half of the time for the response, which may cross the same slow link.
+    pub(super) fn before(deadline: Deadline) -> Self {
+        let after =
+            |share: u32| deadline.remaining().map_or(Deadline::NONE, |left| Deadline::within(left / share));
+        Self { start: after(5), finish: after(2) }
+    }
+}
+
 /// Reads every partition that is waiting, beginning with number `start`. Each gets an even share of what is left; what one
 /// does not use goes to those after it. Reads that wait for the bucket are left to run in the background.
-pub(super) async fn round(reads: &Reads, items: &mut [Item], start: usize, room: &mut Room) {
+pub(super) async fn round(reads: &Reads, items: &mut [Item], start: usize, room: &mut Room, cutoff: Cutoff) {
     let n = items.len();
     let mut order: Vec<usize> = (0..n).map(|i| (start + i) % n).filter(|i| items[*i].is_waiting()).collect();
     if !reads.slow.is_empty() || items.iter().any(|item| item.slow.is_some()) {
@@ -34,7 +54,7 @@ pub(super) async fn round(reads: &Reads, items: &mut [Item], start: usize, room:
     while at < order.len() && (room.left > 0 || room.used == 0) {
         // What is read and does not fit is thrown away; behind the tail it is found again while there is memory to keep it.
         let count = share::at_once(room.left, largest, CONCURRENCY);
-        if count == 0 {
+        if count == 0 || (room.used > 0 && cutoff.start.passed()) {
             room.full = true;
             break;
         }
@@ -59,6 +79,10 @@ pub(super) async fn round(reads: &Reads, items: &mut [Item], start: usize, room:
             if tokio::time::timeout(interval, all).await.is_ok() {
                 break;
             }
+            if cutoff.finish.passed() && (room.used > 0 || found.iter().any(|(_, read)| has_records(read))) {
+                room.full = true;
+                break;
+            }
             (waited, interval) = (waited + interval, BUCKET_GRACE.min(2 * interval));
             if (is_slow || waited >= BUCKET_GRACE || reads.slow.is_failing())
                 && let Some(rest) = waiting_for_bucket(reads, items, group, &found)
@@ -80,6 +104,10 @@ pub(super) async fn round(reads: &Reads, items: &mut [Item], start: usize, room:
         }
         at += group.len();
     }
+}
+
+fn has_records(read: &Outcome) -> bool {
+    read.as_ref().is_ok_and(|read| !read.batches.is_empty())
 }
 
 /// The reads of `group` that have not finished, if all of them are waiting for the bucket.

@@ -18,7 +18,7 @@ pub use self::reader::ObjectReader;
 use self::table::{Download, Need, Table};
 use crate::{ObjectKey, ObjectRef, Store, StoreError, format::Footer};
 
-/// The longest that a download or a read takes.
+/// The longest that a read takes, and that a download waits for its next bytes. A slow download outlasts the read, whose retry finds it.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The downloaded blocks of all partitions of a broker. Clones share them.
@@ -131,7 +131,7 @@ impl BlockCache {
             (self.clone(), object.store.clone(), object.key, object.footer.clone());
         let wanted = blocks.clone();
         let task = tokio::spawn(async move {
-            let segment = within_timeout(download(&store, key, &footer, wanted)).await;
+            let segment = download(&store, key, &footer, wanted).await;
             cache.0.table.lock().finish(key, block, segment.is_ok());
             cache.0.ended.notify_waiters();
             segment
@@ -152,15 +152,15 @@ async fn download(
 ) -> Result<Arc<Segment>, StoreError> {
     let range = footer.blocks[blocks.start].start..footer.blocks[blocks.end - 1].end();
     let (name, total) = (key.to_string(), range.end - range.start);
-    let mut chunks = store.bucket_of(key)?.stream(&name, range, total).await?.fuse();
+    let mut chunks = within_timeout(store.bucket_of(key)?.stream(&name, range, total)).await?.fuse();
     let (mut checked, mut rest) = (Vec::with_capacity(blocks.len()), Bytes::new());
     for block in &footer.blocks[blocks.clone()] {
         let len = block.len as usize;
         let mut bytes: Vec<u8> = Vec::with_capacity(len);
         while bytes.len() < len {
             if rest.is_empty() {
-                let Some(chunk) = chunks.next().await else { break };
-                rest = chunk?;
+                let Some(chunk) = within_timeout(chunks.next().map(Option::transpose)).await? else { break };
+                rest = chunk;
             }
             let part = rest.split_to(rest.len().min(len - bytes.len()));
             bytes.extend_from_slice(&part);
