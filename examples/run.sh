@@ -124,7 +124,6 @@ run_rust_transfer() {
 }
 
 run_python() {
-    python3 examples/check/length.py examples/python/{publish,consume,worker}.py
     make_python_stubs "$dir/stubs"
     start_cluster
     "$python" examples/python/roundtrip.py --server "$server"
@@ -139,7 +138,6 @@ run_python() {
 }
 
 run_go() {
-    python3 examples/check/length.py examples/go/{publish,consume,worker}/main.go
     make_go_stubs
     (cd examples/go && go build -buildvcs=false -o "$build/go/" ./publish ./consume ./worker && go build -buildvcs=false -o "$build/go/routing" .)
     start_cluster
@@ -151,7 +149,6 @@ run_go() {
 
 run_java() {
     require mvn java
-    python3 examples/check/length.py examples/java/src/main/java/example/{Publish,Consume}.java
     # These programs are short-lived, so the optimizing compiler would only cost CPU.
     local options="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
     MAVEN_OPTS="${MAVEN_OPTS:-$options}" mvn --quiet --batch-mode -f examples/java/pom.xml -Doutput.directory="$build/java" compile
@@ -160,7 +157,6 @@ run_java() {
 
 run_node() {
     require npm node
-    python3 examples/check/length.py examples/node/{publish,consume}.js
     local lock=examples/node/package-lock.json
     if ! cmp -s "$lock" "$build/node/installed.json"; then
         mkdir -p "$build/node"

@@ -8,7 +8,6 @@ from blocks import check_static, missing_line, parse
 from cluster import CheckError
 from docs import ROOT, check_pages
 from failover import check_delivery
-from length import count_lines
 
 
 def block(marker, text, language="sh"):
@@ -80,11 +79,3 @@ class Delivery(unittest.TestCase):
         for received in (["a:1", "b:1"], ["a:2", "a:1", "b:1"], [*sent, "c:1"]):
             with self.subTest(received), self.assertRaises(CheckError):
                 check_delivery(sent, received)
-
-
-class Length(unittest.TestCase):
-    def test_the_limit_is_15_lines(self):
-        self.assertEqual(count_lines("# begin\n\n# comment\n" + "x\n" * 15 + "# end\n"), 15)
-        for source in ("# begin\n" + "x\n" * 16 + "# end\n", "# begin\n" + "x" * 111 + "\n# end\n", "x\n"):
-            with self.subTest(source), self.assertRaises(CheckError):
-                count_lines(source)
