@@ -31,8 +31,8 @@ class Shell:
 
     def __init__(self, binary: Path, directory: Path) -> None:
         self.directory = directory
-        self.grpc, self.http, self.sqs, self.kafka, self.amqp, self.management, *rest = free_addresses(9)
-        self.registry, self.second_grpc, self.second_http = rest
+        self.grpc, self.http, self.sqs, self.kafka, self.amqp, self.management, *rest = free_addresses(10)
+        self.registry, self.second_grpc, self.second_http, self.second_kafka = rest
         self.output = directory / "no-output"
         self.in_background = False
         self.blocks_run = 0
@@ -45,6 +45,8 @@ class Shell:
         wrapper = directory / "bin" / "tidemill"
         wrapper.write_text(
             "#!/bin/sh\n"
+            # A command that chooses its own Kafka address names all of its ports.
+            f'case "$*" in "up "*"--kafka "*) exec {shlex.quote(str(binary))} "$@";; esac\n'
             # A second cluster on a page names its own ports.
             f'case "$*" in up*{self.second_http}*)\n'
             f'exec {shlex.quote(str(binary))} "$@" --sqs=off --kafka=off --amqp=off --schema-registry=off;; esac\n'
@@ -82,6 +84,7 @@ class Shell:
         text = re.sub(r"(127\.0\.0\.1|localhost):15672", self.management, text)
         text = re.sub(r"(127\.0\.0\.1|localhost):8081", self.registry, text)
         text = text.replace("127.0.0.1:7460", self.second_grpc).replace("127.0.0.1:7461", self.second_http)
+        text = text.replace("127.0.0.1:9093", self.second_kafka)
         self.blocks_run += 1
         self.output = self.directory / f"{self.blocks_run}.out"
         self.output.touch()
@@ -104,7 +107,8 @@ class Shell:
             return
         if command.startswith("tidemill up"):
             http = self.second_http if self.second_http in command else self.http
-            ca_file = self.directory / "work/tidemill-data/tls/ca.crt" if "--secure" in command else None
+            data_dir = found[1] if (found := re.search(r"--data-dir (\S+)", command)) else "tidemill-data"
+            ca_file = self.directory / "work" / data_dir / "tls/ca.crt" if "--secure" in command else None
             self._wait_for_background("the cluster to start", lambda: is_ready(http, ca_file))
 
     def expect(self, block: Block) -> None:
