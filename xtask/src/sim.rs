@@ -20,8 +20,11 @@ use crate::workspace::Workspace;
 const KEPT: &str = "sim/cluster/seeds.txt";
 /// The other scenarios, each with the seeds that every run includes, in the same format. A scenario's name is its flag, and
 /// begins the names of its rare situations.
-const SCENARIOS: [(&str, &str); 2] =
-    [("mixed", "sim/cluster/mixed-seeds.txt"), ("mirror", "sim/cluster/mirror-seeds.txt")];
+const SCENARIOS: [(&str, &str); 3] = [
+    ("mixed", "sim/cluster/mixed-seeds.txt"),
+    ("mirror", "sim/cluster/mirror-seeds.txt"),
+    ("overload", "sim/cluster/overload-seeds.txt"),
+];
 
 /// How a run tells of a rare situation.
 const SOMETIMES: &str = "sometimes: ";
@@ -45,6 +48,9 @@ pub(crate) struct Args {
     /// The same for the mirror scenario
     #[arg(long, conflicts_with = "mixed")]
     mirror: bool,
+    /// The same for the overload scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror"])]
+    overload: bool,
     /// This seed alone
     #[arg(long)]
     seed: Option<u64>,
@@ -90,7 +96,11 @@ impl fmt::Display for Seed {
 /// Runs the seeds and says whether all of them held.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let program = build(workspace, args)?;
-    let scenario = args.mixed.then_some("mixed").or(args.mirror.then_some("mirror"));
+    let scenario = args
+        .mixed
+        .then_some("mixed")
+        .or(args.mirror.then_some("mirror"))
+        .or(args.overload.then_some("overload"));
     if let Some(number) = args.seed {
         let mut command = Command::new(&program.0);
         command.args(Seed { scenario, number }.flags());
@@ -115,7 +125,7 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         begin.elapsed().as_secs()
     );
     let all = all_rare(workspace)?;
-    let progress = all.iter().filter(|name| name.starts_with(PROGRESS) && !args.mirror);
+    let progress = all.iter().filter(|name| name.starts_with(PROGRESS) && !args.mirror && !args.overload);
     let mut missed = Vec::new();
     for name in progress {
         let (times, in_seeds) = seen.get(name).copied().unwrap_or_default();
@@ -284,9 +294,12 @@ mod tests {
     #[test]
     fn every_run_includes_the_fixed_seeds_of_each_scenario() {
         let workspace = Workspace::find().unwrap();
-        let [all, mixed, mirror] =
-            [None, Some("mixed"), Some("mirror")].map(|only| fixed(&workspace, only).unwrap());
-        assert!(all[0].scenario.is_none() && all.ends_with(&[&mixed[..], &mirror[..]].concat()), "{all:?}");
+        let [all, mixed, mirror, overload] = [None, Some("mixed"), Some("mirror"), Some("overload")]
+            .map(|only| fixed(&workspace, only).unwrap());
+        assert!(
+            all[0].scenario.is_none() && all.ends_with(&[&mixed[..], &mirror[..], &overload[..]].concat()),
+            "{all:?}"
+        );
         assert_eq!(mixed[0].to_string(), "mixed seed 43");
         assert_eq!(mirror[0].flags(), ["--mirror", "--seed", "1"]);
         assert_eq!(["mirror: a", "fault: b"].map(scenario_of), [Some("mirror"), None]);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Parser, ValueEnum};
 use tidemill_runtime::MirrorRules;
 use tidemill_sim_cluster::{
+    overload,
     plan::Plan,
     round_trips,
     run::{Outcome, run},
@@ -37,6 +38,9 @@ pub(crate) struct Args {
     /// Run the mirror scenario
     #[arg(long, conflicts_with_all = ["mixed", "sabotage"])]
     pub(crate) mirror: bool,
+    /// Run the overload scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "round_trips", "sabotage", "calm"])]
+    overload: bool,
     /// Count the round trips to the bookies that a write and a delivery take
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "sabotage", "calm"])]
     round_trips: bool,
@@ -78,6 +82,7 @@ impl Args {
         match (self.mixed, self.mirror) {
             (true, _) => ("mixed ", "cargo xtask sim --mixed"),
             (_, true) => ("mirror ", "cargo xtask sim --mirror"),
+            _ if self.overload => ("overload ", "cargo xtask sim --overload"),
             _ if self.round_trips => ("round trip ", "sim-cluster --round-trips"),
             _ => ("", "cargo xtask sim"),
         }
@@ -86,6 +91,9 @@ impl Args {
     pub(crate) fn run(&self, trace: &Trace) -> anyhow::Result<Outcome> {
         if self.mirror {
             return two_clusters::run(self.seed, !self.calm, trace);
+        }
+        if self.overload {
+            return overload::run(self.seed, trace);
         }
         if self.round_trips {
             return round_trips::run(self.seed, trace);

@@ -39,6 +39,8 @@ pub enum Fault {
     DiskError(String, OpKind, u64),
     /// Each operation of the disk takes so much longer.
     Slow(String, Duration),
+    /// The process gets its input only once in this interval. Needs a [`crate::network::Network`].
+    Starve(String, Duration),
     /// The disk is full but for so many bytes.
     Full(String, u64),
     /// Like [`Self::Full`], but neither [`Self::Room`] nor the end of the faults undoes it.

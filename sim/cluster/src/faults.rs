@@ -18,6 +18,7 @@ use crate::{
     hosts::{CLIENT, Host, Role},
     lines::Lines,
     links::{Links, Trouble},
+    network::Network,
     plan::Plan,
     run::LONGEST,
     set_now,
@@ -47,6 +48,8 @@ pub(crate) struct Faults<'a> {
     /// What comes when the trace has a line with these words.
     upon: Vec<(&'static str, Vec<(Duration, Fault)>)>,
     pub(crate) requests: Requests,
+    /// Set if the hosts use it instead of turmoil's network.
+    pub(crate) network: Option<Network>,
 }
 
 /// Faults that the clients ask for, each with its delay.
@@ -76,6 +79,7 @@ impl<'a> Faults<'a> {
             later: Vec::new(),
             upon: Vec::new(),
             requests: Requests::default(),
+            network: None,
         }
     }
 
@@ -118,6 +122,9 @@ impl<'a> Faults<'a> {
                     self.heal();
                     stage.send_replace(Stage::Healed);
                 }
+            }
+            if let Some(network) = &self.network {
+                network.step(now, &|from, to| self.links.is_open(from, to));
             }
             self.sim.step().map_err(|e| anyhow!("the simulation ended: {e}"))?;
         }
@@ -222,6 +229,7 @@ impl<'a> Faults<'a> {
                 h.disk().inject(tidemill_runtime::io::Fault { kind: *kind, after: *after, error });
             }),
             Fault::Slow(name, extra) => self.with(name, |h| h.delay.slow(*extra)),
+            Fault::Starve(name, interval) => self.network.iter().for_each(|n| n.starve(name, *interval)),
             Fault::Full(name, left) => self.with(name, |h| h.fill(*left)),
             Fault::Shrink(name, left) => self.with(name, |h| h.shrink(*left)),
             Fault::Room(name) => self.with(name, Host::make_room),

@@ -18,6 +18,8 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     clock::HostClock,
     lines::Lines,
+    network::{Interface, Network},
+    overload,
     trace::Trace,
     world::{Delay, Machines},
 };
@@ -88,6 +90,8 @@ pub struct Settings {
     pub amqp: bool,
     /// The hosts of another cluster's brokers. If there are any, brokers serve Kafka's protocol, run mirrors and use one bookie.
     pub source_brokers: &'static [&'static str],
+    /// The network of the overload scenario. With it, the roles have that scenario's settings.
+    pub network: Option<Network>,
 }
 
 impl Host {
@@ -110,7 +114,8 @@ impl Host {
             role,
             clock: HostClock::default(),
             delay: Delay::new(seed, Duration::from_millis(2)),
-            lines: Lines::new(settings.late),
+            lines: Lines::new(settings.late)
+                .through(settings.network.as_ref().and_then(|n| n.interface(name))),
             disk: Arc::new(Mutex::new(SimDisk::new(seed, DISK_BYTES))),
             disk_bytes: Arc::new(Mutex::new(DISK_BYTES)),
             stop: Arc::default(),
@@ -191,6 +196,11 @@ impl Host {
         self.trace.line(format_args!("{}: bit {bit} of {}: {flipped:?}", self.name, file.name));
     }
 
+    /// The metrics of its latest process, as text.
+    pub(crate) fn metrics(&self) -> String {
+        self.metrics.lock().encode()
+    }
+
     /// Whether it leads the quorum, as its own metrics say.
     #[must_use]
     pub fn leads(&self) -> bool {
@@ -230,6 +240,7 @@ impl Host {
         let (name, meta) = (self.name.clone(), self.settings.meta.clone());
         let disk: Arc<dyn Disk> = Arc::new(self.disk());
         let clock: Arc<dyn Clock> = Arc::new(self.clock.clone());
+        let node = self.lines.interface.as_ref().map(Interface::node);
         let ends = async {
             tokio::select! {
                 () = stop.cancelled() => true,
@@ -238,7 +249,7 @@ impl Host {
         };
         match self.role {
             Role::Meta => {
-                let config = MetaConfig {
+                let mut config = MetaConfig {
                     data_dir: PathBuf::from("/data"),
                     listen,
                     advertise,
@@ -252,13 +263,16 @@ impl Host {
                     compare_every_ms: 10_000,
                     ..MetaConfig::default()
                 };
+                if let Some(node) = node {
+                    config = overload::config::meta(config, node);
+                }
                 let handle = tidemill_meta::start_on(disk, clock, config, sup, &metrics).await?;
                 if ends.await {
                     handle.stop().await;
                 }
             }
             Role::Bookie => {
-                let config = BookieConfig {
+                let mut config = BookieConfig {
                     data_dirs: vec![PathBuf::from("/data")],
                     listen,
                     advertise,
@@ -278,6 +292,9 @@ impl Host {
                     scrub_bytes_per_second: 1 << 30,
                     ..BookieConfig::default()
                 };
+                if let Some(node) = node {
+                    config = overload::config::bookie(config, node);
+                }
                 let handle = tidemill_bookie::start_on(disk, clock, config, sup, &metrics).await?;
                 if ends.await {
                     handle.stop().await;
@@ -306,6 +323,9 @@ impl Host {
                     offload_collapse_after: 3,
                     ..BrokerConfig::default()
                 };
+                if node.is_some() {
+                    config = overload::config::broker(config);
+                }
                 let mut fronts = Vec::new();
                 if self.settings.amqp {
                     let address = SocketAddr::new(listen.ip(), tidemill_amqp::DEFAULT_PORT);

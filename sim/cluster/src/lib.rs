@@ -10,6 +10,8 @@ pub mod hosts;
 pub mod lines;
 pub mod links;
 pub mod load;
+pub mod network;
+pub mod overload;
 pub mod plan;
 pub mod round_trips;
 pub mod run;

@@ -9,6 +9,8 @@ use tokio::{
 };
 use turmoil::net::TcpStream;
 
+use crate::network::Interface;
+
 /// Bytes on their way between a host and its connection.
 const BUFFER: usize = 256 << 10;
 
@@ -18,6 +20,8 @@ pub struct Lines {
     /// Whether they can be late at all: each byte of such a connection is copied once more.
     late: bool,
     state: Arc<watch::Sender<State>>,
+    /// Set if they use a [`crate::network::Network`] instead of turmoil's.
+    pub(crate) interface: Option<Interface>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,7 +34,12 @@ impl Lines {
     /// Connections that work; they can be `late`, or stay as they are whatever is asked.
     #[must_use]
     pub fn new(late: bool) -> Self {
-        Self { late, state: Arc::default() }
+        Self { late, state: Arc::default(), interface: None }
+    }
+
+    /// The same through `interface`, if there is one.
+    pub(crate) fn through(self, interface: Option<Interface>) -> Self {
+        Self { interface, ..self }
     }
 
     /// What the host sends takes so much longer from now on.

@@ -69,6 +69,11 @@ impl Links {
         }
     }
 
+    /// Whether a message from the first host reaches the second now.
+    pub(crate) fn is_open(&self, from: &str, to: &str) -> bool {
+        (self.troubles.is_empty() && self.paused.is_empty()) || self.way(from, to) == Way::Open
+    }
+
     /// A message between the two.
     fn way(&self, from: &str, to: &str) -> Way {
         let trouble = self.troubles.get(&pair(from, to));

@@ -38,6 +38,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         restore_from: None,
         amqp: true,
         source_brokers: &[],
+        network: None,
     };
     let roles = std::iter::once((META, Role::Meta))
         .chain(BOOKIES.map(|name| (name, Role::Bookie)))

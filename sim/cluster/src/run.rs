@@ -49,6 +49,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
         restore_from: None,
         amqp: plan.routing || plan.restore,
         source_brokers: &[],
+        network: None,
     };
     let mut hosts = BTreeMap::new();
     for (name, role) in roles(plan) {
@@ -116,7 +117,7 @@ pub(crate) fn simulation<'a>(plan: &Plan, tick: Duration, machines: &Machines) -
         .build()
 }
 
-fn roles(plan: &Plan) -> Vec<(String, Role)> {
+pub(crate) fn roles(plan: &Plan) -> Vec<(String, Role)> {
     let of = |names: Vec<String>, role| names.into_iter().map(move |n| (n, role));
     of(plan.metas(), Role::Meta)
         .chain(of(plan.bookie_names(), Role::Bookie))

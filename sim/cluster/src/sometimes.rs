@@ -140,4 +140,8 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("mirror: records left at the source", "stays at the source"),
     ("mirror: failback without a copy", "fails back without a copy"),
     ("mirror: failback by a resync", "must be copied again"),
+    // The overload scenario.
+    ("overload: segment sorted", "sorted a segment by ledger"),
+    ("overload: replica replaced", "repaired ledger="),
+    ("overload: pool full", "overload: a pool is full"),
 ];

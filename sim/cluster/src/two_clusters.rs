@@ -40,6 +40,7 @@ pub fn run(seed: u64, has_kills: bool, trace: &Trace) -> Result<Outcome> {
             restore_from: None,
             amqp: false,
             source_brokers: other.brokers,
+            network: None,
         };
         for (name, role) in own.hosts() {
             let seed = seed.wrapping_mul(31).wrapping_add(hosts.len() as u64 + 1);

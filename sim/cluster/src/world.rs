@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tidemill_runtime::world::{Answer, Bound, BoxIo, World};
 use turmoil::net::{TcpListener, TcpStream};
 
-use crate::lines::Lines;
+use crate::{lines::Lines, network::Interface};
 
 /// What hosts have of their own besides disk and clock, by the runtime of the host. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -67,8 +67,17 @@ pub struct Simulated {
     pub machines: Machines,
 }
 
+impl Simulated {
+    fn interface(&self) -> Option<Interface> {
+        self.machines.of_this_host(|(_, lines)| lines.interface.clone()).flatten()
+    }
+}
+
 impl World for Simulated {
     fn bind(&self, addr: SocketAddr) -> Answer<Bound> {
+        if let Some(interface) = self.interface() {
+            return Box::pin(std::future::ready(Ok(interface.bind(addr))));
+        }
         Box::pin(async move {
             let listener = TcpListener::bind(addr).await?;
             let addr = listener.local_addr()?;
@@ -81,6 +90,9 @@ impl World for Simulated {
     }
 
     fn connect(&self, host: String, port: u16) -> Answer<BoxIo> {
+        if let Some(interface) = self.interface() {
+            return interface.connect(&host, port);
+        }
         let lines = self.machines.of_this_host(|(_, lines)| lines.clone());
         Box::pin(async move {
             // A host that never was, or a name that nobody has, is refused; turmoil itself would panic.

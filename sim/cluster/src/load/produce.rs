@@ -92,7 +92,7 @@ pub async fn produce(
 impl Writer<'_> {
     /// False when the producer cannot go on.
     async fn send(&self, id: Id, partition: u32, open: &mut JoinSet<()>) -> bool {
-        let (value, writer) = (record::value(id), record::writer(id));
+        let (value, writer) = (record::padded(id, self.topic.padding), record::writer(id));
         let headers = [HeaderRef { key: record::WRITER, value: Some(&writer) }];
         let update = record::update(id, self.topic.keys);
         let key = update.key.to_be_bytes();

@@ -71,7 +71,7 @@ impl Reader<'_> {
                 // Compaction puts batches of one second together: they get the latest of their times.
                 let append_time = if self.topic.keys > 0 { 0 } else { batch.append_time };
                 for r in batch.records {
-                    let body = record::recognise(&r, self.topic.keys);
+                    let body = record::recognise(&r, self.topic.keys, self.topic.padding);
                     view.seen.push(Seen { offset: r.offset, body, digest: record::digest(&r, append_time) });
                     view.end = view.end.max(r.offset + 1);
                 }

@@ -45,8 +45,13 @@ pub(super) fn value(id: Id) -> Vec<u8> {
     out
 }
 
+/// The same followed by `padding` zeros, which cost little CPU time.
+pub(super) fn padded(id: Id, padding: usize) -> Vec<u8> {
+    [value(id), vec![0; padding]].concat()
+}
+
 /// Whose record it is; `keys` as in [`update`], 0 for a topic without keys.
-pub(super) fn recognise(record: &ConsumedRecord, keys: u64) -> Body {
+pub(super) fn recognise(record: &ConsumedRecord, keys: u64, padding: usize) -> Body {
     let header = record.headers.iter().find(|h| h.key_str() == WRITER).and_then(|h| h.value.as_deref());
     let written = record.value.as_deref().or(header).unwrap_or_default();
     let Some(Ok(first)) = written.get(..8).map(<[u8; 8]>::try_from) else { return Body::Foreign };
@@ -55,10 +60,10 @@ pub(super) fn recognise(record: &ConsumedRecord, keys: u64) -> Body {
     #[expect(clippy::cast_possible_truncation, reason = "the lower half")]
     let id = Id { producer, sequence: n as u32 };
     let whole = if keys == 0 {
-        record.value.as_deref() == Some(value(id).as_slice())
+        record.value.as_deref() == Some(padded(id, padding).as_slice())
     } else {
         let update = update(id, keys);
-        let wanted = (!update.removes).then(|| value(id));
+        let wanted = (!update.removes).then(|| padded(id, padding));
         record.key.as_deref() == Some(&update.key.to_be_bytes())
             && record.value.as_deref() == wanted.as_deref()
     };

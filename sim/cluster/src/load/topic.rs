@@ -18,6 +18,8 @@ pub struct Topic {
     pub keys: u64,
     /// Bytes that each partition keeps; 0: everything.
     pub kept_bytes: u64,
+    /// Zero bytes that follow each value.
+    pub padding: usize,
 }
 
 /// Name of the topic that keeps everything.
@@ -33,6 +35,7 @@ impl Topic {
             producers: plan.producers,
             keys: 0,
             kept_bytes: 0,
+            padding: 0,
         };
         let changelog = Self { name: "changelog", partitions: 1, producers: 1, keys: plan.keys, ..plain };
         let kept = Self { name: "kept", partitions: 1, producers: 1, kept_bytes: plan.kept_bytes, ..plain };
