@@ -20,6 +20,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use tidemill_client::{Client, ClientConfig};
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_runtime::{Health, Supervisor};
 use tidemill_types::ClusterId;
@@ -114,6 +115,27 @@ impl Apart {
         };
         sup.stop().await;
         made.with_context(|| format!("no quorum after {START:?}\n{}", self.logs()))
+    }
+
+    /// A client that knows every broker. Waits until all brokers and bookies are live.
+    ///
+    /// # Errors
+    /// They do not start in time.
+    pub async fn client(&self) -> Result<Client> {
+        let brokers = self.network.names().filter(|name| name.starts_with("broker"));
+        let servers = brokers.map(|name| self.address(name)).collect::<Result<Vec<_>>>()?;
+        let config = ClientConfig { timeout: Duration::from_secs(60), ..ClientConfig::new(servers) };
+        let client = Client::connect(config).await?;
+        let end = Instant::now() + START;
+        loop {
+            let members = client.admin().cluster_status().await?.members;
+            let is_live = |name: &str| members.iter().any(|member| member.name == name && member.live);
+            if self.network.names().all(|name| name.starts_with("meta") || is_live(name)) {
+                return Ok(client);
+            }
+            ensure!(Instant::now() < end, "not all members are live: {members:?}");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
     }
 
     /// `host:port` of a member.

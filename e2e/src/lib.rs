@@ -17,6 +17,7 @@ mod mount;
 mod repairs;
 mod replicas;
 pub mod security;
+mod waits;
 mod zone_traffic;
 
 pub use apart::{Apart, cannot_part};
@@ -28,4 +29,5 @@ pub use load::{Load, Sent, check, client, read_all};
 pub use mount::Mount;
 pub use repairs::{bookie_id, declare_lost, repaired, repaired_at_rest, retire, scrubbed};
 pub use replicas::{Compared, compare_replicas};
+pub use waits::Waits;
 pub use zone_traffic::ZoneBytes;

@@ -20,6 +20,8 @@ use tokio::{
     task::JoinHandle,
 };
 
+use crate::Waits;
+
 /// What became of the records of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Sent {
@@ -41,6 +43,7 @@ pub struct Load {
     /// The load runs at full speed until this many records are acknowledged, and then pauses between rounds.
     full_speed_until: Arc<AtomicU64>,
     failures: Arc<Mutex<BTreeMap<String, u64>>>,
+    waits: Arc<Waits>,
     tasks: Vec<JoinHandle<Result<Sent>>>,
 }
 
@@ -79,7 +82,14 @@ impl Load {
         self
     }
 
-    /// The same with another configuration of the producer, and always at full speed.
+    /// Makes a load pause between its rounds from now on, also with `--full`.
+    #[must_use]
+    pub fn steady(self) -> Self {
+        self.full_speed_until.store(0, Ordering::Relaxed);
+        self
+    }
+
+    /// Like [`Load::start`] with another configuration of the producer, and always at full speed.
     ///
     /// # Errors
     /// The topic cannot be described.
@@ -90,11 +100,13 @@ impl Load {
         let acked = Arc::new(AtomicU64::new(0));
         let full_speed_until = Arc::new(AtomicU64::new(u64::MAX));
         let failures = Arc::new(Mutex::new(BTreeMap::new()));
+        let waits = Arc::new(Waits::new(handle.partitions()));
         let tasks = (0..handle.partitions())
             .map(|p| {
                 let (producer, handle, stopped, acked) =
                     (producer.clone(), handle.clone(), stopped.clone(), acked.clone());
                 let (failures, full_speed_until) = (failures.clone(), full_speed_until.clone());
+                let waits = waits.clone();
                 tokio::spawn(async move {
                     let mut sent = Sent::default();
                     let mut next = 0u64;
@@ -111,10 +123,10 @@ impl Load {
                             let value = format!("{next:bytes$}");
                             let mut record = SendRecord::new(None, Some(value.as_bytes()));
                             record.partition = Some(p);
-                            flying.push_back((next, producer.send(&handle, record).await?));
+                            flying.push_back((next, Instant::now(), producer.send(&handle, record).await?));
                             next += 1;
                         }
-                        let Some((number, delivery)) = flying.pop_front() else { break };
+                        let Some((number, sent_at, delivery)) = flying.pop_front() else { break };
                         match delivery.await {
                             Ok(meta) => {
                                 acked.fetch_add(1, Ordering::Relaxed);
@@ -122,6 +134,7 @@ impl Load {
                                     sent.longest_gap = sent.longest_gap.max(last.elapsed());
                                 }
                                 last = Instant::now();
+                                waits.acknowledged(p, sent_at);
                                 sent.acked.insert(number, meta.offset);
                             }
                             Err(e) => {
@@ -138,7 +151,13 @@ impl Load {
                 })
             })
             .collect();
-        Ok(Self { stop, acked, full_speed_until, failures, tasks })
+        Ok(Self { stop, acked, full_speed_until, failures, waits, tasks })
+    }
+
+    /// How long the partitions wait for acknowledgements.
+    #[must_use]
+    pub fn waits(&self) -> &Waits {
+        &self.waits
     }
 
     /// Acknowledged so far.

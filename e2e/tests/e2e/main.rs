@@ -6,6 +6,7 @@ mod checker;
 mod comfort;
 mod compaction;
 mod consistency;
+mod cuts;
 mod declared;
 mod declared_groups;
 mod exchanges;

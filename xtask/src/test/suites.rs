@@ -28,7 +28,7 @@ pub(super) struct Special {
 
 pub(super) const PRIVILEGED: Special = Special {
     package: E2E,
-    filters: &["faults::full::", "queues::full::", "health::disks::", "chaos::apart::"],
+    filters: &["faults::full::", "queues::full::", "health::disks::", "chaos::apart::", "cuts::"],
     needs: &[&ROOT, &NETWORK_TOOLS],
 };
 pub(super) const INSTRUCTIONS: Special = Special {

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use tidemill_client::{Client, ClientConfig};
 use tidemill_e2e::{Apart, Load, cannot_part};
 
 use super::{Dice, LIMIT, TOPIC, time, whole};
@@ -28,7 +27,7 @@ async fn cut_links_lose_nothing_and_stop_nobody() -> Result<()> {
     let mut dice = Dice::new()?;
     let set = ["meta.repair-grace-ms=2000", "bookie.segment-bytes=33554432"];
     let mut cluster = Apart::start((3, BOOKIES, 2), &set).await?;
-    let client = connect(&cluster).await.with_context(|| cluster.logs())?;
+    let client = cluster.client().await.with_context(|| cluster.logs())?;
     let small = ("roll.bytes".to_owned(), (1u32 << 20).to_string());
     client.admin().create_topic(TOPIC, 4, [small], false).await?;
     let load = Load::start(&client, TOPIC, 200).await?;
@@ -61,21 +60,5 @@ fn apply(cluster: &Apart, cut: Cut, (from, to): (&str, &str), on: bool) -> Resul
         Cut::Link => set(from, to).and_then(|()| set(to, from)),
         Cut::OneWay => set(from, to),
         Cut::Cable => cluster.plug(from, !on),
-    }
-}
-
-/// A client that knows both brokers, when all bookies are there.
-async fn connect(cluster: &Apart) -> Result<Client> {
-    let servers = [cluster.address("broker-0")?, cluster.address("broker-1")?];
-    let config = ClientConfig { timeout: Duration::from_secs(60), ..ClientConfig::new(servers) };
-    let client = Client::connect(config).await?;
-    let end = Instant::now() + LIMIT;
-    loop {
-        let members = client.admin().cluster_status().await?.members;
-        if members.iter().filter(|m| m.role == "bookie").count() == usize::from(BOOKIES) {
-            return Ok(client);
-        }
-        ensure!(Instant::now() < end, "not all bookies are there: {members:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
