@@ -6,7 +6,7 @@ use tidemill_broker_core::api::schema_records::{MAX_UNFRAMED_VERSIONS, RecordCod
 use tidemill_broker_core::api::schemas::{
     Compatibility, Incompatibility, SchemaForms, SchemaParser, SchemaSource, SchemaType,
 };
-use tidemill_schema::{Direction, Finding, Format, Message, Reference, Schema};
+use tidemill_schema::{Defaults, Direction, Finding, Format, Message, Reference, Schema};
 
 // The console and the CLI must try the same versions.
 const _: () = assert!(MAX_UNFRAMED_VERSIONS == tidemill_schema::MAX_UNFRAMED_VERSIONS);
@@ -96,8 +96,14 @@ impl RecordCodec for Codec {
         self.0.validate(&message(which), payload).map_err(|error| error.to_string())
     }
 
-    fn to_json(&self, which: WhichMessage<'_>, payload: &[u8]) -> Result<String, String> {
-        self.0.to_json(&message(which), payload).map_err(|error| error.to_string())
+    fn to_json(
+        &self,
+        which: WhichMessage<'_>,
+        payload: &[u8],
+        with_defaults: bool,
+    ) -> Result<String, String> {
+        let defaults = if with_defaults { Defaults::Show } else { Defaults::Omit };
+        self.0.to_json_with(&message(which), payload, defaults).map_err(|error| error.to_string())
     }
 
     fn skipped_bytes(&self, which: WhichMessage<'_>, payload: &[u8], json: &str) -> usize {

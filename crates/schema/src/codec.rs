@@ -18,6 +18,16 @@ pub enum Message<'a> {
     Indexes(&'a [u32]),
 }
 
+/// Whether JSON has the Protobuf fields that a record cannot leave unset, when they are 0, false or empty.
+/// The other formats ignore it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Defaults {
+    /// Leave them out, as the proto3 JSON mapping does.
+    Omit,
+    /// Print them. An unset message, `optional` field or member of a oneof is still left out.
+    Show,
+}
+
 impl Schema {
     /// The full name of a Protobuf message. The other formats have none.
     ///
@@ -50,10 +60,24 @@ impl Schema {
     ///
     /// If it does not fit the schema, has no JSON form or exceeds a limit.
     pub fn to_json(&self, message: &Message<'_>, payload: &[u8]) -> Result<String, DataError> {
+        self.to_json_with(message, payload, Defaults::Omit)
+    }
+
+    /// As [`Self::to_json`], with a choice about default values.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::to_json`].
+    pub fn to_json_with(
+        &self,
+        message: &Message<'_>,
+        payload: &[u8],
+        defaults: Defaults,
+    ) -> Result<String, DataError> {
         match &self.0 {
             Parsed::Avro(parsed) => avro::to_json(parsed, payload),
             Parsed::Json(parsed) => json::to_json(parsed, payload),
-            Parsed::Protobuf(parsed) => parsed.codec(message)?.decode(payload),
+            Parsed::Protobuf(parsed) => parsed.codec(message)?.decode(payload, defaults),
         }
     }
 
@@ -86,8 +110,17 @@ impl Schema {
     ///
     /// As [`Self::to_json`], and if the message indexes are malformed.
     pub fn framed_to_json(&self, frame: &Frame<'_>) -> Result<String, DataError> {
+        self.framed_to_json_with(frame, Defaults::Omit)
+    }
+
+    /// As [`Self::framed_to_json`], with a choice about default values.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::framed_to_json`].
+    pub fn framed_to_json_with(&self, frame: &Frame<'_>, defaults: Defaults) -> Result<String, DataError> {
         let (indexes, payload) = frame.body(self.format().into())?;
-        self.to_json(&Message::Indexes(&indexes), payload)
+        self.to_json_with(&Message::Indexes(&indexes), payload, defaults)
     }
 
     /// Converts JSON to a key or value that starts with `id`, the id of this schema.

@@ -17,7 +17,7 @@ mod protobuf;
 mod schema;
 mod unframed;
 
-pub use codec::Message;
+pub use codec::{Defaults, Message};
 pub use data::DataError;
 pub use error::SchemaError;
 pub use external::external_names;

@@ -31,11 +31,16 @@ pub trait RecordCodec: Any + Send + Sync {
     /// It does not match. The error names the field.
     fn validate(&self, message: WhichMessage<'_>, payload: &[u8]) -> Result<(), String>;
 
-    /// Decodes a key or value without its prefix.
+    /// Decodes a key or value without its prefix. `with_defaults` adds the Protobuf fields that are 0, false or empty.
     ///
     /// # Errors
     /// As [`Self::validate`], or the result is too large.
-    fn to_json(&self, message: WhichMessage<'_>, payload: &[u8]) -> Result<String, String>;
+    fn to_json(
+        &self,
+        message: WhichMessage<'_>,
+        payload: &[u8],
+        with_defaults: bool,
+    ) -> Result<String, String>;
 
     /// An estimate of the bytes of `payload` that are missing from its `json`, because they are unknown Protobuf fields.
     fn skipped_bytes(&self, message: WhichMessage<'_>, payload: &[u8], json: &str) -> usize;

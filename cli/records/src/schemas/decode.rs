@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use clap::Args;
 use tidemill_cli_common::{connect::failed, error::CliError, output};
 use tidemill_client::{Client, RecordRef, TopicPartition};
-use tidemill_schema::{Format, Message};
+use tidemill_schema::{Defaults, Format, Message};
 use tidemill_types::{
     schema::SchemaId,
     schema_framing::{Frame, SchemaTag},
@@ -33,6 +33,9 @@ pub(crate) struct DecodeArgs {
     /// With --decode, the full name of the Protobuf message of values without a prefix. [default: the topic's, or the schema's first]
     #[arg(long, value_name = "NAME", requires = "decode")]
     message: Option<String>,
+    /// With --decode, also print the Protobuf fields that are 0, false or empty.
+    #[arg(long, requires = "decode")]
+    show_defaults: bool,
 }
 
 /// What became of a key or value.
@@ -72,6 +75,7 @@ pub(crate) struct Decoder {
     cache: Cache,
     /// For the keys and the values of each topic.
     rules: HashMap<String, [Rule; 2]>,
+    defaults: Defaults,
     failures: u64,
 }
 
@@ -94,7 +98,8 @@ impl Decoder {
             let value = Rule::new(value, args.schema_id, args.message.clone(), key.is_none());
             rules.insert(topic.clone(), [Rule::new(key, None, None, false), value]);
         }
-        Ok(Some(Self { cache: Cache::new(client.schemas()), rules, failures: 0 }))
+        let defaults = if args.show_defaults { Defaults::Show } else { Defaults::Omit };
+        Ok(Some(Self { cache: Cache::new(client.schemas()), rules, defaults, failures: 0 }))
     }
 
     /// Call it after each poll: a version is registered before its first record is written.
@@ -115,7 +120,7 @@ impl Decoder {
             let header =
                 record.headers.iter().rfind(|header| header.key == loaded::id_header(part).as_bytes());
             let header = header.and_then(|header| header.value.as_deref());
-            let why = match rules[index].decode(&mut self.cache, header, data).await {
+            let why = match rules[index].decode(&mut self.cache, header, data, self.defaults).await {
                 Ok(decoded) => {
                     both[index] = decoded;
                     continue;
@@ -158,6 +163,7 @@ impl Rule {
         cache: &mut Cache,
         header: Option<&[u8]>,
         data: &[u8],
+        defaults: Defaults,
     ) -> Result<Decoded, Failure> {
         match self {
             Self::Framed { expected } => {
@@ -165,20 +171,20 @@ impl Rule {
                 let has_id =
                     Frame::read(None, data).is_ok_and(|frame| frame.tag != SchemaTag::Id(SchemaId(0)));
                 if *expected || has_id || header.is_some() {
-                    framed(cache, header, data).await
+                    framed(cache, header, data, defaults).await
                 } else {
                     Ok(Decoded::Plain)
                 }
             }
-            Self::Id { id, message } => plain(cache, &[*id], Message::Name(message), data).await,
+            Self::Id { id, message } => plain(cache, &[*id], Message::Name(message), data, defaults).await,
             Self::Subject { subject, message } => {
                 let decoded = match cache.ids(subject).await {
-                    Ok(ids) => plain(cache, &ids, Message::Name(message), data).await,
+                    Ok(ids) => plain(cache, &ids, Message::Name(message), data, defaults).await,
                     Err(failure) => Err(failure),
                 };
                 let Err(Failure::Record(_)) = decoded else { return decoded };
                 // The topic's framing may have changed since the record was written.
-                match framed(cache, header, data).await {
+                match framed(cache, header, data, defaults).await {
                     Err(Failure::Record(_)) => decoded,
                     other => other,
                 }
@@ -187,12 +193,19 @@ impl Rule {
     }
 }
 
-async fn framed(cache: &mut Cache, header: Option<&[u8]>, data: &[u8]) -> Result<Decoded, Failure> {
+async fn framed(
+    cache: &mut Cache,
+    header: Option<&[u8]>,
+    data: &[u8],
+    defaults: Defaults,
+) -> Result<Decoded, Failure> {
     let frame = Frame::read(header, data).map_err(|e| Failure::Record(e.to_string()))?;
     let loaded = cache.schema(frame.tag).await?;
     let id = loaded.id;
-    let text =
-        loaded.schema.framed_to_json(&frame).map_err(|e| Failure::Record(format!("schema {id}: {e}")))?;
+    let text = loaded
+        .schema
+        .framed_to_json_with(&frame, defaults)
+        .map_err(|e| Failure::Record(format!("schema {id}: {e}")))?;
     Ok(Decoded::Json { text, id })
 }
 
@@ -203,6 +216,7 @@ async fn plain(
     ids: &[u32],
     message: Message<'_>,
     data: &[u8],
+    defaults: Defaults,
 ) -> Result<Decoded, Failure> {
     let (mut best, mut first_error) = (None::<(usize, Arc<Loaded>, String)>, None);
     let can_be_ambiguous =
@@ -240,5 +254,12 @@ async fn plain(
         }
     }
     let why = || Failure::Record(first_error.unwrap_or_else(|| "the subject has no versions".to_owned()));
-    best.map(|(_, chosen, text)| Decoded::Json { text, id: chosen.id }).ok_or_else(why)
+    let (_, chosen, mut text) = best.ok_or_else(why)?;
+    let id = chosen.id;
+    // The versions are compared without defaults, which would make every added field a difference.
+    if defaults == Defaults::Show && chosen.schema.format() == Format::Protobuf {
+        let shown = chosen.schema.to_json_with(&message, data, defaults);
+        text = shown.map_err(|e| Failure::Record(format!("schema {id}: {e}")))?;
+    }
+    Ok(Decoded::Json { text, id })
 }

@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 use tidemill_schema::Message::First;
 use tidemill_schema::limits::{MAX_JSON_VALUES, MAX_OUTPUT_BYTES, MAX_RECORD_DEPTH};
-use tidemill_schema::{Format, Message, Schema};
+use tidemill_schema::{Defaults, Format, Message, Schema};
 
 use crate::corpus::protobuf_record::ORDER;
 
@@ -82,6 +82,36 @@ fn unusual_encodings_are_read_as_the_specification_says() {
         ("a repeated key", b"\x42\x05\x08\x00\x12\x01a\x42\x00", r#"{"byNumber":{"0":""}}"#),
     ] {
         assert_eq!(ORDER.to_json(&First, payload).as_deref(), Ok(json), "{case}");
+    }
+}
+
+#[test]
+fn defaults_are_shown_on_request_and_unset_fields_are_not() {
+    let text = r#"syntax = "proto3";
+        message Stock {
+          int32 units = 1; bool open = 2; string name = 3; int64 total = 4; State state = 5; repeated Line lines = 6;
+          map<string, int32> counts = 7; optional int32 limit = 8; Line last = 9; oneof place { int32 shelf = 10; }
+        }
+        message Line { double price = 1; }
+        enum State { NEW = 0; }"#;
+    let schema = Schema::parse(Format::Protobuf, text, &[]).unwrap();
+    let shown = |payload: &[u8]| schema.to_json_with(&First, payload, Defaults::Show);
+    let start = r#"{"units":0,"open":false,"name":"","total":"0","state":"NEW""#;
+    assert_eq!(shown(b"").unwrap(), format!(r#"{start},"lines":[],"counts":{{}}}}"#));
+    assert_eq!(
+        shown(b"\x32\x00\x40\x00").unwrap(),
+        format!(r#"{start},"lines":[{{"price":0.0}}],"counts":{{}},"limit":0}}"#)
+    );
+    let many = b"\x32\x00".repeat(MAX_JSON_VALUES / 2 + 1);
+    assert!(schema.to_json(&First, &many).is_ok());
+    assert!(shown(&many).unwrap_err().problem.contains("values"));
+}
+
+#[test]
+fn json_with_defaults_encodes_to_the_same_record() {
+    for (payload, _) in samples() {
+        let json = ORDER.to_json_with(&First, &payload, Defaults::Show).unwrap();
+        assert_eq!(ORDER.from_json(&First, &json), Ok(payload), "{json}");
     }
 }
 

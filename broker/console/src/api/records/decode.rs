@@ -62,6 +62,10 @@ fn tag_of(headers: &[Header], part: Part, data: &[u8]) -> Option<SchemaTag> {
     Frame::read(header, data).ok().map(|frame| frame.tag)
 }
 
+fn with_defaults(call: &Call<'_>) -> bool {
+    call.text("defaults") == "true"
+}
+
 fn shown(decoded: &Decoded, part: Part) -> Value {
     let (text, limit) = (&decoded.json, if part == Part::Key { SHOWN_KEY } else { SHOWN_VALUE });
     json!({
@@ -89,7 +93,7 @@ pub(in crate::api) async fn decode_rows(call: &Call<'_>, rows: Vec<(&str, Row)>)
                 json[part.name()]["undecodable"] = reason.clone();
                 continue;
             }
-            let decoding = call.broker.schemas().decode(&call.ctx, topic, part, &record);
+            let decoding = call.broker.schemas().decode(&call.ctx, topic, part, &record, with_defaults(call));
             let (field, value) = match deadline.bound(decoding).await {
                 Ok(Ok(None)) => continue,
                 Ok(Err(RegistryError::Request(error)))
@@ -122,7 +126,7 @@ pub(in crate::api) async fn whole_record(
         "value" => Part::Value,
         other => return Err(RequestError::invalid("decode", quoted(other), "key or value")),
     };
-    let decoded = call.broker.schemas().decode(&call.ctx, topic, part, record).await?;
+    let decoded = call.broker.schemas().decode(&call.ctx, topic, part, record, with_defaults(call)).await?;
     let decoded =
         decoded.ok_or_else(|| RequestError::new(ErrorCode::WrongState, "no schema applies to it"))?;
     encode(None, Some(decoded.json.as_bytes()), &[])

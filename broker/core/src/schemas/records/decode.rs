@@ -54,7 +54,7 @@ fn find(
 
 impl Schemas {
     /// Decodes a part of a record that the caller has read from `topic`. Returns `None` if it is null, or if neither the record
-    /// nor the topic names a schema.
+    /// nor the topic names a schema. `with_defaults` adds the Protobuf fields that are 0, false or empty.
     ///
     /// # Errors
     /// `UnknownSchema`, or `InvalidSchema` if the record does not match or is ambiguous.
@@ -64,6 +64,7 @@ impl Schemas {
         topic: &'a str,
         part: Part,
         record: &'a Record,
+        with_defaults: bool,
     ) -> BoxFuture<'a, Result<Option<Decoded>>> {
         Box::pin(async move {
             require_caller(ctx)?;
@@ -98,9 +99,9 @@ impl Schemas {
             })?;
             let reading = Reading { schemas: self, ctx, table: &table, field, message };
             Ok(Some(if frame.is_some() {
-                reading.with(first, frame).await?.0
+                reading.with(first, frame, with_defaults).await?.0
             } else {
-                reading.unframed(first).await?
+                reading.unframed(first, with_defaults).await?
             }))
         })
     }
@@ -118,11 +119,11 @@ struct Reading<'a> {
 impl Reading<'_> {
     /// Tries the current version and then the others, newest first. The first that reads all of the data wins, or else the one
     /// that reads most. An Avro version, or the first message of a Protobuf file, wins only if no other contradicts it.
-    async fn unframed(&self, current: Registered) -> Result<Decoded> {
+    async fn unframed(&self, current: Registered, with_defaults: bool) -> Result<Decoded> {
         let (subject, number) = (current.version.key.subject.clone(), current.version.key.number);
         let others: Vec<_> =
             self.table.versions(&subject).filter(|version| version.key.number != number).collect();
-        let mut best = self.with(current, None).await;
+        let mut best = self.with(current, None, false).await;
         for version in others.into_iter().rev().take(MAX_UNFRAMED_VERSIONS - 1) {
             match &best {
                 Ok((decoded, 0)) if decoded.schema_type == SchemaType::Protobuf && self.message.is_none() => {
@@ -136,7 +137,7 @@ impl Reading<'_> {
                 _ => {}
             }
             let other = rules::registered(self.table, version)?;
-            match (self.with(other, None).await, &best) {
+            match (self.with(other, None, false).await, &best) {
                 (Ok((read, 0)), Ok((chosen, 0))) => self.check_agreement(chosen, &read).await?,
                 (Ok(read), _) if !best.as_ref().is_ok_and(|best| best.1 <= read.1) => best = Ok(read),
                 (Err(RegistryError::Request(error)), _) => return Err(error.into()),
@@ -148,9 +149,19 @@ impl Reading<'_> {
             && let Ok(frame) = Frame::read(self.field.header, self.field.data)
             && let Ok(Some(named)) = find(self.schemas, self.ctx, self.table, &subject, Some(frame.tag))
         {
-            best = self.with(named, Some(frame)).await.or(best);
+            best = self.with(named, Some(frame), with_defaults).await.or(best);
+        } else if with_defaults && let Some(version) = self.protobuf_version(best.as_ref().ok()) {
+            // The versions are compared without defaults, which would make every added field a difference.
+            best = self.with(version?, None, true).await;
         }
         best.map(|(decoded, _)| decoded)
+    }
+
+    /// The version that has read a record, if it is a Protobuf one.
+    fn protobuf_version(&self, read: Option<&(Decoded, usize)>) -> Option<Result<Registered>> {
+        let (decoded, _) = read.filter(|(decoded, _)| decoded.schema_type == SchemaType::Protobuf)?;
+        let version = self.table.versions(&decoded.version.subject).find(|v| v.key == decoded.version)?;
+        Some(rules::registered(self.table, version))
     }
 
     /// Costs far less than decoding with `other`. A version that cannot be parsed reads nothing, so it does not differ.
@@ -185,6 +196,7 @@ impl Reading<'_> {
         &'a self,
         schema: Registered,
         frame: Option<Frame<'a>>,
+        with_defaults: bool,
     ) -> BoxFuture<'a, Result<(Decoded, usize)>> {
         Box::pin(async move {
             let (version, schema_type) = (schema.version, schema.record.content.schema_type);
@@ -196,7 +208,7 @@ impl Reading<'_> {
             let job = move || {
                 let which =
                     indexes.as_deref().map_or(WhichMessage::Name(message.as_deref()), WhichMessage::Indexes);
-                Ok(codec.to_json(which, &payload).map(|json| {
+                Ok(codec.to_json(which, &payload, with_defaults).map(|json| {
                     let skipped =
                         if indexes.is_none() { codec.skipped_bytes(which, &payload, &json) } else { 0 };
                     (json, skipped)

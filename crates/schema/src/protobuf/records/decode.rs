@@ -9,6 +9,7 @@ use super::tables::{Field, MessageType, Shape, Tables};
 use super::well_known::{self, ANY_BYTES, ANY_TYPE, DURATION_FORM, TIMESTAMP_FORM, WellKnown};
 use super::wire::{self, Reader};
 use super::{Result, check, scalar};
+use crate::Defaults;
 use crate::data::{DataError, check_output, deeper};
 use crate::limits::MAX_JSON_VALUES;
 
@@ -29,14 +30,20 @@ impl<'a> Values<'a> {
     }
 }
 
-pub(super) fn to_json(tables: &Tables, message: &MessageType, payload: &[u8]) -> Result<String> {
-    let mut printer = Printer { tables, json: String::new(), value_count: 0 };
+pub(super) fn to_json(
+    tables: &Tables,
+    message: &MessageType,
+    payload: &[u8],
+    defaults: Defaults,
+) -> Result<String> {
+    let mut printer = Printer { tables, defaults, json: String::new(), value_count: 0 };
     printer.message(message, &[payload], 0)?;
     Ok(printer.json)
 }
 
 struct Printer<'t> {
     tables: &'t Tables,
+    defaults: Defaults,
     json: String,
     value_count: usize,
 }
@@ -58,6 +65,14 @@ impl Printer<'_> {
         self.push(":")
     }
 
+    fn count(&mut self, values: usize) -> Result<()> {
+        self.value_count += values;
+        if self.value_count > MAX_JSON_VALUES {
+            return Err(DataError::new(format!("the record has more than {MAX_JSON_VALUES} values")));
+        }
+        Ok(())
+    }
+
     /// Sorts the values of a message by field. A message that occurs several times has several parts, which are merged.
     fn split<'a>(&mut self, message: &MessageType, parts: &[&'a [u8]]) -> Result<Values<'a>> {
         let mut values = Values::default();
@@ -67,11 +82,9 @@ impl Printer<'_> {
             while let Some((number, wire_type)) = reader.tag(None)? {
                 let value = reader.value(number, wire_type, 0)?;
                 let Some(field) = message.field(number) else { continue };
-                self.value_count +=
-                    1 + if field.kind == Type::Group { value.len() / GROUP_BYTES_PER_VALUE } else { 0 };
-                if self.value_count > MAX_JSON_VALUES {
-                    return Err(DataError::new(format!("the record has more than {MAX_JSON_VALUES} values")));
-                }
+                self.count(
+                    1 + if field.kind == Type::Group { value.len() / GROUP_BYTES_PER_VALUE } else { 0 },
+                )?;
                 if let Some(earlier) = field.oneof.and_then(|oneof| oneofs.insert(oneof, number))
                     && earlier != number
                 {
@@ -103,14 +116,27 @@ impl Printer<'_> {
     }
 
     fn members(&mut self, message: &MessageType, values: &Values<'_>, depth: usize) -> Result<()> {
+        if self.defaults == Defaults::Show {
+            // Absent fields count too, or many empty messages of a wide type would take unlimited time.
+            self.count(message.fields.len() - values.0.len())?;
+            let is_shown = |field: &&Field| field.lacks_presence() || values.0.contains_key(&field.number);
+            return message
+                .fields
+                .iter()
+                .filter(is_shown)
+                .try_for_each(|field| self.member(field, values, depth));
+        }
         for field in values.0.keys().filter_map(|number| message.field(*number)) {
             if field.shape != Shape::Implicit || !scalar::is_default(field, values.last(field.number)) {
-                self.key(&field.json_name)?;
-                self.field(field, values.all(field.number), depth)
-                    .map_err(|error| error.in_field(&field.name))?;
+                self.member(field, values, depth)?;
             }
         }
         Ok(())
+    }
+
+    fn member(&mut self, field: &Field, values: &Values<'_>, depth: usize) -> Result<()> {
+        self.key(&field.json_name)?;
+        self.field(field, values.all(field.number), depth).map_err(|error| error.in_field(&field.name))
     }
 
     fn field(&mut self, field: &Field, values: &[&[u8]], depth: usize) -> Result<()> {

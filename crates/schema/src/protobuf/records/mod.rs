@@ -13,7 +13,7 @@ mod wire;
 
 use self::tables::MessageType;
 pub(super) use self::tables::Tables;
-use crate::{DataError, Message};
+use crate::{DataError, Defaults, Message};
 
 type Result<T> = std::result::Result<T, DataError>;
 
@@ -62,9 +62,9 @@ impl<'a> Codec<'a> {
         check::message(self.tables, self.message, payload, 0)
     }
 
-    pub(crate) fn decode(&self, payload: &[u8]) -> Result<String> {
+    pub(crate) fn decode(&self, payload: &[u8], defaults: Defaults) -> Result<String> {
         self.validate(payload)?;
-        decode::to_json(self.tables, self.message, payload)
+        decode::to_json(self.tables, self.message, payload, defaults)
     }
 
     pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {

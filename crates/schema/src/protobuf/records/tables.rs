@@ -209,6 +209,12 @@ impl Field {
         matches!(self.shape, Shape::Repeated { .. })
     }
 
+    /// Whether a record without this field is the same as one with its default value. An extension, whose name is in
+    /// brackets, does not count, because the message does not declare it.
+    pub(super) fn lacks_presence(&self) -> bool {
+        (self.shape == Shape::Implicit || self.is_repeated()) && !self.name.starts_with('[')
+    }
+
     /// Readers accept such a field both packed and unpacked, whatever it declares.
     pub(super) fn is_packable(&self) -> bool {
         self.is_repeated() && !matches!(self.wire_type, WireType::LengthDelimited | WireType::StartGroup)
