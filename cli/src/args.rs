@@ -9,7 +9,7 @@ use tidemill_cli_admin::{
     top, topic, transaction, user, vhost,
 };
 use tidemill_cli_bench::BenchArgs;
-use tidemill_cli_common::{global::Global, stored_name::VirtualHost, table::Output};
+use tidemill_cli_common::{error::CliError, global::Global, output, stored_name::VirtualHost, table::Output};
 use tidemill_cli_records::{consume, copy, produce, publish, send, verify};
 
 use crate::{
@@ -52,11 +52,14 @@ pub(crate) fn command() -> clap::Command {
     crate::help::complete(crate::choices::in_any_case(command))
 }
 
-/// What was typed; wrong usage ends the process with exit code 2.
-pub(crate) fn parse() -> (Cli, ArgMatches) {
-    let matches = command().get_matches();
+/// What was typed; wrong usage ends the process with exit code 2. It warns about ambiguous values, and returns an error
+/// for one that would be misread.
+pub(crate) fn parse() -> Result<(Cli, ArgMatches), CliError> {
+    let mut definition = command();
+    let matches = definition.get_matches_mut();
+    output::warn(crate::ambiguous::check(&definition, &matches)?);
     match Cli::from_arg_matches(&matches) {
-        Ok(cli) => (cli, matches),
+        Ok(cli) => Ok((cli, matches)),
         Err(e) => e.format(&mut command()).exit(),
     }
 }

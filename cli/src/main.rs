@@ -1,5 +1,6 @@
 //! The command line of Tidemill: a cluster on a laptop, single roles, and everything that talks to a cluster.
 
+mod ambiguous;
 mod args;
 mod choices;
 mod commands;
@@ -16,8 +17,7 @@ use tidemill_cli_common::output;
 
 fn main() -> ExitCode {
     tidemill_runtime::heap::keep_freed();
-    let (cli, matches) = args::parse();
-    match commands::run(cli, &matches) {
+    match args::parse().and_then(|(cli, matches)| commands::run(cli, &matches)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
             if !e.is_quiet() {

@@ -1,5 +1,6 @@
 //! What the commands of `tidemill` share: global flags, errors, output, and connecting to a cluster.
 
+pub mod ambiguity;
 pub mod connect;
 pub mod credentials;
 pub mod error;

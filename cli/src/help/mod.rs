@@ -14,8 +14,8 @@ use clap::{Arg, Command};
 /// Shown below the list of commands.
 const VALUES: &str = "\
 Values:
-  DURATION  500ms, 30s, 1h30m or 7d; M is months
-  SIZE      4096 (bytes), 512KiB, 10Gi or 500MB
+  DURATION  500ms, 30s, 1h30m or 7d; m is minutes, and 6months is half a year
+  SIZE      4096 (bytes), 512KiB, 10Gi or 500MB; M and MB are powers of 1000
   POSITION  earliest, latest, an offset, -1h, 2026-01-31 (UTC), 2026-01-31T12:00:00Z or @UNIX_MS";
 
 /// Shown in the help of every command, in place of the global options.

@@ -3,6 +3,7 @@
 mod offsets;
 mod reset;
 mod retention;
+mod shift;
 mod show;
 
 use std::path::PathBuf;
@@ -54,9 +55,13 @@ pub enum GroupCommand {
         #[arg(long = "partition", value_name = "N", value_delimiter = ',', requires = "topics")]
         partitions: Vec<u32>,
         /// New position: earliest, latest, an offset, or a time such as -1h, 2026-01-31, 2026-01-31T12:00:00Z or
-        /// @UNIX_MS.
-        #[arg(long, value_name = "POSITION", value_parser = tidemill_cli_common::from::parse_start, allow_hyphen_values = true)]
-        to: tidemill_client::Start,
+        /// @UNIX_MS. [default: required without --shift-by]
+        #[arg(long, value_name = "POSITION", value_parser = reset::parse_target, allow_hyphen_values = true, required_unless_present = "shift_by")]
+        to: Option<ResetTo>,
+        /// Move each committed offset forward by N, or back if N is negative. An offset stops at the start or end of its
+        /// partition. [default: required without --to]
+        #[arg(long, value_name = "N", allow_negative_numbers = true, conflicts_with = "to")]
+        shift_by: Option<i64>,
         /// Apply the change instead of showing the plan. On a terminal, this asks for confirmation.
         #[arg(long)]
         execute: bool,
@@ -153,8 +158,11 @@ pub fn run(global: &Global, command: GroupCommand) -> Result<(), CliError> {
             GroupCommand::Alter { name, offsets_retention } => {
                 retention::alter(&groups, &name, offsets_retention).await
             }
-            GroupCommand::Reset { name, topics, partitions, to, execute, confirm, output } => {
-                let to = reset::target(to);
+            GroupCommand::Reset { name, topics, partitions, to, shift_by, execute, confirm, output } => {
+                let to = match to {
+                    Some(to) => to,
+                    None => shift::plan(&client, &name, &topics, &partitions, shift_by.unwrap_or(0)).await?,
+                };
                 reset::run(&client, &name, &topics, &partitions, &to, (execute, confirm, output)).await
             }
             GroupCommand::Delete { name, confirm } => delete(&client, &name, confirm).await,

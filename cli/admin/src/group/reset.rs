@@ -4,7 +4,7 @@ use serde_json::json;
 use tidemill_cli_common::{
     connect::failed,
     error::CliError,
-    output,
+    from, output,
     table::{self, Output, Row},
 };
 use tidemill_client::{Client, ErrorCode, ResetTo, Start};
@@ -15,13 +15,20 @@ use crate::confirm::Confirm;
 /// Partitions listed before the question.
 const LISTED: usize = 20;
 
-pub(super) fn target(to: Start) -> ResetTo {
-    match to {
+/// Parses `--to`. A number with a sign looks like a distance, and as an offset it would rewind the group.
+pub(super) fn parse_target(text: &str) -> Result<ResetTo, String> {
+    let text = text.trim();
+    if text.starts_with(['+', '-']) && text.parse::<i64>().is_ok() {
+        return Err(format!(
+            "an offset has no sign; use --shift-by {text} to move by a count, or a unit for a time, such as -1h"
+        ));
+    }
+    Ok(match from::parse_start(text)? {
         Start::Earliest => ResetTo::Earliest,
         Start::Latest => ResetTo::Latest,
         Start::Offset(n) => ResetTo::Offset(n),
         Start::Timestamp(ms) => ResetTo::Timestamp(ms),
-    }
+    })
 }
 
 pub(super) async fn run(
@@ -32,9 +39,14 @@ pub(super) async fn run(
     to: &ResetTo,
     options: (bool, Confirm, Output),
 ) -> Result<(), CliError> {
-    let Err(mut error) = Box::pin(change(client, name, topics, partitions, to, options)).await else {
-        return Ok(());
-    };
+    match Box::pin(change(client, name, topics, partitions, to, options)).await {
+        Ok(()) => Ok(()),
+        Err(error) => Err(explain(client, name, error).await),
+    }
+}
+
+/// Rewords the error of a reset if the group is a queue.
+pub(super) async fn explain(client: &Client, name: &str, mut error: CliError) -> CliError {
     if error.code == ErrorCode::UnknownGroup.wire() || error.code == ErrorCode::Unsupported.wire() {
         // If this lookup fails too, the first error is reported as it is.
         let stored = client.groups().config(name).await.ok().flatten();
@@ -45,7 +57,7 @@ pub(super) async fn run(
             ));
         }
     }
-    Err(error)
+    error
 }
 
 async fn change(
@@ -98,7 +110,7 @@ async fn change(
         && !done.changes.is_empty()
         && done.changes.iter().all(|change| change.to < *offset)
     {
-        output::note(&tidemill_cli_common::from::past_the_end(*offset));
+        output::note(&from::past_the_end(*offset));
     }
     if !done.executed {
         output::note("this is a plan; add --execute to apply it");

@@ -2,8 +2,10 @@
 //! manifest is validated against its schema.
 
 use serde_json::{Value, json};
+use tidemill_cli_common::ambiguity::{self, Ambiguity};
 use tidemill_crd::{Duration, Quantity};
 use tidemill_types::units::{
+    Unit::{self, Bytes, Millis},
     format_millis, format_size, is_unlimited, parse_absolute_time, parse_millis, parse_size,
 };
 
@@ -12,32 +14,32 @@ use crate::{setting::plain_value, user::plain_grant};
 type Rewrite = fn(&str) -> Result<String, String>;
 
 /// The fields below `spec` that take effect without Kubernetes and hold a typed value.
-const FIELDS: [(&str, Rewrite); 25] = [
-    ("retention.time", |text| or_unlimited(text, duration)),
-    ("retention.bytes", |text| or_unlimited(text, size)),
-    ("maxMessageBytes", size),
-    ("purgeAfter", duration),
-    ("dedupWindow", duration),
-    ("offload.maxWait", duration),
-    ("offload.localRetention.time", |text| or_unlimited(text, duration)),
-    ("offload.localRetention.bytes", |text| or_unlimited(text, size)),
-    ("delivery.leaseDuration", duration),
-    ("delivery.backoff", duration),
-    ("delivery.maxBackoff", duration),
-    ("delivery.delay", duration),
-    ("delivery.ttl", duration),
-    ("delivery.dedupWindow", duration),
-    ("delivery.consumerTimeout", duration),
-    ("delivery.maxLengthBytes", size),
-    ("topicDefaults.retentionTime", duration),
-    ("topicDefaults.retentionBytes", size),
-    ("offsetsRetention", |text| or_unlimited(text, duration)),
-    ("quotas.bytesInPerSecond", size),
-    ("quotas.bytesOutPerSecond", size),
-    ("maxLag", duration),
-    ("bytesPerSecond", size),
-    ("startAt", position),
-    ("reset.to", position),
+const FIELDS: [(&str, Option<Unit>, Rewrite); 25] = [
+    ("retention.time", Some(Millis), |text| or_unlimited(text, duration)),
+    ("retention.bytes", Some(Bytes), |text| or_unlimited(text, size)),
+    ("maxMessageBytes", Some(Bytes), size),
+    ("purgeAfter", Some(Millis), duration),
+    ("dedupWindow", Some(Millis), duration),
+    ("offload.maxWait", Some(Millis), duration),
+    ("offload.localRetention.time", Some(Millis), |text| or_unlimited(text, duration)),
+    ("offload.localRetention.bytes", Some(Bytes), |text| or_unlimited(text, size)),
+    ("delivery.leaseDuration", Some(Millis), duration),
+    ("delivery.backoff", Some(Millis), duration),
+    ("delivery.maxBackoff", Some(Millis), duration),
+    ("delivery.delay", Some(Millis), duration),
+    ("delivery.ttl", Some(Millis), duration),
+    ("delivery.dedupWindow", Some(Millis), duration),
+    ("delivery.consumerTimeout", Some(Millis), duration),
+    ("delivery.maxLengthBytes", Some(Bytes), size),
+    ("topicDefaults.retentionTime", Some(Millis), duration),
+    ("topicDefaults.retentionBytes", Some(Bytes), size),
+    ("offsetsRetention", Some(Millis), |text| or_unlimited(text, duration)),
+    ("quotas.bytesInPerSecond", Some(Bytes), size),
+    ("quotas.bytesOutPerSecond", Some(Bytes), size),
+    ("maxLag", Some(Millis), duration),
+    ("bytesPerSecond", Some(Bytes), size),
+    ("startAt", None, position),
+    ("reset.to", None, position),
 ];
 
 /// Fields of `metadata` in Kubernetes. Anything else there is usually a misplaced part of the spec.
@@ -63,6 +65,8 @@ const METADATA: [&str; 15] = [
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) errors: Vec<String>,
+    /// Values that can be read in two ways.
+    pub(super) warnings: Vec<String>,
     /// Spellings that work here but that the Kubernetes API server would reject.
     pub(super) notes: Vec<String>,
 }
@@ -77,16 +81,17 @@ pub(super) fn normalise(manifest: &mut Value) -> Findings {
     );
     let Some(spec) = manifest.get_mut("spec") else { return findings };
     drop_nulls(spec);
-    for (field, rewrite) in FIELDS {
+    for (field, unit, rewrite) in FIELDS {
         if let Some(value) = spec.pointer_mut(&format!("/{}", field.replace('.', "/"))) {
-            findings.rewrite(&format!("spec.{field}"), value, rewrite);
+            findings.rewrite(&format!("spec.{field}"), value, unit, rewrite);
         }
     }
     for (key, value) in spec.get_mut("config").and_then(Value::as_object_mut).into_iter().flatten() {
-        findings.rewrite(&format!("spec.config[{key}]"), value, |text| plain_value(key, text));
+        findings
+            .rewrite(&format!("spec.config[{key}]"), value, Unit::of_key(key), |text| plain_value(key, text));
     }
     for (i, grant) in spec.get_mut("grants").and_then(Value::as_array_mut).into_iter().flatten().enumerate() {
-        findings.rewrite(&format!("spec.grants[{i}]"), grant, |text| Ok(plain_grant(text)));
+        findings.rewrite(&format!("spec.grants[{i}]"), grant, None, |text| Ok(plain_grant(text)));
     }
     // The default ack quorum of 2 is impossible with one replica.
     if let Some(replication) = spec.get_mut("replication").filter(|r| **r == json!({"copies": 1})) {
@@ -132,13 +137,26 @@ fn choices(schema: &Value, value: &mut Value, field: &str, notes: &mut Vec<Strin
 }
 
 impl Findings {
-    fn rewrite(&mut self, field: &str, value: &mut Value, rewrite: impl Fn(&str) -> Result<String, String>) {
+    fn rewrite(
+        &mut self,
+        field: &str,
+        value: &mut Value,
+        unit: Option<Unit>,
+        rewrite: impl Fn(&str) -> Result<String, String>,
+    ) {
         let text = match &*value {
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
             // The schema check reports other types.
             _ => return,
         };
+        match unit.and_then(|unit| ambiguity::of_unit(unit, &text)) {
+            Some(Ambiguity::Misread(why)) => {
+                self.errors.push(format!("{field}: invalid value {text:?}: {why}"))
+            }
+            Some(Ambiguity::Doubtful(why)) => self.warnings.push(format!("{field}: {text}: {why}")),
+            None => {}
+        }
         match rewrite(&text) {
             Ok(rewritten) if *value == rewritten => {}
             Ok(rewritten) => {
@@ -221,12 +239,20 @@ mod tests {
                 "spec.retention.time: invalid value \"7\": a duration needs a unit",
             ),
             (json!({"spec": {"retention": {"bytes": "10gigs"}}}), "spec.retention.bytes: invalid value"),
+            (json!({"spec": {"purgeAfter": "1Y6M"}}), "spec.purgeAfter: invalid value"),
             (json!({"spec": {"startAt": "-1h"}}), "spec.startAt: invalid value"),
             (json!({"metadata": {"name": "a", "partitions": 3}}), "metadata.partitions: unknown field"),
         ] {
             let errors = normalise(&mut manifest).errors;
             assert!(errors.len() == 1 && errors[0].starts_with(start), "{errors:?}");
         }
+    }
+
+    #[test]
+    fn months_get_a_warning_and_megabytes_do_not() {
+        let mut manifest = json!({"spec": {"retention": {"time": "30M", "bytes": "30M"}}});
+        let warnings = normalise(&mut manifest).warnings;
+        assert!(warnings.len() == 1 && warnings[0].starts_with("spec.retention.time: 30M: "), "{warnings:?}");
     }
 
     #[test]

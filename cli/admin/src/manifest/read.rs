@@ -218,6 +218,7 @@ fn documents(file: &str, text: &str, namespace: &str, out: &mut Vec<Manifest>, p
 
 pub(super) fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<String>> {
     let findings = normalise(&mut value);
+    output::warn(findings.warnings.iter().map(|warning| format!("{at}: {warning}")));
     for note in findings.notes {
         output::note(&format!("note: {at}: {note}"));
     }

@@ -4,6 +4,7 @@
 mod begin;
 mod coordinator;
 mod pipes;
+mod shift;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
