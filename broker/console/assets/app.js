@@ -8,6 +8,7 @@ import { exchange, exchanges } from "./exchanges.js";
 import { group, groups } from "./groups.js";
 import { mirror, mirrors } from "./mirrors.js";
 import { overview } from "./overview.js";
+import { policies } from "./policies.js";
 import { queue, queues } from "./queues.js";
 import { subject, subjects } from "./schemas.js";
 import { tenants } from "./tenants.js";
@@ -23,6 +24,7 @@ const SECTIONS = new Map([
   ["groups", ["Consumer groups", groups, group]],
   ["queues", ["Queues", queues, queue]],
   ["exchanges", ["Exchanges", exchanges, exchange]],
+  ["policies", ["Policies", policies]],
   ["schemas", ["Schemas", subjects, subject]],
   ["connections", ["Connections", connections]],
   ["mirrors", ["Mirrors", mirrors, mirror]],

@@ -1,6 +1,7 @@
 // Building blocks of the pages. Strings always become text nodes, never markup.
 
 import { declaredName, root, session } from "./api.js";
+import { replaceKeepingPlace } from "./focus.js";
 import { count, visible } from "./format.js";
 
 const REFRESH_MS = 2_000;
@@ -79,19 +80,8 @@ export function ownership(owner) {
   return owner && muted("Managed by ", code(owner), ". Its definition is read-only here: change the manifest.");
 }
 
-/** Replaces the children of `element`. The keyboard focus, the open details and the tables' scroll positions stay as they were. */
-export function show(element, children) {
-  const identity = (e) => e.dataset.key ?? e.getAttribute("href") ?? e.textContent;
-  const focused = element.contains(document.activeElement) ? identity(document.activeElement) : null;
-  const open = new Set([...element.querySelectorAll("details[open] > summary")].map(identity));
-  const scrolled = [...element.querySelectorAll(".scroll")].map((e) => e.scrollLeft);
-  element.replaceChildren(...nodes(children));
-  element.querySelectorAll(".scroll").forEach((e, i) => e.scrollTo(scrolled[i] ?? 0, 0));
-  for (const control of element.querySelectorAll("a, button, summary, input[data-key]")) {
-    if (open.has(identity(control)) && control.tagName === "SUMMARY") control.parentElement.open = true;
-    if (identity(control) === focused) control.focus({ preventScroll: true });
-  }
-}
+/** Replaces the children of `element`, and keeps the reader's place in it. */
+export const show = (element, children) => replaceKeepingPlace(element, nodes(children));
 
 /**
  * An element that shows `render(await load())` and refreshes itself. `refresh()` does so at once, and `redraw()` renders the same data again.
@@ -206,9 +196,10 @@ export function searchableList({ title, noun, load, heads, row, empty, none, sor
 
 /**
  * A button that opens a confirmation dialog. `run` returns the text of the result, or nothing to keep the dialog open.
+ * `key` identifies the button across refreshes, if its label changes or is not unique.
  * @param {string} label @param {() => {body: unknown, confirm: string, run: (button: HTMLElement) => Promise<string | void>}} describe
  */
-export function action(label, describe) {
+export function action(label, describe, key = label) {
   function open() {
     const { body, confirm, run } = describe();
     const [status, button] = [h("div", {}), h("button", { class: "primary" }, confirm)];
@@ -232,13 +223,13 @@ export function action(label, describe) {
     function close() {
       dialog.remove();
       // A refresh may have replaced the button that opened the dialog.
-      [...document.querySelectorAll("main button")].find((opener) => opener.textContent === label)?.focus();
+      [...document.querySelectorAll("main button")].find((opener) => opener.dataset.key === key)?.focus();
     }
     const dialog = h("dialog", { "aria-label": label, close }, form);
     document.body.append(dialog);
     dialog.showModal();
   }
-  return h("button", { disabled: !session.actions, click: open }, label);
+  return h("button", { disabled: !session.actions, "data-key": key, click: open }, label);
 }
 
 /** A row of actions, with the reason if they are off. */

@@ -27,36 +27,59 @@ export function groupsOf(topic) {
   return groupList({ topic }, { title: "Consumer groups", sort: "lag", empty: "No consumer group reads this topic.", everyMs: 5_000 });
 }
 
-/** The first confirmation shows the changes, and the second one makes them. */
+/**
+ * A dialog whose first confirmation shows the changes, and whose second one makes them.
+ * `plan` requests the preview, and `apply` gets it and returns the text of the result.
+ */
+function previewed(name, { label, input, verb, plan, apply }) {
+  let shown = null;
+  const preview = h("div", {});
+  async function run(button) {
+    if (shown) return apply(shown);
+    const typed = input.value;
+    const planned = await plan();
+    if (typed !== input.value) return;
+    shown = planned;
+    preview.replaceChildren(
+      table(["Topic", numeric("Partition"), numeric("Now"), numeric("After")], shown.rows.map((c) => [c.topic, c.partition, count(c.from), count(c.to)])),
+      muted(`${some(shown.total, "partition")} in all. Nothing has changed yet.`));
+    button.textContent = verb;
+    input.addEventListener("input", () => {
+      shown = null;
+      preview.replaceChildren();
+      button.textContent = "Preview";
+    }, { once: true });
+  }
+  return { body: [h("p", {}, "Stop the consumers of ", code(name), " first."), field(label, input), preview], confirm: "Preview", run };
+}
+
 function resetOffsets(name) {
   return action("Reset offsets", () => {
-    let previewed = null;
-    const preview = h("div", {});
-    const to = h("input", { required: true, placeholder: "earliest, latest, 120, -1h" });
-    async function run(button) {
-      const execute = previewed === to.value;
-      const plan = await act("reset", { name, to: to.value, execute });
-      if (execute) return `The offsets of ${some(plan.total, "partition")} were reset.`;
-      previewed = to.value;
-      preview.replaceChildren(
-        table(["Topic", numeric("Partition"), numeric("Now"), numeric("After")], plan.rows.map((c) => [c.topic, c.partition, count(c.from), count(c.to)])),
-        muted(`${some(plan.total, "partition")} in all. Nothing has changed yet.`));
-      button.textContent = "Reset";
-      to.addEventListener("input", () => {
-        previewed = null;
-        preview.replaceChildren();
-        button.textContent = "Preview";
-      }, { once: true });
-    }
-    return { body: [h("p", {}, "Stop the consumers of ", code(name), " first."), field("To offset or time", to), preview], confirm: "Preview", run };
+    const input = h("input", { required: true, placeholder: "earliest, latest, 120, -1h" });
+    const reset = (execute) => act("reset", { name, to: input.value, execute });
+    const apply = async () => `The offsets of ${some((await reset(true)).total, "partition")} were reset.`;
+    return previewed(name, { label: "To offset or time", input, verb: "Reset", plan: () => reset(false), apply });
   });
+}
+
+function shiftOffset(name, { topic, partition }) {
+  return action("Shift", () => {
+    const input = h("input", { required: true, placeholder: "1 skips a record, -10 repeats ten" });
+    const plan = () => act("reset", { name, topic, partition, shiftBy: input.value });
+    // It sets the offset of the preview, so that a repeated request cannot shift twice.
+    async function apply({ rows: [{ to }] }) {
+      const { rows } = await act("reset", { name, topic, partition, to, execute: true });
+      return `The group continues at offset ${rows[0].to} of ${topic}/${partition}.`;
+    }
+    return previewed(name, { label: `Shift ${topic}/${partition} by`, input, verb: "Shift", plan, apply });
+  }, `shift ${topic}/${partition}`);
 }
 
 /** @param {string} name */
 export function group(name) {
   const [state, lag, trend] = [{ page: 0 }, backlog("Lag in records", name, () => page.redraw()), trends()];
-  const row = (p) => [link("topics", p.topic), p.partition, count(p.committed), count(p.end), count(p.lag),
-    p.trend, p.client ?? "none"];
+  const row = (owner) => (p) => [link("topics", p.topic), p.partition, count(p.committed), count(p.end), count(p.lag),
+    p.trend, p.client ?? "none", !owner && p.committed != null && shiftOffset(name, p)];
   async function load() {
     const g = await read("group", { name, ...state });
     lag.add(g.lag);
@@ -65,7 +88,7 @@ export function group(name) {
   const page = live(load, (g) => [
     ownership(g.owner) ?? actions(resetOffsets(name)),
     lag.chart(),
-    section("Partitions", table(["Topic", numeric("Partition"), numeric("Committed"), numeric("End offset"), numeric("Lag"), "Trend", "Consumer"], g.rows.map(row)),
+    section("Partitions", table(["Topic", numeric("Partition"), numeric("Committed"), numeric("End offset"), numeric("Lag"), "Trend", "Consumer", ""], g.rows.map(row(g.owner))),
       pager(state, g.total, page.refresh)),
     section("Members", g.members.length > 0
       ? table(["Client", "Instance", numeric("Partitions"), "Member id"], g.members.map((m) => [m.client, m.instance, m.partitions, code(m.id)]))

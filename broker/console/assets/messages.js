@@ -3,7 +3,7 @@
 import { act, read, session } from "./api.js";
 import { action, actions, code, field, h, live, muted, problem, section } from "./dom.js";
 import { some } from "./format.js";
-import { readWhole, record } from "./record.js";
+import { defaultsParameter, defaultsToggle, readWhole, record } from "./record.js";
 
 /** What an action on selected messages did, and why it skipped the others. */
 function outcome({ messages, skipped, remaining }, past) {
@@ -21,7 +21,7 @@ export function messages(name) {
 
   // A user may have the grant to purge without the one to read.
   let denied = null;
-  const load = () => denied ?? read("messages", { name, from: starts.at(-1) ?? "" }).catch((error) => {
+  const load = () => denied ?? read("messages", { name, from: starts.at(-1) ?? "", ...defaultsParameter() }).catch((error) => {
     if (error.status !== 403) throw error;
     denied = { rows: [], denial: error.message };
     return denied;
@@ -67,6 +67,7 @@ export function messages(name) {
     };
   });
   const selection = muted();
+  const defaults = defaultsToggle(() => list.refresh());
   const toolbar = h("div", { class: "controls", hidden: true },
     h("button", { click: () => selectAll(true) }, "Select page"), h("button", { click: () => selectAll(false) }, "Select none"),
     redriveSelected, deleteSelected, selection);
@@ -118,6 +119,7 @@ export function messages(name) {
     for (const position of selected) if (!shown.has(position)) selected.delete(position);
     toolbar.hidden = !rows.some((row) => row.position);
     redriveAll.hidden = !rows.some((row) => row.deadLetter);
+    defaults.update(rows);
     updateToolbar();
     return [
       denial ? problem(denial) : rows.length > 0 ? rows.map(message) : empty(next),
@@ -125,5 +127,5 @@ export function messages(name) {
       pager(next),
     ];
   });
-  return section("Messages", actions(redriveAll, purge), toolbar, list);
+  return section("Messages", actions(redriveAll, purge, defaults), toolbar, list);
 }

@@ -7,6 +7,7 @@ import { action, code, facts, h, link, live, ownership, searchableList } from ".
 import { bindingsOf, stopped } from "./exchanges.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { messages } from "./messages.js";
+import { policyLink } from "./policies.js";
 
 /** The state that `tidemill queue list` shows. @param {{state: string}} queue */
 export const queueState = ({ state }) => (state === "paused" ? h("strong", { class: "bad" }, state) : state);
@@ -44,7 +45,7 @@ function pauseControl({ name, paused }, refresh) {
     refresh();
     return `The queue was ${operation}d.`;
   }
-  return h("div", { class: "controls" }, action(label, () => ({ body: h("p", {}, question), confirm: label, run })),
+  return h("div", { class: "controls" }, action(label, () => ({ body: h("p", {}, question), confirm: label, run }), "pause"),
     paused && h("p", { class: "bad", role: "status" }, "Paused: this queue accepts messages and delivers none."));
 }
 
@@ -55,6 +56,11 @@ function deadLetterTarget(q) {
 
 function lengthLimit({ maxLength, maxLengthBytes }) {
   return [maxLength != null && some(maxLength, "message"), maxLengthBytes != null && bytes(maxLengthBytes)].filter(Boolean).join(", ") || "none";
+}
+
+function policiesOf({ policy, operatorPolicy }) {
+  if (!operatorPolicy) return policy ? policyLink(policy) : "none";
+  return [policy && [policyLink(policy), ", "], policyLink(operatorPolicy), " (operator)"];
 }
 
 /** @param {string} name */
@@ -78,7 +84,7 @@ export function queue(name) {
       ["Dead-lettered", [count(q.deadLettered), deadLetterTarget(q), stopped(q.deadLettersStopped)]],
       ["Dropped", [count(q.dropped), q.overflowed > 0 && ` (${count(q.overflowed)} over the length limit, or missed from an exchange)`]],
       ["Length limit", lengthLimit(q)],
-      ["Policy", [q.policy, q.operatorPolicy && `${q.operatorPolicy} (operator)`].filter(Boolean).join(", ") || "none"],
+      ["Policy", policiesOf(q)],
       ["AMQP consumers", count(q.consumers)],
       ["Lease", duration(q.leaseMs)],
       ["Delivery limit", q.maxDeliveries ?? "none"],

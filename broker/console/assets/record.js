@@ -1,7 +1,7 @@
 // One record or message: a line that opens to a preview, and a dialog with all of its bytes.
 
 import { readBytes } from "./api.js";
-import { code, h, link, muted, problem, show } from "./dom.js";
+import { code, h, link, muted, problem, remember, remembered, show } from "./dom.js";
 import { bytes, count, hex, indented, some, time, visible } from "./format.js";
 import { subjectLink } from "./schemas.js";
 
@@ -54,6 +54,24 @@ function preview(value) {
     muted(bytes(value.size), data && ", binary", isCut && "; only the start is shown"),
     data ? dump(data) : h("pre", {}, indented(plain(value))),
   ];
+}
+
+/** The parameter that asks for the Protobuf fields that are 0, false or empty. The choice is in the page's URL. */
+export const defaultsParameter = () => ({ defaults: remembered("defaults") === "true" });
+
+/** A button for that choice. `update(rows)` shows it if it matters for these rows. @param {() => void} changed */
+export function defaultsToggle(changed) {
+  const isOn = () => defaultsParameter().defaults;
+  function click() {
+    remember({ defaults: !isOn() });
+    button.setAttribute("aria-pressed", isOn());
+    changed();
+  }
+  const title = "Also show the Protobuf fields that are 0, false or empty";
+  const button = h("button", { type: "button", title, hidden: !isOn(), "aria-pressed": String(isOn()), click }, "Show defaults");
+  // It is not hidden again, because it may have the focus.
+  const update = (rows) => { button.hidden &&= !rows.some((row) => [row.key, row.value].some((content) => content?.decoded?.type === "Protobuf")); };
+  return Object.assign(button, { update });
 }
 
 /** The JSON form of a key or value, or why it has none although a schema applies. */
@@ -138,7 +156,7 @@ function parts({ key, value, headers }, file) {
 
 /** All JSON of the key or the value. An error does not hide the raw form. */
 function decodedPart(name, load, file) {
-  return load({ decode: name }).then(
+  return load({ decode: name, ...defaultsParameter() }).then(
     ({ value }) => part(`Decoded ${name}`, value, `${file}-${name}-json`, false),
     (error) => problem(`The ${name} is not decoded: ${visible(error.message)}`));
 }

@@ -3,7 +3,7 @@
 import { act } from "./api.js";
 import { code, field, h, muted, problem, remember, remembered, section, show } from "./dom.js";
 import { count, some } from "./format.js";
-import { record } from "./record.js";
+import { defaultsParameter, defaultsToggle, record } from "./record.js";
 
 /** A search pauses at this many matches, and following drops the oldest records beyond it. */
 const KEPT = 500;
@@ -23,11 +23,13 @@ export function browser(name) {
   let scan = null;
   /** What is running: "scan", "follow" or nothing. Every change makes the responses that are still on their way obsolete. */
   let [activity, latest, error] = [null, 0, null];
+  /** The paging button that had the focus when it was disabled. */
+  let focused = null;
   const isSearch = () => Boolean(query.key || query.text);
 
   // The positions of many partitions do not fit into a URL, so they are sent as a form.
   const request = (direction, cursor, until) => act("records",
-    { ...query, name, direction, topicId: last?.topicId ?? "", cursor: cursor?.join(".") ?? "", until: until?.join(".") ?? "" });
+    { ...query, ...defaultsParameter(), name, direction, topicId: last?.topicId ?? "", cursor: cursor?.join(".") ?? "", until: until?.join(".") ?? "" });
 
   function begin(next) {
     [activity, error] = [next, null];
@@ -124,8 +126,13 @@ export function browser(name) {
     event.preventDefault();
     const { from, key, text } = form.elements;
     if (!from.value && (key.value || text.value)) from.value = "earliest";
-    [query, rows, last, edges] = [Object.fromEntries(new FormData(form)), [], null, null];
+    query = Object.fromEntries(new FormData(form));
     remember(query);
+    restart();
+  }
+
+  function restart() {
+    [rows, last, edges] = [[], null, null];
     drawRows();
     start("");
   }
@@ -133,6 +140,7 @@ export function browser(name) {
   function drawRows() {
     // A search reads the partitions one after another.
     const sorted = isSearch() && last?.end.length > 1 ? rows.toSorted((a, b) => b.timeMs - a.timeMs) : rows;
+    defaults.update(rows);
     show(list, sorted.map((row) => record({ ...row, topic: name, topicId: last.topicId })));
   }
 
@@ -167,8 +175,14 @@ export function browser(name) {
 
   function draw() {
     const isScanning = activity === "scan";
+    // A browser takes the focus from a disabled button, so it is given back when the page has loaded.
+    if (document.activeElement !== document.body) focused = [older, newer].find((control) => control === document.activeElement);
     older.disabled = isScanning || !hasOlder();
     newer.disabled = isScanning || !edges;
+    if (focused && !isScanning) {
+      focused.focus({ preventScroll: true });
+      focused = null;
+    }
     stop.hidden = !isScanning;
     more.hidden = activity != null || scan == null || scan.remaining === 0 || (!isSearch() && !scan.replace);
     followButton.setAttribute("aria-pressed", String(activity === "follow"));
@@ -183,6 +197,7 @@ export function browser(name) {
   const [older, newer] = [button("Older", () => start("older")), button("Newer", () => start("newer"))];
   const [stop, more] = [button("Stop", () => begin(null)), button("Continue", resume)];
   const followButton = button("Follow", () => (activity === "follow" ? begin(null) : follow()));
+  const defaults = defaultsToggle(restart);
   const [list, status] = [h("div", {}), h("div", {})];
   const form = h("form", { class: "controls", submit },
     field("Partition", h("input", { name: "partition", type: "number", min: "0", placeholder: "all" })),
@@ -193,5 +208,5 @@ export function browser(name) {
   for (const input of form.querySelectorAll("input")) input.value = remembered(input.name);
   query = Object.fromEntries(new FormData(form));
   start("");
-  return Object.assign(section("Records", form, h("div", { class: "controls" }, newer, older, followButton, stop, more), status, list), { load });
+  return Object.assign(section("Records", form, h("div", { class: "controls" }, newer, older, followButton, stop, more, defaults), status, list), { load });
 }

@@ -1,6 +1,7 @@
 // The pages of the schema registry.
 
 import { read } from "./api.js";
+import { diff } from "./diff.js";
 import { code, facts, h, href, live, muted, numeric, ownership, pager, remembered, searchableList, section, table } from "./dom.js";
 import { count, indented, visible } from "./format.js";
 
@@ -35,15 +36,37 @@ function definition(v) {
   ];
 }
 
+/** What has changed from the older of two versions to the newer one. */
+function comparison(...versions) {
+  const [older, newer] = versions.toSorted((a, b) => a.version - b.version);
+  const changes = [
+    ["Type", (v) => v.type],
+    ["Definition", (v) => indented(v.definition)],
+    ["References", (v) => v.references.map((r) => `${r.name}: subject ${r.subject}, version ${r.version}`).join("\n")],
+    ["Metadata", (v) => indented(v.metadata)],
+  ].map(([title, text]) => [title, diff(text(older), text(newer))]).filter(([, lines]) => lines);
+  return section(`Changes from version ${older.version} to ${newer.version}`,
+    changes.length > 0 ? changes.map(([title, lines]) => [h("h3", {}, title), lines]) : muted("The two versions do not differ."));
+}
+
+function compareLink(name, shown, other) {
+  const anchor = subjectLink(name, shown, `Compare with version ${shown}`);
+  anchor.search += `&compare=${other}`;
+  return anchor;
+}
+
 /** @param {string} name */
 export function subject(name) {
-  const state = { page: 0, version: remembered("version") };
-  const row = (current) => (v) => [subjectLink(name, v.version, `Version ${v.version}`), v.version === current ? "current" : v.state, v.id];
-  const details = live(() => read("subject", { name, ...state }), (s) => [
+  const [state, compared] = [{ page: 0, version: remembered("version") }, remembered("compare")];
+  const row = (s) => (v) => [subjectLink(name, v.version, `Version ${v.version}`), v.version === s.version ? "current" : v.state, v.id,
+    v.version !== s.shown.version && compareLink(name, s.shown.version, v.version)];
+  const load = () => Promise.all([read("subject", { name, ...state }), compared && read("subject", { name, version: compared })]);
+  const details = live(load, ([s, other]) => [
     ownership(s.owner),
     h("section", {}, facts([["Type", s.shown.type], ["Id", s.shown.id], ["Versions", count(s.total)], ["Compatibility", s.compatibility], ["Mode", s.mode]])),
+    other && comparison(s.shown, other.shown),
     definition(s.shown),
-    section("Versions", table(["Version", "State", numeric("Id")], s.rows.map(row(s.version))), pager(state, s.total, details.refresh)),
+    section("Versions", table(["Version", "State", numeric("Id"), "Changes"], s.rows.map(row(s))), pager(state, s.total, details.refresh)),
   ], { everyMs: SCHEMAS_MS });
   return details;
 }

@@ -88,6 +88,8 @@ test("empty pages and errors say what to do", async () => {
   await see("tidemill topic create orders");
   await click("link", "Queues");
   await see("tidemill queue create jobs");
+  await click("link", "Policies");
+  await see("There are no policies yet.");
   await click("link", "Schemas");
   await see("There are no schemas yet.");
   await click("link", "Mirrors");
@@ -249,6 +251,61 @@ test("offsets are reset after a preview, with the keyboard alone", async () => {
   await screenshot("group");
 });
 
+test("one partition is shifted by a count, and an ambiguous position is refused", async () => {
+  const committed = () => JSON.parse(cli(["group", "export", "stuck"])).offsets.map(({ offset }) => offset);
+  cli(["topic", "create", "payments", "--partitions=2"]);
+  for (const partition of [0, 1]) cli(["produce", "payments", `--partition=${partition}`], "paid\n".repeat(10));
+  cli(["group", "reset", "stuck", "--topic=payments", "--to=5", "--execute"]);
+  await page.goto(`${cluster.url}groups/stuck`);
+  await click("button", "Reset offsets");
+  for (const [text, advice] of [["+1", "without a sign"], ["-30M", "m for minutes"]]) {
+    await page.getByLabel("To offset or time").fill(text);
+    await confirm("Preview");
+    await see(advice);
+  }
+  await confirm("Cancel");
+  const shift = page.locator('[data-key="shift payments/1"]');
+  for (const [count, offset] of [["+1", 6], ["100", 10], ["-100", 0]]) {
+    const before = committed();
+    await shift.click();
+    await page.getByLabel("Shift payments/1 by").fill(count);
+    await confirm("Preview");
+    await see("Nothing has changed yet.");
+    assert.deepEqual(committed(), before);
+    await screenshot("shift");
+    await confirm("Shift");
+    await see(`The group continues at offset ${offset} of payments/1.`);
+    assert.deepEqual(committed(), [5, offset]);
+    await shift.and(page.locator(":focus")).waitFor();
+  }
+});
+
+test("a refresh leaves the keyboard's focus where it is", async () => {
+  const hasFocus = (locator) => locator.evaluate((element) => element === document.activeElement);
+  cli(["topic", "create", "focused", "--partitions=3"]);
+  cli(["group", "reset", "focused", "--topic=focused", "--to=earliest", "--execute"]);
+  await page.goto(`${cluster.url}groups/focused`);
+  // All three rows have the same link.
+  const middle = page.getByRole("link", { name: "focused", exact: true }).nth(1);
+  await middle.press("Shift");
+  cli(["produce", "focused", "--partition=0"], "x\n".repeat(77));
+  await page.getByRole("cell", { name: "77", exact: true }).first().waitFor();
+  assert.ok(await hasFocus(middle));
+
+  cli(["queue", "create", "focused-jobs", "--partitions=1"]);
+  cli(["queue", "send", "focused-jobs", "first job"]);
+  await page.goto(`${cluster.url}queues/focused-jobs`);
+  await page.getByRole("button", { name: "Pause" }).press("Shift");
+  cli(["queue", "pause", "focused-jobs"]);
+  assert.ok(await hasFocus(page.getByRole("button", { name: "Resume" })));
+
+  // If the control disappears, the focus stays in its list.
+  await page.locator("summary").press("Shift");
+  cli(["queue", "purge", "focused-jobs", "--yes"]);
+  await see("The queue is empty.");
+  assert.match(await page.evaluate(() => document.activeElement.textContent), /^The queue is empty/);
+});
+
 test("a search starts at the oldest record, in any partition", async () => {
   cli(["topic", "create", "wide", "--partitions=20"]);
   cli(["produce", "wide", "--partition=19"], `needle\u202e\n${"hay\n".repeat(100)}`);
@@ -283,6 +340,7 @@ test("pages go back from the newest record of any partition, and forward again",
   assert.deepEqual((await walk("Older", "old-0.")).flat(), ["newest", ...down(99, 100)]);
   await see("There are no older ones.");
   assert.deepEqual((await walk("Newer", "newest")).toReversed().flat(), ["newest", ...down(99, 100)]);
+  await page.getByRole("button", { name: "Newer" }).and(page.locator(":focus")).waitFor();
 });
 
 test("a search shows its progress, stops, and continues to its end", async () => {
@@ -616,6 +674,73 @@ test("a topic's schema decodes plain messages and their dead letters, and leads 
   await click("link", "stock", page.getByRole("row").filter({ hasText: "Payload" }));
   await see("BackwardTransitive");
   await see("read-only here");
+});
+
+test("Protobuf fields that are 0 or false are shown on request", async () => {
+  const version = (fields) => register("gauges-value", "PROTOBUF", `syntax = "proto3"; message Gauge { int32 level = 1; ${fields} }`);
+  await version("");
+  const { id } = await version("bool open = 2; optional int32 limit = 3;");
+  const shown = '{"level":0,"open":false}';
+  cli(["topic", "create", "gauges", "--partitions=1"]);
+  cli(["topic", "create", "plain-gauges", "--partitions=1", "--config=schema.value.subject=gauges-value,schema.value.framing=None"]);
+  cli(["queue", "create", "gauge-work", "--topic=gauges", "--from=earliest"]);
+  write("gauges", { value: framed(id, [0]) });
+  write("plain-gauges", { value: binary([8, 0]) });
+  for (const topic of ["gauges", "plain-gauges"]) {
+    const consume = (...flags) => cli(["consume", topic, "--decode", "--max=1", ...flags]).trim();
+    assert.deepEqual([consume(), consume("--show-defaults")], ["{}", shown]);
+  }
+  for (const path of ["topics/gauges", "topics/plain-gauges", "queues/gauge-work"]) {
+    await page.goto(cluster.url + path);
+    await page.locator("summary", { hasText: "{}" }).waitFor();
+    await click("button", "Show defaults");
+    await see(shown);
+    await page.reload();
+    await page.locator("summary", { hasText: shown }).click();
+    await screenshot("defaults");
+    await click("button", "Whole record");
+    await page.getByRole("group", { name: "Decoded value" }).getByText('"open": false').waitFor();
+  }
+});
+
+test("two versions of a schema are compared", async () => {
+  const name = "shop/parcel";
+  const version = (...lines) => register(name, "PROTOBUF", ['syntax = "proto3";', "message Parcel {", ...lines, "}"].join("\n"));
+  const fields = Array.from({ length: 20 }, (_, i) => `  int32 size_${i} = ${i + 10};`);
+  await version("  string id = 1;", ...fields, "  int32 grams = 2;");
+  await version("  string id = 1;", "  bool fragile = 3;", ...fields, "  int32 grams = 2;");
+  await version("  string id = 1;", "  bool fragile = 3;", ...fields, `  int64 grams = 2; // ${HOSTILE}`);
+  const changes = async (title) => {
+    await page.getByRole("heading", { name: title }).waitFor();
+    return page.locator(".diff :is(del, ins)").allTextContents();
+  };
+  await page.goto(`${cluster.url}schemas?name=${name}`);
+  await click("link", "Compare with version 3", rowWith("Version 1"));
+  assert.deepEqual(await changes("Changes from version 1 to 3"), ["+   bool fragile = 3;\n", "-   int32 grams = 2;\n", `+   int64 grams = 2; // ${HOSTILE}\n`]);
+  await see("14 unchanged lines");
+  assert.equal(await page.locator("main img").count(), 0);
+  await screenshot("comparison");
+  await click("link", "Version 1");
+  await click("link", "Compare with version 1", rowWith("Version 2"));
+  assert.deepEqual(await changes("Changes from version 1 to 2"), ["+   bool fragile = 3;\n"]);
+  await page.goto(`${cluster.url}schemas?name=${name}&compare=9`);
+  await see("has no version 9");
+});
+
+test("policies are listed, and a queue leads to its policy", async () => {
+  cli(["queue", "create", "capped", "--partitions=1"]);
+  cli(["policy", "set", HOSTILE, "^capped$", "max-length=10", "message-ttl=60000", "--apply-to=queues", "--priority=-3"]);
+  cli(["policy", "set", "ceiling", "<b>", "max-length=500", "--operator", "--vhost=warehouse"]);
+  await page.goto(`${cluster.url}policies`);
+  assert.match(await rowWith("ceiling").innerText(), /warehouse\s+operator\s+<b>\s+all\s+0\s+max-length=500/);
+  await screenshot("policies");
+  await page.goto(`${cluster.url}queues/capped`);
+  await click("link", HOSTILE);
+  await heading("Policies");
+  assert.match(await rowWith(HOSTILE).innerText(), /regular\s+\^capped\$\s+queues\s+-3\s+max-length=10\s+message-ttl=60000/);
+  assert.deepEqual([await rowWith("ceiling").count(), await page.locator("main img").count()], [0, 0]);
+  await page.getByLabel("Search policies").fill("wareh");
+  await rowWith("ceiling").waitFor();
 });
 
 test("schemas are paged through and searched, and deleted ones are marked", async () => {
@@ -971,6 +1096,9 @@ test("a secure console shows each user what its grants allow", async () => {
   await see("lacks the grant write:topic:orders");
   await screenshot("denied");
   await confirm("Cancel");
+  manage("policy", "set", "payroll-limit", "^payroll$", "max-length=10");
+  await click("link", "Policies");
+  await see("There are no policies that your grants let you see.");
   await click("link", "Connections");
   await page.getByRole("cell", { name: "reader", exact: true }).first().waitFor();
   assert.deepEqual(new Set(await page.locator("tbody td:first-child").allTextContents()), new Set(["reader"]));

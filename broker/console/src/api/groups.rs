@@ -7,6 +7,7 @@ use tidemill_broker_core::{
     RequestError,
     api::{GroupOverview, GroupStatistics, OffsetSpec, PartitionOverview, ResetRequest, ResetTarget},
     names::group_name,
+    quoted,
 };
 use tidemill_types::ErrorCode;
 
@@ -68,7 +69,31 @@ pub(super) async fn backlog(call: &Call<'_>) -> Reply {
     Ok(json!({ "values": samples.values, "stepMs": samples.step_ms }))
 }
 
-/// Shows what a reset would change, and changes it with `execute`.
+fn absolute_target(call: &Call<'_>) -> Result<ResetTarget, RequestError> {
+    if call.text("to").trim().is_empty() {
+        return Err(RequestError::missing("position", "earliest, latest, an offset or a time"));
+    }
+    Ok(match position("position", call.text("to"))? {
+        Some(OffsetSpec::Earliest) => ResetTarget::Earliest,
+        Some(OffsetSpec::Latest) => ResetTarget::Latest,
+        Some(OffsetSpec::Timestamp(ms)) => ResetTarget::Timestamp(ms),
+        None => ResetTarget::Offset(call.text("to").trim().parse().unwrap_or(i64::MAX)),
+    })
+}
+
+/// The reset clamps the result to the partition's range.
+fn shifted_target(committed: Option<i64>, count: &str) -> Result<ResetTarget, RequestError> {
+    let count: i64 = count
+        .parse()
+        .map_err(|_| RequestError::invalid("count", quoted(count), "a whole number, such as 1 or -10"))?;
+    let committed = committed.ok_or_else(|| {
+        RequestError::new(ErrorCode::WrongState, "the partition has no committed offset to shift")
+    })?;
+    Ok(ResetTarget::Offset(committed.saturating_add(count).max(0)))
+}
+
+/// Shows what a reset would change, and changes it with `execute`. `topic` and `partition` select one partition, which
+/// `shiftBy` moves by a count.
 pub(super) async fn reset(call: &Call<'_>) -> Reply {
     let group = group_name(call.text("name"))?;
     let described = call.broker.groups().group_overview(&call.ctx, &group).await?;
@@ -76,19 +101,29 @@ pub(super) async fn reset(call: &Call<'_>) -> Reply {
         let message = format!("{owner} owns the group; request the reset in that object's manifest");
         return Err(RequestError::new(ErrorCode::GroupClaimed, message));
     }
-    if call.text("to").trim().is_empty() {
-        return Err(RequestError::missing("position", "earliest, latest, an offset or a time"));
-    }
-    let target = match position("position", call.text("to"))? {
-        Some(OffsetSpec::Earliest) => ResetTarget::Earliest,
-        Some(OffsetSpec::Latest) => ResetTarget::Latest,
-        Some(OffsetSpec::Timestamp(ms)) => ResetTarget::Timestamp(ms),
-        None => ResetTarget::Offset(call.text("to").trim().parse().unwrap_or(i64::MAX)),
+    let partition: Option<u32> = call.number("partition")?;
+    let target = match call.text("shiftBy").trim() {
+        "" => absolute_target(call)?,
+        count => {
+            let is_chosen =
+                |p: &&PartitionOverview| p.topic == call.text("topic") && Some(p.partition) == partition;
+            shifted_target(described.partitions.iter().find(is_chosen).and_then(|p| p.committed), count)?
+        }
     };
-    let topics: BTreeSet<String> = described.partitions.into_iter().map(|p| p.topic).collect();
+    let topics: BTreeSet<String> = match partition {
+        Some(_) => [call.text("topic").to_owned()].into(),
+        None => described.partitions.into_iter().map(|p| p.topic).collect(),
+    };
     let (topics, execute) = (topics.into_iter().collect(), call.text("execute") == "true");
-    let request =
-        ResetRequest { group, topics, partitions: Vec::new(), target, once: None, evict: false, execute };
+    let request = ResetRequest {
+        group,
+        topics,
+        partitions: Vec::from_iter(partition),
+        target,
+        once: None,
+        evict: false,
+        execute,
+    };
     let changes = call.broker.groups().reset_offsets_at_coordinator(&call.ctx, request).await?.changes;
     let rows = changes
         .iter()

@@ -9,6 +9,7 @@ mod lists;
 mod messages;
 mod mirrors;
 mod names;
+mod policies;
 mod queues;
 mod records;
 mod subjects;
@@ -47,7 +48,7 @@ const PAGE: usize = 50;
 /// Requests in progress. A browser keeps idle connections open, so only a running request counts as a connection.
 const MAX_REQUESTS: usize = 10_000;
 /// The operations of [`run`].
-const OPERATIONS: [&str; 37] = [
+const OPERATIONS: [&str; 38] = [
     "session",
     "users",
     "tenants",
@@ -73,6 +74,7 @@ const OPERATIONS: [&str; 37] = [
     "exchanges",
     "exchange",
     "route",
+    "policies",
     "mirrors",
     "mirror",
     "subjects",
@@ -259,6 +261,7 @@ async fn run(call: &Call<'_>, is_action: bool, operation: &str) -> Reply {
         (false, "exchanges") => exchanges::list(call).await,
         (false, "exchange") => exchanges::describe(call).await,
         (false, "route") => exchanges::route(call).await,
+        (false, "policies") => policies::list(call).await,
         (false, "mirrors") => mirrors::list(call).await,
         (false, "mirror") => mirrors::describe(call).await,
         (false, "subjects") => subjects::list(call).await,

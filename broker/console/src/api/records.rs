@@ -63,7 +63,15 @@ pub(super) fn position(field: &str, text: &str) -> Result<Option<OffsetSpec>, Re
     Ok(Some(match text.trim() {
         "earliest" => OffsetSpec::Earliest,
         "latest" | "" => OffsetSpec::Latest,
+        text if text.starts_with(['+', '-']) && text.parse::<i64>().is_ok() => {
+            let allowed = "an offset without a sign, or a time with a unit, such as -1h";
+            return Err(RequestError::invalid(field, quoted(text), allowed));
+        }
         text if text.parse::<u64>().is_ok() => return Ok(None),
+        text if text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") => {
+            let allowed = "m for minutes, or months, because M could mean either";
+            return Err(RequestError::invalid(field, quoted(text), allowed));
+        }
         text => OffsetSpec::Timestamp(parse_time(text.trim_start_matches('@'), now).map_err(|_| {
             RequestError::invalid(
                 field,
@@ -117,5 +125,16 @@ mod tests {
         assert_eq!(position("from", " 12 ").unwrap(), None);
         assert_eq!(position("from", "2026-01-31").unwrap(), Some(OffsetSpec::Timestamp(1_769_817_600_000)));
         assert!(position("from", "soon").unwrap_err().to_string().contains("an offset"));
+    }
+
+    #[test]
+    fn a_position_with_two_readings_is_refused() {
+        for (text, advice) in [("+1", "without a sign"), ("-1", "without a sign"), ("-30M", "m for minutes")]
+        {
+            assert!(position("from", text).unwrap_err().to_string().contains(advice), "{text}");
+        }
+        for text in ["-30m", "-6months"] {
+            assert!(matches!(position("from", text), Ok(Some(OffsetSpec::Timestamp(_)))), "{text}");
+        }
     }
 }
