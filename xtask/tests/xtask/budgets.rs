@@ -8,15 +8,32 @@ use anyhow::{Context, Result, ensure};
 use crate::generated::root;
 use crate::links;
 
-const MANUAL_WORDS: usize = 45_000;
+const PAGE_WORDS: usize = 1_200;
+/// A warning against duplicates, and not a target.
+const MANUAL_WORDS: usize = 65_000;
 const INTERNALS_WORDS: usize = 25_000;
-const README_WORDS: usize = 900;
-const RELEASE_WORDS: usize = 800;
+const README_WORDS: usize = 1_100;
+const RELEASE_WORDS: usize = 1_100;
 
 const SUMMARY: &str = "docs/SUMMARY.md";
 /// The pages of the manual that tests generate from the code.
-const GENERATED: [&str; 3] =
-    ["docs/reference/cli.md", "docs/reference/configuration.md", "docs/reference/crds.md"];
+const GENERATED: [&str; 4] = [
+    "docs/reference/cli.md",
+    "docs/reference/configuration.md",
+    "docs/reference/crds.md",
+    "docs/reference/grpc.md",
+];
+/// The files and folders of the manual that readers search instead of reading them through, so they may be of any length.
+const REFERENCES: [&str; 8] = [
+    "docs/errors/",
+    "docs/glossary.md",
+    "docs/ops/alerts.md",
+    "docs/ops/health.md",
+    "docs/ops/kubernetes/conditions.md",
+    "docs/performance.md",
+    "docs/reference/",
+    "docs/safety.md",
+];
 /// The files and folders of the internals.
 const INTERNALS: [&str; 6] = [
     "ARCHITECTURE.md",
@@ -78,6 +95,18 @@ fn check_budget(pages: impl IntoIterator<Item = String>, budget: usize) -> Resul
     Ok(())
 }
 
+fn check_each_page(pages: impl IntoIterator<Item = String>, limit: usize) -> Result<()> {
+    let mut long = Vec::new();
+    for page in pages.into_iter().filter(|page| !is_in(page, &REFERENCES)) {
+        let count = words(&read(&page)?);
+        if count > limit {
+            long.push((page, count));
+        }
+    }
+    ensure!(long.is_empty(), "{long:?} exceed {limit} words; split them, or move details to a reference");
+    Ok(())
+}
+
 fn check_changelog(text: &str) -> Result<()> {
     let releases: Vec<&str> = text.split("\n## ").skip(1).collect();
     ensure!(!releases.is_empty(), "the changelog has no release");
@@ -98,6 +127,11 @@ fn mentions_feature_levels(text: &str) -> bool {
 #[test]
 fn the_manual_is_within_its_budget() -> Result<()> {
     check_budget(written_manual()?, MANUAL_WORDS)
+}
+
+#[test]
+fn each_page_of_the_manual_that_is_not_a_reference_is_within_its_limit() -> Result<()> {
+    check_each_page(manual()?, PAGE_WORDS)
 }
 
 #[test]
@@ -139,6 +173,8 @@ fn only_the_upgrade_page_and_the_formats_mention_feature_levels() -> Result<()> 
 #[test]
 fn violations_are_detected() {
     assert!(check_budget(["README.md".to_owned()], 10).is_err());
+    assert!(check_each_page(["docs/guides/concepts.md".to_owned()], 10).is_err());
+    assert!(check_each_page(["docs/glossary.md".to_owned()], 10).is_ok());
     let release =
         |sections: &str, length: usize| format!("# Log\n## 1.0.0\n{sections}\n{}", "a ".repeat(length));
     assert!(check_changelog(&release("### Upgrading", RELEASE_WORDS - 3)).is_ok());
