@@ -8,4 +8,5 @@ mod generated;
 mod links;
 mod profiles;
 mod safety;
+mod tested_clients;
 mod version;
