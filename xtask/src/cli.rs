@@ -46,6 +46,8 @@ enum Command {
     BuildSize(build_size::Args),
     /// Write the lists of the stored types' fields, beside their golden files
     Fields,
+    /// Write the reference of the gRPC API from the .proto files
+    Grpc,
     /// Explore the models of the protocol: scopes, states, time
     Model(model::Args),
     /// Run simulated clusters: network, disks, clocks and processes fail as each seed says
@@ -100,6 +102,7 @@ impl Cli {
             Command::Sizes => sizes::run(&workspace),
             Command::BuildSize(args) => build_size::run(&workspace, args),
             Command::Fields => pages::write(&workspace, "fields"),
+            Command::Grpc => pages::write(&workspace, "grpc"),
             Command::Model(args) => model::run(&workspace, args),
             Command::Chaos(args) => chaos::run(&workspace, args),
             Command::Sim(args) => sim::run(&workspace, args),

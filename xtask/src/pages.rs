@@ -1,4 +1,4 @@
-//! `cargo xtask fields`: rewrites the generated pages. The generator is in `xtask/tests/xtask`, where it also checks
+//! `cargo xtask fields` and `grpc` rewrite generated pages. The generators are in `xtask/tests/xtask`, where they also check
 //! that the pages are up to date.
 
 use anyhow::Context;

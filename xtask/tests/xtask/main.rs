@@ -5,6 +5,7 @@ mod error_codes;
 mod fields;
 mod fuzz;
 mod generated;
+mod grpc;
 mod links;
 mod profiles;
 mod safety;
