@@ -87,14 +87,13 @@ fn judge(s: &Arc<Shared>) {
             let record = w.inner.lock().core.record().clone();
             let (leaving, spares) = table.replacements(&record, &members, &mine, &failed);
             w.step(Input::Replace { failed: &leaving, spares: &spares });
-            if spares.is_empty() {
-                for (b, _) in change.iter().filter(|(b, r)| *r == Reason::Backlog && mine.contains(b)) {
-                    w.step(Input::Shed { bookie: *b });
-                }
-                if w.has_essential_entries() {
-                    replace_with_read_only(s, &w, &table, &members, &mine);
-                }
+            if spares.is_empty() && w.has_essential_entries() {
+                replace_with_read_only(s, &w, &table, &members, &mine);
             }
+        }
+        // Whatever the bookie's state, and even with a spare: a change or a roll needs the quorum, which may be down.
+        if let Some(bookie) = behind {
+            w.step(Input::Shed { bookie });
         }
         // After the step: only now it is known whether a lost member has a spare.
         if rolls.iter().any(|(b, state)| members.contains(b) && wants_roll(*state, w.is_degraded(*b))) {

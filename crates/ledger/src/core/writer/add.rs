@@ -101,6 +101,7 @@ impl WriterCore {
 
     fn on_ack(&mut self, index: usize, entry: EntryId, out: &mut Vec<Output>) {
         let b = bit(index);
+        let is_provisional = self.provisional_acks(entry) & b != 0;
         let Some(op) = self.op_mut(entry) else { return };
         if op.acks & b != 0 {
             return;
@@ -110,7 +111,7 @@ impl WriterCore {
         let len = op.len;
         if waited && let Some(m) = self.members.get_mut(index) {
             m.unacked = m.unacked.saturating_sub(len);
-            if entry <= self.lac {
+            if entry <= self.lac && !is_provisional {
                 m.backlog = m.backlog.saturating_sub(len);
             }
         }
@@ -137,11 +138,12 @@ impl WriterCore {
             }
         }
         let before = self.lac;
+        let provisional = self.provisional_acks(before.next());
         while let Some(op) = self.op(self.lac.next()) {
             if (op.acks & mask).count_ones() < u32::from(self.record.ack_quorum) {
                 break;
             }
-            let (cumulative, len, settled) = (op.cumulative, op.len, op.acks | op.given_up);
+            let (cumulative, len, settled) = (op.cumulative, op.len, op.settled(provisional));
             for (_, m) in self.members.iter_mut().enumerate().filter(|(i, _)| settled & bit(*i) == 0) {
                 m.backlog += len;
             }
@@ -156,14 +158,11 @@ impl WriterCore {
 
     /// Step 6: an acknowledged entry leaves memory when no index is waited for. Looks at `from..=to`, at most up to the LAC.
     pub(super) fn release(&mut self, from: EntryId, to: EntryId) {
-        // While a change is under way the acks of leaving indexes may still be cleared, and the new bookie needs the entries.
-        if matches!(self.phase, Phase::Changing(_)) {
-            return;
-        }
         let full = self.full();
         let mut id = from.max(self.first);
         while id <= to.min(self.lac) {
-            if let Some(op) = self.op_mut(id).filter(|o| (o.acks | o.given_up) & full == full) {
+            let provisional = self.provisional_acks(id);
+            if let Some(op) = self.op_mut(id).filter(|o| o.settled(provisional) & full == full) {
                 op.entry = None;
             }
             id = id.next();

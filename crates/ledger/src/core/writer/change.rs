@@ -71,6 +71,15 @@ impl WriterCore {
         out.push(Output::Propose(self.change_command(&change)));
     }
 
+    /// The indexes whose acknowledgements of `entry` are discarded if the pending change commits. Their successors need the entry,
+    /// so it stays in memory and counts as backlog.
+    pub(super) fn provisional_acks(&self, entry: EntryId) -> u8 {
+        if !matches!(&self.phase, Phase::Changing(change) if entry >= change.first_entry) {
+            return 0;
+        }
+        self.members.iter().enumerate().filter(|(_, m)| m.leaving).fold(0, |bits, (i, _)| bits | bit(i))
+    }
+
     fn change_command(&self, c: &Change) -> EnsembleChange {
         EnsembleChange {
             ledger: self.record.id,
@@ -158,6 +167,10 @@ impl WriterCore {
 
     fn settled(&mut self, out: &mut Vec<Output>) {
         self.phase = Phase::Open;
+        for (i, m) in self.members.iter_mut().enumerate() {
+            let confirmed = (self.first.0..=self.lac.0).zip(&self.ops).map(|(_, op)| op);
+            m.backlog = confirmed.filter(|op| op.misses(bit(i))).map(|op| op.len).sum();
+        }
         self.advance(out);
         self.release(self.first, self.lac);
         for i in 0..self.members.len() {
@@ -198,7 +211,7 @@ impl WriterCore {
                     if self.rules.clear_replaced_acks {
                         op.acks &= !bit(i);
                     }
-                    op.given_up &= !bit(i);
+                    // What was given up during the change stays in `under`, and may have left memory.
                     if op.misses(bit(i)) {
                         unacked += op.len;
                         backlog += if id <= self.lac { op.len } else { 0 };

@@ -19,7 +19,7 @@ pub(super) struct Member {
     pub(super) degraded: bool,
     /// Bytes of entries in memory that it has not acknowledged.
     pub(super) unacked: u64,
-    /// The part of `unacked` that is at or below the LAC, and so is in memory only for members that are behind.
+    /// Bytes at or below the LAC that are kept for it, or for the bookie that is about to replace it.
     pub(super) backlog: u64,
 }
 
@@ -110,21 +110,17 @@ impl WriterCore {
     /// Gives up the copies at `index` of all acknowledged entries below `end`. True when there was one.
     pub(super) fn give_up_below(&mut self, index: usize, end: EntryId) -> bool {
         let (b, mut any) = (bit(index), false);
-        let mut id = self.first;
-        for op in &mut self.ops {
-            if id >= end || id > self.lac {
-                break;
+        for id in (self.first.0..end.0.min(self.lac.0 + 1)).map(EntryId) {
+            let provisional = self.provisional_acks(id);
+            let Some(op) = self.op_mut(id).filter(|op| op.settled(provisional) & b == 0) else { continue };
+            let (len, was_unacked) = (op.len, op.misses(b));
+            op.given_up |= b;
+            self.under.insert(id);
+            if let Some(m) = self.members.get_mut(index) {
+                m.unacked = m.unacked.saturating_sub(if was_unacked { len } else { 0 });
+                m.backlog = m.backlog.saturating_sub(len);
             }
-            if op.misses(b) {
-                op.given_up |= b;
-                self.under.insert(id);
-                if let Some(m) = self.members.get_mut(index) {
-                    m.unacked = m.unacked.saturating_sub(op.len);
-                    m.backlog = m.backlog.saturating_sub(op.len);
-                }
-                any = true;
-            }
-            id = id.next();
+            any = true;
         }
         any
     }

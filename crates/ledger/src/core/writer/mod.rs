@@ -74,7 +74,7 @@ pub enum Input<'a> {
         /// Bookies that may be newly named.
         spares: &'a [BookieId],
     },
-    /// The bookie is too far behind and there is no spare: acknowledged entries that it lacks are given up.
+    /// The bookie is too far behind: the acknowledged entries that are kept for it, or for its replacement, are given up.
     Shed {
         /// The bookie.
         bookie: BookieId,
@@ -234,6 +234,8 @@ impl WriterCore {
     fn stop(&mut self, out: &mut Vec<Output>) {
         if !self.is_stopped() {
             self.phase = Phase::Fenced;
+            // The backlog of a stopped writer is not charged, and its owner may wait long for the quorum.
+            (self.first.0..=self.lac.0).zip(&mut self.ops).for_each(|(_, op)| op.entry = None);
             out.push(Output::Fenced);
         }
     }

@@ -24,6 +24,11 @@ impl Op {
     pub(super) fn misses(&self, bit: u8) -> bool {
         (self.acks | self.given_up) & bit == 0
     }
+
+    /// The indexes that no longer need it, without the acknowledgements of those in `provisional`.
+    pub(super) fn settled(&self, provisional: u8) -> u8 {
+        (self.acks & !provisional) | self.given_up
+    }
 }
 
 impl Hash for Op {

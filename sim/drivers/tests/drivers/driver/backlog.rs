@@ -87,3 +87,29 @@ async fn the_link_to_a_retired_bookie_ends_when_no_writer_uses_it() {
     drop(w);
     assert_eq!(reconnects().await, 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_limit_holds_while_an_ensemble_change_waits_for_the_quorum() {
+    let c = cluster(4);
+    let w = c.client.open_writer(c.create(1, 3, 2));
+    write(&c, &w, 1).await;
+    c.meta.hold_commands(true);
+    c.bookies[1].cut();
+    write(&c, &w, 105).await;
+    assert_eq!(c.meta.commands.lock().len(), 1);
+    c.meta.hold_commands(false);
+    until("the kept entries", || c.client.backlog() == 0).await;
+    assert_eq!(c.bookies[3].holds(w.ledger()), [101, 102, 103, 104, 105]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_limit_holds_for_a_bookie_in_any_state_until_its_ledger_is_rolled() {
+    for state in [BookieState::Lost, BookieState::Ro, BookieState::Draining] {
+        let c = cluster(3);
+        let w = c.client.open_writer(c.create(1, 3, 2));
+        write(&c, &w, 1).await;
+        c.bookies[1].cut();
+        c.meta.edit_table(|table| table[1].state = state);
+        write(&c, &w, 30).await;
+    }
+}
