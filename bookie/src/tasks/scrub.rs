@@ -107,6 +107,7 @@ fn pass(engine: &Engine, mut at: ScrubPosition, rate: u64, stop: &CancellationTo
 /// Has damage mended, until it is dropped.
 pub(crate) async fn report(core: Arc<Core>, client: MetaClient, serving: Arc<Serving>) {
     let look = LOOK.min(core.config.scrub_interval());
+    let mut last = None;
     loop {
         tokio::time::sleep(look).await;
         let engine = serving.engine.clone();
@@ -114,16 +115,20 @@ pub(crate) async fn report(core: Arc<Core>, client: MetaClient, serving: Arc<Ser
             engine.keep_damage();
             engine.damaged()
         });
-        let Ok(damaged) = known.await else { return };
+        let Ok(mut damaged) = known.await else { return };
         if damaged.is_empty() {
             continue;
         }
         let Some(me) = patrol::member(&client, &serving).await else { continue };
+        // The ledgers take turns, so that those that cannot be repaired do not hold up the others.
+        let served = damaged.partition_point(|(ledger, _)| Some(*ledger) <= last);
+        damaged.rotate_left(served);
         let mut under_way = 0;
         for (ledger, entries) in damaged {
             if under_way >= AT_ONCE {
                 break;
             }
+            last = Some(ledger);
             match ask(&client, &serving, ledger, &entries, me.limbo_count).await {
                 Ok(true) => under_way += 1,
                 Ok(false) => {}

@@ -1,7 +1,7 @@
 //! The commands of repair, reduced to their conditions (R9, R23; metadata, Members).
 
 use tidemill_types::{
-    BookieId, BookieState, LedgerRecord, Repair, Version,
+    BookieId, BookieState, EntryId, LedgerRecord, Repair, Version,
     meta::{FinishRepair, Rejection, RepairOutcome},
 };
 
@@ -28,6 +28,8 @@ pub struct WorldRules {
     pub limbo_outlives_lost: bool,
     /// Limbo ends when everything is back that is expected of the bookie (R15).
     pub limbo_until_whole: bool,
+    /// A spare replaces an incomplete replica on a read-only bookie (off: that bookie is asked to fill it).
+    pub replaces_read_only: bool,
 }
 
 impl Default for WorldRules {
@@ -41,6 +43,7 @@ impl Default for WorldRules {
             retire_unnamed_only: true,
             limbo_outlives_lost: true,
             limbo_until_whole: true,
+            replaces_read_only: true,
         }
     }
 }
@@ -102,18 +105,8 @@ pub fn finish(
         RepairOutcome::Replaced { .. } | RepairOutcome::Grown { .. } if d.state != BookieState::Rw => {
             return Err(refused(f.target, "not rw"));
         }
-        RepairOutcome::Replaced { from, .. } => {
-            let e = r.fragments.first_mut().map(|f| &mut f.ensemble);
-            let slot = e.filter(|e| !e.contains(&f.target)).and_then(|e| e.iter_mut().find(|b| *b == from));
-            let Some(slot) = slot else { return Err(Rejection::Conflict { why: "no member".to_owned() }) };
-            *slot = f.target;
-        }
-        RepairOutcome::Grown { .. } => {
-            let Some(fr) = r.fragments.first_mut().filter(|fr| !fr.ensemble.contains(&f.target)) else {
-                return Err(Rejection::Conflict { why: "a member already".to_owned() });
-            };
-            fr.ensemble.push(f.target);
-        }
+        RepairOutcome::Replaced { from, fragments } => join(r, fragments, f.target, Some(*from))?,
+        RepairOutcome::Grown { fragments } => join(r, fragments, f.target, None)?,
     }
     let swapped = matches!(f.outcome, RepairOutcome::Replaced { .. } | RepairOutcome::Grown { .. });
     if swapped && !rules.swap_keeps_marks {
@@ -121,6 +114,28 @@ pub fn finish(
     }
     r.repair = None;
     r.version = Version(r.version.0 + 1);
+    Ok(())
+}
+
+/// Puts `target` into the fragments that start at `firsts`, in the place of `from` or as one more member.
+fn join(
+    r: &mut LedgerRecord,
+    firsts: &[EntryId],
+    target: BookieId,
+    from: Option<BookieId>,
+) -> Result<(), Rejection> {
+    let mut fragments = r.fragments.clone();
+    for fragment in fragments.iter_mut().filter(|f| firsts.contains(&f.first_entry)) {
+        if fragment.ensemble.contains(&target) {
+            return Err(Rejection::Conflict { why: "a member already".to_owned() });
+        }
+        match from.map(|from| fragment.ensemble.iter().position(|b| *b == from)) {
+            None => fragment.ensemble.push(target),
+            Some(Some(index)) => fragment.ensemble[index] = target,
+            Some(None) => return Err(Rejection::Conflict { why: "no member".to_owned() }),
+        }
+    }
+    r.fragments = fragments;
     Ok(())
 }
 

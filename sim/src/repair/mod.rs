@@ -4,6 +4,7 @@
 //! Every answer is given at one moment and every command is applied at one moment, in any order; a command whose outcome the
 //! worker does not learn may be applied at any later time, or never.
 
+mod ending;
 pub mod meta;
 mod scope;
 mod state;

@@ -4,7 +4,7 @@ use tidemill_ledger::core::repair::{LookRules, RepairRules};
 
 use super::meta::WorldRules;
 
-/// A scope. The ledger is CLOSED with all its entries on all members of its one fragment, but for `lacking`.
+/// A scope. The ledger is CLOSED with all its entries on all members of their fragment, but for `lacking`.
 #[derive(Clone, Debug)]
 pub struct RepairScope {
     /// Members of the ledger at the start.
@@ -19,6 +19,12 @@ pub struct RepairScope {
     pub entries: u8,
     /// The last entry is lacking on so many of the members, the first ones, and the ledger is `unchecked`.
     pub lacking: u8,
+    /// So many bookies, the first ones, are read-only and take no entries.
+    pub read_only: u8,
+    /// If not empty, the last entry is in a second fragment on these bookies.
+    pub last_fragment: Vec<u8>,
+    /// Every state must lead to a repaired ledger once the faults stop. A look waits for every member, so none may be lost.
+    pub must_end: bool,
     /// Bookies that lose everything and are given up.
     pub losses: u8,
     /// Bookies that are given up and come back with what they have.
@@ -60,6 +66,9 @@ impl RepairScope {
             on_one_node: 0,
             entries: 1,
             lacking: 0,
+            read_only: 0,
+            last_fragment: Vec::new(),
+            must_end: false,
             losses: 0,
             returns: 0,
             limbos: 0,

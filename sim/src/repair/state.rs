@@ -11,7 +11,7 @@ use tidemill_types::{
     LedgerRecord, LedgerState, PartitionId, TopicId, Version, meta::FinishRepair,
 };
 
-use super::{RepairScope, steps};
+use super::{RepairScope, ending, steps};
 use crate::{
     explore::Model,
     hash::Print,
@@ -136,6 +136,8 @@ pub struct World {
     pub looking: Option<Looking>,
     /// A verdict on its way: nothing is `unchecked` as of this version.
     pub mark: Option<Version>,
+    /// The read-only member that the auditor wants replaced, as of this version.
+    pub replacement: Option<(Version, u8)>,
     /// Ends of repairs that may be applied at any later time.
     pub late: Vec<FinishRepair>,
     /// What may still happen, in the order of the scope.
@@ -214,6 +216,11 @@ pub(super) fn entry(n: u8) -> Entry {
     }
 }
 
+/// The ensemble of the n-th entry.
+pub(super) fn members(record: &LedgerRecord, n: u8) -> &[tidemill_types::BookieId] {
+    record.fragment_of(EntryId(i64::from(n))).map_or(&[], |f| &f.ensemble)
+}
+
 impl World {
     /// The table of members as the cores take it.
     pub(super) fn table(&self, scope: &RepairScope) -> BookieTable {
@@ -242,7 +249,7 @@ impl Model for RepairModel {
     fn initial(&self) -> World {
         let s = &self.0;
         let last = EntryId(i64::from(s.entries) - 1);
-        let record = LedgerRecord {
+        let mut record = LedgerRecord {
             id: LedgerId(1),
             version: Version(1),
             partition: PartitionId { topic: TopicId(1), index: 0 },
@@ -262,13 +269,18 @@ impl Model for RepairModel {
             repair: None,
             created_ms: 0,
         };
+        if !s.last_fragment.is_empty() {
+            let ensemble = s.last_fragment.iter().copied().map(uuid).collect();
+            record.fragments.push(Fragment { first_entry: last, ensemble, under: vec![] });
+        }
+        let is_member = |b, e| members(&record, e).contains(&uuid(b));
         let disks = (0..s.bookies)
             .map(|b| {
                 let lacks = b < s.lacking;
-                let entries = (0..s.entries).filter(|e| b < s.members && (*e + 1 < s.entries || !lacks));
+                let entries = (0..s.entries).filter(|e| is_member(b, *e) && (*e + 1 < s.entries || !lacks));
                 Disk {
                     copies: entries.map(entry).collect(),
-                    state: BookieState::Rw,
+                    state: if b < s.read_only { BookieState::Ro } else { BookieState::Rw },
                     limbo_count: 0,
                     away: None,
                     collecting: false,
@@ -286,7 +298,16 @@ impl Model for RepairModel {
             time_outs: s.time_outs,
             silences: s.silences,
         };
-        World { record, disks, worker: None, looking: None, mark: None, late: Vec::new(), left }
+        World {
+            record,
+            disks,
+            worker: None,
+            looking: None,
+            mark: None,
+            replacement: None,
+            late: Vec::new(),
+            left,
+        }
     }
 
     fn actions(&self, w: &World, out: &mut Vec<Act>) {
@@ -299,18 +320,18 @@ impl Model for RepairModel {
 
     fn fingerprint(&self, w: &World) -> u128 {
         let late: Vec<_> = w.late.iter().map(print_of).collect();
-        Print::of(&(&w.record, &w.disks, &w.worker, &w.looking, w.mark, late, w.left))
+        Print::of(&(&w.record, &w.disks, &w.worker, &w.looking, w.mark, w.replacement, late, w.left))
     }
 
     /// R: nothing is lost. F: what is said to be complete is complete. S: copies are the same. P: retired is not needed.
+    /// L: repairs end.
     fn violated(&self, w: &World) -> Option<String> {
         let r = &w.record;
-        let members: &[_] = r.fragments.first().map_or(&[], |f| &f.ensemble);
         let disk = |b: &tidemill_types::BookieId| w.disks.get(usize::from(number(*b)));
         for n in 0..self.0.entries {
             let e = EntryId(i64::from(n));
             let mut first: Option<&Entry> = None;
-            for b in members {
+            for b in members(r, n) {
                 let Some(d) = disk(b) else { continue };
                 let silent = matches!(d.state, BookieState::Lost | BookieState::Retired);
                 match (d.get(e).filter(|_| !silent), first) {
@@ -329,8 +350,15 @@ impl Model for RepairModel {
             }
         }
         let retired = |b: &tidemill_types::BookieId| disk(b).is_some_and(|d| d.state == BookieState::Retired);
-        let named = members.iter().copied().chain(r.repair.as_ref().map(|p| p.target)).find(retired);
-        named.map(|b| format!("P: bookie {} is retired and named", number(b)))
+        let named = r
+            .fragments
+            .iter()
+            .flat_map(|f| f.ensemble.iter().copied())
+            .chain(r.repair.as_ref().map(|p| p.target))
+            .find(retired);
+        named
+            .map(|b| format!("P: bookie {} is retired and named", number(b)))
+            .or_else(|| ending::violated(&self.0, w))
     }
 
     fn describe(&self, w: &World, a: Act) -> String {

@@ -3,7 +3,8 @@
 use tidemill_ledger::core::{
     AddAnswer, MetaOutcome, Negative, ReadAnswer, Unknown,
     repair::{
-        Copies, Held, Input, Output, RepairCore, Verdict, expected, missing, move_target, needs, verdict,
+        Copies, Held, Input, Output, RepairCore, Verdict, expected, may_replace_read_only, missing,
+        move_target, needs, replaced_by, replacing, verdict,
     },
 };
 use tidemill_types::{
@@ -37,6 +38,7 @@ fn may_lose(scope: &RepairScope, w: &World, b: u8) -> bool {
 /// The target of the next repair or move, with its limbo count.
 fn target(scope: &RepairScope, w: &World) -> Option<(BookieId, u32)> {
     let table = w.table(scope);
+    let table = w.replacement.and_then(|(_, b)| replacing(&w.record, &table, uuid(b))).unwrap_or(table);
     let n = needs(&w.record, &table, usize::from(scope.copies), |_| true);
     match n.copies {
         Copies::Target { bookie, limbo_count } => Some((bookie, limbo_count)),
@@ -53,7 +55,7 @@ pub(super) fn actions(scope: &RepairScope, w: &World, out: &mut Vec<Act>) {
     if idle && target(scope, w).is_some() {
         out.push(Act::Start);
     }
-    if idle && n.look && w.looking.is_none() && w.mark.is_none() {
+    if idle && n.look && w.replacement.is_none() && w.looking.is_none() && w.mark.is_none() {
         out.push(Act::Look);
     }
     if !idle && w.left.abandons > 0 {
@@ -271,6 +273,7 @@ pub(super) fn apply(scope: &RepairScope, w: &World, a: Act) -> World {
             d.collecting = false;
         }
     }
+    w.replacement = w.replacement.filter(|(version, _)| *version == w.record.version);
     w
 }
 
@@ -292,7 +295,13 @@ fn judge(scope: &RepairScope, w: &mut World) {
     if let Some(below) = scope.looks_below {
         seen.last_entry = Some(EntryId(i64::from(below) - 1));
     }
-    match verdict(&seen, &w.table(scope), held, scope.look_rules) {
+    let table = w.table(scope);
+    match verdict(&seen, &table, held, scope.look_rules) {
+        Verdict::Lacks { bookie, .. }
+            if scope.world_rules.replaces_read_only && replacing(&l.record, &table, bookie).is_some() =>
+        {
+            w.replacement = Some((l.record.version, number(bookie)));
+        }
         Verdict::Complete => w.mark = Some(l.record.version),
         Verdict::Lacks { bookie, limbo_count } => {
             meta::start(&mut w.record, &w.disks, l.record.version, bookie, limbo_count);
@@ -325,7 +334,13 @@ fn serve(scope: &RepairScope, w: &mut World, i: usize) {
         }
         Ask::Write(e) => {
             let entry = e.header().entry;
-            let answer = if w.disks[me].put(e) { AddAnswer::Ok } else { AddAnswer::Conflict };
+            let answer = if w.disks[me].state == BookieState::Ro {
+                AddAnswer::Unknown(Unknown::ReadOnly)
+            } else if w.disks[me].put(e) {
+                AddAnswer::Ok
+            } else {
+                AddAnswer::Conflict
+            };
             Input::Written { entry, answer }
         }
         Ask::Finish(end) => {
@@ -339,10 +354,18 @@ fn serve(scope: &RepairScope, w: &mut World, i: usize) {
 }
 
 fn step(scope: &RepairScope, w: &mut World, input: Input) {
-    let table = w.table(scope);
+    let (mut table, copies) = (w.table(scope), usize::from(scope.copies));
     let mut out = Vec::new();
     if let Some(k) = &mut w.worker {
-        k.core.step(input, &table, usize::from(scope.copies), &mut out);
+        // The record does not say whom a spare replaces, so it asks the members.
+        if scope.read_only > 0
+            && let Input::Record(Some(record)) = &input
+            && may_replace_read_only(record, &table, copies, uuid(k.me))
+        {
+            let held = |b| w.disks[usize::from(number(b))].held();
+            table = replaced_by(record, &table, copies, uuid(k.me), held).unwrap_or(table);
+        }
+        k.core.step(input, &table, copies, &mut out);
     }
     take(scope, w, out);
 }

@@ -190,3 +190,40 @@ fn a_look_below_the_base_of_the_recovery() {
 fn a_bookie_that_is_needed_is_retired() {
     broken("retired", "PR", drained(), |s| s.world_rules.retire_unnamed_only = false);
 }
+
+/// A read-only and a writable member both lack an entry, and there is a spare.
+fn read_only() -> RepairScope {
+    unchecked().with(|s| (s.read_only, s.lacking, s.losses, s.must_end) = (1, 2, 0, true))
+}
+
+#[test]
+fn a_spare_replaces_an_incomplete_read_only_member() {
+    holds(
+        "replacement",
+        read_only().with(|s| (s.crashes, s.unknowns, s.abandons, s.collects) = (1, 1, 1, true)),
+    );
+}
+
+#[test]
+fn a_full_bookie_is_asked_to_fill_its_replica() {
+    broken("never replaced", "L", read_only(), |s| s.world_rules.replaces_read_only = false);
+}
+
+#[test]
+fn a_replica_that_cannot_be_repaired_always_goes_first() {
+    broken("no spare", "L", read_only().with(|s| s.bookies = 3), |s| s.look_rules.repairable_first = false);
+}
+
+#[test]
+fn a_collection_that_does_not_see_the_replacement() {
+    broken("unprotected", "F", read_only().with(|s| s.collects = true), |s| {
+        s.world_rules.repair_protects = false
+    });
+}
+
+#[test]
+fn a_drain_ends_for_the_only_fragment_that_has_a_spare() {
+    let scope =
+        drained().with(|s| (s.members, s.entries, s.last_fragment, s.must_end) = (3, 2, vec![0, 1], true));
+    holds("later fragment", scope.with(|s| (s.crashes, s.unknowns) = (1, 1)));
+}

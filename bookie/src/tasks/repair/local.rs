@@ -12,11 +12,11 @@ use crate::{
     shared::{Core, Serving},
 };
 
-/// A collection of the ledger that is listed is waited for (R20).
-const COLLECT_TRIES: u32 = 250;
+/// A collection of the ledger that is listed is waited for (R20), for up to a minute.
+const COLLECT_TRIES: u32 = 3_000;
 const COLLECT_PAUSE: Duration = Duration::from_millis(20);
-/// A full queue is waited for.
-const ADD_TRIES: u32 = 100;
+/// A full queue is waited for, for up to two minutes: giving up makes another bookie copy the whole ledger again.
+const ADD_TRIES: u32 = 1_200;
 const ADD_PAUSE: Duration = Duration::from_millis(100);
 
 /// What is held of a ledger.

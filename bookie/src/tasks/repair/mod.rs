@@ -4,6 +4,7 @@
 mod local;
 mod remote;
 mod run;
+mod timeouts;
 mod turns;
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
@@ -16,7 +17,7 @@ use tidemill_types::{
 };
 use tokio::task::JoinSet;
 
-use self::{run::Worker, turns::Turns};
+use self::{run::Worker, timeouts::Timeouts, turns::Turns};
 use crate::{
     records::NoAnswer,
     shared::{Core, Serving},
@@ -32,7 +33,14 @@ const PAGE: u32 = 100;
 /// Works until it is dropped, which ends repairs that are under way: they are found again.
 pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Serving>) {
     let turns = Turns::new(core.config.repair_bytes_per_second);
-    let worker = Arc::new(Worker { core, client, serving, transport: GrpcTransport::new(), turns });
+    let worker = Arc::new(Worker {
+        core,
+        client,
+        serving,
+        transport: GrpcTransport::new(),
+        turns,
+        timeouts: Timeouts::default(),
+    });
     let mut jobs: JoinSet<(LedgerId, bool)> = JoinSet::new();
     let mut working: HashSet<LedgerId> = HashSet::new();
     loop {

@@ -10,8 +10,10 @@ use tidemill_ledger::{
 };
 use tidemill_types::{BookieId, ClusterId, Entry, EntryId, LedgerId};
 
-/// An answer that does not come within this time is unknown.
-const TIMEOUT: Duration = Duration::from_secs(10);
+use super::timeouts::Timeouts;
+
+/// After this time, the next source is asked instead of retrying.
+const RETRY_WITHIN: Duration = Duration::from_secs(20);
 /// Tries before an unknown is taken for the answer: a bookie that restarts is back within these.
 const TRIES: u32 = 3;
 const PAUSE: Duration = Duration::from_millis(500);
@@ -26,7 +28,7 @@ pub(super) enum Said {
 
 /// Asks for `first..=last`, for at most `max_bytes` or one larger entry: what is read and not yet written is bounded by it.
 pub(super) async fn read(
-    transport: &GrpcTransport,
+    (transport, timeouts): (&GrpcTransport, &Timeouts),
     (table, cluster): (&BookieTable, ClusterId),
     source: BookieId,
     ledger: LedgerId,
@@ -38,12 +40,13 @@ pub(super) async fn read(
         Target { cluster, bookie: source, incarnation: info.incarnation, endpoint: info.endpoint.clone() };
     let spec = ReadSpec { ledger, first, last, max_bytes, header_only: false, fence: false };
     let mut why = Unknown::TimedOut;
-    for n in 0..TRIES {
+    let start = tokio::time::Instant::now();
+    for n in (0..TRIES).take_while(|_| start.elapsed() < RETRY_WITHIN) {
         if n > 0 {
             tokio::time::sleep(PAUSE).await;
         }
         let call = transport.read(target.clone(), spec);
-        let Ok(items) = tokio::time::timeout(TIMEOUT, call).await else { continue };
+        let Some(items) = timeouts.run(info, call).await else { continue };
         let mut out = Vec::with_capacity(items.len());
         let mut next = first;
         for (entry, answer) in items {

@@ -6,7 +6,7 @@ use tidemill_ledger::{
     BookieTable, Locality,
     core::{
         MetaOutcome, ReadAnswer,
-        repair::{Abort, Input, Output, RepairCore, RepairRules, Verdict, may_replace_read_only, replacing},
+        repair::{Abort, Input, Output, RepairCore, RepairRules, may_replace_read_only, replaced_by},
     },
     look,
     transport::GrpcTransport,
@@ -20,6 +20,7 @@ use tidemill_types::{
 use super::{
     local,
     remote::{self, Said},
+    timeouts::Timeouts,
     turns::Turns,
 };
 use crate::shared::{Core, Serving};
@@ -30,6 +31,9 @@ const WINDOW: usize = 1_024;
 const PAUSE: Duration = Duration::from_millis(500);
 /// The end of a given-up repair is told so many times; the auditor ends it otherwise.
 const TELL_TRIES: u32 = 5;
+/// How long the members may take to list their entries. It matches the auditor's longest timeout, or the auditor would keep starting
+/// a repair that cannot find its job.
+const LOOK_TIMEOUT: Duration = Duration::from_secs(80);
 
 /// What repairs share.
 pub(super) struct Worker {
@@ -38,6 +42,7 @@ pub(super) struct Worker {
     pub(super) serving: Arc<Serving>,
     pub(super) transport: GrpcTransport,
     pub(super) turns: Turns,
+    pub(super) timeouts: Timeouts,
 }
 
 /// What the core wants and has not got yet.
@@ -99,7 +104,8 @@ impl Worker {
             } else if let Some((source, first, last)) = run_of(&mut wishes.reads) {
                 let at = (&table, self.serving.cluster);
                 let most = self.turns.piece(self.core.adds_of_others());
-                let read = remote::read(&self.transport, at, source, ledger, (first, last), most);
+                let read =
+                    remote::read((&self.transport, &self.timeouts), at, source, ledger, (first, last), most);
                 let answers = match read.await {
                     Said::Answers(answers) => answers,
                     // All of them at once: a source that died would hold a repair up for hours, one entry after the other.
@@ -179,10 +185,8 @@ impl Worker {
         copies: usize,
     ) -> Option<BookieTable> {
         let record = record.filter(|record| may_replace_read_only(record, table, copies, self.serving.id))?;
-        match look(&self.transport, self.serving.cluster, table, record).await {
-            Verdict::Lacks { bookie, .. } => replacing(record, table, bookie),
-            Verdict::Complete | Verdict::Unknown => None,
-        }
+        let held = look(&self.transport, self.serving.cluster, table, record, LOOK_TIMEOUT).await;
+        replaced_by(record, table, copies, self.serving.id, held)
     }
 
     async fn finish(&self, end: FinishRepair) -> MetaOutcome {

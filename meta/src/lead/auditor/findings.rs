@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidemill_ledger::{BookieTable, core::repair::Verdict};
-use tidemill_types::{BookieId, LedgerId, LedgerRecord, LedgerState, meta::Command};
+use tidemill_types::{BookieId, FragmentSeq, LedgerId, LedgerRecord, LedgerState, meta::Command};
 
 use super::{
     compare::Compared,
@@ -52,12 +52,12 @@ impl Memory {
             }
             Finding::Compared { record, compared } => self.compared(&record, &compared, table, now),
             Finding::Recovered { ledger, done } => {
-                self.recovering.remove(&ledger);
+                let seq = self.recovering.remove(&ledger).unwrap_or(FragmentSeq(0));
                 match done {
                     Ok(()) => self.unpause(ledger),
                     Err(why) => {
                         tracing::warn!(%ledger, why, "cannot close a ledger whose owner did not roll it");
-                        self.pause(ledger, tidemill_types::FragmentSeq(0), None, now);
+                        self.pause(ledger, seq, None, now);
                     }
                 }
                 None
@@ -98,6 +98,8 @@ impl Memory {
             }
             Compared::Lacks { bookie, limbo_count } => {
                 tracing::warn!(ledger = %record.id, %bookie, "a bookie is missing entries of a closed ledger");
+                // The comparison stops at the first incomplete replica, and there may be more.
+                self.incomplete.insert(record.id);
                 self.repair_incomplete(record, bookie, limbo_count, table, now)
             }
         }
@@ -129,6 +131,7 @@ impl Memory {
         self.looking.remove(&record.id);
         match verdict {
             Verdict::Complete => {
+                self.incomplete.remove(&record.id);
                 let noted = record.unchecked || record.fragments.iter().any(|f| !f.under.is_empty());
                 // Nobody asked a lost member, and it may come back: until another one has its place, what is noted is all that tells what it lacks.
                 if noted && record.state == LedgerState::Closed && lost(record, table) == 0 {

@@ -30,6 +30,9 @@ use crate::lead::warnings::Holders;
 const COMMANDS: usize = 256;
 /// Looks under way at once.
 const LOOKS: usize = 64;
+/// The timeout of a look. It doubles with each failure up to the second one, so that slow bookies get to respond.
+const FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(5);
+const LAST_LOOK_TIMEOUT: Duration = Duration::from_secs(80);
 /// Comparisons under way at once. A pass queues this many for each second since the last one, because many ledgers make passes rare.
 pub(super) const COMPARES: usize = 2;
 const MAX_QUEUED_COMPARES: usize = 128;
@@ -69,13 +72,18 @@ pub(super) struct Memory {
     /// Looked at and found complete as of this: the version, and what [`members`] gives.
     pub(super) complete: HashMap<LedgerId, (Version, (u64, usize))>,
     pub(super) looking: HashSet<LedgerId>,
+    /// The ledgers that the current pass could look at, with the end of their last pause.
+    due_looks: Vec<(Duration, LedgerId)>,
+    /// Ledgers with an incomplete replica that their record does not show. They are looked at until all replicas are complete.
+    pub(super) incomplete: HashSet<LedgerId>,
     pub(super) comparing: HashSet<LedgerId>,
     /// How many of those the current pass allows, and when it began.
     compare_limit: usize,
     last_pass: Duration,
     /// When the replicas of a ledger are compared next; at once when it is not here.
     pub(super) compare_at: HashMap<LedgerId, Duration>,
-    pub(super) recovering: HashSet<LedgerId>,
+    /// The recoveries in progress, with the fragment sequence at their start.
+    pub(super) recovering: HashMap<LedgerId, FragmentSeq>,
     /// The ledgers whose replicas differ (R24), with the version that was compared last. A repair changes the version, and
     /// the ledger stays here until a comparison finds its new replicas identical.
     pub(super) divergent: HashMap<LedgerId, Version>,
@@ -116,11 +124,13 @@ impl Memory {
             pauses: HashMap::new(),
             complete: HashMap::new(),
             looking: HashSet::new(),
+            due_looks: Vec::new(),
+            incomplete: HashSet::new(),
             comparing: HashSet::new(),
             compare_limit: COMPARES,
             last_pass: Duration::ZERO,
             compare_at: HashMap::new(),
-            recovering: HashSet::new(),
+            recovering: HashMap::new(),
             divergent: HashMap::new(),
         }
     }
@@ -154,10 +164,12 @@ impl Memory {
                 self.unpause(l.id);
             }
         }
+        self.start_looks(state, &mut pass);
         pass.holders = crowding.into_holders();
         // What needs nothing any more is forgotten.
         self.pauses.retain(|l, _| state.ledger(*l).is_some());
         self.complete.retain(|l, (v, _)| state.ledger(*l).is_some_and(|r| r.version == *v));
+        self.incomplete.retain(|l| state.ledger(*l).is_some());
         self.compare_at.retain(|l, _| state.ledger(*l).is_some());
         self.divergent.retain(|l, _| state.ledger(*l).is_some_and(|r| !r.is_tier_only()));
         let divergent = self.divergent.len() as u64;
@@ -207,6 +219,10 @@ impl Memory {
                 self.progress.needs(l.id, bytes, state.wall_ms());
                 self.progress.repairing();
             }
+            // A read-only bookie asks for this when its scrub finds damage, and may have no room for the entries.
+            if !is_move && table.get(repair.target).is_some_and(|b| b.state == BookieState::Ro) {
+                self.incomplete.insert(l.id);
+            }
             if self.is_stale(table, repair, now) && pass.commands.len() < COMMANDS {
                 tracing::info!(ledger = %l.id, target = %repair.target, "cancelling a repair that its bookie has not finished");
                 pass.commands.push(Command::FinishRepair(FinishRepair {
@@ -234,9 +250,8 @@ impl Memory {
         if n.copies == Copies::Busy {
             n = needs(l, table, copies, room);
         }
-        if replacing.is_some() || self.complete.get(&l.id) == Some(&(l.version, members(l, table))) {
-            n.look = false;
-        }
+        let is_complete = self.complete.get(&l.id) == Some(&(l.version, members(l, table)));
+        n.look = replacing.is_none() && ((n.look && !is_complete) || self.incomplete.contains(&l.id));
         let ownerless = l.state != LedgerState::Closed
             && linked.is_some()
             && partition.owner.is_none_or(|o| !state.is_live(o.session));
@@ -266,8 +281,9 @@ impl Memory {
             if now.saturating_sub(since) >= self.settings.grace
                 && pause.is_none_or(|p| p.until <= now)
                 && pass.recoveries.len() + self.recovering.len() < RECOVERIES
-                && self.recovering.insert(l.id)
+                && !self.recovering.contains_key(&l.id)
             {
+                self.recovering.insert(l.id, l.fragment_seq);
                 pass.recoveries.push((l.id, base));
                 return false;
             }
@@ -293,13 +309,27 @@ impl Memory {
                 self.pause(l.id, l.fragment_seq, Some(bookie), now);
                 pass.commands.push(start(l, bookie, limbo_count));
             }
-            Copies::Enough | Copies::Busy | Copies::NoTarget
-                if n.look && self.looking.len() < LOOKS && self.looking.insert(l.id) =>
-            {
-                pass.looks.push(l.clone());
+            Copies::Enough | Copies::Busy | Copies::NoTarget if n.look && !self.looking.contains(&l.id) => {
+                self.due_looks.push((self.pauses.get(&l.id).map_or(Duration::ZERO, |p| p.until), l.id));
             }
             Copies::Enough | Copies::Busy | Copies::NoTarget => {}
         }
+    }
+
+    /// Those that have waited longest go first, so that ledgers with an unresponsive member cannot keep all the slots.
+    fn start_looks(&mut self, state: &State, pass: &mut Pass) {
+        let mut due = std::mem::take(&mut self.due_looks);
+        due.sort_unstable();
+        for (_, id) in due.into_iter().take(LOOKS.saturating_sub(self.looking.len())) {
+            self.looking.insert(id);
+            pass.looks.extend(state.ledger(id).cloned());
+        }
+    }
+
+    pub(super) fn look_timeout(&self, l: &LedgerRecord) -> Duration {
+        let failures =
+            self.pauses.get(&l.id).filter(|p| p.seq == l.fragment_seq).map_or(0, |p| p.failures + 1);
+        FIRST_LOOK_TIMEOUT.saturating_mul(1 << failures.min(16)).min(LAST_LOOK_TIMEOUT)
     }
 
     /// The next try waits, longer with each one.

@@ -3,7 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use tidemill_ledger::{BookieTable, LedgerClient, LedgerConfig, look, transport::GrpcTransport};
+use tidemill_ledger::{
+    BookieTable, LedgerClient, LedgerConfig,
+    core::repair::{LookRules, verdict},
+    look,
+    transport::GrpcTransport,
+};
 use tidemill_metadata::State;
 use tidemill_types::meta::Command;
 use tokio::{
@@ -70,10 +75,12 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
         propose(node, term, commands).await;
         for record in looks {
             node.counters.audit_looks.inc();
-            let (transport, table) = (transport.clone(), table.clone());
+            let (transport, table, timeout) =
+                (transport.clone(), table.clone(), memory.look_timeout(&record));
             tasks.spawn(async move {
                 let as_of = members(&record, &table);
-                let verdict = look(&transport, cluster, &table, &record).await;
+                let held = look(&transport, cluster, &table, &record, timeout).await;
+                let verdict = verdict(&record, &table, held, LookRules::default());
                 Finding::Looked { record: Box::new(record), as_of, verdict }
             });
         }

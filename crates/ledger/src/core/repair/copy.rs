@@ -16,12 +16,12 @@ use tidemill_types::{
 
 use super::{
     events::{Abort, Held, Input, Output, RepairRules},
-    job::{Job, job},
-    span::{expected, first, missing, spans},
+    job::{Job, job_without},
+    span::{first, missing, spans},
 };
 use crate::{
     BookieTable,
-    core::{AddAnswer, MetaOutcome, Negative, ReadAnswer},
+    core::{AddAnswer, MetaOutcome, Negative, ReadAnswer, Unknown},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -60,6 +60,12 @@ pub struct RepairCore {
     /// Not asked for yet.
     left: Vec<EntryRange>,
     ops: BTreeMap<EntryId, Op>,
+    /// The fragments, by first entry, with an entry that no source returns. The repair continues with the others.
+    blocked: Vec<EntryId>,
+    /// Why the first of them is blocked.
+    failure: Option<Abort>,
+    /// Sources that have timed out. They are asked last, or every window would wait for them again.
+    silent: Vec<BookieId>,
     /// Model only: entries that a switched-off rule let pass.
     skipped: Vec<EntryId>,
     /// Entries written since the last listing.
@@ -81,6 +87,9 @@ impl RepairCore {
             wanted: Vec::new(),
             left: Vec::new(),
             ops: BTreeMap::new(),
+            blocked: Vec::new(),
+            failure: None,
+            silent: Vec::new(),
             skipped: Vec::new(),
             fresh: 0,
             copied: 0,
@@ -141,11 +150,13 @@ impl RepairCore {
             return out.push(Output::NotMine);
         }
         let again = self.record.is_some();
-        let job = job(&record, table, copies, self.me);
+        let job = job_without(&record, table, copies, self.me, &self.blocked);
         let same = again && job == self.job;
         self.record = Some(record);
         self.job = job;
-        let Some(job) = self.job.clone() else { return self.abort(Abort::NoJob, out) };
+        let Some(job) = self.job.clone() else {
+            return self.abort(self.failure.unwrap_or(Abort::NoJob), out);
+        };
         if same && !self.rules.list_again {
             return self.finish(out);
         }
@@ -158,7 +169,10 @@ impl RepairCore {
     fn wanted_for(&self, job: &Job) -> Vec<EntryRange> {
         let Some(record) = &self.record else { return Vec::new() };
         match job {
-            Job::Fill => expected(record, self.me),
+            Job::Fill => spans(record, |i| {
+                let fragment = &record.fragments[i];
+                fragment.ensemble.contains(&self.me) && !self.blocked.contains(&fragment.first_entry)
+            }),
             Job::Replace { fragments, .. } | Job::Grow { fragments } => {
                 spans(record, |i| fragments.contains(&record.fragments[i].first_entry))
             }
@@ -213,7 +227,7 @@ impl RepairCore {
             .filter(|b| **b != self.me)
             .filter_map(|b| table.get(*b))
             .filter(|b| !matches!(b.state, BookieState::Lost | BookieState::Retired))
-            .map(|b| (!b.live || b.state == BookieState::Limbo, b.id))
+            .map(|b| (!b.live || b.state == BookieState::Limbo || self.silent.contains(&b.id), b.id))
             .collect();
         found.sort_by_key(|(last, _)| *last);
         found.into_iter().map(|(_, b)| b).collect()
@@ -227,9 +241,22 @@ impl RepairCore {
             Some(source) => out.push(Output::Read { source, entry }),
             None => {
                 let denied = !op.unknown && !op.tried.is_empty();
-                self.abort(if denied { Abort::Denied(entry) } else { Abort::NoSource(entry) }, out);
+                self.block(entry, if denied { Abort::Denied(entry) } else { Abort::NoSource(entry) }, out);
             }
         }
+    }
+
+    /// Starts again without the fragment of `entry`, whose ensemble stays as it is. What was copied is kept.
+    fn block(&mut self, entry: EntryId, why: Abort, out: &mut Vec<Output>) {
+        let record = self.record.as_ref().filter(|r| r.fragments.len() > self.blocked.len() + 1);
+        let why = *self.failure.get_or_insert(why);
+        let Some(first) = record.and_then(|r| r.fragment_of(entry)).map(|f| f.first_entry) else {
+            return self.abort(why, out);
+        };
+        self.blocked.push(first);
+        self.ops.clear();
+        self.left.clear();
+        self.start(out);
     }
 
     fn on_read(
@@ -255,6 +282,10 @@ impl RepairCore {
                 self.ask(entry, table, out);
             }
             ReadAnswer::Found(_) | ReadAnswer::Unknown(_) => {
+                if matches!(answer, ReadAnswer::Unknown(Unknown::TimedOut)) && !self.silent.contains(&source)
+                {
+                    self.silent.push(source);
+                }
                 op.unknown = true;
                 op.tried.push(source);
                 self.ask(entry, table, out);
@@ -289,8 +320,8 @@ impl RepairCore {
         let outcome = match self.job.clone() {
             Some(Job::Replace { from, fragments }) => RepairOutcome::Replaced { from, fragments },
             Some(Job::Grow { fragments }) => RepairOutcome::Grown { fragments },
-            Some(Job::Fill) => RepairOutcome::Filled,
-            None => return self.abort(Abort::NoJob, out),
+            Some(Job::Fill) if self.failure.is_none() => RepairOutcome::Filled,
+            Some(Job::Fill) | None => return self.abort(self.failure.unwrap_or(Abort::NoJob), out),
         };
         let Some(end) = self.end(outcome) else { return };
         self.phase = Phase::Finish;
@@ -347,6 +378,6 @@ fn encoded_anew(e: &Entry) -> Entry {
 impl Hash for RepairCore {
     fn hash<H: Hasher>(&self, h: &mut H) {
         (self.phase, &self.record, &self.job, &self.wanted, &self.left, &self.ops).hash(h);
-        (&self.skipped, self.fresh).hash(h);
+        (&self.skipped, self.fresh, &self.blocked, self.failure, &self.silent).hash(h);
     }
 }

@@ -34,6 +34,11 @@ pub(super) fn leaves(state: Option<BookieState>) -> Option<u8> {
     }
 }
 
+/// Whether the bookie's replicas are lost.
+pub(super) fn is_gone(table: &BookieTable, bookie: BookieId) -> bool {
+    table.get(bookie).is_none_or(|b| matches!(b.state, BookieState::Lost | BookieState::Retired))
+}
+
 /// Members of fragments with an end that leave, those whose copies are gone first.
 pub(super) fn leaving(record: &LedgerRecord, table: &BookieTable) -> Vec<BookieId> {
     let mut found: Vec<(u8, BookieId)> = record
@@ -68,20 +73,34 @@ pub(super) fn is_small(record: &LedgerRecord, members: usize, copies: usize) -> 
 /// The work of a repair of this ledger with this target; `copies` is what the topic wants. `None`: there is none any more.
 #[must_use]
 pub fn job(record: &LedgerRecord, table: &BookieTable, copies: usize, target: BookieId) -> Option<Job> {
-    let is_member = !fragments(record, |e| e.contains(&target)).is_empty();
+    job_without(record, table, copies, target, &[])
+}
+
+/// As [`job`], without the fragments that start at `blocked`.
+pub(super) fn job_without(
+    record: &LedgerRecord,
+    table: &BookieTable,
+    copies: usize,
+    target: BookieId,
+    blocked: &[EntryId],
+) -> Option<Job> {
+    let fragments = |fits: &dyn Fn(&[BookieId]) -> bool| -> Vec<EntryId> {
+        fragments(record, fits).into_iter().filter(|first| !blocked.contains(first)).collect()
+    };
+    let is_member = !fragments(&|e| e.contains(&target)).is_empty();
     // A bookie in limbo cannot join another fragment, and stays in limbo until it is filled.
     if is_member && table.get(target).is_some_and(|b| b.state == BookieState::Limbo) {
         return Some(Job::Fill);
     }
     for from in leaving(record, table).into_iter().filter(|from| *from != target) {
-        let of = fragments(record, |e| e.contains(&from) && !e.contains(&target));
+        let of = fragments(&|e| e.contains(&from) && !e.contains(&target));
         if !of.is_empty() {
             return Some(Job::Replace { from, fragments: of });
         }
     }
-    let small = fragments(record, |e| is_small(record, e.len(), copies) && !e.contains(&target));
+    let small = fragments(&|e| is_small(record, e.len(), copies) && !e.contains(&target));
     if !small.is_empty() {
         return Some(Job::Grow { fragments: small });
     }
-    move_to(record, table, target).or(is_member.then_some(Job::Fill))
+    move_to(record, table, target).filter(|_| blocked.is_empty()).or(is_member.then_some(Job::Fill))
 }

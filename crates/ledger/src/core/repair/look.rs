@@ -6,15 +6,19 @@ use tidemill_types::{BookieId, BookieState, LedgerRecord};
 
 use super::{
     events::Held,
+    job::is_gone,
+    read_only::replacing,
     span::{expected, missing, span},
 };
-use crate::BookieTable;
+use crate::{BookieInfo, BookieTable};
 
 tidemill_types::safety_rules! {
     /// Switches for the model checker's negative tests; everything is on in production.
     pub struct LookRules {
         /// Only a pass in which each member answered clears anything (off: a silent member is skipped).
         pub every_member_answers: bool = true,
+        /// A replica that can be repaired goes first (off: the first by uuid, even if its bookie is full and has no spare).
+        pub repairable_first: bool = true,
     }
 }
 
@@ -36,10 +40,7 @@ pub enum Verdict {
 
 /// The members to be asked: all that are not lost.
 fn asked(record: &LedgerRecord, table: &BookieTable) -> BTreeSet<BookieId> {
-    let gone = |b: &BookieId| {
-        table.get(*b).is_none_or(|b| matches!(b.state, BookieState::Lost | BookieState::Retired))
-    };
-    record.fragments.iter().flat_map(|f| f.ensemble.iter().copied()).filter(|b| !gone(b)).collect()
+    record.fragments.iter().flat_map(|f| f.ensemble.iter().copied()).filter(|b| !is_gone(table, *b)).collect()
 }
 
 /// Judges the answers. `held` gives a member's answer, [`Held::Unknown`] when there was none.
@@ -50,13 +51,34 @@ pub fn verdict(
     held: impl Fn(BookieId) -> Held,
     rules: LookRules,
 ) -> Verdict {
+    let (incomplete, all) = survey(record, table, held);
+    // One repair runs at a time, so one that is bound to fail must not come first every time.
+    let difficulty = |b: &&BookieInfo| match b.state {
+        _ if !rules.repairable_first => 0,
+        BookieState::Rw => 0,
+        BookieState::Ro if replacing(record, table, b.id).is_none() => 2,
+        _ => 1,
+    };
+    match incomplete.iter().filter_map(|b| table.get(*b)).min_by_key(difficulty) {
+        Some(b) => Verdict::Lacks { bookie: b.id, limbo_count: b.limbo_count },
+        None if all || !rules.every_member_answers => Verdict::Complete,
+        None => Verdict::Unknown,
+    }
+}
+
+/// The members that lack entries, and whether all the others are known to be complete.
+pub(super) fn survey(
+    record: &LedgerRecord,
+    table: &BookieTable,
+    held: impl Fn(BookieId) -> Held,
+) -> (Vec<BookieId>, bool) {
     let asked = asked(record, table);
     // A fragment of which every member is lost says nothing: there is nobody to clear anything.
     let orphan = (0..record.fragments.len()).any(|i| {
         span(record, i).is_some_and(|s| s.first <= s.last)
             && !record.fragments[i].ensemble.iter().any(|b| asked.contains(b))
     });
-    let mut all = !orphan;
+    let (mut incomplete, mut all) = (Vec::new(), !orphan);
     for bookie in asked {
         let wanted = expected(record, bookie);
         if wanted.is_empty() {
@@ -78,9 +100,7 @@ pub fn verdict(
                 false
             }
         };
-        if let (true, Some(b)) = (lacks, info) {
-            return Verdict::Lacks { bookie, limbo_count: b.limbo_count };
-        }
+        incomplete.extend(lacks.then_some(bookie));
     }
-    if all || !rules.every_member_answers { Verdict::Complete } else { Verdict::Unknown }
+    (incomplete, all)
 }

@@ -16,6 +16,6 @@ pub use events::{Abort, Held, Input, Output, RepairRules};
 pub use job::{Job, job};
 pub use look::{LookRules, Verdict, verdict};
 pub use needs::{Copies, Needs, needs};
-pub use read_only::{may_replace_read_only, replacing};
+pub use read_only::{may_replace_read_only, replaced_by, replacing};
 pub use span::{count, expected, missing, span};
 pub use spread::move_target;

@@ -3,7 +3,7 @@
 use tidemill_types::{BookieId, BookieState, LedgerRecord, LedgerState};
 
 use super::{
-    job::{fragments, is_small, leaves, leaving},
+    job::{fragments, is_gone, is_small, leaves, leaving},
     span::expected,
 };
 use crate::BookieTable;
@@ -78,38 +78,45 @@ fn target(
     has_room: impl Fn(BookieId) -> bool,
 ) -> Copies {
     let mut found = Copies::Enough;
-    let mut wanted: Vec<(Vec<BookieId>, Vec<BookieId>)> = leaving(record, table)
-        .into_iter()
-        .filter_map(|from| {
-            let first = *fragments(record, |e| e.contains(&from)).first()?;
-            Some((record.fragment_of(first)?.ensemble.clone(), vec![from]))
-        })
-        .collect();
-    if let Some(first) = fragments(record, |e| is_small(record, e.len(), copies)).first()
-        && let Some(f) = record.fragment_of(*first)
-    {
-        wanted.push((f.ensemble.clone(), Vec::new()));
+    let ensembles = |fits: &dyn Fn(&[BookieId]) -> bool| -> Vec<&[BookieId]> {
+        fragments(record, fits)
+            .into_iter()
+            .filter_map(|first| record.fragment_of(first))
+            .map(|f| &f.ensemble[..])
+            .collect()
+    };
+    let mut wanted: Vec<(&[BookieId], Option<BookieId>)> = Vec::new();
+    for from in leaving(record, table) {
+        wanted.extend(ensembles(&|e| e.contains(&from)).into_iter().map(|e| (e, Some(from))));
     }
+    wanted.extend(ensembles(&|e| is_small(record, e.len(), copies)).into_iter().map(|e| (e, None)));
+    // A fragment that has lost all its replicas will probably never be repaired, so it comes last.
+    wanted.sort_by_key(|(ensemble, _)| ensemble.iter().all(|b| is_gone(table, *b)));
+    // A target joins the first fragment that it can, so the spares of a fragment that waits for a better one must wait too.
+    let mut waiting: Vec<BookieId> = Vec::new();
     // R22: whoever may still be asked for by the ledger's writer should not get it fenced by a repair's add.
     let open_end: &[BookieId] = match record.last_fragment() {
         Some(f) if record.state != LedgerState::Closed => &f.ensemble,
         _ => &[],
     };
     for (ensemble, failed) in wanted {
-        let mut spares = table.spares_for(record, &ensemble, &failed);
+        let spares = table.spares_for(record, ensemble, failed.as_slice());
         // A busy bookie on an unused node or in the topic's pools is waited for: the replica would otherwise be misplaced.
-        let staying = table.locations(&ensemble, &failed);
-        let best = spares.first().map(|b| table.rank(record, &staying, b));
-        spares.retain(|b| Some(table.rank(record, &staying, b)) == best);
-        spares.sort_by_key(|b| open_end.contains(&b.id));
-        if spares.is_empty() {
-            found = Copies::NoTarget;
+        let staying = table.locations(ensemble, failed.as_slice());
+        let Some(best) = spares.first().map(|b| table.rank(record, &staying, b)) else {
+            if found == Copies::Enough {
+                found = Copies::NoTarget;
+            }
             continue;
+        };
+        let free = spares.iter().filter(|b| {
+            table.rank(record, &staying, b) == best && has_room(b.id) && !waiting.contains(&b.id)
+        });
+        if let Some(b) = free.min_by_key(|b| open_end.contains(&b.id)) {
+            return Copies::Target { bookie: b.id, limbo_count: b.limbo_count };
         }
-        match spares.iter().find(|b| has_room(b.id)) {
-            Some(b) => return Copies::Target { bookie: b.id, limbo_count: b.limbo_count },
-            None => return Copies::Busy,
-        }
+        found = Copies::Busy;
+        waiting.extend(spares.iter().map(|b| b.id));
     }
     found
 }

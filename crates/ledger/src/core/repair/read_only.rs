@@ -5,7 +5,9 @@
 use tidemill_types::{BookieId, BookieState, LedgerRecord, LedgerState};
 
 use super::{
+    events::Held,
     job::{Job, job},
+    look::survey,
     needs::{Copies, needs},
 };
 use crate::BookieTable;
@@ -33,4 +35,19 @@ pub fn may_replace_read_only(
     table.get(target).is_some_and(|b| b.state == BookieState::Rw)
         && record.fragments.iter().flat_map(|f| &f.ensemble).any(|b| is_replaceable(record, table, *b))
         && matches!(job(record, table, copies, target), None | Some(Job::Fill))
+}
+
+/// The table in which `target` replaces an incomplete read-only member, given what the members hold. Other members may be
+/// incomplete too, so it looks for one that it can replace.
+#[must_use]
+pub fn replaced_by(
+    record: &LedgerRecord,
+    table: &BookieTable,
+    copies: usize,
+    target: BookieId,
+    held: impl Fn(BookieId) -> Held,
+) -> Option<BookieTable> {
+    let (incomplete, _) = survey(record, table, held);
+    let mut tables = incomplete.into_iter().filter_map(|member| replacing(record, table, member));
+    tables.find(|table| matches!(job(record, table, copies, target), Some(Job::Replace { .. })))
 }

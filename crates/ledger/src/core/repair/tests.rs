@@ -74,7 +74,7 @@ fn held(ranges: &[(i64, i64)]) -> Held {
     Held::Ranges { ranges, complete: true }
 }
 
-use BookieState::{Draining, Limbo, Lost, Rw};
+use BookieState::{Draining, Limbo, Lost, Ro, Rw};
 
 struct Run {
     core: RepairCore,
@@ -278,5 +278,101 @@ fn moves_reach_the_best_spread_and_end() {
         assert_eq!(move_target(&closed, &table, |_| true), None, "{nodes}");
         let left = table.excess(&closed.fragments[0].ensemble, 2);
         assert_eq!((left.nodes, left.zones), excess, "{nodes}");
+    }
+}
+
+fn target(n: u128) -> Copies {
+    Copies::Target { bookie: bookie(n), limbo_count: 0 }
+}
+
+fn replace(from: u128, first: i64) -> Option<Job> {
+    Some(Job::Replace { from: bookie(from), fragments: vec![EntryId(first)] })
+}
+
+#[test]
+fn a_fragment_without_a_spare_does_not_hold_up_a_later_one() {
+    let t = table(&[(1, Rw), (2, Rw), (3, Lost), (4, Ro)]);
+    let r = record(Some(19), &[(0, &[1, 2, 3]), (10, &[1, 4, 3])]);
+    assert_eq!((needs(&r, &t, 3, |_| true).copies, job(&r, &t, 3, bookie(2))), (target(2), replace(3, 10)));
+    assert_eq!(needs(&r, &t, 3, |_| false).copies, Copies::Busy);
+    let small = record(Some(19), &[(0, &[1, 2]), (10, &[1, 4])]);
+    assert_eq!(needs(&small, &t, 3, |_| true).copies, target(2));
+}
+
+#[test]
+fn a_fragment_with_a_busy_spare_or_without_a_source_does_not_hold_up_a_later_one() {
+    let t = table(&[(1, Rw), (2, Rw), (3, Lost), (4, Lost)]);
+    let r = record(Some(19), &[(0, &[1, 3]), (10, &[2, 3])]);
+    assert_eq!(needs(&r, &t, 2, |b| b != bookie(2)).copies, target(1));
+    let lost = record(Some(19), &[(0, &[3, 4]), (10, &[1, 4])]);
+    assert_eq!(needs(&lost, &t, 2, |_| true).copies, target(2));
+}
+
+impl Run {
+    /// Runs a repair to its end. The sources return only the entries from `first_readable` on. Returns the end and what was copied.
+    fn complete(mut self, record: &LedgerRecord, first_readable: i64) -> (Output, Vec<i64>) {
+        let (mut outputs, mut copied) = (vec![Output::ReadRecord], Vec::new());
+        loop {
+            let input = match outputs.remove(0) {
+                Output::ReadRecord => Input::Record(Some(record.clone())),
+                Output::List => Input::Listed(held(&copied.iter().map(|e| (*e, *e)).collect::<Vec<_>>())),
+                Output::Read { source, entry: e } if e.0 >= first_readable => {
+                    Input::Read { source, entry: e, answer: ReadAnswer::Found(entry(e.0)) }
+                }
+                Output::Read { source, entry } => {
+                    Input::Read { source, entry, answer: ReadAnswer::Negative(Negative::NoSuchEntry) }
+                }
+                Output::Write(e) => {
+                    copied.push(e.header().entry.0);
+                    Input::Written { entry: e.header().entry, answer: AddAnswer::Ok }
+                }
+                end => return (end, copied),
+            };
+            outputs.extend(self.step(input));
+        }
+    }
+}
+
+#[test]
+fn a_fragment_that_cannot_be_read_is_left_out_of_the_repair() {
+    let run = || Run::new(table(&[(1, Rw), (2, Lost), (3, Lost), (4, Rw)]), 4);
+    for (second, from) in [([1, 2], 2), ([1, 3], 3)] {
+        let r = under_repair(record(Some(1), &[(0, &[1, 2]), (1, &second)]), 4);
+        let (Output::Finish(end), copied) = run().complete(&r, 1) else { panic!("{second:?}") };
+        let replaced = RepairOutcome::Replaced { from: bookie(from), fragments: vec![EntryId(1)] };
+        assert_eq!((end.outcome, copied), (replaced, vec![1]));
+        assert!(matches!(run().complete(&r, 2).0, Output::Abort(Abort::Denied(EntryId(0)), _)));
+    }
+    let filled = under_repair(record(Some(1), &[(0, &[1, 4]), (1, &[4, 1])]), 4);
+    let (end, copied) = run().complete(&filled, 1);
+    assert!(matches!(end, Output::Abort(Abort::Denied(EntryId(0)), _)) && copied == [1], "{end:?}");
+}
+
+#[test]
+fn a_source_that_has_timed_out_is_asked_last() {
+    let mut r = Run::new(table(&[(1, Rw), (2, Rw), (3, Lost), (4, Rw)]), 4);
+    r.step(Input::Record(Some(under_repair(record(Some(9), &[(0, &[1, 2, 3])]), 4))));
+    r.step(Input::Listed(held(&[])));
+    let first = EntryId(0);
+    r.step(Input::Read { source: bookie(1), entry: first, answer: ReadAnswer::Unknown(Unknown::TimedOut) });
+    r.step(Input::Read { source: bookie(2), entry: first, answer: ReadAnswer::Found(entry(0)) });
+    let out = r.step(Input::Written { entry: first, answer: AddAnswer::Ok });
+    assert!(
+        matches!(out[..], [Output::Read { source, entry: EntryId(4) }] if source == bookie(2)),
+        "{out:?}"
+    );
+}
+
+#[test]
+fn a_read_only_and_a_writable_replica_that_are_both_incomplete_are_both_repaired() {
+    let r = record(Some(9), &[(0, &[1, 2, 3])]);
+    let held = |b| held(&[(0, if b == bookie(3) { 9 } else { 5 })]);
+    for (read_only, writable) in [(1, 2), (2, 1)] {
+        let t = table(&[(read_only, Ro), (writable, Rw), (3, Rw), (4, Rw)]);
+        let first = Verdict::Lacks { bookie: bookie(writable), limbo_count: 0 };
+        assert_eq!(verdict(&r, &t, held, LookRules::default()), first);
+        let replacing = replaced_by(&r, &t, 3, bookie(4), held).unwrap();
+        assert_eq!(job(&r, &replacing, 3, bookie(4)), replace(read_only, 0));
+        assert!(replaced_by(&r, &t, 3, bookie(writable), held).is_none());
     }
 }

@@ -7,6 +7,7 @@ use tidemill_ledger::{
 use tidemill_types::{BookieId, BookieState, EntryId, EntryRange, LedgerId, meta::RepairOutcome};
 
 use super::{Cluster, Memory, all, id, looked_at, memory, s, spread::on_nodes};
+use crate::lead::auditor::{compare::Compared, findings::Finding, pass::start};
 
 /// Closed ledgers on bookies 1 to 3, before some bookies become read-only.
 fn ledgers<const N: usize>(c: &mut Cluster, read_only: &[u128]) -> [LedgerId; N] {
@@ -70,4 +71,50 @@ fn a_busy_spare_is_waited_for() {
     c.finish(ledgers[0], RepairOutcome::Replaced { from: id(2), fragments: all(0) });
     c.pass(&mut m, s(2));
     assert_eq!(c.record(ledgers[2]).repair.unwrap().target, id(4));
+}
+
+#[test]
+fn a_ledger_that_a_comparison_found_incomplete_is_looked_at_until_it_is_whole() {
+    let (mut c, mut m) = (on_nodes(""), memory());
+    let ledger = c.ledger(&[2, 1, 3]);
+    c.close(ledger, vec![]);
+    c.set(2, BookieState::Ro);
+    let table = c.pass(&mut m, s(0)).table;
+    let compared = Compared::Lacks { bookie: id(2), limbo_count: 0 };
+    assert!(
+        m.found(Finding::Compared { record: Box::new(c.record(ledger)), compared }, &table, s(0)).is_none()
+    );
+    c.pass(&mut m, s(1));
+    c.finish(ledger, RepairOutcome::Replaced { from: id(2), fragments: all(0) });
+    let pass = c.pass(&mut m, s(5));
+    assert_eq!((pass.looks.len(), pass.report.ledgers), (1, 1));
+    m.found(looked_at(&c, ledger, Verdict::Complete), &table, s(5));
+    let pass = c.pass(&mut m, s(6));
+    assert_eq!((pass.looks.len(), pass.report.ledgers), (0, 0));
+}
+
+#[test]
+fn damage_that_a_read_only_bookie_cannot_repair_is_replaced() {
+    let (mut c, mut m) = (on_nodes(""), memory());
+    let ledger = c.ledger(&[1, 2, 3]);
+    c.close(ledger, vec![]);
+    c.set(2, BookieState::Ro);
+    c.lead(start(&c.record(ledger), id(2), 0));
+    c.pass(&mut m, s(0));
+    c.finish(ledger, RepairOutcome::Abandoned);
+    assert_eq!(c.pass(&mut m, s(1)).looks.len(), 1);
+    assert_eq!(start_repair(&mut c, &mut m, ledger, 1), Some(id(4)));
+}
+
+#[test]
+fn looks_take_turns_and_get_more_time_after_a_failure() {
+    let (mut c, mut m) = (on_nodes(""), memory());
+    let all: [_; 65] = ledgers(&mut c, &[]);
+    let pass = c.pass(&mut m, s(0));
+    assert_eq!((pass.looks.len(), m.look_timeout(&pass.looks[0])), (64, s(5)));
+    for record in &pass.looks {
+        m.found(looked_at(&c, record.id, Verdict::Unknown), &pass.table, s(5));
+    }
+    let looks = c.pass(&mut m, s(10)).looks;
+    assert_eq!((looks[0].id, m.look_timeout(&looks[1])), (all[64], s(10)));
 }
