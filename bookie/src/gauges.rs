@@ -72,7 +72,7 @@ impl Collector for EngineCollector {
             ("scrubbed_segments", "Segments verified by the scrubber", stats.scrubbed_segments),
             (
                 "scrub_damaged_segments",
-                "Segments with a corrupt header, index or footer; alert on any",
+                "Segments in which the scrubber found a corrupt header, index or footer",
                 stats.scrub_damaged_segments,
             ),
             ("scrub_failed_reads", "Segments that the scrubber could not read", stats.scrub_failed_reads),
@@ -83,6 +83,11 @@ impl Collector for EngineCollector {
         let sum = |f: fn(&tidemill_storage::LaneInfo) -> u64| info.lanes.iter().map(f).sum::<u64>();
         for (name, help, value) in [
             ("damaged_entries", "Stored entries known to be corrupt; alert on any", stats.damaged_entries),
+            (
+                "damaged_segments",
+                "Segments whose corrupt metadata is not repaired yet; alert on any",
+                stats.damaged_segments,
+            ),
             ("queue_bytes", "Bytes of writes queued for a disk", stats.queue_bytes),
             ("ledgers", "Ledgers stored", info.ledgers as u64),
             ("segments", "Segments on all disks", sum(|l| l.segments as u64)),

@@ -137,12 +137,12 @@ groups:
           runbook_url: docs/ops/alerts.md#tidemilltenantfull
       - alert: TidemillDataDamaged
         expr: >-
-          tidemill_bookie_damaged_entries > 0
+          tidemill_bookie_damaged_entries > 0 or tidemill_bookie_damaged_segments > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.member }} holds entries that fail their checksum."
+          summary: "{{ $labels.member }} holds data that fails its checksum."
           runbook_url: docs/ops/alerts.md#tidemilldatadamaged
       - alert: TidemillQuorumHasNoLeader
         expr: >-

@@ -15,11 +15,12 @@ macro_rules! counters {
         }
 
         impl Counters {
-            pub(crate) fn snapshot(&self, queue_bytes: u64, damaged_entries: u64) -> Stats {
+            pub(crate) fn snapshot(&self, queue_bytes: u64, damaged_entries: u64, damaged_segments: u64) -> Stats {
                 Stats {
                     $($name: self.$name.load(Ordering::Relaxed),)*
                     queue_bytes,
                     damaged_entries,
+                    damaged_segments,
                     sync: *self.sync.lock(),
                 }
             }

@@ -113,6 +113,14 @@ fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, S
     let mut sources: Vec<Arc<Segment>> = Vec::new();
     let mut live = 0;
     let room = room(shared, lane);
+    let fits = |live: u64| live + live / 2 + 16 * BLOCK <= room;
+    let is_damaged = |s: &Segment| shared.damage.segments.lock().contains_key(&(lane.index, s.number));
+    // Only its checkpoint is damaged, or it would be kept. The copy needs none.
+    if let Some(damaged) = candidates.iter().find(|s| is_damaged(s) && fits(s.live())).cloned() {
+        drop(candidates);
+        replace(shared, lane, vec![damaged], Purpose::Reclaim { after_write: throttle })?;
+        return Ok(true);
+    }
     let mut candidates = candidates;
     let is_full = lane.space_state() != SpaceState::ReadWrite && shared.config.rewrite_below > 0.0;
     // On a full disk those first that free the most for what they take.
@@ -123,7 +131,7 @@ fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, S
         let after = live + s.live();
         let is_thin = share < shared.config.rewrite_below && after <= shared.config.segment_bytes / 2;
         let is_needed = is_full && !s.rewritten && sources.is_empty() && share < REWRITE_BELOW_WHEN_FULL;
-        if (is_thin || is_needed) && after + after / 2 + 16 * BLOCK <= room {
+        if (is_thin || is_needed) && fits(after) {
             live += s.live();
             sources.push(s);
         }

@@ -84,4 +84,6 @@ pub struct Stats {
     pub scrub_failed_reads: u64,
     /// Alarm: stored entries that are known to be damaged now.
     pub damaged_entries: u64,
+    /// Alarm: segments whose damaged metadata is not repaired yet.
+    pub damaged_segments: u64,
 }

@@ -273,7 +273,11 @@ impl Engine {
     #[must_use]
     pub fn stats(&self) -> Stats {
         let queued: usize = self.shared.lanes.iter().map(|l| l.queue.bytes()).sum();
-        self.shared.counters.snapshot(queued as u64, self.shared.damage.entries())
+        self.shared.counters.snapshot(
+            queued as u64,
+            self.shared.damage.entries(),
+            scrub::damaged_segments(&self.shared),
+        )
     }
 
     /// Whether the bookie is in limbo.

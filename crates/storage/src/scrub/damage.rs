@@ -8,6 +8,8 @@ use std::{
 use parking_lot::Mutex;
 use tidemill_types::{EntryId, EntryRange, LedgerId};
 
+use super::check::BadPart;
+
 type Ranges = Vec<(i64, i64)>;
 
 #[derive(Debug, Default)]
@@ -15,6 +17,8 @@ pub(crate) struct Damage {
     /// Ledgers in the map: the usual 0 costs no lock.
     ledgers: AtomicUsize,
     map: Mutex<BTreeMap<LedgerId, Ranges>>,
+    /// The segments, by lane and number, whose metadata the scrub could not rebuild.
+    pub(crate) segments: Mutex<BTreeMap<(u16, u32), BadPart>>,
     /// Something that [`super::known`] has not written down.
     pub(crate) changed: AtomicBool,
     /// Held while it is written down.

@@ -5,6 +5,8 @@
 //! moved or collected meanwhile is not called damaged. Damaged entries are left out of [`crate::Engine::ranges`] without being denied, so a
 //! repair of this bookie finds them missing; a recovery add of the same entry replaces the damaged copy (R24).
 //!
+//! Damaged metadata is rebuilt in place. A segment with a damaged checkpoint is rewritten by the next maintenance.
+//!
 //! The position is kept in the file `scrub` of the first lane, so that a restart goes on where the pass was, and what is damaged in the file `damage`.
 
 mod active;
@@ -12,21 +14,27 @@ pub(crate) mod check;
 pub(crate) mod damage;
 pub(crate) mod known;
 mod position;
+mod rebuild;
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    io,
+    sync::{Arc, atomic::Ordering},
+};
 
 use tidemill_types::{EntryId, LedgerId};
 
 pub use self::position::ScrubPosition;
 use self::{
-    check::{Checked, check_segment},
+    check::{BadPart, Checked, check_segment},
     position::{load, save},
 };
 use crate::{
     counters::add,
+    format::index::ROWS_PER_PAGE,
     lane::Lane,
     lookup,
     outcome::{ReadMode, ReadOutcome},
+    report::SpaceState,
     segment::Segment,
     shared::Shared,
 };
@@ -83,7 +91,7 @@ pub(crate) fn step(shared: &Shared, at: &mut ScrubPosition, pace: &dyn Fn(u64) -
         })
     };
     let checked = match segment.footer.get() {
-        Some(_) => check_segment(&segment, &wanted, pace),
+        Some(_) => check_sealed(shared, &lane, &segment, &|| check_segment(&segment, &wanted, pace)),
         None => active::check(shared, &segment, pace),
     };
     let checked = match checked {
@@ -98,22 +106,68 @@ pub(crate) fn step(shared: &Shared, at: &mut ScrubPosition, pace: &dyn Fn(u64) -
     };
     add(&shared.counters.scrubbed_bytes, checked.bytes);
     add(&shared.counters.scrubbed_segments, 1);
-    let damaged = judge(shared, &segment, &checked);
+    let damaged = judge(shared, &checked);
     at.lane = Some(lane.uuid);
     at.segment = segment.number + 1;
     keep(shared, at);
     Scrubbed::Segment { bytes: checked.bytes, damaged }
 }
 
-/// Notes what is really damaged. Answers how many entries.
-fn judge(shared: &Shared, segment: &Segment, checked: &Checked) -> u64 {
-    if let Some(part) = checked.bad_part.filter(|_| !segment.keep.swap(true, Ordering::Relaxed)) {
-        add(&shared.counters.scrub_damaged_segments, 1);
-        tracing::error!(
-            path = %segment.path.display(), ?part,
-            "a sealed segment has a corrupt header, index or footer; keeping it and repairing unreadable entries from other bookies"
-        );
+/// Runs `check`, repairs the segment's metadata if that is damaged, and returns the damage that remains.
+fn check_sealed(
+    shared: &Shared,
+    lane: &Lane,
+    segment: &Segment,
+    check: &dyn Fn() -> io::Result<Option<Checked>>,
+) -> io::Result<Option<Checked>> {
+    let (first, path) = (check()?, segment.path.display());
+    let Some(found) = first.as_ref().and_then(|checked| checked.bad_part) else { return Ok(first) };
+    if let Err(error) = rebuild::rebuild(shared, lane, segment) {
+        tracing::warn!(%error, %path, "cannot rebuild a segment's metadata");
     }
+    let Some(checked) = check()? else { return Ok(None) };
+    let key = (lane.index, segment.number);
+    let known = match checked.bad_part {
+        Some(part) => shared.damage.segments.lock().insert(key, part),
+        None => shared.damage.segments.lock().remove(&key),
+    };
+    add(&shared.counters.scrub_damaged_segments, u64::from(known.is_none()));
+    // The damage may have stopped a rewrite before. Without its index, a segment must stay (R14).
+    segment.keep.store(checked.bad_part.is_some_and(|part| part != BadPart::Checkpoint), Ordering::Relaxed);
+    match checked.bad_part {
+        None => tracing::warn!(%path, part = ?found, "rebuilt the corrupt metadata of a segment"),
+        Some(BadPart::Checkpoint) => {
+            tracing::warn!(%path, "a segment has a corrupt checkpoint, and will be rewritten");
+            // The newest checkpoint is never removed (R21), so the next write creates a newer one.
+            let mut core = shared.cores[usize::from(lane.index)].lock();
+            if let Some(active) = core.active.as_mut().filter(|_| lane.space_state() == SpaceState::ReadWrite)
+            {
+                active.must_seal = true;
+            }
+        }
+        Some(BadPart::Page) => {
+            tracing::error!(%path, "cannot rebuild a corrupt index page; repairing its entries from other bookies");
+            // A cached page would hide the damage until it is evicted.
+            for page in 0..segment.footer.get().map_or(0, |footer| footer.rows.div_ceil(ROWS_PER_PAGE)) {
+                shared.cache.remove(&(lane.index, segment.number, page));
+            }
+        }
+        Some(part) => {
+            tracing::error!(%path, ?part, "cannot rebuild the corrupt metadata of a segment; restart the bookie to repair it from the others");
+        }
+    }
+    Ok(Some(checked))
+}
+
+/// The segments with damaged metadata that is not repaired. Damaged pages count as damaged entries instead.
+pub(crate) fn damaged_segments(shared: &Shared) -> u64 {
+    let mut segments = shared.damage.segments.lock();
+    segments.retain(|(lane, number), _| shared.lanes[usize::from(*lane)].segment(*number).is_some());
+    segments.values().filter(|part| **part != BadPart::Page).count() as u64
+}
+
+/// Notes what is really damaged. Answers how many entries.
+fn judge(shared: &Shared, checked: &Checked) -> u64 {
     let mut damaged = 0;
     for &(ledger, entry) in &checked.bad {
         if lookup::read(shared, ledger, EntryId(entry), ReadMode::Full) == ReadOutcome::Corrupt {

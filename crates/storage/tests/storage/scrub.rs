@@ -180,7 +180,9 @@ fn a_flip_anywhere_is_found_or_harmless() {
                 }
             }
         }
-        flip(&bench, &path, byte, byte % 8);
+        if files(&bench, 0)[1].1 != bytes {
+            flip(&bench, &path, byte, byte % 8);
+        }
         // The copy is good again: told so by whoever brings it.
         for (ledger, ranges) in engine.damaged() {
             for e in ranges.iter().flat_map(|r| r.first.0..=r.last.0) {
@@ -200,6 +202,7 @@ fn a_damaged_index_page_is_found_and_its_entries_are_told() {
     let runs_in = |n: usize| bytes.len() / 4096 - n;
     let page = runs_in(3) as u64 * 4096;
     flip(&bench, &path, page + 20, 1);
+    damage_first_group(&bench, &path);
     let (_, damaged) = pass(&engine);
     assert!(damaged > 0);
     assert_eq!(engine.stats().scrub_damaged_segments, 1);
@@ -282,6 +285,7 @@ fn a_damaged_index_of_a_run_with_gaps_denies_nothing_and_can_be_repaired() {
     }
     let (path, bytes) = files(&bench, 0).swap_remove(1);
     flip(&bench, &path, bytes.len() as u64 - 3 * 4096 + 5, 1);
+    damage_first_group(&bench, &path);
     let (engine, _) = bench.boot();
     assert_eq!(
         engine.ranges(LedgerId(1)),
@@ -295,4 +299,72 @@ fn a_damaged_index_of_a_run_with_gaps_denies_nothing_and_can_be_repaired() {
         engine.ranges(LedgerId(1)),
         RangesOutcome::Ranges { ranges: vec![range(0, 5)], complete: true }
     );
+}
+
+/// Damages the frame of a group and no entry, so that the index cannot be rebuilt.
+fn damage_first_group(bench: &Bench, path: &Path) {
+    flip(bench, path, 4096, 0);
+}
+
+/// Two sealed segments, each with one index page and one block for its directory and checkpoint. The first has entries of a ledger
+/// that was collected before it was sealed, and of one that was collected afterwards.
+fn two_segments(seed: u64) -> (Bench, Engine) {
+    let bench = Bench::new(seed, 1);
+    for (ledgers, collected) in [(1..=3, 2), (4..=4, 3)] {
+        let (engine, _) = bench.boot();
+        for l in ledgers {
+            assert_eq!(add(&engine, entry(l, 0), AddKind::Recovery), Some(AddOutcome::Ok));
+        }
+        assert_eq!(collect(&engine, collected), Some(WriteOutcome::Ok));
+        engine.shutdown();
+    }
+    let (engine, _) = bench.boot();
+    (bench, engine)
+}
+
+#[test]
+fn a_damaged_header_page_directory_or_footer_is_rebuilt_in_place() {
+    let (bench, engine) = two_segments(39);
+    let (path, bytes) = files(&bench, 0).swap_remove(0);
+    let [footer, directory, page] = [1, 2, 3].map(|n| bytes.len() as u64 - n * 4096);
+    let cases =
+        [vec![0], vec![page], vec![directory], vec![footer], vec![0, page, footer], vec![directory, footer]];
+    for (found, blocks) in (1..).zip(cases) {
+        blocks.iter().for_each(|block| flip(&bench, &path, block + 9, 1));
+        assert_eq!(pass(&engine).1, 0);
+        assert!(files(&bench, 0)[0].1 == bytes, "{blocks:?}");
+        assert_eq!((engine.stats().scrub_damaged_segments, engine.stats().damaged_segments), (found, 0));
+    }
+}
+
+#[test]
+fn a_directory_that_cannot_be_rebuilt_is_reported() {
+    let (bench, engine) = two_segments(40);
+    let (path, bytes) = files(&bench, 0).swap_remove(0);
+    flip(&bench, &path, bytes.len() as u64 - 2 * 4096 + 9, 1);
+    damage_first_group(&bench, &path);
+    for _ in 0..2 {
+        pass(&engine);
+        assert_eq!((engine.stats().scrub_damaged_segments, engine.stats().damaged_segments), (1, 1));
+    }
+}
+
+#[test]
+fn a_segment_with_a_damaged_checkpoint_is_rewritten_once_there_is_a_newer_one() {
+    let (bench, engine) = two_segments(41);
+    let (path, bytes) = files(&bench, 0).swap_remove(1);
+    // The checkpoint follows the directory, which has one run of 48 bytes.
+    flip(&bench, &path, bytes.len() as u64 - 2 * 4096 + 50, 1);
+    pass(&engine);
+    let maintain = || while engine.maintain(&|_| {}).unwrap() {};
+    maintain();
+    assert_eq!(engine.stats().damaged_segments, 1);
+    assert_eq!(add(&engine, entry(5, 0), AddKind::Recovery), Some(AddOutcome::Ok));
+    maintain();
+    assert_eq!(engine.stats().damaged_segments, 0);
+    assert!(files(&bench, 0).iter().all(|(other, _)| *other != path));
+    engine.shutdown();
+    drop(engine);
+    let (engine, _) = bench.boot();
+    assert_eq!((read(&engine, 4, 0), engine.limbo()), (ReadOutcome::Entry(entry(4, 0)), false));
 }

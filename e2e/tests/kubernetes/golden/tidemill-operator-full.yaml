@@ -877,8 +877,9 @@ spec:
       - alert: TidemillDataDamaged
         annotations:
           runbook_url: docs/ops/alerts.md#tidemilldatadamaged
-          summary: '{{ $labels.member }} holds entries that fail their checksum.'
-        expr: tidemill_bookie_damaged_entries > 0
+          summary: '{{ $labels.member }} holds data that fails its checksum.'
+        expr: tidemill_bookie_damaged_entries > 0 or tidemill_bookie_damaged_segments
+          > 0
         for: 5m
         labels:
           severity: warning
