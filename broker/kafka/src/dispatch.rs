@@ -6,8 +6,8 @@ use tidemill_broker_core::{ResponseCharge, listener::Meter};
 use tidemill_kafka_wire::{
     ApiKey, Code, Reader, Request, RequestHeader, Wire, encode_response,
     messages::{
-        ApiRange, ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FinalizedFeature, ProduceRequest,
-        SupportedFeature,
+        ApiRange, ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FinalizedFeature, MetadataRequest,
+        MetadataTopicRef, ProduceRequest, SupportedFeature,
     },
 };
 
@@ -19,6 +19,8 @@ use crate::{
         quorum, quotas, reassignments, scram, share_fetch, share_groups, share_offsets, tools, topic_pages,
         topics, transactions,
     },
+    names,
+    responses::CHARGE_FROM,
 };
 
 /// An encoded response. It is empty for a request that gets none.
@@ -120,7 +122,7 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::ListOffsets => run(call, body, positions::list_offsets),
         ApiKey::OffsetForLeaderEpoch => run(call, body, positions::offset_for_leader_epoch),
         ApiKey::DeleteRecords => run(call, body, positions::delete_records),
-        ApiKey::Metadata => run(call, body, metadata::metadata),
+        ApiKey::Metadata => run_list(call, body, metadata::metadata, metadata_bytes),
         ApiKey::DescribeCluster => run(call, body, metadata::describe_cluster),
         ApiKey::FindCoordinator => run(call, body, metadata::find_coordinator),
         ApiKey::JoinGroup => run(call, body, members::join),
@@ -140,7 +142,7 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::OffsetFetch => run(call, body, offsets::fetch),
         ApiKey::OffsetDelete => run(call, body, offsets::delete),
         ApiKey::DescribeGroups => run(call, body, groups::describe),
-        ApiKey::ListGroups => run(call, body, groups::list),
+        ApiKey::ListGroups => run_list(call, body, groups::list, cluster_bytes),
         ApiKey::DeleteGroups => run(call, body, groups::delete),
         ApiKey::CreateTopics => run(call, body, topics::create),
         ApiKey::DeleteTopics => run(call, body, topics::delete),
@@ -148,26 +150,26 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::DescribeConfigs => run(call, body, configs::describe),
         ApiKey::AlterConfigs => run(call, body, configs::replace),
         ApiKey::IncrementalAlterConfigs => run(call, body, configs::alter),
-        ApiKey::ListConfigResources => run(call, body, configs::list),
-        ApiKey::DescribeTopicPartitions => run(call, body, topic_pages::describe),
+        ApiKey::ListConfigResources => run_list(call, body, configs::list, cluster_bytes),
+        ApiKey::DescribeTopicPartitions => run_list(call, body, topic_pages::describe, cluster_bytes),
         ApiKey::AlterPartitionReassignments => run(call, body, reassignments::alter),
-        ApiKey::ListPartitionReassignments => run(call, body, reassignments::list),
+        ApiKey::ListPartitionReassignments => run_list(call, body, reassignments::list, cluster_bytes),
         ApiKey::ElectLeaders => run(call, body, elections::elect),
         ApiKey::DescribeQuorum => run(call, body, quorum::describe),
         ApiKey::DescribeClientQuotas => run(call, body, quotas::describe),
         ApiKey::AlterClientQuotas => run(call, body, quotas::alter),
         ApiKey::DescribeUserScramCredentials => run(call, body, scram::describe),
         ApiKey::AlterUserScramCredentials => run(call, body, scram::alter),
-        ApiKey::DescribeAcls => run(call, body, acls::describe),
+        ApiKey::DescribeAcls => run_list(call, body, acls::describe, cluster_bytes),
         ApiKey::CreateAcls => run_acl_change(call, body, acls::create),
         ApiKey::DeleteAcls => run_acl_change(call, body, acls::delete),
-        ApiKey::DescribeLogDirs => run(call, body, tools::describe_log_dirs),
+        ApiKey::DescribeLogDirs => run_list(call, body, tools::describe_log_dirs, cluster_bytes),
         ApiKey::InitProducerId => run(call, body, transactions::init_producer),
         ApiKey::AddPartitionsToTxn => run(call, body, transactions::add_partitions),
         ApiKey::AddOffsetsToTxn => run(call, body, transactions::add_group),
         ApiKey::TxnOffsetCommit => run(call, body, transactions::commit_offsets),
         ApiKey::EndTxn => run(call, body, transactions::end),
-        ApiKey::ListTransactions => run(call, body, tools::list_transactions),
+        ApiKey::ListTransactions => run_list(call, body, tools::list_transactions, cluster_bytes),
         ApiKey::DescribeTransactions => run(call, body, tools::describe_transactions),
         ApiKey::DescribeProducers => run(call, body, tools::describe_producers),
     }
@@ -205,4 +207,54 @@ where
         check_current(&meter)?;
         Ok(Reply::charged::<R>(&meter, &header, response))
     }))
+}
+
+/// As [`run`], for a response that grows with the cluster. `bytes` estimates the memory that it takes to build.
+fn run_list<R, F>(
+    call: Call,
+    body: &mut Reader,
+    handler: fn(Call, R) -> F,
+    bytes: fn(&Call, &R) -> usize,
+) -> Result<Pending, Closed>
+where
+    R: Request + Send + 'static,
+    F: Future<Output = R::Response> + Send + 'static,
+{
+    let request = R::read(body)?;
+    Ok(Box::pin(async move {
+        let (header, meter, memory) = (call.header.clone(), call.meter.clone(), call.memory.clone());
+        let bytes = bytes(&call, &request);
+        let _building = call.broker.metadata().reserve_listing(&call.ctx, bytes).await?;
+        let response = handler(call.started(), request).await;
+        check_current(&meter)?;
+        let mut reply = Reply::charged::<R>(&meter, &header, response);
+        let bytes = reply.buffers.iter().map(Bytes::len).sum();
+        while bytes >= CHARGE_FROM && reply.charge.is_none() {
+            match memory.reserve_response(bytes).await {
+                Ok(charge) => reply.charge = Some(charge),
+                Err(error) => tracing::debug!(%error, "a Kafka response waits for memory"),
+            }
+        }
+        Ok(reply)
+    }))
+}
+
+fn cluster_bytes<R>(call: &Call, _: &R) -> usize {
+    call.broker.metadata().listing_bytes()
+}
+
+fn metadata_bytes(call: &Call, request: &MetadataRequest) -> usize {
+    let topics = request.topics.as_deref().unwrap_or_default();
+    if request.topics.is_some() && topics.is_empty() && call.header.version > 0 {
+        return 0;
+    }
+    let name = |topic: &MetadataTopicRef| {
+        topic
+            .name
+            .clone()
+            .filter(|name| !name.is_empty())
+            .or_else(|| Some(names::topic_of(call, topic.id)?.0))
+    };
+    let names: Vec<String> = topics.iter().map(|topic| name(topic).unwrap_or_default()).collect();
+    call.broker.metadata().description_bytes(names.iter().map(String::as_str))
 }

@@ -136,8 +136,15 @@ impl Loops {
         });
         let schemas = source.config.schema_registry.as_ref().filter(|_| leader.is_some()).map(|login| {
             let (mirrors, mirror) = (self.broker.mirrors().clone(), work.record.clone());
-            schemas
-                .unwrap_or_else(|| spawn(follower::run(mirrors, mirror, login.clone(), self.timing.topics)))
+            schemas.unwrap_or_else(|| {
+                spawn(follower::run(
+                    mirrors,
+                    mirror,
+                    login.clone(),
+                    self.broker.memory().clone(),
+                    self.timing.topics,
+                ))
+            })
         });
         Running { source, work: sender, copier, leader, schemas }
     }

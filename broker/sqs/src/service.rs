@@ -138,6 +138,8 @@ impl Service {
             tokens: self.context.tokens.clone(),
             trace: head.headers.get("x-amzn-trace-id").cloned(),
         };
+        let bytes = if matches!(action, Action::ListQueues) { broker.metadata().listing_bytes() } else { 0 };
+        let _building = broker.metadata().reserve_listing(&call.ctx, bytes).await?;
         let text = {
             let output = Box::pin(actions::run(&call, action, params, charge, output_pause)).await?;
             protocol.encode(action, &output, id)

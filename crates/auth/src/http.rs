@@ -66,12 +66,22 @@ pub(crate) async fn download(request: RequestBuilder) -> Result<Vec<u8>, String>
     body(response, MAX_BYTES).await
 }
 
-pub(crate) async fn body(mut response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
+pub(crate) async fn body(response: Response, max_bytes: usize) -> Result<Vec<u8>, String> {
+    reserved_body(response, max_bytes, &|_| Box::pin(std::future::ready(()))).await
+}
+
+/// As [`body`], but waits for `reserve` before it keeps each piece.
+pub(crate) async fn reserved_body(
+    mut response: Response,
+    max_bytes: usize,
+    reserve: &(dyn Fn(usize) -> futures::future::BoxFuture<'static, ()> + Sync),
+) -> Result<Vec<u8>, String> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(explain)? {
         if body.len() + chunk.len() > max_bytes {
             return Err(format!("the response is larger than {max_bytes} bytes"));
         }
+        reserve(chunk.len()).await;
         body.extend_from_slice(&chunk);
     }
     Ok(body)

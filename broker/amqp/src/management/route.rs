@@ -13,7 +13,7 @@ use super::{
     reply::Reply,
 };
 
-/// Lists that are built at once. A response is charged to the memory budget only when it is complete.
+/// Lists that are built at once. Those of connections and users are charged to the memory budget only when they are complete.
 pub(super) const MAX_LISTS: u16 = 16;
 /// The largest body that describes one object.
 const MAX_OBJECT_BYTES: usize = 256 << 10;

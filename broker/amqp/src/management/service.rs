@@ -95,6 +95,9 @@ impl Service {
         let Ok(Ok(_turn)) = ctx.deadline.bound(self.lists.acquire_many(route.places.into())).await else {
             return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "too many lists are being built"));
         };
+        let is_list = route.places > 0 && route.max_body_bytes == 0;
+        let bytes = if is_list { broker.metadata().listing_bytes() } else { 0 };
+        let _building = broker.metadata().reserve_listing(&ctx, bytes).await?;
         let call = Call {
             broker,
             ctx: &ctx,

@@ -231,6 +231,9 @@ async fn respond(
     if !is_action && operation == "message" {
         return Ok(("application/octet-stream", messages::whole(&call).await?));
     }
+    let is_list = matches!(operation, "topics" | "groups" | "queues" | "exchanges" | "transactions");
+    let bytes = if is_list { call.broker.metadata().listing_bytes() } else { 0 };
+    let _building = call.broker.metadata().reserve_listing(&call.ctx, bytes).await?;
     let text = run(&call, is_action, operation).await?.to_string();
     meter.charge_response(text.len());
     Ok((JSON, Bytes::from(text)))

@@ -18,6 +18,8 @@ use crate::{access::RequestContext, config::BrokerConfig, deadline::Deadline, er
 /// The memory of a partition log with an open ledger, without its records.
 pub(crate) const LOG_BYTES: usize = 4 << 10;
 const MIN_STREAM_CREDIT: usize = 64 << 10;
+/// The connections of a registry reader, and its first responses.
+const REGISTRY_READER_BYTES: usize = 256 << 10;
 
 /// The memory of a request. A client that stalls before [`Charge::unwatch`] is disconnected when others need the memory.
 pub type RequestCharge = Charge;
@@ -102,6 +104,13 @@ impl Memory {
     /// Waits for the memory of a response that a mirror is about to read from its source. The caller must hold no other such charge.
     pub fn reserve_source_response(&self, bytes: usize) -> BoxFuture<'_, Charge> {
         Box::pin(self.pools.mirror_sources.charge(None, bytes))
+    }
+
+    /// The charge of one reader of a source's schema registry, which grows with [`Charge::grow`]. It is never empty, so no reader
+    /// that could finish by overdrawing the pool waits behind one that cannot.
+    #[must_use]
+    pub fn registry_reader(&self) -> Charge {
+        self.pools.mirror_registries.count(None, REGISTRY_READER_BYTES)
     }
 
     /// Reserves memory that stays in use until the client has sent or read it.

@@ -89,6 +89,8 @@ pools! {
     staged: Transfer(Inbound), 0, 80, 64, 1;
     /// Responses and deliveries, until the client has read them.
     responses: Transfer(Outbound), 6, 32, 16, 2;
+    /// Lists and descriptions that grow with the cluster, while they are built.
+    listings: Work, 0, 32, 32, 0;
     /// Writes that the bookies have not acknowledged.
     writes: Work, 8, 32, 32, 0;
     /// Acknowledged writes that a slow bookie still has to store.
@@ -111,6 +113,8 @@ pools! {
     compaction_keys: Work, 0, 16, 16, 0;
     /// The responses of mirrors' sources.
     mirror_sources: Work, 1, 16, 16, 0;
+    /// What mirrors have read from their sources' schema registries.
+    mirror_registries: Work, 0, 16, 16, 0;
     /// `Publish` requests of the Messages service.
     publishing: Work, 2, 16, 8, 1;
     /// What the Messages service has read for its streams.
@@ -198,7 +202,8 @@ mod tests {
             let used: u64 = all.iter().map(Pool::used).sum();
             // A pool without a guarantee still accepts one charge.
             let total = memory_bytes / 8 * 11 + BASE_CONNECTION_BYTES + BASE_CHANNEL_BYTES;
-            assert!(used.abs_diff(total) <= 8 * STEP as u64, "{used} of {memory_bytes}");
+            let unguaranteed = all.iter().filter(|pool| pool.spec().guaranteed == 0).count();
+            assert!(used.abs_diff(total) <= (unguaranteed * STEP) as u64, "{used} of {memory_bytes}");
             assert!(used + BASE_BYTES / 4 * 3 < max_resident_bytes(memory_bytes));
         }
     }

@@ -1,5 +1,6 @@
 //! Charges the objects in the mirror of the metadata to the broker's memory.
 
+use tidemill_meta_client::MetaTable;
 use tidemill_types::{ErrorCode, MemberRole};
 
 use super::Metadata;
@@ -10,19 +11,20 @@ const RECORD_BYTES: usize = 1_280;
 const BINDING_BYTES: usize = 640;
 const PARTITION_BYTES: usize = 256;
 
+/// The numbers of records, bindings and partitions.
+pub(super) fn counts(table: &MetaTable) -> (usize, usize, usize) {
+    let (exchanges, bindings) = table.routing().counts();
+    // These iterate over maps, so they know their lengths.
+    let records =
+        table.topics().size_hint().0 + table.groups().size_hint().0 + table.temporary_queues().size_hint().0;
+    (records + exchanges, bindings, table.partitions().size_hint().0)
+}
+
 impl Metadata {
     /// Updates the charge for the mirror.
     pub(crate) fn charge_objects(&self) {
-        let table = self.mirror.table();
-        let (exchanges, bindings) = table.routing().counts();
-        // These iterate over maps, so they know their lengths.
-        let records = table.topics().size_hint().0
-            + table.groups().size_hint().0
-            + table.temporary_queues().size_hint().0;
-        let partitions = table.partitions().size_hint().0;
-        drop(table);
-        let bytes =
-            (records + exchanges) * RECORD_BYTES + bindings * BINDING_BYTES + partitions * PARTITION_BYTES;
+        let (records, bindings, partitions) = counts(&self.mirror.table());
+        let bytes = records * RECORD_BYTES + bindings * BINDING_BYTES + partitions * PARTITION_BYTES;
         self.objects.lock().set(bytes);
     }
 

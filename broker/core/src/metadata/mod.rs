@@ -3,6 +3,7 @@
 mod brokers;
 mod footprint;
 mod internal;
+mod listing;
 mod readers;
 mod requests;
 pub(crate) mod streams;

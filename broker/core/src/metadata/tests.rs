@@ -70,3 +70,16 @@ async fn a_wait_for_the_mirror_ends_at_the_deadline_or_when_the_broker_stops() {
     assert!(!metadata.wait_until(deadline, || false).await);
     assert!(!deadline.passed());
 }
+
+#[tokio::test(start_paused = true)]
+async fn large_lists_wait_for_each_other_but_small_and_forwarded_ones_do_not() {
+    let metadata = metadata();
+    let ctx = RequestContext::system(Deadline::within(Duration::from_secs(3)));
+    let huge = metadata.reserve_listing(&ctx, usize::MAX).await.unwrap();
+    assert_eq!(huge.bytes() as u64, metadata.node.pools().listings.capacity());
+    assert!(metadata.reserve_listing(&ctx, 10_000).await.is_ok());
+    assert!(metadata.reserve_listing(&RequestContext { forwarded: true, ..system() }, 1 << 20).await.is_ok());
+    assert_eq!(metadata.reserve_listing(&ctx, 1 << 20).await.unwrap_err().code(), ErrorCode::Overloaded);
+    drop(huge);
+    assert_eq!(metadata.reserve_listing(&system(), 1 << 20).await.unwrap().bytes(), 1 << 20);
+}

@@ -5,7 +5,7 @@ use tidemill_proto::v1::{self, admin_server::Admin};
 use tidemill_types::{BookieState, LedgerId, Offset};
 use tonic::Request;
 
-use super::dispatch::{Reply, call_admin};
+use super::dispatch::{Reply, call_admin, call_admin_list};
 use crate::convert::{health, ledger, member, offload, optional, statistics, topic};
 
 /// The service.
@@ -72,7 +72,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListTopicStatisticsRequest>,
     ) -> Reply<v1::ListTopicStatisticsResponse> {
-        call_admin(&self.0, request, |broker, ctx, r| async move {
+        call_admin_list(&self.0, request, |broker, ctx, r| async move {
             let query = statistics::query(r.query);
             broker.statistics().topics(&ctx, &query).await.map(statistics::topics)
         })
@@ -83,7 +83,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListGroupStatisticsRequest>,
     ) -> Reply<v1::ListGroupStatisticsResponse> {
-        call_admin(&self.0, request, |broker, ctx, r| async move {
+        call_admin_list(&self.0, request, |broker, ctx, r| async move {
             let (topic, query) = (optional(r.topic), statistics::query(r.query));
             broker.statistics().groups(&ctx, topic.as_deref(), &query).await.map(statistics::groups)
         })
@@ -94,7 +94,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListQueueStatisticsRequest>,
     ) -> Reply<v1::ListQueueStatisticsResponse> {
-        call_admin(&self.0, request, |broker, ctx, r| async move {
+        call_admin_list(&self.0, request, |broker, ctx, r| async move {
             let (topic, query) = (optional(r.topic), statistics::query(r.query));
             broker.statistics().queues(&ctx, topic.as_deref(), &query).await.map(statistics::queues)
         })

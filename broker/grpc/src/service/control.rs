@@ -12,8 +12,11 @@ use tidemill_proto::v1::{self, change_quorum_request::Change, control_server::Co
 use tidemill_types::{Revision, TopicId, meta::ClaimRelease};
 use tonic::{Request, Status};
 
-use super::dispatch::{Reply, call_admin, for_each_decoded};
-use crate::convert::{control, optional};
+use super::dispatch::{Reply, call_admin, for_each_decoded, listed};
+use crate::{
+    context,
+    convert::{control, error::status, optional},
+};
 
 /// The field that lists a request's topics, and its limit.
 const TOPICS: (&str, usize) = ("topics", limits::MAX_CONTROL_ITEMS);
@@ -93,7 +96,10 @@ impl Control for ControlService {
     }
 
     async fn list_topics(&self, request: Request<v1::ListTopicsRequest>) -> Reply<v1::ListTopicsResponse> {
-        call_admin(&self.0, request, |broker, ctx, r| async move {
+        let (ctx, broker) = (context::of_admin(&request)?, self.0.get().map_err(status)?);
+        let r = request.into_inner();
+        let bytes = broker.metadata().description_bytes(r.names.iter().map(String::as_str));
+        listed(broker, &ctx, bytes, async {
             let query = TopicQuery {
                 names: r.names,
                 after: optional(TopicId(r.after)),
@@ -110,6 +116,7 @@ impl Control for ControlService {
             })
         })
         .await
+        .map_err(status)
     }
 
     async fn quorum_status(

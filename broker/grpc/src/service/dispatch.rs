@@ -5,7 +5,10 @@ use std::sync::Arc;
 use tidemill_broker_core::{Broker, BrokerSlot, RequestContext, RequestError};
 use tonic::{Request, Response, Status};
 
-use crate::{context, convert::error::status};
+use crate::{charged::Charges, context, convert::error::status};
+
+/// A list up to this size is sent without a charge.
+const UNCHARGED_BYTES: usize = 64 << 10;
 
 /// What a gRPC method returns.
 pub(super) type Reply<T> = Result<Response<T>, Status>;
@@ -28,6 +31,57 @@ pub(super) async fn call_admin<'a, Q, R, F: Future<Output = Result<R, RequestErr
 ) -> Reply<R> {
     let ctx = context::of_admin(&request)?;
     handler(slot.get().map_err(status)?, ctx, request.into_inner()).await.map(Response::new).map_err(status)
+}
+
+/// Like [`call`], for a list that grows with the cluster.
+pub(super) async fn call_list<'a, Q, R: prost::Message, F: Future<Output = Result<R, RequestError>>>(
+    slot: &'a BrokerSlot,
+    request: Request<Q>,
+    handler: impl FnOnce(&'a Arc<Broker>, RequestContext, Q) -> F,
+) -> Reply<R> {
+    let (ctx, broker) = (context::of(&request)?, slot.get().map_err(status)?);
+    listed(
+        broker,
+        &ctx,
+        broker.metadata().listing_bytes(),
+        handler(broker, ctx.clone(), request.into_inner()),
+    )
+    .await
+    .map_err(status)
+}
+
+/// Like [`call_admin`], for a list that grows with the cluster.
+pub(super) async fn call_admin_list<'a, Q, R: prost::Message, F: Future<Output = Result<R, RequestError>>>(
+    slot: &'a BrokerSlot,
+    request: Request<Q>,
+    handler: impl FnOnce(&'a Arc<Broker>, RequestContext, Q) -> F,
+) -> Reply<R> {
+    let (ctx, broker) = (context::of_admin(&request)?, slot.get().map_err(status)?);
+    listed(
+        broker,
+        &ctx,
+        broker.metadata().listing_bytes(),
+        handler(broker, ctx.clone(), request.into_inner()),
+    )
+    .await
+    .map_err(status)
+}
+
+/// Reserves `bytes` for building a list, and keeps the response charged until it is sent.
+pub(super) async fn listed<R: prost::Message>(
+    broker: &Broker,
+    ctx: &RequestContext,
+    bytes: usize,
+    build: impl Future<Output = Result<R, RequestError>>,
+) -> Result<Response<R>, RequestError> {
+    let _building = broker.metadata().reserve_listing(ctx, bytes).await?;
+    let mut response = Response::new(build.await?);
+    let bytes = response.get_ref().encoded_len();
+    if bytes > UNCHARGED_BYTES {
+        let charge = Box::pin(broker.memory().reserve_response(ctx, bytes)).await?;
+        response.extensions_mut().get_or_insert_default::<Charges>().add(charge);
+    }
+    Ok(response)
 }
 
 /// Runs an operation on the items of the list `field` that decode, and returns one result for every item. An item that does

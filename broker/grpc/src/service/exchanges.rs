@@ -12,7 +12,7 @@ use tidemill_broker_core::{
 use tidemill_proto::v1::{self, exchanges_server::Exchanges};
 use tonic::{Request, Response, Status};
 
-use super::dispatch::Reply;
+use super::dispatch::{Reply, listed};
 use crate::{
     context,
     convert::{exchange, messages::status, optional, policy},
@@ -75,7 +75,10 @@ impl Exchanges for ExchangesService {
         request: Request<v1::ListExchangesRequest>,
     ) -> Reply<v1::ListExchangesResponse> {
         let (core, ctx, r) = self.begin(request)?;
-        reply(core.list_exchanges(&ctx).await.map(|all| exchange::exchange_page(&all, &r.after)))
+        let broker = self.0.get().map_err(status)?;
+        let page =
+            async { core.list_exchanges(&ctx).await.map(|all| exchange::exchange_page(&all, &r.after)) };
+        listed(broker, &ctx, broker.metadata().listing_bytes(), page).await.map_err(status)
     }
 
     async fn delete_exchange(

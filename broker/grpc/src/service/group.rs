@@ -12,7 +12,7 @@ use tidemill_proto::v1::{self, groups_server::Groups};
 use tidemill_types::{ErrorCode, Version};
 use tonic::{Request, Status, Streaming};
 
-use super::dispatch::{Reply, call, call_admin};
+use super::dispatch::{Reply, call, call_admin, call_list};
 use crate::convert::{error, group, group_config, membership, offsets, optional};
 
 /// With this setting, `ConfigureGroup` only validates. Older brokers refuse it, whereas they would ignore a new field.
@@ -140,7 +140,7 @@ impl Groups for GroupService {
     }
 
     async fn list_groups(&self, request: Request<v1::ListGroupsRequest>) -> Reply<v1::ListGroupsResponse> {
-        call(&self.0, request, |broker, ctx, _| async move {
+        call_list(&self.0, request, |broker, ctx, _| async move {
             let list = broker.groups().list_groups(&ctx).await?;
             Ok(v1::ListGroupsResponse {
                 groups: list.groups.into_iter().map(group::summary).collect(),

@@ -4,8 +4,11 @@ use tidemill_broker_core::BrokerSlot;
 use tidemill_proto::v1::{self, metadata_server::Metadata};
 use tonic::Request;
 
-use super::dispatch::{Reply, call};
-use crate::convert::{member, topic};
+use super::dispatch::{Reply, listed};
+use crate::{
+    context,
+    convert::{error::status, member, topic},
+};
 
 /// The service.
 pub(crate) struct MetadataService(pub(crate) BrokerSlot);
@@ -13,7 +16,9 @@ pub(crate) struct MetadataService(pub(crate) BrokerSlot);
 #[tonic::async_trait]
 impl Metadata for MetadataService {
     async fn describe(&self, request: Request<v1::DescribeRequest>) -> Reply<v1::DescribeResponse> {
-        call(&self.0, request, |broker, ctx, r| async move {
+        let (ctx, broker, r) = (context::of(&request)?, self.0.get().map_err(status)?, request.into_inner());
+        let bytes = broker.metadata().description_bytes(r.topics.iter().map(String::as_str));
+        listed(broker, &ctx, bytes, async {
             let found = broker.admin().describe(&ctx, r.topics)?;
             Ok(v1::DescribeResponse {
                 cluster: found.cluster.to_string(),
@@ -24,5 +29,6 @@ impl Metadata for MetadataService {
             })
         })
         .await
+        .map_err(status)
     }
 }

@@ -269,10 +269,11 @@ impl Queues for QueuesService {
 
     async fn list_queues(&self, request: Request<v1::ListQueuesRequest>) -> Reply<v1::ListQueuesResponse> {
         let (broker, ctx, _) = self.begin(request)?;
-        let queues = broker.queues().catalog().list_queues(&ctx).await.map_err(status)?;
-        reply(Ok(v1::ListQueuesResponse {
-            queues: queues.into_iter().map(|q| queue::queue(q, None)).collect(),
-        }))
+        let list = async {
+            let queues = broker.queues().catalog().list_queues(&ctx).await?;
+            Ok(v1::ListQueuesResponse { queues: queues.into_iter().map(|q| queue::queue(q, None)).collect() })
+        };
+        super::dispatch::listed(broker, &ctx, broker.metadata().listing_bytes(), list).await.map_err(status)
     }
 
     async fn describe_queue(&self, request: Request<v1::DescribeQueueRequest>) -> Reply<v1::Queue> {

@@ -128,12 +128,14 @@ impl Transactions for TransactionService {
         &self,
         request: Request<v1::ListTransactionsRequest>,
     ) -> Reply<v1::ListTransactionsResponse> {
-        self.call(request, |broker, ctx, _| async move {
+        let (ctx, broker) = (context::of(&request)?, self.0.get().map_err(status)?);
+        super::dispatch::listed(broker, &ctx, broker.metadata().listing_bytes(), async {
             let list = broker.transactions().list_transactions(&ctx).await?;
             let transactions = list.transactions.into_iter().map(transaction::description).collect();
             Ok(v1::ListTransactionsResponse { transactions, missing: list.missing })
         })
         .await
+        .map_err(status)
     }
 
     async fn describe_transaction(

@@ -1,13 +1,18 @@
 //! Single requests to a registry, with retries and paging.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use serde_json::Value;
 use tidemill_auth::login::{RegistryClient, RegistryLogin};
+use tidemill_broker_core::Memory;
 use tidemill_types::schema::MAX_VERSIONS;
 use tokio::sync::Semaphore;
 
-use super::{Reply, Result};
+use super::{
+    Reply, Result,
+    memory::{Part, ReaderMemory},
+};
 
 /// Requests in flight.
 pub(super) const CONCURRENCY: usize = 8;
@@ -15,6 +20,8 @@ pub(super) const CONCURRENCY: usize = 8;
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
 /// Bytes of all pages of a list.
 const MAX_LIST_BYTES: usize = 16 << 20;
+/// The memory of a response, in multiples of its size: its text, and the parsed JSON.
+const MEMORY_PER_BYTE: usize = 4;
 /// A shorter list is taken to be complete.
 const MIN_PAGE: usize = 100;
 /// It doubles with every retry.
@@ -24,6 +31,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 pub struct Registry {
     client: RegistryClient,
     turns: Semaphore,
+    pub(super) memory: Arc<ReaderMemory>,
 }
 
 pub(crate) struct Response {
@@ -32,6 +40,7 @@ pub(crate) struct Response {
     pub(crate) body: Value,
     request: String,
     bytes: usize,
+    pub(super) memory: Arc<Part>,
 }
 
 impl Response {
@@ -68,7 +77,12 @@ impl Registry {
     /// # Errors
     /// The login or one of its files is invalid.
     pub async fn open(login: &RegistryLogin) -> Result<Self> {
-        Ok(Self { client: login.open().await?, turns: Semaphore::new(CONCURRENCY) })
+        Ok(Self { client: login.open().await?, turns: Semaphore::new(CONCURRENCY), memory: Arc::default() })
+    }
+
+    /// As [`Self::open`], for a broker. What it reads is charged to `memory` until it is dropped.
+    pub(crate) async fn open_charged(login: &RegistryLogin, memory: &Memory) -> Result<Self> {
+        Ok(Self { memory: Arc::new(ReaderMemory::new(memory.registry_reader())), ..Self::open(login).await? })
     }
 
     /// The request must be safe to repeat.
@@ -81,7 +95,13 @@ impl Registry {
         Box::pin(async move {
             let (_turn, mut attempt) = (self.turns.acquire().await.map_err(|e| e.to_string())?, 0);
             loop {
-                let result = self.client.send(method, &path, json.clone(), MAX_RESPONSE_BYTES).await;
+                let memory = Arc::new(self.memory.part());
+                let reserve = |bytes: usize| {
+                    let memory = memory.clone();
+                    async move { memory.reserve(bytes * MEMORY_PER_BYTE).await }.boxed()
+                };
+                let result =
+                    self.client.send(method, &path, json.clone(), MAX_RESPONSE_BYTES, &reserve).await;
                 let retries = match result {
                     Ok((429, _)) => 8,
                     Ok((500 | 502..=504, _)) => 3,
@@ -91,7 +111,7 @@ impl Registry {
                 if attempt >= retries {
                     let (status, body) = result?;
                     let (bytes, body) = (body.len(), serde_json::from_slice(&body).unwrap_or_default());
-                    return Ok(Response { status, body, request: format!("{method} {path}"), bytes });
+                    return Ok(Response { status, body, request: format!("{method} {path}"), bytes, memory });
                 }
                 tokio::time::sleep(FIRST_PAUSE * (1 << attempt)).await;
                 attempt += 1;
@@ -118,6 +138,7 @@ impl Registry {
                 // The pages overlap by one item, which shows whether the list has shifted.
                 let next = self.get(format!("{path}&offset={}", all.len() - 1)).await?;
                 first.bytes += next.bytes;
+                first.memory.count(next.bytes * MEMORY_PER_BYTE);
                 let page = next.items()?;
                 if page.len() > 1 && page.first() == all.last() {
                     all.extend(page.into_iter().skip(1));

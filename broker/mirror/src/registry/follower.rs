@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 use tidemill_auth::login::RegistryLogin;
 use tidemill_broker_core::{
-    Mirrors,
+    Memory, Mirrors,
     api::{
         schema_import::{ImportProblem, ImportProblemKind, RegistrySnapshot},
         schemas::{SchemaId, WhichSchema},
@@ -50,6 +50,7 @@ pub(crate) fn run(
     mirrors: Arc<Mirrors>,
     mirror: Arc<MirrorRecord>,
     login: RegistryLogin,
+    memory: Arc<Memory>,
     interval: Duration,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
@@ -62,7 +63,9 @@ pub(crate) fn run(
             }
             if let Some(duty) = duty.filter(|now| start >= due || (now.needs_final_pass && duty != before)) {
                 let failure =
-                    Box::pin(follower.pass(&mirrors, &mirror, &login, duty.needs_final_pass)).await.err();
+                    Box::pin(follower.pass(&mirrors, &mirror, &login, &memory, duty.needs_final_pass))
+                        .await
+                        .err();
                 let failure = failure.map(|why| {
                     ImportProblemKind::Conflict.at(
                         GLOBAL,
@@ -92,10 +95,11 @@ pub(crate) fn fetch<'a>(
     mirrors: &'a Mirrors,
     mirror: &'a MirrorRecord,
     login: &'a RegistryLogin,
+    memory: &'a Memory,
     which: WhichSchema,
 ) -> Reply<'a, bool> {
     Box::pin(async move {
-        let registry = Registry::open(login).await?;
+        let registry = Registry::open_charged(login, memory).await?;
         let Some(mut names) = registry.subjects_of(which).await? else { return Ok(false) };
         let read_at = mirrors.schema_position().await.map_err(|e| e.to_string())?;
         let index = registry.index().await?;
@@ -123,10 +127,11 @@ impl Follower {
         mirrors: &Mirrors,
         mirror: &MirrorRecord,
         login: &RegistryLogin,
+        memory: &Memory,
         is_final: bool,
     ) -> Result<()> {
         let read_at = mirrors.schema_position().await.map_err(|e| e.to_string())?;
-        let registry = Registry::open(login).await?;
+        let registry = Registry::open_charged(login, memory).await?;
         let index = registry.index().await?;
         self.global_problems = store(mirrors, mirror, &index.global, read_at).await?;
         let (highest_id, changed) =

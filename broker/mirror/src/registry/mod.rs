@@ -5,6 +5,7 @@
 
 mod api;
 pub(crate) mod follower;
+mod memory;
 mod reader;
 mod subject;
 

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::AtomicUsize},
+    sync::Arc,
 };
 
 use futures::{StreamExt, stream};
@@ -14,7 +14,12 @@ use tidemill_broker_core::api::{
 use tidemill_types::schema::GLOBAL;
 use uuid::Uuid;
 
-use super::{Registry, Reply, api::CONCURRENCY, subject::Outline};
+use super::{
+    Registry, Reply,
+    api::CONCURRENCY,
+    memory::Part,
+    subject::{ITEM_BYTES, Outline},
+};
 
 /// Apicurio's default limit for a list of subjects.
 const APICURIO_SUBJECTS: usize = 1_000;
@@ -32,6 +37,7 @@ pub(super) struct Index {
     pub(super) reverted: BTreeMap<Arc<str>, u32>,
     /// The global level and warnings.
     pub(super) global: RegistrySnapshot,
+    memory: Part,
 }
 
 fn listed_version(item: &Value) -> Option<(&str, u32, u32)> {
@@ -53,7 +59,7 @@ impl Registry {
 
     pub(super) fn index(&self) -> Reply<'_, Index> {
         Box::pin(async move {
-            let mut index = Index::default();
+            let mut index = Index { memory: self.memory.part(), ..Index::default() };
             for name in self.list("/subjects?deleted=true".to_owned()).await?.items()? {
                 index.subjects.insert(name.as_str().ok_or("GET /subjects does not return names")?.into());
             }
@@ -78,6 +84,7 @@ impl Registry {
             }
             let level = self.level(GLOBAL, &mut index.global.problems).await?;
             index.global.levels.insert(GLOBAL.into(), level);
+            index.memory.count(index.subjects.iter().map(|name| name.len() + ITEM_BYTES).sum());
             Ok(index)
         })
     }
@@ -91,7 +98,7 @@ impl Registry {
     ) -> Reply<'a, (RegistrySnapshot, Outlines)> {
         Box::pin(async move {
             let (mut snapshot, mut outlines) = (RegistrySnapshot::default(), Outlines::new());
-            let (used, mut done) = (AtomicUsize::new(0), Names::new());
+            let (used, mut done) = (self.memory.part(), Names::new());
             while !names.is_empty() {
                 let mut requests = Vec::new();
                 for name in std::mem::take(&mut names) {

@@ -1,12 +1,6 @@
 //! Reads one subject.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use futures::{StreamExt, stream};
 use serde_json::Value;
@@ -18,14 +12,14 @@ use tidemill_broker_core::api::schema_import::{
 };
 use tidemill_types::schema::{Compatibility, MAX_REGISTRY_BYTES, VersionKey, VersionState, is_valid_name};
 
-use super::{Registry, Reply, Result, api::CONCURRENCY, reader::Index};
+use super::{Registry, Reply, Result, api::CONCURRENCY, memory::Part, reader::Index};
 
 /// Apicurio lists no more versions than this, even with paging.
 const APICURIO_VERSIONS: usize = 500;
 /// The memory of one read. Versions that share a schema each have its text.
 const MAX_READ_BYTES: usize = 2 * MAX_REGISTRY_BYTES;
 /// The memory of a version or a subject, besides its text.
-const ITEM_BYTES: usize = 256;
+pub(super) const ITEM_BYTES: usize = 256;
 const IGNORED_SETTINGS: [&str; 6] = [
     "alias",
     "compatibilityGroup",
@@ -67,8 +61,8 @@ pub(super) struct Subject {
     pub(super) problems: Vec<ImportProblem>,
 }
 
-fn count(used: &AtomicUsize, bytes: usize) -> Result<()> {
-    if used.fetch_add(bytes + ITEM_BYTES, Ordering::Relaxed) > MAX_READ_BYTES {
+fn count(used: &Part, bytes: usize) -> Result<()> {
+    if used.count(bytes + ITEM_BYTES) > MAX_READ_BYTES {
         return Err(format!("the registry has more than {} MiB of schemas", MAX_READ_BYTES >> 20));
     }
     Ok(())
@@ -85,7 +79,7 @@ impl Registry {
         index: &'a Index,
         name: Arc<str>,
         known: Option<&'a Outline>,
-        used: &'a AtomicUsize,
+        used: &'a Part,
     ) -> Reply<'a, Option<Subject>> {
         Box::pin(async move {
             count(used, name.len())?;
@@ -113,7 +107,7 @@ impl Registry {
                 known.filter(|k| k.states == states && k.level == level && k.reverted_to == reverted_to)
             {
                 let Some((number, id)) = known.last else { return Ok(None) };
-                if positive(&self.version(&name, number, None).await?["id"]) == Some(id) {
+                if positive(&self.version(&name, number, None).await?.0["id"]) == Some(id) {
                     return Ok(None);
                 }
             }
@@ -124,7 +118,7 @@ impl Registry {
             }
             let mut bodies = stream::iter(requests).buffered(CONCURRENCY);
             for (&number, &state) in &states {
-                let body = bodies.next().await.transpose()?.unwrap_or_default();
+                let (body, _memory) = bodies.next().await.transpose()?.unwrap_or_default();
                 let id = positive(&body["id"]).unwrap_or_default();
                 outline.highest_id = outline.highest_id.max(id);
                 if state != VersionState::Purged {
@@ -178,14 +172,21 @@ impl Registry {
         Ok(Ok(states))
     }
 
-    /// Null if the registry does not return it.
-    fn version<'a>(&'a self, name: &'a str, number: u32, purged_id: Option<u32>) -> Reply<'a, Value> {
+    /// The version and its memory. It is null if the registry does not return it.
+    fn version<'a>(
+        &'a self,
+        name: &'a str,
+        number: u32,
+        purged_id: Option<u32>,
+    ) -> Reply<'a, (Value, Arc<Part>)> {
         Box::pin(async move {
             let path = match purged_id {
                 Some(id) => format!("/schemas/ids/{id}"),
                 None => format!("{}/{number}?deleted=true", versions_path(name)),
             };
-            Ok(self.get(path).await?.optional()?.unwrap_or_default())
+            let response = self.get(path).await?;
+            let memory = response.memory.clone();
+            Ok((response.optional()?.unwrap_or_default(), memory))
         })
     }
 

@@ -60,7 +60,7 @@ impl SourceTools for Tools {
             if mirrors.has_schema(which) {
                 return Ok(true);
             }
-            follower::fetch(mirrors, mirror, login, which).await
+            follower::fetch(mirrors, mirror, login, &self.memory, which).await
         })
     }
 
@@ -82,8 +82,13 @@ impl SourceTools for Tools {
             let registry = config.schema_registry.as_ref().or(self.registry_of(&job.record)).cloned();
             let client_id = format!("{MIRROR_CLIENT_PREFIX}{}", job.record.name);
             let source = Arc::new(Source::new(config, client_id, self.memory.clone()));
-            let run =
-                Run::new(job, Pool::new(source, job.record.source_cluster.clone()), registry, self.timing);
+            let run = Run::new(
+                job,
+                Pool::new(source, job.record.source_cluster.clone()),
+                registry,
+                &self.memory,
+                self.timing,
+            );
             match task {
                 MirrorTask::Compare => Box::pin(compare::run(&run)).await,
                 MirrorTask::Revert(options) => Box::pin(revert::run(&run, &options)).await,

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use parking_lot::Mutex;
 use tidemill_auth::login::RegistryLogin;
 use tidemill_broker_core::{
-    MirrorJob, RequestError,
+    Memory, MirrorJob, RequestError,
     api::{JobEvent, JobFinding, JobTopic, SourceGroup},
 };
 use tidemill_kafka_wire::Code;
@@ -84,6 +84,7 @@ pub(super) struct Run<'a> {
     pub(super) job: &'a MirrorJob,
     pub(super) pool: Pool,
     pub(super) registry: Option<RegistryLogin>,
+    pub(super) memory: &'a Memory,
     pub(super) timing: Timing,
     state: Mutex<State>,
 }
@@ -113,9 +114,10 @@ impl<'a> Run<'a> {
         job: &'a MirrorJob,
         pool: Pool,
         registry: Option<RegistryLogin>,
+        memory: &'a Memory,
         timing: Timing,
     ) -> Self {
-        Self { job, pool, registry, timing, state: Mutex::default() }
+        Self { job, pool, registry, memory, timing, state: Mutex::default() }
     }
 
     /// Makes the first contact. It is not retried, so that a wrong address is reported at once.

@@ -123,7 +123,8 @@ impl RegistryClient {
         utf8_percent_encode(subject, ESCAPED).to_string()
     }
 
-    /// Returns the status and the body of any response of up to `max_bytes`. `path` starts with a slash.
+    /// Returns the status and the body of any response of up to `max_bytes`. `path` starts with a slash. `reserve` gets the
+    /// size of each piece of the body before it is kept, and may wait.
     #[must_use]
     pub fn send<'a>(
         &'a self,
@@ -131,6 +132,7 @@ impl RegistryClient {
         path: &'a str,
         json: Option<String>,
         max_bytes: usize,
+        reserve: &'a (dyn Fn(usize) -> BoxFuture<'static, ()> + Sync),
     ) -> BoxFuture<'a, Result<(u16, Vec<u8>), String>> {
         Box::pin(async move {
             let method = Method::from_bytes(method.as_bytes()).map_err(|e| e.to_string())?;
@@ -147,7 +149,7 @@ impl RegistryClient {
                 request = request.header(CONTENT_TYPE, "application/vnd.schemaregistry.v1+json").body(json);
             }
             let response = request.send().await.map_err(http::explain)?;
-            Ok((response.status().as_u16(), http::body(response, max_bytes).await?))
+            Ok((response.status().as_u16(), http::reserved_body(response, max_bytes, reserve).await?))
         })
     }
 }
