@@ -14,19 +14,23 @@ import time
 import traceback
 from collections import Counter
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from pathlib import Path
 
 from cluster import WAIT_LIMIT_SECONDS, wait_until
 from crowd import grpc_clients, kafka_clients
 from crowd.admin import Admin, connected_channel
 from crowd.client import Client, Crowd, Role
+from crowd.faults import inject_faults
 from crowd.flow import Load
 from crowd.memory import SCRAPE_SECONDS, PoolWatch, ProcessWatch
 from crowd.population import ROLES
 from crowd.report import Report, Violation
-from crowd.servers import start_servers
+from crowd.servers import Servers, start_servers
 
 WARNINGS_PER_SERVER = 8
+IDLE_TOPIC_PARTITIONS = 4
 # Only turns a hang into a violation. A client may need one wait limit to find that messages are lost.
 PHASE_LIMIT_SECONDS = 3 * WAIT_LIMIT_SECONDS
 
@@ -36,6 +40,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--tidemill", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--duration", type=float, default=60, metavar="SECONDS", help="length of the load (default 60)")
     parser.add_argument("--bookies", type=int, default=1, metavar="N", help="number of bookies (default 1)")
+    parser.add_argument("--topics", type=int, default=100, metavar="N", help="number of idle topics (default 100)")
+    parser.add_argument("--faults", action="store_true", help="freeze the quorum and a bookie for 20 s of each minute")
     parser.add_argument("--only", nargs="+", default=[""], metavar="TEXT", help="run the roles with TEXT in their name")
     parser.add_argument("--seed", type=int, default=1, help="seed of the clients' start times (default 1)")
     parser.add_argument("--logs", type=Path, metavar="DIR", help="copy the servers' logs to this folder")
@@ -72,6 +78,11 @@ def create_internal_topics(crowd: Crowd) -> None:
     wait_until("the first client to succeed", Client(crowd, Role("first", use, 1), 0, first_broker=0).run_round)
 
 
+def create_idle_topics(crowd: Crowd, count: int) -> None:
+    with ThreadPoolExecutor(8) as threads:
+        list(threads.map(lambda n: crowd.admin.create_topic(f"idle-{n}", IDLE_TOPIC_PARTITIONS), range(count)))
+
+
 def start_clients(crowd: Crowd, roles: list[Role], seed: int) -> list[Client]:
     starts = random.Random(seed)
     clients: list[Client] = []
@@ -92,13 +103,15 @@ def watch_pools_while(pools: PoolWatch, condition: Callable[[], bool], limit: fl
         time.sleep(0.2)
 
 
-def run_crowd(crowd: Crowd, pools: PoolWatch, arguments: argparse.Namespace) -> None:
+def run_crowd(servers: Servers, crowd: Crowd, pools: PoolWatch, arguments: argparse.Namespace) -> None:
     report = crowd.report
     create_internal_topics(crowd)
     pools.include_internal_topics()
+    create_idle_topics(crowd, arguments.topics)
     clients = start_clients(crowd, arguments.roles, arguments.seed)
 
-    watch_pools_while(pools, lambda: True, arguments.duration)
+    with inject_faults(servers, crowd) if arguments.faults else nullcontext():
+        watch_pools_while(pools, lambda: True, arguments.duration)
     # On a slow machine the load continues until every client has taken part.
     watch_pools_while(pools, lambda: not all(client.took_part for client in clients), PHASE_LIMIT_SECONDS)
     for client in clients:
@@ -142,7 +155,7 @@ def main() -> bool:
         processes = ProcessWatch(servers, report, row_seconds=min(max(arguments.duration / 30, 10), 60))
         processes.start()
         try:
-            run_crowd(crowd, pools, arguments)
+            run_crowd(servers, crowd, pools, arguments)
         except KeyboardInterrupt:
             report.violation(Violation.INTERRUPTED, "test", "the last checks did not run")
         processes.finish()

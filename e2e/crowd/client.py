@@ -40,6 +40,13 @@ class StarvationWatch:
             self._last_tick = now
 
 
+@dataclass
+class Fault:
+    """The time until which an injected fault may disconnect clients."""
+
+    lasts_until: float = 0
+
+
 @dataclass(frozen=True)
 class Crowd:
     """What all clients share."""
@@ -49,6 +56,7 @@ class Crowd:
     report: Report
     stopping: threading.Event = field(default_factory=threading.Event)
     starvation: StarvationWatch = field(default_factory=StarvationWatch)
+    fault: Fault = field(default_factory=Fault)
 
 
 @dataclass(frozen=True)
@@ -108,6 +116,8 @@ class Client:
             self.violation(Violation.UNEXPECTED_ERROR, "".join(traceback.format_exception(error)))
         elif not (isinstance(known, Disconnected) and self.role.protected):
             self.crowd.report.tolerated(self.role.name, str(known))
+        elif time.monotonic() < self.crowd.fault.lasts_until:
+            self.crowd.report.tolerated(self.role.name, f"during a fault: {known}")
         elif self.crowd.starvation.starved_recently():
             self.crowd.report.tolerated(self.role.name, f"while the machine starved the clients: {known}")
         else:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 
 from crowd import amqp_clients as amqp
-from crowd import frozen
+from crowd import frozen, listers
 from crowd import grpc_clients as grpc
 from crowd import kafka_clients as kafka
 from crowd import sqs_clients as sqs
@@ -110,4 +110,10 @@ CHURNING = [
     churning("grpc", 1, grpc.churn, period=1),
 ]
 
-ROLES = MODEST + GREEDY + SLOW + FROZEN + LEAKY + CHURNING
+LISTING = [
+    Role("listing-kafka", listers.kafka, 2, period=10),
+    Role("listing-grpc", listers.grpc, 2, period=10),
+    leaky("listing", partial(listers.unread, connections=50, hold_seconds=HOLD_SECONDS)),
+]
+
+ROLES = MODEST + GREEDY + SLOW + FROZEN + LEAKY + CHURNING + LISTING
