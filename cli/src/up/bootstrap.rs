@@ -8,7 +8,13 @@ use tidemill_meta_client::MetaClient;
 use tidemill_runtime::Supervisor;
 use tidemill_types::{ClusterId, ErrorCode};
 
-use super::{args::BucketArgs, layout::Layout, plan::Plan, voters, wait::all_statuses};
+use super::{
+    args::BucketArgs,
+    layout::Layout,
+    plan::Plan,
+    voters,
+    wait::{all_statuses, patient_client},
+};
 
 /// Waits until every member of the quorum answers, makes a quorum of them when all are empty, lets all of them vote, and
 /// returns the cluster's id.
@@ -21,11 +27,12 @@ pub(crate) async fn quorum(
 ) -> Result<ClusterId, CliError> {
     let addresses = plan.meta_addresses();
     let statuses = all_statuses(client, &addresses, sup).await?;
+    let patient = patient_client(addresses.clone(), sup);
     if let Some(backup) = &bucket.restore_metadata {
         let state = metadata::load(backup, &bucket.store).await?;
         let summary = metadata::summary(&state);
         metadata::warn_of_too_few_bookies(&state, plan.bookies.len());
-        let restored = metadata::restore(client, &addresses, state).await;
+        let restored = metadata::restore(&patient, &addresses, state).await;
         let cluster = restored.map_err(|e| {
             e.help(
                 "--restore-metadata needs empty meta directories; leave it out once the quorum is restored",
@@ -46,7 +53,7 @@ pub(crate) async fn quorum(
         layout.save()?;
         voters::settle(client, &addresses, statuses, sup).await?;
         // All members run this very binary: what it knows may be used.
-        client
+        patient
             .raise_feature_level(0, false)
             .await
             .map_err(|e| CliError::new("raising the feature level", e.to_string(), e.code()))?;
@@ -61,7 +68,7 @@ pub(crate) async fn quorum(
         .help("restore the meta directories, use --restore-metadata with a backup, or choose an empty --data-dir"));
     }
     let cluster = ClusterId(uuid::Uuid::new_v4());
-    client
+    patient
         .initialize(cluster, &addresses)
         .await
         .map_err(|e| CliError::new("initialising the metadata quorum", e.to_string(), e.code()))?;

@@ -151,7 +151,11 @@ impl Cluster {
         self.start_role(args, layout, &plan.bookies, sup, 1).await?;
         self.start_role(args, layout, &plan.brokers, sup, 2).await?;
         ready::wait(&client, plan, &old, sup).await?;
-        bucket::announce_restore(&args.bucket, &client).await?;
+        let patient = wait::patient_client(plan.meta_addresses(), sup);
+        tokio::select! {
+            announced = bucket::announce_restore(&args.bucket, &patient) => announced?,
+            () = sup.token().cancelled() => return Err(wait::stopped(sup)),
+        }
         Ok(id)
     }
 
@@ -205,7 +209,11 @@ impl Cluster {
 async fn configure(global: &Global, args: &UpArgs, plan: &Plan) -> Result<(), CliError> {
     let is_needed = !args.manifests.is_empty() || args.mirror.is_set();
     let Some(first) = plan.brokers.first().filter(|_| is_needed) else { return Ok(()) };
-    let config = tidemill_client::ClientConfig::new([first.listen.to_string()]);
+    let config = tidemill_client::ClientConfig {
+        timeout: wait::START_TIMEOUT,
+        attempt_timeout: wait::START_TIMEOUT,
+        ..tidemill_client::ClientConfig::new([first.listen.to_string()])
+    };
     let security = tidemill_client::Security::default().dialer(Dialer::to(Role::Broker));
     let client = tidemill_client::Client::connect_with(config, security).await;
     let client = client.map_err(|e| connect::failed(&e))?;

@@ -3,9 +3,18 @@
 use std::time::Duration;
 
 use tidemill_cli_common::error::CliError;
-use tidemill_meta_client::{MetaClient, MetaStatus};
+use tidemill_meta_client::{MetaClient, MetaClientConfig, MetaStatus};
 use tidemill_runtime::Supervisor;
 use tidemill_types::ErrorCode;
+
+/// How long a request is retried if its failure would end the start. Every server belongs to this run, so a slow one is waited for.
+pub(super) const START_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// A client for such requests. The loops that wait use one with the usual timeout, so that the health page soon names their reason.
+pub(super) fn patient_client(addresses: Vec<String>, sup: &Supervisor) -> MetaClient {
+    let config = MetaClientConfig { give_up_after: START_TIMEOUT, ..MetaClientConfig::new(addresses) };
+    MetaClient::connect(config, &sup.child())
+}
 
 pub(super) async fn all_statuses(
     client: &MetaClient,
