@@ -5,6 +5,7 @@ use std::time::Duration;
 use openraft::{
     ReadPolicy,
     errors::{LinearizableReadError, RaftError},
+    raft::linearizable_read::LinearizerOption,
 };
 use tokio::{
     sync::{mpsc, oneshot},
@@ -89,9 +90,13 @@ async fn gather(rx: &mut mpsc::Receiver<Waiter>) -> Option<Vec<Waiter>> {
 }
 
 async fn run(raft: Raft, mut rx: mpsc::Receiver<Waiter>) {
-    while let Some(waiting) = gather(&mut rx).await {
+    while let Some(mut waiting) = gather(&mut rx).await {
         // All of these came before this check begins; whoever comes now waits for the next one.
         let result = check(&raft).await;
+        if matches!(result, Err(NotLeading::Unproven(_))) {
+            // Their clients should look for another leader now, not after a second timeout.
+            waiting.extend(std::iter::from_fn(|| rx.try_recv().ok()).take(QUEUE));
+        }
         for Waiter { answer, .. } in waiting {
             let _gone = answer.send(result.clone());
         }
@@ -99,7 +104,9 @@ async fn run(raft: Raft, mut rx: mpsc::Receiver<Waiter>) {
 }
 
 async fn check(raft: &Raft) -> Result<u64, NotLeading> {
-    match tokio::time::timeout(TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
+    // A check may wait for the heartbeat in flight and then for its own, which can take longer than the default of one lease.
+    let read_index = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(TIMEOUT);
+    match tokio::time::timeout(TIMEOUT, raft.ensure_linearizable(read_index)).await {
         // The read log id belongs to the term that produced it.
         Ok(Ok(read)) => Ok(read.log_id().leader_id.term),
         Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_)))) => Err(NotLeading::Elsewhere),

@@ -159,6 +159,11 @@ impl MetaConfig {
     pub(crate) fn session_ttl(&self) -> Duration {
         Duration::from_millis(self.session_ttl_ms)
     }
+
+    /// The longest election timeout, which is also the leader's lease.
+    pub(crate) fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.raft_election_max_ms)
+    }
 }
 
 /// Whether this looks like `host:port`.

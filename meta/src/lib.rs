@@ -12,7 +12,9 @@
 
 mod check;
 mod config;
+mod contact;
 mod counters;
+mod elections;
 mod error;
 mod identity;
 mod lead;
@@ -22,6 +24,7 @@ mod network;
 mod node;
 #[cfg(feature = "test-util")]
 pub mod recode;
+mod runtime;
 mod server;
 mod service;
 mod start;

@@ -8,16 +8,18 @@ use openraft::{
     impls::ProgressResponder,
     raft::ClientWriteResponse,
 };
+use parking_lot::Mutex;
 use tidemill_runtime::{Clock, Supervisor, io::Disk};
 use tidemill_types::{
     MemberId, RequestId, Revision, SessionId,
     meta::{Command, Rejection, Reply, Request},
 };
-use tokio::sync::Semaphore;
+use tokio::{sync::Semaphore, time::Instant};
 
 use crate::{
     check::LeaderCheck,
     config::MetaConfig,
+    contact::Contact,
     counters::Counters,
     lead::Duties,
     log::LogStore,
@@ -27,8 +29,11 @@ use crate::{
     types::{NodeId, Outcome, Proposal, Raft, TypeConfig},
 };
 
-/// A proposal that is not committed within this time has an unknown outcome for its sender.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// A proposal that is not committed within this time has an unknown outcome for its sender. It is long, because a retry would
+/// append another entry behind the slow one.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// A proposal has an unknown outcome once this member has not heard from the quorum for this many election timeouts.
+const CUT_OFF_AFTER: u32 = 2;
 /// Proposals of clients under way at once.
 pub(crate) const PROPOSALS: usize = 4_096;
 /// Their bytes. A file of the log and a message between members hold a group of that size.
@@ -58,6 +63,7 @@ pub(crate) struct Node {
     pub(crate) cluster: ClusterCell,
     pub(crate) book: AddressBook,
     pub(crate) check: LeaderCheck,
+    pub(crate) contact: Arc<Mutex<Contact>>,
     pub(crate) duties: Duties,
     pub(crate) counters: Counters,
     pub(crate) proposals: Semaphore,
@@ -84,8 +90,13 @@ pub(crate) enum Proposed {
 impl Node {
     /// Proposes an encoded request and waits until it is applied here; with a term only while this member leads in it.
     pub(crate) async fn propose(&self, request: bytes::Bytes, term: Option<u64>) -> Proposed {
-        let write = self.write(Proposal(request), term);
-        match tokio::time::timeout(COMMIT_TIMEOUT, write).await {
+        let write = tokio::time::timeout(COMMIT_TIMEOUT, self.write(Proposal(request), term));
+        let written = tokio::select! {
+            biased;
+            written = write => written,
+            () = self.is_cut_off() => return Proposed::Unknown("this member has lost contact with the quorum".to_owned()),
+        };
+        match written {
             Ok(Ok(written)) => {
                 let revision = Revision(written.log_id.index);
                 match written.data {
@@ -103,6 +114,40 @@ impl Node {
             Ok(Err(RaftError::Fatal(e))) => Proposed::Unknown(e.to_string()),
             Err(_) => Proposed::Unknown(format!("not committed within {COMMIT_TIMEOUT:?}")),
         }
+    }
+
+    /// Returns when this member has been out of contact with the quorum for too long to wait for a commit.
+    async fn is_cut_off(&self) {
+        let timeout = self.config.election_timeout();
+        loop {
+            tokio::time::sleep(timeout / 4).await;
+            if self.quorum_silence() >= timeout * CUT_OFF_AFTER {
+                return;
+            }
+        }
+    }
+
+    /// The time since a majority acknowledged this leader, or since this follower heard from one.
+    pub(crate) fn quorum_silence(&self) -> Duration {
+        self.since_acknowledged().unwrap_or_else(|| self.contact.lock().silence(Instant::now()))
+    }
+
+    /// For how long this member's state may have been out of date.
+    pub(crate) fn staleness(&self) -> Duration {
+        self.since_acknowledged().unwrap_or_else(|| {
+            let applied = self.machine.applied().map_or(0, |id| id.index);
+            self.contact.lock().staleness(applied, Instant::now())
+        })
+    }
+
+    /// `None` unless this member leads and a majority has acknowledged it.
+    fn since_acknowledged(&self) -> Option<Duration> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        if metrics.membership_config.voter_ids().eq([self.id]) {
+            return Some(Duration::ZERO);
+        }
+        metrics.last_quorum_acked.map(|at| openraft::Instant::elapsed(&at.into_inner()))
     }
 
     async fn write(&self, proposal: Proposal, term: Option<u64>) -> Result<Written, WriteError> {

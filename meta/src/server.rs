@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Room for the fields around a largest request or answer.
-const MESSAGE_EXTRA: usize = 64 << 10;
+pub(crate) const MESSAGE_EXTRA: usize = 64 << 10;
 /// Concurrent streams of one connection.
 const MAX_STREAMS: u32 = 10_000;
 /// A connection that does not end by itself when the member stops is left behind after this time.

@@ -4,6 +4,7 @@ use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy, async_runtime::WatchReceiver};
+use parking_lot::Mutex;
 use tidemill_runtime::{
     Clock, Metrics, Supervisor, SystemClock,
     io::{Disk, RealDisk},
@@ -16,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     MetaConfig, MetaStartError,
     check::LeaderCheck,
+    contact::Contact,
     counters::{Counters, Gauges},
     identity::{self, Home, Identity},
     lead::{self, Duties},
@@ -127,6 +129,7 @@ pub fn start_on<'a>(
             cluster: cluster.clone(),
             book: opened.book,
             check,
+            contact: Arc::new(Mutex::new(Contact::new(tokio::time::Instant::now()))),
             duties: Duties::new(config.session_ttl(), Duration::from_millis(config.rebalance_after_ms)),
             counters: Counters::default(),
             proposals: Semaphore::new(PROPOSALS),
@@ -140,12 +143,19 @@ pub fn start_on<'a>(
             node.counters.register(r);
             r.register_collector(Box::new(Gauges(Arc::downgrade(&node))));
         });
-        let raft_service =
-            RaftService::new(raft.clone(), node.id, cluster, opened.folder, sup.token().clone());
+        let raft_service = RaftService::new(
+            raft.clone(),
+            node.id,
+            cluster,
+            opened.folder,
+            node.contact.clone(),
+            sup.token().clone(),
+        );
         let (router, switch) = server::build(&node, raft_service).await?;
         // Before anybody can ask.
         sup.health().waits_for(&server::health_key(&node), "waiting for contact with the metadata quorum");
         // Everything that hears of a term is there before the first one can begin.
+        sup.spawn_until_stop("meta elections", crate::elections::run(raft.clone(), node.log.vote_writes()));
         raft.run();
         sup.spawn_until_stop("meta leader check", checking);
         sup.spawn_until_stop("meta duties", lead::run(node.clone()));

@@ -12,13 +12,15 @@ use tidemill_types::{
         RestoreQuery, RestoreRecord, RestoredRecord,
     },
 };
+use tokio::time::timeout;
 use tonic::transport::Channel;
 
 use crate::{Applied, MetaClient, MetaError, retry::BACKOFF};
 
 /// The largest snapshot that is exported, bytes.
 const MAX_EXPORT: usize = 2 << 30;
-const EXPORT_TIMEOUT: Duration = Duration::from_secs(120);
+/// An export is abandoned when no piece arrives for this long. The whole export has no time limit.
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A snapshot of the quorum's state.
 #[derive(Clone, Debug, Default)]
@@ -43,9 +45,7 @@ impl MetaClient {
             loop {
                 let address = quorum.leader_or_next().unwrap_or_default();
                 let exported = match quorum.stub(&address).await {
-                    Ok(stub) => tokio::time::timeout(EXPORT_TIMEOUT, self.export_from(stub, &address))
-                        .await
-                        .unwrap_or_else(|_| Err(format!("{address}: the export timed out"))),
+                    Ok(stub) => self.export_from(stub, &address).await,
                     Err(e) => Err(e.to_string()),
                 };
                 let why = match exported {
@@ -67,9 +67,16 @@ impl MetaClient {
     async fn export_from(&self, mut stub: Stub<Channel>, address: &str) -> Result<Option<Export>, String> {
         let failed = |status: tonic::Status| format!("{address}: {}", status.message());
         let request = ExportRequest { cluster: self.inner.cluster_bytes() };
-        let mut pieces = stub.export(request).await.map_err(failed)?.into_inner();
+        let stalled = |_| format!("{address}: the export timed out");
+        let mut pieces = timeout(STALL_TIMEOUT, stub.export(request))
+            .await
+            .map_err(stalled)?
+            .map_err(failed)?
+            .into_inner();
         let mut export = Export::default();
-        while let Some(response) = pieces.message().await.map_err(failed)? {
+        while let Some(response) =
+            timeout(STALL_TIMEOUT, pieces.message()).await.map_err(stalled)?.map_err(failed)?
+        {
             if let Some(hint) = &response.leader {
                 self.inner.quorum.hint(address, hint);
                 return Ok(None);

@@ -16,9 +16,9 @@ pub struct MetaClientConfig {
     pub dialer: tidemill_runtime::net::Dialer,
     /// Boot time and wall time for the validity of sessions.
     pub clock: Arc<dyn Clock>,
-    /// One try of one request.
+    /// How long a member may show no sign of life before a request to it is tried elsewhere.
     pub attempt_timeout: Duration,
-    /// All tries of one call together.
+    /// All tries of one call together. A command that a live member is working on may take ten times as long.
     pub give_up_after: Duration,
     /// Between two renewals of a session.
     pub session_renewal: Duration,

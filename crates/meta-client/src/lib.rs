@@ -2,13 +2,14 @@
 //! its validity, and a mirror of what the watch delivers.
 //!
 //! ```text
-//! MetaClient ── propose / read ──> leader (found by hints, back-off with jitter)
+//! MetaClient ── propose / read ──> leader (found by hints, or reached through a follower)
 //!     ├── open_session ──> Session: renews by itself, is_valid_now(), lost()
 //!     └── view ──────────> MetaMirror: table kept by the watch, events, resumes by revision
 //! ```
 //!
 //! A [`MetaClient`] is cheap to clone; clones share connections, the current session and the mirror.
 
+mod attempt;
 mod backup;
 mod boot;
 mod client;
@@ -17,11 +18,13 @@ mod commands;
 mod config;
 mod control;
 mod error;
+pub mod forwarding;
 mod operate;
 mod propose;
 mod quorum;
 mod read;
 mod retry;
+mod routes;
 mod session;
 mod view;
 

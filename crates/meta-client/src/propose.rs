@@ -1,22 +1,25 @@
 //! One proposal over all its tries.
 
-use std::time::Duration;
-
 use bytes::Bytes;
-use tidemill_proto::{
-    convert::code_of,
-    meta::{ProposeRequest, propose_response::Outcome},
-};
+use tidemill_proto::meta::{ProposeRequest, propose_response::Outcome};
 use tidemill_types::{
     ErrorCode,
     meta::{Rejection, Reply, Request},
 };
-use tonic::Status;
 
-use crate::{MetaError, client::Inner, codec, retry::BACKOFF};
+use crate::{
+    MetaError,
+    attempt::{Attempt, Failure},
+    client::Inner,
+    codec,
+    retry::BACKOFF,
+};
 
 /// Hints that are followed without a pause; two members that name each other must not spin.
 const FREE_HINTS: u32 = 3;
+/// A command that a live member is working on may take this many times the call's usual limit. A retry would append it to the log again,
+/// and be no faster.
+const SLOW_COMMAND: u32 = 10;
 
 /// What one try brought.
 enum Try {
@@ -41,8 +44,7 @@ pub(crate) async fn propose(inner: &Inner, request: &Request) -> Result<Result<R
     let mut unsettled: Option<String> = None;
     let mut free_hints = FREE_HINTS;
     loop {
-        let left = backoff.left().unwrap_or(Duration::ZERO).min(inner.config.attempt_timeout);
-        let last = match one_try(inner, bytes.clone(), left).await {
+        let last = match one_try(inner, bytes.clone()).await {
             Try::Done(result) => return settle(result, unsettled),
             Try::Elsewhere { news: true } if free_hints > 0 => {
                 free_hints -= 1;
@@ -85,56 +87,47 @@ fn settle(
     }
 }
 
-async fn one_try(inner: &Inner, request: Bytes, timeout: Duration) -> Try {
-    let Some(address) = inner.quorum.leader_or_next() else {
-        return Try::NotSent("no address of a quorum member is known".to_owned());
-    };
-    let mut stub = match inner.quorum.stub(&address).await {
-        Ok(stub) => stub,
-        Err(e) => {
-            inner.quorum.failed(&address);
-            return Try::NotSent(e.to_string());
-        }
+async fn one_try(inner: &Inner, request: Bytes) -> Try {
+    let mut attempt = match Attempt::new(&inner.quorum) {
+        Ok(attempt) => attempt,
+        Err(why) => return Try::NotSent(why),
     };
     let message = ProposeRequest { cluster: inner.cluster_bytes(), request };
-    let answer = match tokio::time::timeout(timeout, stub.propose(message)).await {
-        Ok(Ok(answer)) => answer.into_inner(),
-        Ok(Err(status)) => {
-            let t = judge(inner, &address, &status);
-            if matches!(t, Try::Unknown(_) | Try::NotSent(_)) {
-                inner.quorum.failed(&address);
-            }
-            return t;
-        }
-        Err(_) => {
-            inner.quorum.failed(&address);
-            return Try::Unknown(format!("{address}: the request timed out"));
-        }
+    let limit = inner.config.give_up_after.saturating_mul(SLOW_COMMAND);
+    let answer = match attempt.send(message, limit, |mut stub, r| async move { stub.propose(r).await }).await
+    {
+        Ok(answer) => answer,
+        Err(Failure::NotSent(why)) => return Try::NotSent(why),
+        Err(Failure::NoResponse(why)) => return Try::Unknown(why),
+        Err(Failure::Error(code, why)) => return judge(inner, code, why),
     };
+    let address = attempt.address();
     match answer.outcome {
         Some(Outcome::Result(bytes)) => {
-            inner.quorum.leads(&address);
+            attempt.served();
             match codec::decode_result(&bytes) {
                 Ok(result) => Try::Done(result),
                 // Applied, but with an answer that this version cannot read.
                 Err(e) => Try::Unknown(format!("{address}: {e}")),
             }
         }
-        Some(Outcome::Leader(hint)) => Try::Elsewhere { news: inner.quorum.hint(&address, &hint) },
-        None => Try::Unknown(format!("{address}: empty response")),
+        Some(Outcome::Leader(hint)) => Try::Elsewhere { news: attempt.redirected(&hint) },
+        None => {
+            inner.quorum.declined(address);
+            Try::Unknown(format!("{address}: empty response"))
+        }
     }
 }
 
-fn judge(inner: &Inner, address: &str, status: &Status) -> Try {
-    let why = format!("{address}: {}", status.message());
-    match code_of(status).map(|(code, _)| code) {
-        Some(ErrorCode::WrongCluster) => {
+fn judge(inner: &Inner, code: ErrorCode, why: String) -> Try {
+    match code {
+        ErrorCode::WrongCluster => {
             Try::Refused(MetaError::WrongCluster { known: inner.cluster.get().copied(), why })
         }
-        Some(code @ (ErrorCode::InvalidArgument | ErrorCode::MessageTooLarge | ErrorCode::Unsupported)) => {
+        ErrorCode::InvalidArgument | ErrorCode::MessageTooLarge | ErrorCode::Unsupported => {
             Try::Refused(MetaError::Refused { code, why })
         }
-        Some(ErrorCode::NotReady | ErrorCode::QuorumUnavailable | ErrorCode::Overloaded) => Try::NotSent(why),
+        ErrorCode::NotReady | ErrorCode::QuorumUnavailable | ErrorCode::Overloaded => Try::NotSent(why),
         _ => Try::Unknown(why),
     }
 }

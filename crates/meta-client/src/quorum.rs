@@ -1,34 +1,48 @@
-//! Which member to ask, and the connections to them.
+//! The connections to the members, and whether they respond.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tidemill_proto::meta::{LeaderHint, meta_client::MetaClient as Stub};
+use tidemill_proto::meta::{LeaderHint, StatusRequest, meta_client::MetaClient as Stub};
 use tidemill_runtime::net;
+use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
+
+use crate::routes::{Route, Routes};
 
 /// Largest message from the quorum: a piece of a view, an answer.
 const MAX_MESSAGE: usize = 64 << 20;
-/// Members that are remembered at most; a hint beyond replaces the oldest learned one.
-const MAX_ADDRESSES: usize = 64;
+/// A waiting request looks for signs of life this many times per timeout.
+const CHECKS: u32 = 4;
+/// The least time between the end of a failed probe and the next probe of that member.
+const PROBE_PAUSE: Duration = Duration::from_millis(250);
 
-/// The members and the connections to them.
-#[derive(Debug)]
+/// The members and the connections to them. Clones share them.
+#[derive(Clone, Debug)]
 pub(crate) struct Quorum {
     dialer: net::Dialer,
-    connect_timeout: Duration,
-    state: Mutex<State>,
+    /// For connecting, and for a member that shows no sign of life.
+    timeout: Duration,
+    state: Arc<Mutex<State>>,
 }
 
 #[derive(Debug)]
 struct State {
-    /// Configured ones first, then learned ones.
-    addresses: Vec<String>,
-    configured: usize,
-    channels: BTreeMap<String, Channel>,
-    leader: Option<String>,
-    /// Next to be asked while no leader is known.
-    next: usize,
+    routes: Routes,
+    links: BTreeMap<String, Link>,
+}
+
+#[derive(Debug, Default)]
+struct Link {
+    channel: Option<Channel>,
+    responded: Option<Instant>,
+    probing: bool,
+}
+
+impl State {
+    fn link(&mut self, address: &str) -> &mut Link {
+        self.links.entry(address.to_owned()).or_default()
+    }
 }
 
 /// A member that could not be connected to: nothing was sent.
@@ -40,74 +54,122 @@ pub(crate) struct NotConnected {
 }
 
 impl Quorum {
-    pub(crate) fn new(addresses: Vec<String>, connect_timeout: Duration, dialer: net::Dialer) -> Self {
-        let configured = addresses.len();
-        Self {
-            dialer,
-            connect_timeout,
-            state: Mutex::new(State {
-                addresses,
-                configured,
-                channels: BTreeMap::new(),
-                leader: None,
-                next: 0,
-            }),
-        }
+    pub(crate) fn new(addresses: Vec<String>, timeout: Duration, dialer: net::Dialer) -> Self {
+        let state = State { routes: Routes::new(addresses), links: BTreeMap::new() };
+        Self { dialer, timeout, state: Arc::new(Mutex::new(state)) }
     }
 
-    /// The leader as last heard, else the members in turn.
+    /// See [`Routes::route`].
+    pub(crate) fn route(&self) -> Option<Route> {
+        self.choose(Routes::route)
+    }
+
+    /// See [`Routes::leader_or_next`].
     pub(crate) fn leader_or_next(&self) -> Option<String> {
-        let mut s = self.state.lock();
-        s.leader.clone().or_else(|| s.turn())
+        self.choose(Routes::leader_or_next)
     }
 
     /// The members in turn, for what any member answers.
     pub(crate) fn next(&self) -> Option<String> {
-        self.state.lock().turn()
+        self.choose(Routes::turn)
+    }
+
+    /// Makes a choice, and probes the members that it had to avoid.
+    fn choose<T>(&self, choice: fn(&mut Routes) -> T) -> T {
+        let (chosen, missed) = {
+            let routes = &mut self.state.lock().routes;
+            (choice(routes), routes.take_missed())
+        };
+        for address in missed {
+            self.probe(address);
+        }
+        chosen
     }
 
     /// All addresses that are known.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        self.state.lock().addresses.clone()
+        self.state.lock().routes.addresses().to_vec()
     }
 
-    /// This member answered as leader.
-    pub(crate) fn leads(&self, address: &str) {
-        let mut s = self.state.lock();
-        if s.leader.as_deref() != Some(address) {
-            s.leader = Some(address.to_owned());
-        }
+    /// See [`Routes::served`].
+    pub(crate) fn served(&self, address: &str, forwarded_to: Option<&str>) {
+        self.state.lock().routes.served(address, forwarded_to);
     }
 
-    /// `from` does not lead and says who does. True when that is news worth an immediate try.
+    /// See [`Routes::hint`].
     pub(crate) fn hint(&self, from: &str, hint: &LeaderHint) -> bool {
-        let mut s = self.state.lock();
-        if hint.address.is_empty() || hint.address == from {
-            s.leader = None;
-            return false;
-        }
-        s.learn(&hint.address);
-        s.leader = Some(hint.address.clone());
-        true
+        self.state.lock().routes.hint(from, &hint.address)
     }
 
     /// Another member that was heard of.
     pub(crate) fn learn(&self, address: &str) {
-        self.state.lock().learn(address);
+        self.state.lock().routes.learn(address);
     }
 
-    /// No answer from this member: its connection is given up and it is not taken for the leader any more.
+    /// See [`Routes::declined`].
+    pub(crate) fn declined(&self, address: &str) {
+        self.state.lock().routes.declined(address);
+    }
+
+    /// The member is late: it is avoided until it responds, but its connection is kept.
+    pub(crate) fn avoid(&self, address: &str) {
+        self.state.lock().routes.failed(address);
+    }
+
+    /// No answer from this member: its connection is given up, and it is avoided until it responds.
     pub(crate) fn failed(&self, address: &str) {
-        let mut s = self.state.lock();
-        s.channels.remove(address);
-        if s.leader.as_deref() == Some(address) {
-            s.leader = None;
+        let mut state = self.state.lock();
+        state.link(address).channel = None;
+        state.routes.failed(address);
+    }
+
+    /// The member responded, with whatever result.
+    pub(crate) fn responded(&self, address: &str) {
+        let mut state = self.state.lock();
+        state.link(address).responded = Some(Instant::now());
+        state.routes.responded(address);
+    }
+
+    /// Returns when the member has responded to nothing for the timeout, not even to a probe.
+    pub(crate) async fn falls_silent(&self, address: &str) {
+        // Counting checks instead of time keeps a pause of this process from looking like the member's silence.
+        let mut silent_checks = 0;
+        while silent_checks < CHECKS {
+            if silent_checks > 0 {
+                self.probe(address.to_owned());
+            }
+            let since = Instant::now();
+            sleep(self.timeout / CHECKS).await;
+            let responded = self.state.lock().link(address).responded >= Some(since);
+            silent_checks = if responded { 0 } else { silent_checks + 1 };
         }
+    }
+
+    /// Asks the member for its status in the background. All waiting requests share one probe.
+    fn probe(&self, address: String) {
+        if std::mem::replace(&mut self.state.lock().link(&address).probing, true) {
+            return;
+        }
+        let quorum = self.clone();
+        tokio::spawn(async move {
+            let responded = match quorum.stub(&address).await {
+                Ok(mut stub) => {
+                    matches!(timeout(quorum.timeout, stub.status(StatusRequest {})).await, Ok(Ok(_)))
+                }
+                Err(_) => false,
+            };
+            if responded {
+                quorum.responded(&address);
+            } else {
+                sleep(PROBE_PAUSE).await;
+            }
+            quorum.state.lock().link(&address).probing = false;
+        });
     }
 
     /// A connected stub.
     pub(crate) async fn stub(&self, address: &str) -> Result<Stub<Channel>, NotConnected> {
-        let known = self.state.lock().channels.get(address).cloned();
+        let known = self.state.lock().link(address).channel.clone();
         let channel = match known {
             Some(c) => c,
             None => self.connect(address).await?,
@@ -117,38 +179,14 @@ impl Quorum {
 
     async fn connect(&self, address: &str) -> Result<Channel, NotConnected> {
         let fail = |why: String| NotConnected { address: address.to_owned(), why };
-        let endpoint =
-            net::endpoint(address).map_err(|e| fail(e.to_string()))?.connect_timeout(self.connect_timeout);
+        let endpoint = net::endpoint(address).map_err(|e| fail(e.to_string()))?.connect_timeout(self.timeout);
         // Connecting here, not lazily: a connection that cannot be made proves that nothing was sent.
-        let channel = tokio::time::timeout(self.connect_timeout, self.dialer.connect(&endpoint))
+        let channel = timeout(self.timeout, self.dialer.connect(&endpoint))
             .await
             .map_err(|_| fail("the connection attempt timed out".to_owned()))?
             .map_err(|e| fail(root_cause(&e)))?;
-        self.state.lock().channels.insert(address.to_owned(), channel.clone());
+        self.state.lock().link(address).channel = Some(channel.clone());
         Ok(channel)
-    }
-}
-
-impl State {
-    fn turn(&mut self) -> Option<String> {
-        let n = self.addresses.len();
-        if n == 0 {
-            return None;
-        }
-        self.next = (self.next + 1) % n;
-        self.addresses.get(self.next).cloned()
-    }
-
-    fn learn(&mut self, address: &str) {
-        if self.addresses.iter().any(|a| a == address) {
-            return;
-        }
-        if self.addresses.len() >= self.configured.max(MAX_ADDRESSES)
-            && self.configured < self.addresses.len()
-        {
-            self.addresses.remove(self.configured);
-        }
-        self.addresses.push(address.to_owned());
     }
 }
 
@@ -158,22 +196,4 @@ fn root_cause(e: &dyn std::error::Error) -> String {
         at = source;
     }
     at.to_string()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn hints_and_failures_move_the_choice() {
-        let q = Quorum::new(vec!["a:1".into(), "b:1".into()], Duration::from_secs(1), net::Dialer::default());
-        assert_eq!(q.leader_or_next().as_deref(), Some("b:1"));
-        assert_eq!(q.leader_or_next().as_deref(), Some("a:1"));
-        assert!(q.hint("a:1", &LeaderHint { node: 7, address: "c:1".into() }));
-        assert_eq!(q.leader_or_next().as_deref(), Some("c:1"));
-        q.failed("c:1");
-        let turns: Vec<_> = (0..3).filter_map(|_| q.leader_or_next()).collect();
-        assert!(turns.contains(&"c:1".to_owned()), "a learned member stays known: {turns:?}");
-        assert!(!q.hint("a:1", &LeaderHint { node: 0, address: String::new() }));
-    }
 }

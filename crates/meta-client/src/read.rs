@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use tidemill_proto::{
-    convert::code_of,
-    meta::{ReadRequest, read_response::Outcome},
-};
+use tidemill_proto::meta::{ReadRequest, read_response::Outcome};
 use tidemill_types::{
     ErrorCode, Revision,
     meta::{Answer, Query},
 };
 
-use crate::{MetaError, client::Inner, codec, retry::BACKOFF};
+use crate::{
+    MetaError,
+    attempt::{Attempt, Failure},
+    client::Inner,
+    codec,
+    retry::BACKOFF,
+};
 
 /// Hints that are followed without a pause.
 const FREE_HINTS: u32 = 3;
@@ -38,7 +41,7 @@ pub(crate) async fn read(inner: &Inner, query: &Query) -> Result<(Answer, Progre
     let mut backoff = BACKOFF.start_for(inner.config.give_up_after);
     let mut free_hints = FREE_HINTS;
     loop {
-        let left = backoff.left().unwrap_or(Duration::ZERO).min(inner.config.attempt_timeout);
+        let left = backoff.left().unwrap_or(Duration::ZERO);
         let why = match one_try(inner, bytes.clone(), left).await {
             Try::Done(answer, progress) => return Ok((answer, progress)),
             Try::Elsewhere { news: true } if free_hints > 0 => {
@@ -56,37 +59,24 @@ pub(crate) async fn read(inner: &Inner, query: &Query) -> Result<(Answer, Progre
 }
 
 async fn one_try(inner: &Inner, query: Vec<u8>, timeout: Duration) -> Try {
-    let Some(address) = inner.quorum.leader_or_next() else {
-        return Try::Again("no address of a quorum member is known".to_owned());
-    };
-    let again = |why: String| {
-        inner.quorum.failed(&address);
-        Try::Again(why)
-    };
-    let mut stub = match inner.quorum.stub(&address).await {
-        Ok(stub) => stub,
-        Err(e) => return again(e.to_string()),
+    let mut attempt = match Attempt::new(&inner.quorum) {
+        Ok(attempt) => attempt,
+        Err(why) => return Try::Again(why),
     };
     let message = ReadRequest { cluster: inner.cluster_bytes(), query };
-    let answer = match tokio::time::timeout(timeout, stub.read(message)).await {
-        Ok(Ok(answer)) => answer.into_inner(),
-        Ok(Err(status)) => {
-            let why = format!("{address}: {}", status.message());
-            return match code_of(&status).map(|(code, _)| code) {
-                Some(ErrorCode::WrongCluster) => {
-                    Try::Refused(MetaError::WrongCluster { known: inner.cluster.get().copied(), why })
-                }
-                Some(code @ (ErrorCode::InvalidArgument | ErrorCode::MessageTooLarge)) => {
-                    Try::Refused(MetaError::Refused { code, why })
-                }
-                _ => again(why),
-            };
+    let answer = match attempt.send(message, timeout, |mut stub, r| async move { stub.read(r).await }).await {
+        Ok(answer) => answer,
+        Err(Failure::Error(ErrorCode::WrongCluster, why)) => {
+            return Try::Refused(MetaError::WrongCluster { known: inner.cluster.get().copied(), why });
         }
-        Err(_) => return again(format!("{address}: the request timed out")),
+        Err(Failure::Error(code @ (ErrorCode::InvalidArgument | ErrorCode::MessageTooLarge), why)) => {
+            return Try::Refused(MetaError::Refused { code, why });
+        }
+        Err(failure) => return Try::Again(failure.into_text()),
     };
     match answer.outcome {
         Some(Outcome::Answer(bytes)) => {
-            inner.quorum.leads(&address);
+            attempt.served();
             // An older member does not report it.
             let last_change = if answer.last_change == 0 { answer.revision } else { answer.last_change };
             let progress =
@@ -96,7 +86,10 @@ async fn one_try(inner: &Inner, query: Vec<u8>, timeout: Duration) -> Try {
                 Err(e) => Try::Refused(e),
             }
         }
-        Some(Outcome::Leader(hint)) => Try::Elsewhere { news: inner.quorum.hint(&address, &hint) },
-        None => again(format!("{address}: empty response")),
+        Some(Outcome::Leader(hint)) => Try::Elsewhere { news: attempt.redirected(&hint) },
+        None => {
+            inner.quorum.declined(attempt.address());
+            Try::Again(format!("{}: empty response", attempt.address()))
+        }
     }
 }

@@ -26,6 +26,8 @@ pub(crate) struct Attendance {
     gone: BTreeMap<SessionId, u64>,
     /// Sessions that said that they leave. There is no way back for them, whoever leads.
     leaving: BTreeSet<SessionId>,
+    /// Sessions whose last renewal came through a follower. A refused connection says nothing about them: a firewall refuses too.
+    forwarded: BTreeSet<SessionId>,
 }
 
 impl Attendance {
@@ -57,11 +59,21 @@ impl Attendance {
 
     /// Nobody listens at the broker's address. False when it attends again, which it can have begun while the address was asked.
     pub(crate) fn is_gone(&mut self, term: u64, session: SessionId) -> bool {
-        let gone = !self.attends(session);
+        let gone = !self.attends(session) && !self.forwarded.contains(&session);
         if gone {
             self.gone.insert(session, term);
         }
         gone
+    }
+
+    /// Records how a renewal arrived. Returns true if that shows that a broker was wrongly taken for gone.
+    pub(crate) fn renewed(&mut self, session: SessionId, forwarded: bool) -> bool {
+        if forwarded {
+            self.forwarded.insert(session);
+        } else {
+            self.forwarded.remove(&session);
+        }
+        forwarded && self.gone.remove(&session).is_some()
     }
 
     /// A broker begins to stop; true when that is news.
@@ -73,6 +85,7 @@ impl Attendance {
     pub(crate) fn away(&mut self, term: u64, is_live: impl Fn(SessionId) -> bool) -> Away {
         self.gone.retain(|session, found| *found == term && is_live(*session));
         self.leaving.retain(|session| is_live(*session));
+        self.forwarded.retain(|session| is_live(*session));
         Away { gone: self.gone.keys().copied().collect(), leaving: self.leaving.clone() }
     }
 }
@@ -101,6 +114,18 @@ mod tests {
         // The address was asked before it came back, and the answer comes now.
         assert!(!a.is_gone(1, s));
         assert_eq!(a.away(1, |_| true).gone, BTreeSet::new());
+    }
+
+    #[test]
+    fn a_broker_that_renews_through_a_follower_is_not_gone() {
+        let (mut a, s) = (Attendance::default(), SessionId(7));
+        assert!(a.is_gone(1, s));
+        assert!(!a.renewed(s, false), "a direct renewal may have been sent before the process ended");
+        assert!(a.renewed(s, true));
+        assert!(!a.is_gone(1, s));
+        assert_eq!(a.away(1, |_| true).gone, BTreeSet::new());
+        a.renewed(s, false);
+        assert!(a.is_gone(1, s));
     }
 
     #[test]

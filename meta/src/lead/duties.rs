@@ -10,7 +10,10 @@ use tidemill_types::{
     MemberId, MemberRole, SessionId,
     meta::{BookieReport, Command, ControlAction, ControlCommand},
 };
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::{
+    sync::Notify,
+    time::{Instant, MissedTickBehavior, interval, sleep},
+};
 
 use super::{
     AuditReport,
@@ -22,6 +25,7 @@ use super::{
     planner::Planner,
     purges::Purges,
     reports::Reports,
+    silence,
     warnings::{self, Warnings},
 };
 use crate::node::Node;
@@ -42,6 +46,10 @@ const EXPIRE_AT_ONCE: usize = 64;
 pub(crate) struct Duties {
     begin: Instant,
     keeper: Mutex<Keeper>,
+    /// Notified when the keeper spares sessions that fell silent together.
+    silence: Notify,
+    /// When this member last gave up the leadership because it could not be reached.
+    pub(super) last_handover: Mutex<Option<Instant>>,
     clocks: Mutex<Clocks>,
     reports: Mutex<Reports>,
     planner: Mutex<Planner>,
@@ -78,6 +86,8 @@ impl Duties {
         Self {
             begin: Instant::now(),
             keeper: Mutex::new(Keeper::new(ttl)),
+            silence: Notify::new(),
+            last_handover: Mutex::default(),
             clocks: Mutex::default(),
             reports: Mutex::default(),
             planner: Mutex::new(Planner::new(settle, ttl)),
@@ -187,6 +197,35 @@ impl Duties {
         self.attendance.lock().len()
     }
 
+    /// Records whether an accepted renewal came through a follower.
+    pub(crate) fn note_route(&self, node: &Node, session: SessionId, forwarded: bool) {
+        if self.attendance.lock().renewed(session, forwarded) {
+            tracing::warn!(%session, "a broker that appeared to have stopped renews its session through a follower");
+            node.machine.plan_anew();
+        }
+    }
+
+    /// There is a sign that the member's process has ended: its port is closed, or another process starts in its place.
+    pub(crate) fn process_ended(&self, member: MemberId) {
+        self.keeper.lock().presume_dead(member, self.now());
+    }
+
+    /// Sessions that are overdue, and still live because they fell silent together.
+    pub(super) fn spared(&self) -> usize {
+        self.keeper.lock().spared()
+    }
+
+    /// Waits until the keeper starts to spare sessions.
+    pub(super) async fn most_are_silent(&self) {
+        loop {
+            self.silence.notified().await;
+            // The notification may be left over from an earlier term.
+            if self.spared() > 0 {
+                return;
+            }
+        }
+    }
+
     /// Sessions that the keeper counts.
     pub(crate) fn sessions(&self) -> usize {
         self.keeper.lock().len()
@@ -255,6 +294,7 @@ async fn lead(node: &Arc<Node>, term: u64) {
     }
     tokio::join!(
         sessions(node, term),
+        silence::run(node),
         ticks(node, term),
         reports(node, term),
         plans(node, term),
@@ -268,10 +308,23 @@ async fn sessions(node: &Arc<Node>, term: u64) {
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         every.tick().await;
+        // E1: a renewal needs this check too. While it fails the keeper is not polled, so that time does not count.
+        let is_overdue = node.duties.keeper.lock().is_any_overdue(node.duties.now());
+        if is_overdue && node.check.wait().await != Ok(term) {
+            continue;
+        }
         let due = {
             // The locks are taken in the same order as in a renewal.
             let mut keeper = node.duties.keeper.lock();
-            node.machine.with(|state| keeper.poll(state.sessions(), node.duties.now()))
+            let spared = keeper.spared();
+            let due = node.machine.with(|state| {
+                let is_broker = |id| state.member(id).is_some_and(|m| m.role == MemberRole::Broker);
+                keeper.poll(state.sessions(), is_broker, node.duties.now())
+            });
+            if keeper.spared() > spared {
+                node.duties.silence.notify_one();
+            }
+            due
         };
         for some in due.chunks(EXPIRE_AT_ONCE) {
             let proposals = some.iter().map(|&(session, member)| async move {

@@ -33,6 +33,7 @@ pub(crate) async fn broke_off(node: &Arc<Node>, attending: Attending, why: &Stat
         }
         if net::is_refused(&at.host, at.port, ANSWER).await {
             if node.duties.gone(node, term, session) {
+                node.duties.process_ended(member);
                 tracing::warn!(%session, %member, host = at.host, port = at.port,
                     "a broker's process has stopped; moving its partitions before its session expires");
                 node.counters.brokers_gone.inc();

@@ -12,6 +12,7 @@ mod new_topics;
 mod planner;
 mod purges;
 mod reports;
+mod silence;
 mod warnings;
 
 pub(crate) use self::{

@@ -22,5 +22,5 @@ pub(crate) use self::files::{read_purged, read_vote_file, write_purged, write_vo
 pub use self::recode::log_file;
 pub(crate) use self::{
     payload::{decode_membership, encode_membership},
-    store::LogStore,
+    store::{LogStore, VoteWrite},
 };

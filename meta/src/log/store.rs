@@ -1,6 +1,6 @@
 //! The log as openraft asks for it.
 
-use std::{collections::VecDeque, io, path::PathBuf, sync::Arc};
+use std::{collections::VecDeque, io, path::PathBuf, sync::Arc, time::Duration};
 
 use openraft::{
     LogState, OptionalSend,
@@ -11,7 +11,10 @@ use tidemill_runtime::{
     io::{Disk, File},
     world,
 };
-use tokio::sync::{mpsc, oneshot};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::Instant,
+};
 
 use super::{
     files, load,
@@ -32,12 +35,20 @@ const QUEUE: usize = 1_024;
 /// Called once with the reason when the disk failed.
 pub(crate) type OnFatal = Box<dyn Fn(&str) + Send + Sync>;
 
+/// The state of the latest write of a vote.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum VoteWrite {
+    Pending,
+    Done { vote: Vote, took: Duration },
+}
+
 /// The log store. Clones share it.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     pub(super) shared: Arc<Shared>,
     /// Gone once the store is closed: with the last sender the writer ends.
     jobs: Arc<Mutex<Option<mpsc::Sender<Job>>>>,
+    vote_writes: watch::Sender<VoteWrite>,
 }
 
 impl std::fmt::Debug for LogStore {
@@ -226,7 +237,8 @@ impl LogStore {
         let (ended, on_end) = oneshot::channel();
         let thread_dir = dir.clone();
         let writer = Writer { disk, dir, node, segments: loaded.segments, shared: shared.clone() };
-        let store = Self { shared, jobs: Arc::new(Mutex::new(Some(jobs))) };
+        let vote_writes = watch::Sender::new(VoteWrite::Pending);
+        let store = Self { shared, jobs: Arc::new(Mutex::new(Some(jobs))), vote_writes };
         if world::simulated() {
             tokio::spawn(async move {
                 writer.run_inline(rx).await;
@@ -272,7 +284,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let vote = *vote;
+        let started = Instant::now();
+        self.vote_writes.send_replace(VoteWrite::Pending);
         self.ask(|done| Job::Vote { vote, done }).await?;
+        self.vote_writes.send_replace(VoteWrite::Done { vote, took: started.elapsed() });
         self.shared.inner.lock().vote = Some(vote);
         Ok(())
     }
@@ -336,7 +351,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.ask(|done| Job::TruncateFrom { index, done }).await
     }
 
+    /// Does not wait for the disk, because Raft sends and accepts no heartbeat until this returns. Later writes still follow the purge, a
+    /// failure stops the process, and a crash only keeps entries that a durable snapshot covers.
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
+        self.start_purge(upto, oneshot::channel().0).await
+    }
+}
+
+impl LogStore {
+    /// Forgets the entries up to `upto` and queues their removal. `done` gets its result, unless there is nothing to remove.
+    pub(super) async fn start_purge(&self, upto: LogId, done: super::writer::Done) -> io::Result<()> {
         {
             let mut s = self.shared.inner.lock();
             if s.purged >= Some(upto) {
@@ -353,11 +377,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             s.cached_from = s.cached_from.max(s.first);
         }
-        self.ask(|done| Job::Purge { upto, done }).await
+        self.send(Job::Purge { upto, done }).await
     }
-}
 
-impl LogStore {
+    /// Reports the writes of votes that start after this call.
+    pub(crate) fn vote_writes(&self) -> watch::Receiver<VoteWrite> {
+        self.vote_writes.subscribe()
+    }
+
     /// No further writes: the writer does what was sent and ends.
     pub(crate) fn close(&self) {
         self.jobs.lock().take();

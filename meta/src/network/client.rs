@@ -26,8 +26,9 @@ type Built = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
 pub(super) type Stub = RaftClient<Channel>;
 
-/// What a follower may take to make entries durable; a dead link is noticed earlier by the keep-alive.
-const APPEND: Duration = Duration::from_secs(5);
+/// How long a member may take to respond, which includes its syncs. Sending the same request again would only queue behind the first,
+/// and the keepalive detects a dead link within seconds.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Makes links.
 #[derive(Clone, Debug)]
@@ -123,27 +124,21 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        // Entries are answered after the follower's sync, and a slow disk must not lead to the same bytes again and again.
-        let within = if rpc.entries.is_empty() { option.soft_ttl() } else { option.soft_ttl().max(APPEND) };
-        self.ask(&rpc, within, |mut s, m| async move { s.append_entries(m).await }).await
+        self.ask(&rpc, RESPONSE_TIMEOUT, |mut s, m| async move { s.append_entries(m).await }).await
     }
 
-    async fn vote(
-        &mut self,
-        rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.ask(&rpc, option.soft_ttl(), |mut s, m| async move { s.vote(m).await }).await
+    async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, _: RPCOption) -> Rpc<VoteResponse<TypeConfig>> {
+        self.ask(&rpc, RESPONSE_TIMEOUT, |mut s, m| async move { s.vote(m).await }).await
     }
 
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Rpc<VoteResponse<TypeConfig>> {
-        self.ask(&rpc, option.soft_ttl(), |mut s, m| async move { s.pre_vote(m).await }).await
+        self.ask(&rpc, RESPONSE_TIMEOUT, |mut s, m| async move { s.pre_vote(m).await }).await
     }
 
     async fn transfer_leader(

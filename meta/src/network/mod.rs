@@ -6,7 +6,12 @@ mod codec;
 mod server;
 mod snapshot;
 
-pub(crate) use self::{book::AddressBook, client::Network, codec::MAX_MESSAGE, server::RaftService};
+pub(crate) use self::{
+    book::AddressBook,
+    client::{Network, RESPONSE_TIMEOUT},
+    codec::MAX_MESSAGE,
+    server::RaftService,
+};
 #[cfg(feature = "test-util")]
 pub(crate) use self::{
     codec::{decode, encode},

@@ -1,12 +1,13 @@
 //! Answering other members.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use openraft::{
     Snapshot,
-    raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest},
+    raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest},
 };
+use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
 use tidemill_proto::{
     convert::{Details, status},
@@ -14,6 +15,7 @@ use tidemill_proto::{
 };
 use tidemill_runtime::{defaults::SNAPSHOT_PIECE, io::File};
 use tidemill_types::{ErrorCode, entry::crc32c};
+use tokio::{sync::oneshot, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -22,10 +24,14 @@ use super::{
     snapshot::{Head, STALL_TIMEOUT},
 };
 use crate::{
+    contact::Contact,
     machine::{SnapshotFile, SnapshotFolder},
     service::ClusterCell,
-    types::{NodeId, Raft, TypeConfig},
+    types::{LogId, NodeId, Raft, TypeConfig, Vote},
 };
+
+/// A heartbeat that Raft has not acknowledged after this time is probably waiting for the disk.
+const HEARTBEAT_WAIT: Duration = Duration::from_millis(20);
 
 /// The raft service of one member.
 #[derive(Clone)]
@@ -34,6 +40,7 @@ pub(crate) struct RaftService {
     node: NodeId,
     cluster: ClusterCell,
     folder: Arc<SnapshotFolder>,
+    contact: Arc<Mutex<Contact>>,
     stopping: CancellationToken,
 }
 
@@ -57,9 +64,30 @@ impl RaftService {
         node: NodeId,
         cluster: ClusterCell,
         folder: Arc<SnapshotFolder>,
+        contact: Arc<Mutex<Contact>>,
         stopping: CancellationToken,
     ) -> Self {
-        Self { raft, node, cluster, folder, stopping }
+        Self { raft, node, cluster, folder, contact, stopping }
+    }
+
+    /// Returns once a heartbeat can be acknowledged without Raft's response, and otherwise never.
+    ///
+    /// Raft responds only when all earlier entries are synced, so under load a slow disk would delay every leadership check and let the
+    /// leader's lease run out. The acknowledgement claims only that `previous` is durable here and that this member has not voted since.
+    async fn heartbeat_is_confirmed(&self, vote: Vote, previous: Option<LogId>) {
+        tokio::time::sleep(HEARTBEAT_WAIT).await;
+        let flushed = self.raft.watch_log_progress().get();
+        if flushed.is_some_and(|flushed| flushed.vote == vote && flushed.last_log_id >= previous) {
+            // Only Raft's own state is certain to include a vote that it has just granted.
+            let (tx, current) = oneshot::channel();
+            let asked = self.raft.external_request(move |state| {
+                let _cancelled = tx.send(*state.vote_ref());
+            });
+            if asked.await.is_ok() && current.await == Ok(vote) {
+                return;
+            }
+        }
+        std::future::pending::<()>().await;
     }
 
     /// A message for another node or of another cluster is refused: addresses are only hints.
@@ -152,7 +180,19 @@ impl Drop for Temp {
 impl Service for RaftService {
     async fn append_entries(&self, request: Request<Envelope>) -> Result<Response<Envelope>, Status> {
         let rpc: AppendEntriesRequest<TypeConfig> = self.open(request)?;
-        answer(&self.raft.append_entries(rpc).await.map_err(|e| stopped(&e))?)
+        let (vote, previous, committed) = (rpc.vote, rpc.prev_log_id, rpc.leader_commit);
+        let is_heartbeat = rpc.entries.is_empty();
+        let response = tokio::select! {
+            biased;
+            response = self.raft.append_entries(rpc) => response.map_err(|e| stopped(&e))?,
+            () = self.heartbeat_is_confirmed(vote, previous), if is_heartbeat => AppendEntriesResponse::Success,
+        };
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            let applied = self.raft.watch_apply_progress().get();
+            let [committed, applied] = [committed, applied].map(|id| id.map_or(0, |id| id.index));
+            self.contact.lock().heard(committed, applied, Instant::now());
+        }
+        answer(&response)
     }
 
     async fn vote(&self, request: Request<Envelope>) -> Result<Response<Envelope>, Status> {

@@ -4,6 +4,7 @@ mod attend;
 mod cluster;
 mod export;
 mod feature;
+mod forward;
 mod initialize;
 mod members;
 pub(crate) mod peers;
@@ -16,19 +17,21 @@ mod watch;
 use std::{pin::Pin, sync::Arc};
 
 use openraft::async_runtime::WatchReceiver;
+use tidemill_meta_client::forwarding::FORWARDED;
 use tidemill_proto::{
     convert::{self, Details},
     meta::{
         AttendRequest, ChangeMembersRequest, ChangeMembersResponse, ExportRequest, InitializeRequest,
         InitializeResponse, LeaderHint, ProposeRequest, ProposeResponse, RaiseFeatureLevelRequest,
         RaiseFeatureLevelResponse, ReadRequest, ReadResponse, RenewRequest, RenewResponse, StatusRequest,
-        StatusResponse, WatchEvent, WatchRequest, meta_server::Meta,
+        StatusResponse, WatchEvent, WatchRequest, meta_server::Meta, renew_response,
     },
 };
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, SessionId};
 use tonic::{Request, Response, Status, Streaming};
 
 pub(crate) use self::cluster::ClusterCell;
+use self::forward::{Effect, Forward};
 use crate::node::Node;
 
 /// The service of one member.
@@ -89,10 +92,17 @@ impl Meta for MetaService {
     type ExportStream = export::Pieces;
 
     async fn propose(&self, r: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
+        if let Some(forward) = Forward::of(&self.node, &r) {
+            let effect = Effect::Command { bytes: r.get_ref().request.len() };
+            return forward.send(r, effect, |mut leader, r| async move { leader.propose(r).await }).await;
+        }
         propose::propose(self, r.into_inner()).await.map(Response::new)
     }
 
     async fn read(&self, r: Request<ReadRequest>) -> Result<Response<ReadResponse>, Status> {
+        if let Some(forward) = Forward::of(&self.node, &r) {
+            return forward.send(r, Effect::None, |mut leader, r| async move { leader.read(r).await }).await;
+        }
         read::read(self, r.into_inner()).await.map(Response::new)
     }
 
@@ -101,7 +111,15 @@ impl Meta for MetaService {
     }
 
     async fn renew(&self, r: Request<RenewRequest>) -> Result<Response<RenewResponse>, Status> {
-        renew::renew(self, r.into_inner()).await.map(Response::new)
+        if let Some(forward) = Forward::of(&self.node, &r) {
+            return forward.send(r, Effect::None, |mut leader, r| async move { leader.renew(r).await }).await;
+        }
+        let (session, forwarded) = (SessionId(r.get_ref().session), r.metadata().contains_key(FORWARDED));
+        let response = renew::renew(self, r.into_inner()).await?;
+        if matches!(response.outcome, Some(renew_response::Outcome::TtlMs(_))) {
+            self.node.duties.note_route(&self.node, session, forwarded);
+        }
+        Ok(Response::new(response))
     }
 
     async fn attend(

@@ -6,12 +6,13 @@ use tidemill_types::{
     BookieState, ErrorCode, SessionId,
     meta::{Command, ControlAction, ControlCommand, Rejection},
 };
+use tokio::sync::SemaphorePermit;
 use tonic::Status;
 
 use super::{MetaService, invalid, refuse, refuse_for_now};
 use crate::{
     check::NotLeading,
-    node::{PROPOSAL_BYTES, PROPOSALS, Proposed},
+    node::{Node, PROPOSAL_BYTES, PROPOSALS, Proposed},
 };
 
 /// Retry hint when too much is under way, ms.
@@ -50,16 +51,13 @@ pub(super) async fn propose(service: &MetaService, r: ProposeRequest) -> Result<
         let bytes = encode_result(&refused).map_err(|e| refuse(ErrorCode::Internal, &e.to_string()))?;
         return Ok(ProposeResponse { outcome: Some(Outcome::Result(bytes)), revision: 0 });
     }
+    match &request.command {
+        Command::BookieBoot(spec) => node.duties.process_ended(spec.id),
+        Command::OpenSession(spec) => node.duties.process_ended(spec.id),
+        _ => {}
+    }
     drop(request);
-    let overloaded = |what: String| {
-        node.counters.overloaded.inc();
-        refuse_for_now(ErrorCode::Overloaded, &format!("{what} proposals are in progress"), OVERLOADED_MS)
-    };
-    let Ok(_permit) = node.proposals.try_acquire() else { return Err(overloaded(format!("{PROPOSALS}"))) };
-    let bytes = u32::try_from(r.request.len()).unwrap_or(u32::MAX);
-    let Ok(_bytes) = node.proposal_bytes.try_acquire_many(bytes) else {
-        return Err(overloaded(format!("{PROPOSAL_BYTES} bytes of")));
-    };
+    let _admitted = admit(node, r.request.len())?;
     match node.propose(r.request, None).await {
         Proposed::Applied(revision, result) => {
             node.counters.proposals.inc();
@@ -77,6 +75,17 @@ pub(super) async fn propose(service: &MetaService, r: ProposeRequest) -> Result<
         Proposed::Unknown(why) => Err(refuse(ErrorCode::OutcomeUnknown, &why)),
         Proposed::Refused(why) => Err(refuse_for_now(ErrorCode::NotReady, &why, OVERLOADED_MS)),
     }
+}
+
+/// Counts a proposal of this size against the limits for as long as the permits are held.
+pub(super) fn admit(node: &Node, bytes: usize) -> Result<[SemaphorePermit<'_>; 2], Status> {
+    let overloaded = |what: String| {
+        node.counters.overloaded.inc();
+        refuse_for_now(ErrorCode::Overloaded, &format!("{what} proposals are in progress"), OVERLOADED_MS)
+    };
+    let count = node.proposals.try_acquire().map_err(|_| overloaded(format!("{PROPOSALS}")))?;
+    let bytes = node.proposal_bytes.try_acquire_many(u32::try_from(bytes).unwrap_or(u32::MAX));
+    Ok([count, bytes.map_err(|_| overloaded(format!("{PROPOSAL_BYTES} bytes of")))?])
 }
 
 /// Commands that only the leader makes, from what it alone knows.

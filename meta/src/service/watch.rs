@@ -25,8 +25,8 @@ use crate::{
 
 /// A quiet stream says so often how far it is.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
-/// A member that applied nothing for so many ticks is cut off: its watchers had better ask another one.
-const SILENT_TICKS: u32 = 3;
+/// A member whose state may be this many election timeouts out of date ends its watches, so that they continue at another member.
+const STALE_AFTER: u32 = 3;
 /// Watchers that are ahead of this member wait so long for it.
 const CATCH_UP: Duration = Duration::from_secs(4);
 /// Messages under way to one watcher; a slow one waits here, not in the ring.
@@ -92,16 +92,12 @@ async fn run(node: &Arc<Node>, tx: &Sender, from: Revision, topics_only: bool) -
     if at == Revision(0) {
         at = view(node, tx, topics_only).await?;
     }
-    let mut moved = (Revision(0), Instant::now());
     // Only a message postpones the keep-alive. Entries that do not concern the watcher must not, or it never learns of them.
     let mut last_sent = Instant::now();
     let mut wakeups = node.machine.wakeups();
     loop {
         wakeups.mark_seen();
         let (resume, upto) = node.machine.events_after(at, BATCH);
-        if upto != moved.0 {
-            moved = (upto, Instant::now());
-        }
         match resume {
             Resume::Reload => at = view(node, tx, topics_only).await?,
             Resume::Events(events) if events.is_empty() => {
@@ -113,10 +109,7 @@ async fn run(node: &Arc<Node>, tx: &Sender, from: Revision, topics_only: bool) -
                 match timeout_at(last_sent + KEEP_ALIVE, wakeups.next(watches)).await {
                     Ok(Ok(())) => {}
                     Ok(Err(_)) => return Err(Over),
-                    // The leader's ticks move every member that hears of it.
-                    Err(_)
-                        if moved.1.elapsed() > Duration::from_millis(node.config.tick_ms) * SILENT_TICKS =>
-                    {
+                    Err(_) if node.staleness() > node.config.election_timeout() * STALE_AFTER => {
                         let why = "this member has lost contact with the quorum";
                         let _gone =
                             tx.send(Err(refuse_for_now(ErrorCode::QuorumUnavailable, why, 100))).await;

@@ -5,8 +5,10 @@
 mod attendance;
 mod common;
 mod corpus;
+mod faults;
 mod leader;
 mod members;
 mod sessions;
+mod simulated;
 mod single;
 mod watch;

@@ -247,7 +247,7 @@ impl Model for World {
         match a {
             Step::Tick => s.now += 1,
             Step::Poll => {
-                let due = s.keeper.poll(Self::live(&s), at(s.now));
+                let due = s.keeper.poll(Self::live(&s), |_| true, at(s.now));
                 if due.iter().any(|(session, _)| *session == OLD) && !s.log.contains(&Entry::Expire) {
                     s.log.push(Entry::Expire);
                 }
@@ -307,7 +307,7 @@ impl Model for World {
                     // It has counted since the sessions began, and heard of no renewal.
                     s.keeper = Keeper::new(at(TTL));
                     s.leads = s.keeper.lead(2, Self::live(&s), at(0));
-                    (1..=s.now).for_each(|n| drop(s.keeper.poll(Self::live(&s), at(n))));
+                    (1..=s.now).for_each(|n| drop(s.keeper.poll(Self::live(&s), |_| true, at(n))));
                 }
             }
             Step::Reopen => {

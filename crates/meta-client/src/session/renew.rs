@@ -2,12 +2,16 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::{StreamExt, stream::FuturesUnordered};
 use tidemill_proto::meta::{RenewRequest, renew_response::Outcome};
 use tidemill_runtime::Opaque;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Lost, QuorumTime, Session};
-use crate::{MetaError, client::Inner, codec, retry::BACKOFF};
+use crate::{MetaError, attempt::Attempt, client::Inner, codec, retry::BACKOFF};
+
+/// Attempts at one renewal that may overlap.
+const MAX_ATTEMPTS: usize = 4;
 
 /// What one renewal brought.
 enum Renewed {
@@ -59,17 +63,28 @@ pub(super) async fn keep(client: Arc<Opaque<Inner>>, session: Session) {
     }
 }
 
+/// Returns the first result. If a member takes longer than the renewal interval, the next one is tried as well. The late attempt
+/// continues, because on a slow leader it is still the first to finish.
 async fn renew(client: &Inner, session: &Session) -> Renewed {
-    let Some(address) = client.quorum.leader_or_next() else {
-        return Renewed::No("no address of a quorum member is known".to_owned());
-    };
-    let mut stub = match client.quorum.stub(&address).await {
-        Ok(stub) => stub,
-        Err(e) => {
-            client.quorum.failed(&address);
-            return Renewed::No(e.to_string());
+    let patience = client.config.attempt_timeout.min(client.config.session_renewal);
+    let mut running = FuturesUnordered::new();
+    let mut latest = String::new();
+    for _ in 0..MAX_ATTEMPTS {
+        let attempt = match Attempt::new(&client.quorum) {
+            Ok(attempt) => attempt,
+            Err(why) => return Renewed::No(why),
+        };
+        attempt.address().clone_into(&mut latest);
+        running.push(renew_at(client, session, attempt));
+        if let Ok(Some(renewed)) = timeout(patience, running.next()).await {
+            return renewed;
         }
-    };
+        client.quorum.avoid(&latest);
+    }
+    Renewed::No(format!("{latest}: the request timed out"))
+}
+
+async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -> Renewed {
     let report = (session.inner.report)();
     let positions =
         if report.positions.is_empty() { Ok(Vec::new()) } else { codec::encode_positions(&report.positions) };
@@ -90,19 +105,12 @@ async fn renew(client: &Inner, session: &Session) -> Renewed {
         degraded_ledgers: report.degraded_ledgers,
         read_only: report.read_only,
     };
-    // One try must leave time for another one within the TTL.
-    let timeout = client.config.attempt_timeout.min(client.config.session_renewal);
-    let answer = match tokio::time::timeout(timeout, stub.renew(request)).await {
-        Ok(Ok(answer)) => answer.into_inner(),
-        Ok(Err(status)) => {
-            client.quorum.failed(&address);
-            return Renewed::No(format!("{address}: {}", status.message()));
-        }
-        Err(_) => {
-            client.quorum.failed(&address);
-            return Renewed::No(format!("{address}: the request timed out"));
-        }
+    let limit = client.config.give_up_after;
+    let answer = match attempt.send(request, limit, |mut stub, r| async move { stub.renew(r).await }).await {
+        Ok(answer) => answer,
+        Err(failure) => return Renewed::No(failure.into_text()),
     };
+    let address = attempt.address();
     if answer.quorum_wall_ms > 0 {
         let heard_at = clock.boottime();
         let mut known = session.inner.quorum_time.lock();
@@ -117,14 +125,14 @@ async fn renew(client: &Inner, session: &Session) -> Renewed {
     }
     match answer.outcome {
         Some(Outcome::TtlMs(ttl)) => {
-            client.quorum.leads(&address);
+            attempt.served();
             let ttl = Duration::from_millis(u64::from(ttl));
             session.inner.validity.lock().renewed(sent_boot, sent_real_ms, ttl);
             Renewed::Yes
         }
         Some(Outcome::Expired(true)) => Renewed::Expired,
         Some(Outcome::Leader(hint)) => {
-            client.quorum.hint(&address, &hint);
+            attempt.redirected(&hint);
             Renewed::No(format!("{address} is not the leader"))
         }
         _ => Renewed::No(format!("{address}: empty response")),

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use crate::{
     MetaStartError,
     log::LogStore,
-    types::{Entry, Proposal, TypeConfig, Vote, log_id, term_of},
+    types::{Entry, LogId, Proposal, TypeConfig, Vote, log_id, term_of},
 };
 
 const DIR: &str = "/m";
@@ -38,6 +38,13 @@ pub(super) async fn append(log: &mut LogStore, entries: Vec<Entry>) -> std::io::
     let (tx, rx) = <openraft::alias::OneshotOf<TypeConfig> as openraft::async_runtime::Oneshot>::channel();
     log.append(entries, IOFlushed::signal(tx)).await?;
     rx.await.unwrap()
+}
+
+/// Purges and waits until it is durable.
+pub(super) async fn purge(log: &LogStore, upto: LogId) -> std::io::Result<()> {
+    let (done, result) = oneshot::channel();
+    log.start_purge(upto, done).await?;
+    result.await.unwrap()
 }
 
 pub(super) async fn indexes(log: &mut LogStore) -> Vec<(u64, u64)> {
@@ -147,9 +154,9 @@ async fn files_are_cut_purged_whole_and_a_missing_one_is_noticed() {
     let files = log_files(&d);
     assert!(files.len() > 2, "{files:?}");
     let all = d.fork(6);
-    log.purge(log_id(1, 5)).await.unwrap();
+    purge(&log, log_id(1, 5)).await.unwrap();
     assert!(log_files(&d).len() < files.len());
-    log.purge(log_id(2, 30)).await.unwrap();
+    purge(&log, log_id(2, 30)).await.unwrap();
     assert_eq!(log_files(&d), Vec::<String>::new(), "a snapshot beyond the log");
     append(&mut log, vec![entry(2, 31, 8)]).await.unwrap();
     close(log, ended).await;

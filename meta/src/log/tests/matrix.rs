@@ -6,7 +6,7 @@ use std::{io, sync::Arc};
 use openraft::{RaftLogReader, storage::RaftLogStorage};
 use tidemill_runtime::io::{CrashPlan, Fault, OpKind, SimDisk};
 
-use super::crash::{append, close, disk, entry, indexes, open};
+use super::crash::{append, close, disk, entry, indexes, open, purge};
 use crate::{
     log::LogStore,
     types::{LogId, Vote, log_id},
@@ -92,7 +92,7 @@ async fn ask(log: &mut LogStore, before: &Told, after: &Told, step: Step) -> io:
         }
         Step::Committed(index) => log.save_committed(Some(before.id(index))).await,
         Step::Cut(from) => log.truncate_after(from.checked_sub(1).map(|last| before.id(last))).await,
-        Step::Purge(upto) => log.purge(after.id(upto)).await,
+        Step::Purge(upto) => purge(log, after.id(upto)).await,
     }
 }
 
