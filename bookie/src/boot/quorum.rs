@@ -187,6 +187,7 @@ pub(crate) async fn open_session(
             positions: engine.positions(),
             free_bytes: space::free_bytes(&info),
             degraded_ledgers: 0,
+            cannot_write: false,
             read_only: space::is_read_only(&info),
         }
     });

@@ -5,12 +5,14 @@ use std::sync::{Arc, OnceLock};
 use tidemill_meta_client::MetaClient;
 use tidemill_partition_log::LogContext;
 use tidemill_runtime::Opaque;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     access::Access,
     admin::Admin,
     api::schemas::SchemaParser,
+    availability::Availability,
     bucket::{Bucket, Offload, recovery::Recovery},
     control::Control,
     error::RequestError,
@@ -48,6 +50,7 @@ struct Parts {
     schemas: Arc<Schemas>,
     listeners: Arc<Directory>,
     ownership: Arc<Ownership>,
+    availability: Arc<Availability>,
     tenants: Arc<Tenants>,
     reads: Arc<Reads>,
     groups: Arc<Groups>,
@@ -87,6 +90,8 @@ impl Broker {
         let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
         let tenants = Arc::new(Tenants::new(node.clone(), metadata.clone(), ownership.clone()));
         let router = Arc::new(Router::new(node.clone(), metadata.clone(), peers));
+        let availability =
+            Arc::new(Availability::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
         let reads = Arc::new(Reads::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
         let groups = Arc::new(Groups::new(
             node.clone(),
@@ -190,6 +195,7 @@ impl Broker {
             groups.clone(),
             catalog,
             queues.coordinator().clone(),
+            availability.clone(),
         ));
         let diagnostics = Arc::new(Diagnostics::new(
             node.clone(),
@@ -204,6 +210,7 @@ impl Broker {
             queues.mover().clone(),
             mirrors.clone(),
             offload.clone(),
+            availability.clone(),
         ));
         Self(Opaque::new(Parts {
             node,
@@ -212,6 +219,7 @@ impl Broker {
             schemas,
             listeners,
             ownership,
+            availability,
             tenants,
             reads,
             groups,
@@ -269,6 +277,10 @@ impl Broker {
 
     pub(crate) fn ownership(&self) -> &Arc<Ownership> {
         &self.0.ownership
+    }
+
+    pub(crate) fn availability(&self) -> &Arc<Availability> {
+        &self.0.availability
     }
 
     /// Manages tenants, and enforces their limit on stored bytes.
@@ -375,11 +387,19 @@ pub struct BrokerSlot {
     access: Arc<Access>,
     memory: Arc<Memory>,
     stopping: CancellationToken,
+    /// Signals each time that the broker becomes isolated.
+    isolations: watch::Sender<()>,
 }
 
 impl BrokerSlot {
     pub(crate) fn new(access: Access, memory: Memory, stopping: CancellationToken) -> Self {
-        Self { broker: Arc::default(), access: Arc::new(access), memory: Arc::new(memory), stopping }
+        Self {
+            broker: Arc::default(),
+            access: Arc::new(access),
+            memory: Arc::new(memory),
+            stopping,
+            isolations: watch::Sender::new(()),
+        }
     }
 
     /// Authenticates callers. It is there before the broker is.
@@ -400,11 +420,25 @@ impl BrokerSlot {
         self.broker.get()
     }
 
+    pub(crate) fn isolations(&self) -> &watch::Sender<()> {
+        &self.isolations
+    }
+
     /// The broker.
     ///
     /// # Errors
-    /// `NOT_READY` until the quorum is reachable, and while the broker stops.
+    /// `NOT_READY` until the quorum is reachable, while the broker is cut off from the cluster, and while it stops.
     pub fn get(&self) -> Result<&Arc<Broker>, RequestError> {
+        let broker = self.get_even_if_isolated()?;
+        broker.availability().check()?;
+        Ok(broker)
+    }
+
+    /// The broker, for requests that name no owners, such as those about its health.
+    ///
+    /// # Errors
+    /// `NOT_READY` until the quorum is reachable, and while the broker stops.
+    pub fn get_even_if_isolated(&self) -> Result<&Arc<Broker>, RequestError> {
         if self.stopping.is_cancelled() {
             return Err(RequestError::stopping());
         }

@@ -24,6 +24,7 @@
 mod access;
 mod admin;
 pub mod api;
+mod availability;
 mod broker;
 mod bucket;
 mod cleanup;
@@ -95,7 +96,7 @@ pub use messages::Messages;
 pub use metadata::Metadata;
 pub use mirrors::{MirrorJob, Mirrors, SourceTools, setting_differences};
 pub use node::Node;
-pub use peers::{Forwarded, Peers, Service};
+pub use peers::{Forwarded, Peers, Probe, Service};
 pub use policies::Policies;
 pub use produce::{PendingWrite, Writes};
 pub use queues::{

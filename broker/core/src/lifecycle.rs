@@ -2,10 +2,7 @@
 
 use std::{
     net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -13,7 +10,7 @@ use futures::future::BoxFuture;
 use tidemill_ledger::{LedgerClient, LedgerConfig};
 use tidemill_meta_client::{MetaClient, MetaClientConfig, RenewalReport, Session};
 use tidemill_partition_log::{LogContext, PartitionLogConfig};
-use tidemill_runtime::{Clock, Metrics, Supervisor};
+use tidemill_runtime::{Clock, Health, Metrics, Supervisor};
 use tidemill_types::{
     ClusterId, Endpoint, Incarnation, MemberRole, Revision,
     meta::{Answer, MemberSpec, Query},
@@ -23,6 +20,7 @@ use uuid::Uuid;
 use crate::{
     access::Access,
     api::schemas::SchemaParser,
+    availability::{self, State},
     broker::{Broker, BrokerSlot},
     bucket::{self, Bucket, open::OpenError},
     config::{AuthMode, BrokerConfig, ConfigError},
@@ -30,7 +28,10 @@ use crate::{
     memory::Memory,
     metrics::BrokerMetrics,
     node::Node,
-    ownership::manager::{self, Ended},
+    ownership::{
+        Ownership,
+        manager::{self, Ended},
+    },
     peers::Peers,
     quorum::{CurrentSession, QuorumAccess},
     stop::StopTokens,
@@ -121,7 +122,7 @@ impl Lifecycle {
             front.set_serving(false).await;
             self.tokens.close_server.cancel();
             self.tasks.stop().await;
-            for what in ["quorum", "session", "drain"] {
+            for what in ["quorum", "session", "network", "drain"] {
                 self.tasks.health().has(&self.key(what));
             }
             self.tokens.stopped.cancel();
@@ -180,6 +181,10 @@ impl Lifecycle {
         self.tasks.spawn_until_stop("diagnostics", crate::health::run(broker.diagnostics().clone()));
         self.tasks.spawn_until_stop("statistics", crate::statistics::run(broker.statistics().clone()));
         self.tasks.spawn_until_stop("cleanup", crate::cleanup::run(broker.clone()));
+        self.tasks.spawn_until_stop("availability", availability::run(broker.availability().clone()));
+        let (health, key) = (self.tasks.health().clone(), self.key("network"));
+        self.tasks
+            .spawn_until_stop("readiness", report_readiness(broker.clone(), self.slot.clone(), health, key));
         self.tasks.health().has(&self.key("quorum"));
         let incarnation = Incarnation(Uuid::new_v4().as_u64_pair().1 | 1);
         while !drain.is_cancelled() {
@@ -218,6 +223,7 @@ impl Lifecycle {
         tokio::pin!(owning);
         tokio::select! {
             ended = &mut owning => return ended,
+            () = report_serving(broker, front) => {}
             () = self.tokens.drain.cancelled() => {}
         }
         self.waits_for("drain", "the broker is handing its partitions over");
@@ -311,12 +317,7 @@ impl Lifecycle {
                 free_bytes: 0,
                 read_only: false,
             };
-            match broker
-                .metadata()
-                .client()
-                .open_session(spec, report(broker.ownership().degraded().clone()))
-                .await
-            {
+            match broker.metadata().client().open_session(spec, report(broker.ownership())).await {
                 Ok(session) => return session,
                 Err(error) => {
                     tracing::warn!(%error, name = self.config.name, "cannot open a session with the metadata quorum; retrying");
@@ -328,9 +329,38 @@ impl Lifecycle {
     }
 }
 
-fn report(degraded: Arc<AtomicU32>) -> tidemill_meta_client::ReportSource {
+/// Keeps `/readyz` current, and has the listeners close their connections when the broker becomes isolated.
+async fn report_readiness(broker: Arc<Broker>, slot: BrokerSlot, health: Health, key: String) {
+    let mut states = broker.availability().subscribe();
+    while states.changed().await.is_ok() {
+        let state = *states.borrow_and_update();
+        match state.problem() {
+            Some(why) => health.waits_for(&key, why),
+            None => health.has(&key),
+        }
+        if state.is_isolated() {
+            tracing::warn!(why = state.problem(), "closing all connections and refusing requests");
+            slot.isolations().send_replace(());
+        }
+    }
+}
+
+/// Keeps the front's health checks current. It does not return, because the broker holds the sender.
+async fn report_serving(broker: &Broker, front: &impl Frontend) {
+    let mut states = broker.availability().subscribe();
+    states.mark_changed();
+    while states.changed().await.is_ok() {
+        let state = *states.borrow_and_update();
+        front.set_serving(state == State::Serving).await;
+    }
+}
+
+fn report(ownership: &Arc<Ownership>) -> tidemill_meta_client::ReportSource {
+    // The ownership holds the session that holds this function.
+    let (degraded, ownership) = (ownership.degraded().clone(), Arc::downgrade(ownership));
     Arc::new(move || RenewalReport {
         degraded_ledgers: degraded.load(Ordering::Relaxed),
+        cannot_write: ownership.upgrade().is_some_and(|ownership| !ownership.can_write()),
         ..RenewalReport::default()
     })
 }

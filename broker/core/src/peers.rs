@@ -35,6 +35,17 @@ pub enum Service {
     Statistics,
 }
 
+/// The result of [`Peers::probe`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Probe {
+    /// The target responded.
+    Reached,
+    /// A broker refused the probe, or the relay runs a version that cannot relay.
+    Inconclusive,
+    /// The connection failed, or the deadline passed.
+    Failed,
+}
+
 /// Sends requests to other brokers; a front implements it with its own protocol. The parts of the core reach it only through
 /// their router, with a request type for each method.
 ///
@@ -44,6 +55,21 @@ pub enum Service {
 pub trait Peers: Send + Sync + 'static {
     /// Called once, before any request. From then on, a broker of another cluster counts as unreachable.
     fn set_cluster(&self, cluster: ClusterId);
+
+    /// The addresses for which a request has ended with a transport failure since the last call.
+    fn take_failed(&self) -> Vec<String>;
+
+    /// Tests the direct route to `address`, or the one through the broker at `relay`.
+    fn probe<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        relay: Option<&'a str>,
+    ) -> BoxFuture<'a, Probe>;
+
+    /// Sends all further requests for `address` through the broker at `relay`, or directly. A new relay ends the requests in
+    /// progress with `OUTCOME_UNKNOWN`.
+    fn set_relay(&self, address: &str, relay: Option<&str>);
 
     /// [`Reads::list_offsets`](crate::Reads::list_offsets) on another broker.
     fn list_offsets<'a>(

@@ -1,17 +1,16 @@
 //! Requests to other brokers, over their gRPC services.
 
 use std::{
-    collections::HashMap,
+    error::Error,
     pin::Pin,
-    sync::OnceLock,
+    sync::{Arc, OnceLock},
     task::{Context, Poll},
 };
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, future::BoxFuture, stream::BoxStream};
-use parking_lot::Mutex;
 use tidemill_broker_core::{
-    Forwarded, Peers, RequestContext, RequestError, Service,
+    Forwarded, Peers, Probe, RequestContext, RequestError, Service,
     api::{
         CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
         OwnerStatus, PartitionRef, Problem, ResetRequest, ResetResult, SubscribeRequest, Truncated,
@@ -24,35 +23,38 @@ use tidemill_proto::v1::{
     self, admin_client::AdminClient, consumer_client::ConsumerClient, groups_client::GroupsClient,
     producer_client::ProducerClient, transaction_peers_client::TransactionPeersClient,
 };
-use tidemill_runtime::net;
-use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId, role::Role};
+use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId};
 use tonic::{
     Request, Response, Status,
-    metadata::{AsciiMetadataValue, MetadataValue},
+    metadata::{AsciiMetadataValue, MetadataMap, MetadataValue},
     transport::Channel,
 };
+use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use crate::{
     context::{FORWARDED, PRINCIPAL},
     convert::{error, fetch, forward, group, health, offload, topic},
+    relay::{RELAY_TO, RELAYED},
+    routes::{Channels, Route, Routes, unreachable},
 };
 
-/// The cache of connections is cleared when it grows beyond this many addresses.
-const MAX_CHANNELS: usize = 1_000;
 /// The largest response of another broker, in bytes.
 const MAX_RESPONSE: usize = 64 << 20;
 /// The largest response to a recovery step. The snapshot of one queue is not split, and a recovery point has at most this size.
 const MAX_SNAPSHOT: usize = 2 << 30;
 
-/// One connection to each other broker, opened on first use.
+/// Sends requests to other brokers, directly or through a relay.
 #[derive(Default)]
 pub(crate) struct GrpcPeers {
-    channels: Mutex<HashMap<String, Channel>>,
+    channels: Channels,
+    /// A probe must not wait behind records.
+    probe_channels: Channels,
+    routes: Routes,
     cluster: OnceLock<AsciiMetadataValue>,
 }
 
-fn unreachable(address: &str, why: impl std::fmt::Display) -> RequestError {
-    RequestError::new(ErrorCode::NoOwner, format!("cannot reach the broker at {address}: {why}"))
+fn outcome_unknown(address: &str, why: &str) -> RequestError {
+    RequestError::new(ErrorCode::OutcomeUnknown, unreachable(address, why).to_string())
 }
 
 /// The other broker's own error, or a transport failure.
@@ -65,10 +67,10 @@ fn in_doubt(address: &str, status: Status) -> Status {
     if error::from_status(&status).is_some() {
         return status;
     }
-    error::status(RequestError::new(
-        ErrorCode::OutcomeUnknown,
-        unreachable(address, status.message()).to_string(),
-    ))
+    let mut unknown = error::status(outcome_unknown(address, status.message()));
+    // The source tells it from an unknown outcome that the other broker has reported.
+    unknown.set_source(Arc::new(status));
+    unknown
 }
 
 /// Sends encoded bytes with the RPC that carries the requests of `service`.
@@ -123,18 +125,23 @@ impl Stream for Outgoing {
 }
 
 impl GrpcPeers {
-    fn channel(&self, address: &str) -> Result<Channel, RequestError> {
-        let mut channels = self.channels.lock();
-        if let Some(channel) = channels.get(address) {
-            return Ok(channel.clone());
+    /// The metadata of a request for `address`, which marks it as forwarded.
+    fn metadata(
+        &self,
+        ctx: &RequestContext,
+        address: &str,
+        is_relayed: bool,
+    ) -> Result<MetadataMap, RequestError> {
+        let mut metadata = MetadataMap::new();
+        metadata.insert(FORWARDED, MetadataValue::from_static("1"));
+        metadata.insert(PRINCIPAL, ctx.principal().name().parse().map_err(|e| unreachable(address, e))?);
+        if let Some(cluster) = self.cluster.get() {
+            metadata.insert(tidemill_proto::CLUSTER_ID, cluster.clone());
         }
-        let channel =
-            net::Dialer::to(Role::Broker).lazy(&net::endpoint(address).map_err(|e| unreachable(address, e))?);
-        if channels.len() >= MAX_CHANNELS {
-            channels.clear();
+        if is_relayed {
+            metadata.insert(RELAY_TO, address.parse().map_err(|e| unreachable(address, e))?);
         }
-        channels.insert(address.to_owned(), channel.clone());
-        Ok(channel)
+        Ok(metadata)
     }
 
     /// Sends one unary request, marked as forwarded.
@@ -145,24 +152,58 @@ impl GrpcPeers {
         message: Q,
         send: impl FnOnce(Channel, Request<Q>) -> F,
     ) -> Result<R, RequestError> {
+        let Route { relay, abandoned } = self.routes.get(address);
         let mut request = Request::new(message);
-        request.metadata_mut().insert(FORWARDED, MetadataValue::from_static("1"));
-        let principal = ctx.principal().name().parse().map_err(|e| unreachable(address, e))?;
-        request.metadata_mut().insert(PRINCIPAL, principal);
-        if let Some(cluster) = self.cluster.get() {
-            request.metadata_mut().insert(tidemill_proto::CLUSTER_ID, cluster.clone());
-        }
-        let response = ctx.deadline.bound(send(self.channel(address)?, request)).await;
-        let response = response.map_err(|_| RequestError::deadline_unknown())?;
-        response.map(Response::into_inner).map_err(|status| {
-            let error = failure(address, &status);
-            if error.code() != ErrorCode::WrongCluster {
-                return error;
+        *request.metadata_mut() = self.metadata(ctx, address, relay.is_some())?;
+        let channel = self.channels.get(relay.as_deref().unwrap_or(address))?;
+        match abandoned.run_until_cancelled(ctx.deadline.bound(send(channel, request))).await {
+            Some(Ok(response)) => {
+                response.map(Response::into_inner).map_err(|status| self.failed(address, &status))
             }
-            // Only a new connection resolves the address again.
-            self.channels.lock().remove(address);
-            unreachable(address, error)
-        })
+            Some(Err(_)) => Err(RequestError::deadline_unknown()),
+            None => Err(outcome_unknown(address, "the connection was given up")),
+        }
+    }
+
+    fn failed(&self, address: &str, status: &Status) -> RequestError {
+        if status.source().is_some() || error::from_status(status).is_none() {
+            self.routes.note_failure(address);
+        }
+        let error = failure(address, status);
+        if error.code() != ErrorCode::WrongCluster {
+            return error;
+        }
+        self.channels.forget(address);
+        unreachable(address, error)
+    }
+
+    /// Sends a health check, which a broker serves in any state.
+    async fn send_probe(
+        &self,
+        ctx: &RequestContext,
+        address: &str,
+        relay: Option<&str>,
+    ) -> Result<Probe, RequestError> {
+        let mut request = Request::new(HealthCheckRequest::default());
+        *request.metadata_mut() = self.metadata(ctx, address, relay.is_some())?;
+        let first_hop = relay.unwrap_or(address);
+        let mut client = HealthClient::new(self.probe_channels.get(first_hop)?);
+        let response =
+            ctx.deadline.bound(client.check(request)).await.map_err(|_| RequestError::deadline())?;
+        match response {
+            Ok(response) if relay.is_none() || response.metadata().contains_key(RELAYED) => {
+                Ok(Probe::Reached)
+            }
+            Ok(_) => Ok(Probe::Inconclusive),
+            Err(status) => {
+                let refusal =
+                    error::from_status(&status).ok_or_else(|| unreachable(address, status.message()))?;
+                if refusal.code() == ErrorCode::WrongCluster {
+                    self.probe_channels.forget(first_hop);
+                }
+                Ok(Probe::Inconclusive)
+            }
+        }
     }
 }
 
@@ -172,6 +213,28 @@ impl Peers for GrpcPeers {
         if let Ok(value) = cluster.to_string().parse() {
             self.cluster.get_or_init(|| value);
         }
+    }
+
+    fn take_failed(&self) -> Vec<String> {
+        self.routes.take_failed()
+    }
+
+    fn probe<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        relay: Option<&'a str>,
+    ) -> BoxFuture<'a, Probe> {
+        Box::pin(async move {
+            self.send_probe(ctx, address, relay).await.unwrap_or_else(|error| {
+                tracing::debug!(address, relay, %error, "a probe failed");
+                Probe::Failed
+            })
+        })
+    }
+
+    fn set_relay(&self, address: &str, relay: Option<&str>) {
+        self.routes.set_relay(address, relay);
     }
 
     fn list_offsets<'a>(

@@ -59,7 +59,7 @@ where
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         // The forwarding broker has charged the request. Two brokers must not wait for each other's memory.
-        if self.1.get().is_err() || request.headers().contains_key(context::FORWARDED) {
+        if self.1.get_even_if_isolated().is_err() || request.headers().contains_key(context::FORWARDED) {
             return self.0.call(request).boxed();
         }
         let open = match self.2.keep_open("requests and streams", CALL_BYTES) {

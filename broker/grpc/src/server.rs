@@ -33,6 +33,7 @@ use crate::{
     error::BrokerError,
     lists::Shapes,
     policy,
+    relay::Relaying,
     request_body::ChargedRequests,
     service::{
         admin::AdminService,
@@ -209,10 +210,13 @@ pub(crate) async fn start(
         TypedErrors(slot.clone()).layer(MapResponseLayer::new(charged::attach).layer(router.prepare()));
     let policy = policy::policy().map_err(|e| BrokerError::Reflection(e.to_string()))?;
     let shapes = Arc::new(Shapes::load().map_err(|e| BrokerError::Reflection(e.to_string()))?);
+    let relay_channels = Arc::default();
     let serve = Listener::new(policy, context).serve(socket, policy::TRANSPORT, move |session, socket| {
         let charged = ChargedRequests(services.clone(), slot.clone(), session.memory().clone());
+        let relaying =
+            Relaying { services: charged, slot: slot.clone(), channels: Arc::clone(&relay_channels) };
         let draining = session.draining().clone();
-        net::serve_client(socket, Authenticated(charged, session, shapes.clone()), MAX_STREAMS, draining)
+        net::serve_client(socket, Authenticated(relaying, session, shapes.clone()), MAX_STREAMS, draining)
             .boxed()
     });
     let closed = server.closed.clone().drop_guard();

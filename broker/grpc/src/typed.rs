@@ -49,8 +49,10 @@ where
             return std::future::ready(Ok(late)).boxed();
         }
         if let Some(expected) = request.headers().get(CLUSTER_ID)
-            && let Err(error) =
-                self.1.get().and_then(|b| b.node().check_cluster(expected.to_str().unwrap_or_default()))
+            && let Err(error) = self
+                .1
+                .get_even_if_isolated()
+                .and_then(|b| b.node().check_cluster(expected.to_str().unwrap_or_default()))
         {
             return std::future::ready(Ok(status(error).into_http())).boxed();
         }

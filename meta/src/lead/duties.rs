@@ -21,6 +21,7 @@ use super::{
     auditor,
     clocks::Clocks,
     degraded::Degraded,
+    fitness::Fitness,
     keeper::{Keeper, Renewal},
     planner::Planner,
     purges::Purges,
@@ -55,6 +56,7 @@ pub(crate) struct Duties {
     planner: Mutex<Planner>,
     attendance: Mutex<Attendance>,
     degraded: Mutex<Degraded>,
+    fitness: Mutex<Fitness>,
     purges: Mutex<Purges>,
     /// What the auditor of this member's last term saw.
     pub(super) audit: Mutex<Option<AuditReport>>,
@@ -70,6 +72,8 @@ pub(crate) struct Heard {
     pub(crate) report: Option<BookieReport>,
     /// Of a broker: its degraded ledgers.
     pub(crate) degraded: Option<u32>,
+    /// Of a broker: whether it can write.
+    pub(crate) can_write: bool,
 }
 
 /// A stream that a broker keeps open to the leader of a term.
@@ -93,6 +97,7 @@ impl Duties {
             planner: Mutex::new(Planner::new(settle, ttl)),
             attendance: Mutex::default(),
             degraded: Mutex::default(),
+            fitness: Mutex::new(Fitness::new(settle)),
             purges: Mutex::default(),
             audit: Mutex::default(),
             warnings: Mutex::default(),
@@ -126,6 +131,9 @@ impl Duties {
             }
             if let Some(ledgers) = heard.degraded {
                 self.degraded.lock().heard(heard.member, ledgers, now);
+                if self.fitness.lock().renewed(heard.member, heard.can_write, now) {
+                    node.machine.plan_anew();
+                }
             }
         }
         renewal
@@ -177,6 +185,11 @@ impl Duties {
             node.machine.plan_anew();
         }
         gone
+    }
+
+    /// A member's session is expiring, or its process is gone.
+    pub(super) fn failed(&self, member: MemberId) {
+        self.fitness.lock().failed(member, self.now());
     }
 
     /// Degraded ledgers as brokers told lately.
@@ -283,6 +296,7 @@ async fn lead(node: &Arc<Node>, term: u64) {
     d.clocks.lock().restart();
     d.reports.lock().clear();
     d.degraded.lock().clear();
+    d.fitness.lock().clear();
     d.purges.lock().clear();
     *d.audit.lock() = None;
     // Without a cluster there is nothing to do duties for.
@@ -330,6 +344,7 @@ async fn sessions(node: &Arc<Node>, term: u64) {
             let proposals = some.iter().map(|&(session, member)| async move {
                 tracing::warn!(%session, %member, "the session was not renewed in time");
                 node.counters.expiries.inc();
+                node.duties.failed(member);
                 node.propose_own(Some(term), Command::ExpireSession { session, member }).await
             });
             futures::future::join_all(proposals).await;
@@ -391,7 +406,8 @@ async fn plans(node: &Arc<Node>, term: u64) {
                 return plan;
             }
             let away = n.duties.attendance.lock().away(term, |session| state.is_live(session));
-            n.duties.planner.lock().plan(term, &state, &away, n.duties.now())
+            let unfit = n.duties.fitness.lock().unfit(|id| state.member(id).is_some());
+            n.duties.planner.lock().plan(term, &state, &away, &unfit, n.duties.now())
         });
         let Ok(plan) = planned.await else { return };
         let mut done = true;

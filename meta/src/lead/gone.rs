@@ -37,6 +37,7 @@ pub(crate) async fn broke_off(node: &Arc<Node>, attending: Attending, why: &Stat
                 tracing::warn!(%session, %member, host = at.host, port = at.port,
                     "a broker's process has stopped; moving its partitions before its session expires");
                 node.counters.brokers_gone.inc();
+                node.duties.failed(member);
             }
             return;
         }

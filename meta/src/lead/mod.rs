@@ -5,6 +5,7 @@ mod auditor;
 mod clocks;
 mod degraded;
 mod duties;
+mod fitness;
 mod gone;
 mod handover;
 mod keeper;

@@ -13,7 +13,7 @@ use tidemill_types::{
     meta::{Assignment, Command, Eviction, MAX_BATCH},
 };
 
-use super::{attendance::Away, new_topics::Loads};
+use super::{attendance::Away, fitness::Unfit, new_topics::Loads};
 
 /// Which brokers are live, and since when.
 #[derive(Debug)]
@@ -53,7 +53,15 @@ impl Planner {
     }
 
     /// The plan for the state as of now. Sessions whose process is gone count as ended; from those that leave others take over.
-    pub(crate) fn plan(&mut self, term: u64, state: &State, away: &Away, now: Duration) -> Plan {
+    /// Unfit brokers get partitions only if no other broker can take them.
+    pub(crate) fn plan(
+        &mut self,
+        term: u64,
+        state: &State,
+        away: &Away,
+        unfit: &Unfit,
+        now: Duration,
+    ) -> Plan {
         let Away { gone, leaving } = away;
         let first = self.term != Some(term);
         self.term = Some(term);
@@ -66,13 +74,14 @@ impl Planner {
             .filter(|(_, session, _)| !gone.contains(session))
             .collect();
         let old = std::mem::take(&mut self.settled);
-        for (id, session, _) in &live {
+        for (id, session, _) in live.iter().filter(|(id, ..)| !unfit.unable.contains(id)) {
             let at = match old.get(id) {
                 Some((s, at)) if s == session => *at,
                 // It was live before the term, or it is dead and the leader before took everything away from it: its session tells.
                 _ if first => now + self.ttl,
                 _ => now + self.settle,
             };
+            let at = unfit.held_until.get(id).map_or(at, |until| at.max(*until));
             self.settled.insert(*id, (*session, at));
         }
         let settled = |id: &MemberId| self.settled.get(id).is_some_and(|(_, at)| now >= *at);
@@ -80,12 +89,19 @@ impl Planner {
             live.iter().map(|(id, _, draining)| BrokerView { id: *id, draining: *draining }).collect();
         // Whoever was given something keeps it: brokers that came together settle one after the other, and the first one would get all.
         let given: BTreeSet<MemberId> = state.partitions().filter_map(|p| p.assigned).collect();
-        let counts = |b: &BrokerView| settled(&b.id) || given.contains(&b.id);
-        let mut counted: Vec<BrokerView> = brokers.iter().copied().filter(counts).collect();
-        // Better one that just came than nobody.
-        if counted.iter().all(|b| b.draining) {
-            counted = brokers;
-        }
+        let is_able = |id: &MemberId| !unfit.unable.contains(id);
+        let is_held = |id: &MemberId| unfit.held_until.get(id).is_some_and(|until| now < *until);
+        // Better one that just came than one that keeps failing, and any broker is better than none.
+        let choices: [&dyn Fn(&MemberId) -> bool; 3] = [
+            &|id| is_able(id) && (settled(id) || given.contains(id)),
+            &|id| is_able(id) && !is_held(id),
+            &is_able,
+        ];
+        let counted = choices
+            .iter()
+            .map(|counts| brokers.iter().copied().filter(|b| counts(&b.id)).collect::<Vec<_>>())
+            .find(|chosen| chosen.iter().any(|b| !b.draining))
+            .unwrap_or_else(|| brokers.clone());
         let partitions: Vec<PartitionView> = state
             .partitions()
             .map(|p| PartitionView {
@@ -174,6 +190,12 @@ mod tests {
 
     static NOBODY: Away = Away { gone: BTreeSet::new(), leaving: BTreeSet::new() };
 
+    static FIT: Unfit = Unfit { unable: BTreeSet::new(), held_until: BTreeMap::new() };
+
+    fn member(n: u128) -> MemberId {
+        MemberId(Uuid::from_u128(n))
+    }
+
     fn gone<const N: usize>(sessions: [SessionId; N]) -> Away {
         Away { gone: BTreeSet::from(sessions), leaving: BTreeSet::new() }
     }
@@ -233,18 +255,18 @@ mod tests {
         c.apply(first, Command::CreateTopic { name, partitions: 10, config: TopicConfig::default() });
         let ms = Duration::from_millis;
         let mut p = Planner::new(ms(2_000), ms(3_000));
-        let plan = p.plan(1, &c.state, &NOBODY, ms(0));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, ms(0));
         assert_eq!(c.run(plan), BTreeMap::from([(1, 5), (2, 5)]), "live when the term began");
         c.apply(second, Command::CloseSession);
-        let plan = p.plan(1, &c.state, &NOBODY, ms(100));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, ms(100));
         assert_eq!(c.run(plan), BTreeMap::from([(1, 10)]));
         c.broker(2, 2);
-        let plan = p.plan(1, &c.state, &NOBODY, ms(1_000));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, ms(1_000));
         assert_eq!((plan.batches.len(), plan.again_at), (0, Some(ms(3_000))), "not yet");
-        let plan = p.plan(1, &c.state, &NOBODY, ms(3_000));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, ms(3_000));
         assert_eq!(plan.again_at, None);
         assert_eq!(c.run(plan), BTreeMap::from([(1, 5), (2, 5)]));
-        let plan = p.plan(1, &c.state, &NOBODY, ms(9_000));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, ms(9_000));
         assert_eq!(plan, Plan::default(), "a balanced plan is left alone");
     }
 
@@ -254,17 +276,17 @@ mod tests {
         c.apply(SessionId::NONE, Command::Init { cluster: ClusterId(Uuid::from_u128(9)) });
         let ms = Duration::from_millis;
         let mut p = Planner::new(ms(2_000), ms(3_000));
-        assert_eq!(p.plan(1, &c.state, &NOBODY, ms(0)), Plan::default());
+        assert_eq!(p.plan(1, &c.state, &NOBODY, &FIT, ms(0)), Plan::default());
         let first = c.broker(1, 1);
-        assert_eq!(p.plan(1, &c.state, &NOBODY, ms(100)).again_at, Some(ms(2_100)));
+        assert_eq!(p.plan(1, &c.state, &NOBODY, &FIT, ms(100)).again_at, Some(ms(2_100)));
         c.broker(2, 1);
         let name = TopicName::new("t").unwrap();
         c.apply(first, Command::CreateTopic { name, partitions: 4, config: TopicConfig::default() });
-        let plan = p.plan(1, &c.state, &NOBODY, ms(200));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, ms(200));
         assert_eq!(c.run(plan), BTreeMap::from([(1, 2), (2, 2)]));
         // The first has settled, the second has not.
         for at in [2_100, 2_200] {
-            assert_eq!(p.plan(1, &c.state, &NOBODY, ms(at)).batches.len(), 0, "{at}");
+            assert_eq!(p.plan(1, &c.state, &NOBODY, &FIT, ms(at)).batches.len(), 0, "{at}");
         }
     }
 
@@ -280,11 +302,11 @@ mod tests {
         let secs = Duration::from_secs;
         let mut p = Planner::new(secs(2), secs(3));
         create(&mut c, "small", 1);
-        let plan = p.plan(1, &c.state, &NOBODY, secs(0));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, secs(0));
         c.run(plan);
         assert_eq!(p.plan_new_topics(&c.state, secs(0)), None, "a small cluster always gets a full plan");
         create(&mut c, "large", 1_000);
-        let plan = p.plan(1, &c.state, &NOBODY, secs(20));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, secs(20));
         c.run(plan);
         create(&mut c, "new", 3);
         let plan = p.plan_new_topics(&c.state, secs(21)).unwrap();
@@ -292,7 +314,11 @@ mod tests {
         assert_eq!(c.run(plan), BTreeMap::from([(1, 502), (2, 502)]));
         assert!(p.plan_new_topics(&c.state, secs(22)).unwrap().batches.is_empty(), "each is placed once");
         assert_eq!(p.plan_new_topics(&c.state, secs(30)), None);
-        assert_eq!(p.plan(1, &c.state, &NOBODY, secs(30)), Plan::default(), "the full plan moves nothing");
+        assert_eq!(
+            p.plan(1, &c.state, &NOBODY, &FIT, secs(30)),
+            Plan::default(),
+            "the full plan moves nothing"
+        );
     }
 
     /// Two brokers with a data topic of four partitions and an internal one of two, all acquired.
@@ -307,7 +333,7 @@ mod tests {
             c.apply(sessions[0], Command::CreateTopic { name, partitions, config: TopicConfig::default() });
         }
         let mut p = Planner::new(Duration::from_secs(2), Duration::from_secs(3));
-        let plan = p.plan(1, &c.state, &NOBODY, Duration::ZERO);
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, Duration::ZERO);
         c.run(plan);
         for (broker, session) in (1..).zip(sessions) {
             let assigned = Some(MemberId(Uuid::from_u128(broker)));
@@ -322,7 +348,7 @@ mod tests {
     fn what_a_broker_had_that_is_gone_moves_before_its_session_ends() {
         let (mut c, mut p, _, second) = owning(6);
         let gone = gone([second]);
-        let plan = p.plan(1, &c.state, &gone, Duration::from_secs(1));
+        let plan = p.plan(1, &c.state, &gone, &FIT, Duration::from_secs(1));
         assert_eq!(plan.evictions.len(), 1, "{plan:?}");
         assert_eq!(c.run(plan), BTreeMap::from([(1, 6)]));
         let held = |c: &Cluster| -> Vec<(String, u32)> {
@@ -330,11 +356,15 @@ mod tests {
             owned.map(|p| (c.state.topic(p.id.topic).unwrap().name.to_string(), p.id.index)).collect()
         };
         assert!(!held(&c).is_empty() && held(&c).iter().all(|(t, _)| t == "__offsets"), "{:?}", held(&c));
-        assert_eq!(p.plan(1, &c.state, &gone, Duration::from_secs(1)), Plan::default(), "once is enough");
+        assert_eq!(
+            p.plan(1, &c.state, &gone, &FIT, Duration::from_secs(1)),
+            Plan::default(),
+            "once is enough"
+        );
         // It was there all along: it gets its share back as one that just came.
-        let plan = p.plan(1, &c.state, &NOBODY, Duration::from_secs(1));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, Duration::from_secs(1));
         assert_eq!((plan.batches.len(), plan.again_at), (0, Some(Duration::from_secs(3))));
-        let plan = p.plan(1, &c.state, &NOBODY, Duration::from_secs(3));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, Duration::from_secs(3));
         assert_eq!(c.run(plan), BTreeMap::from([(1, 3), (2, 3)]));
     }
 
@@ -342,29 +372,64 @@ mod tests {
     fn others_take_over_from_a_broker_that_leaves_before_it_has_left() {
         let (mut c, mut p, _, second) = owning(6);
         let away = Away { leaving: BTreeSet::from([second]), ..Away::default() };
-        let plan = p.plan(1, &c.state, &away, Duration::from_secs(1));
+        let plan = p.plan(1, &c.state, &away, &FIT, Duration::from_secs(1));
         assert_eq!(plan.evictions, [], "it hands over by itself");
         assert_eq!(c.run(plan), BTreeMap::from([(1, 6)]));
-        let plan = p.plan(1, &c.state, &away, Duration::from_secs(2));
+        let plan = p.plan(1, &c.state, &away, &FIT, Duration::from_secs(2));
         assert!(plan.batches.is_empty() && plan.evictions.is_empty(), "once is enough: {plan:?}");
         let (mut c, mut p, first, second) = owning(6);
         let away = Away { leaving: BTreeSet::from([first, second]), ..Away::default() };
-        let plan = p.plan(1, &c.state, &away, Duration::from_secs(1));
+        let plan = p.plan(1, &c.state, &away, &FIT, Duration::from_secs(1));
         assert_eq!(c.run(plan), BTreeMap::from([(1, 3), (2, 3)]), "there is nobody else");
+    }
+
+    #[test]
+    fn a_broker_that_cannot_write_hands_over_and_settles_again_when_it_can() {
+        let (mut c, mut p, first, _) = owning(6);
+        let secs = Duration::from_secs;
+        let unfit = Unfit { unable: BTreeSet::from([member(2)]), ..Unfit::default() };
+        let plan = p.plan(1, &c.state, &NOBODY, &unfit, secs(10));
+        assert_eq!(plan.evictions, [], "it hands over by itself");
+        assert_eq!(c.run(plan), BTreeMap::from([(1, 6)]));
+        let plan = p.plan(1, &c.state, &NOBODY, &FIT, secs(20));
+        assert_eq!((plan.batches.len(), plan.again_at), (0, Some(secs(22))));
+        c.apply(first, Command::CloseSession);
+        let plan = p.plan(1, &c.state, &NOBODY, &unfit, secs(21));
+        assert_eq!(c.run(plan), BTreeMap::from([(2, 6)]), "there is nobody else");
+    }
+
+    #[test]
+    fn a_broker_that_keeps_failing_waits_unless_it_is_the_only_one() {
+        let (mut c, mut p, first, second) = owning(6);
+        let secs = Duration::from_secs;
+        let unfit = Unfit { held_until: BTreeMap::from([(member(2), secs(40))]), ..Unfit::default() };
+        let mut owners = |c: &mut Cluster, at| {
+            let plan = p.plan(1, &c.state, &NOBODY, &unfit, secs(at));
+            (plan.again_at.map(|at| at.as_secs()), c.run(plan))
+        };
+        c.apply(second, Command::CloseSession);
+        assert_eq!(owners(&mut c, 10), (None, BTreeMap::from([(1, 6)])));
+        c.broker(2, 2);
+        assert_eq!(owners(&mut c, 11), (Some(40), BTreeMap::from([(1, 6)])));
+        c.apply(first, Command::CloseSession);
+        let third = c.broker(3, 1);
+        assert_eq!(owners(&mut c, 20).1, BTreeMap::from([(3, 6)]), "one that has just started is better");
+        c.apply(third, Command::CloseSession);
+        assert_eq!(owners(&mut c, 30).1, BTreeMap::from([(2, 6)]));
     }
 
     /// The leader that took everything away from a dead broker ends too, before the broker's session does.
     #[test]
     fn a_new_leader_gives_nothing_to_a_broker_that_may_be_dead() {
         let (mut c, mut p, _, second) = owning(6);
-        let plan = p.plan(1, &c.state, &gone([second]), Duration::from_secs(1));
+        let plan = p.plan(1, &c.state, &gone([second]), &FIT, Duration::from_secs(1));
         c.run(plan);
         let secs = Duration::from_secs;
         let mut next = Planner::new(secs(2), secs(3));
-        let plan = next.plan(2, &c.state, &NOBODY, secs(1));
+        let plan = next.plan(2, &c.state, &NOBODY, &FIT, secs(1));
         assert_eq!((plan.batches.len(), plan.again_at), (0, Some(secs(7))));
-        assert_eq!(next.plan(2, &c.state, &NOBODY, secs(6)).batches.len(), 0);
-        let plan = next.plan(2, &c.state, &NOBODY, secs(7));
+        assert_eq!(next.plan(2, &c.state, &NOBODY, &FIT, secs(6)).batches.len(), 0);
+        let plan = next.plan(2, &c.state, &NOBODY, &FIT, secs(7));
         assert_eq!(c.run(plan), BTreeMap::from([(1, 3), (2, 3)]), "it lives");
     }
 
@@ -372,10 +437,14 @@ mod tests {
     fn nobody_is_evicted_without_another_place_or_below_the_level() {
         let (c, mut p, first, second) = owning(6);
         let both = gone([first, second]);
-        assert_eq!(p.plan(1, &c.state, &both, Duration::ZERO), Plan::default(), "there is nobody else");
+        assert_eq!(p.plan(1, &c.state, &both, &FIT, Duration::ZERO), Plan::default(), "there is nobody else");
         let (c, mut p, _, second) = owning(5);
         let gone = gone([second]);
-        assert_eq!(p.plan(1, &c.state, &gone, Duration::ZERO).evictions, [], "a member could not read it");
+        assert_eq!(
+            p.plan(1, &c.state, &gone, &FIT, Duration::ZERO).evictions,
+            [],
+            "a member could not read it"
+        );
     }
 
     #[test]
@@ -391,7 +460,7 @@ mod tests {
         let secs = Duration::from_secs;
         let mut p = Planner::new(secs(2), secs(3));
         let mut owners = |c: &mut Cluster, at| {
-            let plan = p.plan(1, &c.state, &NOBODY, secs(at));
+            let plan = p.plan(1, &c.state, &NOBODY, &FIT, secs(at));
             c.run(plan)
         };
         assert_eq!(owners(&mut c, 0), BTreeMap::from([(2, 4)]));

@@ -47,7 +47,7 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
         free_bytes: r.free_bytes,
     });
     let degraded = (role == Some(MemberRole::Broker)).then_some(r.degraded_ledgers);
-    let heard = Heard { session, member, wall_ms: r.wall_ms, report, degraded };
+    let heard = Heard { session, member, wall_ms: r.wall_ms, report, degraded, can_write: !r.cannot_write };
     let outcome = match node.duties.renew(node, term, heard) {
         Renewal::Renewed(ttl) => {
             node.counters.renewals.inc();

@@ -40,6 +40,7 @@ const ORDER: &[&str] = &[
     "ownership",
     "tenants",
     "routing",
+    "availability",
     "coordinator",
     "fetch",
     "groups",

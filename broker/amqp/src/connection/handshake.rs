@@ -181,7 +181,10 @@ impl Handshake<'_> {
                 .slot
                 .get()
                 .and_then(|broker| Ok((broker.clone(), broker.metadata().session_end()?)));
-            if ready.is_ok() || deadline.passed() || self.session.draining().is_cancelled() {
+            // The client of an isolated broker should try another one at once.
+            let slot = &self.shared.slot;
+            let is_isolated = slot.get().is_err() && slot.get_even_if_isolated().is_ok();
+            if ready.is_ok() || is_isolated || deadline.passed() || self.session.draining().is_cancelled() {
                 return ready;
             }
             tokio::time::sleep(STARTUP_POLL).await;

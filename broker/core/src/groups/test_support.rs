@@ -79,6 +79,21 @@ macro_rules! unexpected {
 impl Peers for NoPeers {
     fn set_cluster(&self, _: ClusterId) {}
 
+    fn take_failed(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn probe<'a>(
+        &'a self,
+        _: &'a RequestContext,
+        address: &'a str,
+        _: Option<&'a str>,
+    ) -> futures::future::BoxFuture<'a, crate::peers::Probe> {
+        unreachable!("unexpected probe of {address}")
+    }
+
+    fn set_relay(&self, _: &str, _: Option<&str>) {}
+
     unexpected! {
         'a;
         list_offsets(Vec<OffsetQuery>) -> Vec<Result<FoundOffset, RequestError>>;

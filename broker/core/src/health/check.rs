@@ -7,6 +7,7 @@ use futures::future::{BoxFuture, join_all};
 use super::{
     Diagnostics,
     finding::{Finding, Subject, summarize},
+    local::BROKER_ISOLATED,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe},
@@ -34,8 +35,12 @@ impl Diagnostics {
     ) -> BoxFuture<'a, Result<Vec<Problem>, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
-            let (mut problems, others) = tokio::join!(self.own_problems(ctx), self.problems_of_others(ctx));
-            for problem in others {
+            let (mut problems, others, isolated) = tokio::join!(
+                self.own_problems(ctx),
+                self.problems_of_others(ctx),
+                self.isolated_brokers(ctx)
+            );
+            for problem in others.into_iter().chain(isolated) {
                 // Several brokers can report the same recovery point.
                 if !problems.contains(&problem) {
                     problems.push(problem);
@@ -77,6 +82,18 @@ impl Diagnostics {
             }
             _ => finding.message(broker, name),
         })
+    }
+
+    /// These brokers have no session, so they are not among the others.
+    async fn isolated_brokers(&self, ctx: &RequestContext) -> Vec<Problem> {
+        let names =
+            if ctx.forwarded { Vec::new() } else { Box::pin(self.availability.isolated_brokers()).await };
+        let problem = |name: String| Problem {
+            reason: BROKER_ISOLATED.to_owned(),
+            message: format!("broker {name} is running, but is cut off from the metadata quorum"),
+            offload: false,
+        };
+        names.into_iter().map(problem).collect()
     }
 
     async fn problems_of_others(&self, ctx: &RequestContext) -> Vec<Problem> {

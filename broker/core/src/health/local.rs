@@ -8,12 +8,21 @@ use super::{
     finding::{Finding, LASTING, Subject},
     shared::is_in_use,
 };
-use crate::error::RequestError;
+use crate::{availability::State, error::RequestError};
+
+pub(super) const BROKER_ISOLATED: &str = "BrokerIsolated";
+const BOOKIES_UNREACHABLE: &str = "BookiesUnreachable";
 
 impl Diagnostics {
     /// Causes come before their effects.
     pub(super) fn local_findings(&self) -> Vec<Finding> {
-        let mut findings = self.bucket_findings();
+        let mut findings = Vec::new();
+        let state = self.availability.state();
+        if let Some(why) = state.problem() {
+            let reason = if state.is_isolated() { BROKER_ISOLATED } else { BOOKIES_UNREACHABLE };
+            findings.push(Finding::new(reason, Subject::ThisBroker, format!("is not ready: {why}")));
+        }
+        findings.extend(self.bucket_findings());
         findings.extend(self.log_findings());
         findings.extend(self.lasting(self.local_suspects()));
         findings.extend(self.mover.stuck_dead_letters().into_iter().map(of_dead_letters));
@@ -44,6 +53,17 @@ impl Diagnostics {
                 let text = format!("does not serve its {what}: {why}");
                 suspects.push(Finding::new("CoordinatorUnavailable", Subject::Partition(id), text));
             }
+        }
+        if self.availability.lacks_bookies() && self.availability.state() != State::WithoutBookies {
+            suspects.push(Finding::new(
+                BOOKIES_UNREACHABLE,
+                Subject::ThisBroker,
+                "cannot reach enough bookies",
+            ));
+        }
+        for address in self.availability.relayed() {
+            let text = format!("reaches the broker at {address} only through another broker");
+            suspects.push(Finding::new("BrokerUnreachable", Subject::ThisBroker, text));
         }
         if let Some(why) = self.listeners.advertising_error() {
             let text = format!("cannot be found by Kafka clients: {why}");

@@ -19,6 +19,7 @@ use self::{known_bucket::Remembered, watch::Suspects};
 use crate::{
     access::Access,
     api::Problem,
+    availability::Availability,
     bucket::Offload,
     groups::Groups,
     listeners::Directory,
@@ -45,6 +46,7 @@ pub struct Diagnostics {
     mover: Arc<Mover>,
     mirrors: Arc<Mirrors>,
     offload: Arc<Offload>,
+    availability: Arc<Availability>,
     suspects: Mutex<Suspects>,
     bucket: Mutex<Remembered>,
     /// The last warnings of the quorum's leader.
@@ -66,6 +68,7 @@ impl Diagnostics {
         mover: Arc<Mover>,
         mirrors: Arc<Mirrors>,
         offload: Arc<Offload>,
+        availability: Arc<Availability>,
     ) -> Self {
         Self {
             suspects: Mutex::default(),
@@ -83,6 +86,7 @@ impl Diagnostics {
             mover,
             mirrors,
             offload,
+            availability,
         }
     }
 }

@@ -109,7 +109,8 @@ impl Listener {
     /// Runs `handler` for each connection to `socket`. At the connection limit, further ones are closed at once.
     ///
     /// When the broker closes its servers, the socket is closed and [`Session::draining`] is cancelled. The future resolves
-    /// once all handlers have returned. A handler is dropped if its client holds memory that others need.
+    /// once all handlers have returned. A handler is dropped if its client holds memory that others need, or if the broker
+    /// is cut off from the cluster.
     pub fn serve(
         self: Arc<Self>,
         socket: net::Listener,
@@ -137,11 +138,14 @@ impl Listener {
             let mut open = Connections { tasks: JoinSet::new(), on_abort: transport.on_abort };
             let _drain_if_dropped = self.draining.clone().drop_guard();
             let mut warned = None;
+            let mut isolations = self.slot.isolations().subscribe();
             loop {
                 // A fixed order keeps simulations deterministic.
                 tokio::select! {
                     biased;
                     () = self.draining.cancelled() => break,
+                    // Streams and long polls would otherwise keep their clients waiting on this broker.
+                    Ok(()) = isolations.changed() => open.tasks.abort_all(),
                     Some(ended) = open.tasks.join_next() => self.report(ended),
                     accepted = incoming.next() => match accepted {
                         Some(Ok(socket)) if open.tasks.len() >= self.max_connections => self.refuse(&socket, &mut warned),
@@ -195,7 +199,7 @@ impl Listener {
             Err(error) if error.is_panic() => {
                 tracing::error!(listener = self.name.0, %error, "a connection failed");
             }
-            // A task is cancelled only when the runtime shuts down.
+            // A task is cancelled when the broker becomes isolated or the runtime shuts down.
             Ok(()) | Err(_) => {}
         }
     }

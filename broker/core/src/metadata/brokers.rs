@@ -14,6 +14,14 @@ pub(crate) fn live_owner<'a>(p: &PartitionRecord, table: &'a MetaTable) -> Optio
     table.member(owner.broker).map(AsRef::as_ref).filter(|m| m.session == Some(owner.session))
 }
 
+fn live_broker_at<'a>(table: &'a MetaTable, at: &str) -> Option<&'a Member> {
+    // Comparing the host first avoids formatting the address of every broker.
+    let mut brokers = table.members_of(MemberRole::Broker).map(AsRef::as_ref);
+    brokers.find(|m: &&Member| {
+        m.session.is_some() && at.contains(m.endpoint.host.as_str()) && address(&m.endpoint) == at
+    })
+}
+
 impl Metadata {
     /// The address of a partition's live owner, if that is another broker.
     pub(crate) fn remote_owner(&self, id: PartitionId) -> Option<String> {
@@ -50,12 +58,31 @@ impl Metadata {
     /// Counts bytes that this broker exchanges with the broker at `peer`, by whether they cross zones.
     pub(crate) fn count_forwarded(&self, peer: &str, bytes: usize) {
         let table = self.mirror.table();
-        // Comparing the host first avoids formatting the address of every broker.
-        let broker = table.members_of(MemberRole::Broker).find(|m| {
-            m.session.is_some() && peer.contains(m.endpoint.host.as_str()) && address(&m.endpoint) == peer
-        });
+        let broker = live_broker_at(&table, peer);
         let locality = Locality::between(&self.node.config().zone, broker.map_or("", |m| m.zone.as_str()));
         self.node.metrics().zones.forward.add(locality, bytes);
+    }
+
+    /// Whether a broker with a session has this address.
+    #[must_use]
+    pub fn is_live_broker(&self, at: &str) -> bool {
+        live_broker_at(&self.mirror.table(), at).is_some()
+    }
+
+    /// The address at which other brokers reach this one, while it has a session.
+    pub(crate) fn own_address(&self) -> Option<String> {
+        let table = self.mirror.table();
+        table.member(self.node.member()).filter(|own| own.session.is_some()).map(|own| address(&own.endpoint))
+    }
+
+    /// The addresses of the live brokers that follow this one in the order of ids, which wraps around. Each broker so gets
+    /// different ones.
+    pub(crate) fn next_brokers(&self, max: usize) -> Vec<String> {
+        let (table, me) = (self.mirror.table(), self.node.member());
+        let mut live: Vec<_> =
+            table.members_of(MemberRole::Broker).filter(|m| m.session.is_some() && m.id != me).collect();
+        live.sort_by_key(|m| (m.id < me, m.id));
+        live.iter().take(max).map(|m| address(&m.endpoint)).collect()
     }
 
     pub(crate) fn other_brokers(&self) -> Vec<String> {

@@ -64,6 +64,9 @@ pub(crate) struct BrokerMetrics {
     /// Groups and members by partition of the offsets topic.
     group_counts: Arc<Mutex<HashMap<u32, (usize, usize)>>>,
     pub(crate) degraded_ledgers: Gauge,
+    pub(crate) unreachable_bookies: Gauge,
+    pub(crate) relayed_brokers: Gauge,
+    pub(crate) unavailable: Gauge,
     pub(crate) problems: Gauge,
     pub(crate) tail_cache_bytes: Gauge<u64, AtomicU64>,
     pub(crate) tail_cache_hits: Counter,
@@ -117,6 +120,9 @@ impl BrokerMetrics {
             group_commits: Counter::default(),
             group_counts: Arc::default(),
             degraded_ledgers: Gauge::default(),
+            unreachable_bookies: Gauge::default(),
+            relayed_brokers: Gauge::default(),
+            unavailable: Gauge::default(),
             problems: Gauge::default(),
             tail_cache_bytes: Gauge::default(),
             tail_cache_hits: Counter::default(),
@@ -221,6 +227,21 @@ impl BrokerMetrics {
             "degraded_ledgers",
             "Open ledgers with fewer replicas than configured",
             self.degraded_ledgers.clone(),
+        );
+        r.register(
+            "unreachable_bookies",
+            "Live bookies that this broker cannot connect to",
+            self.unreachable_bookies.clone(),
+        );
+        r.register(
+            "relayed_brokers",
+            "Brokers that this broker reaches only through another one",
+            self.relayed_brokers.clone(),
+        );
+        r.register(
+            "unavailable",
+            "1 while this broker is cut off and others serve its partitions",
+            self.unavailable.clone(),
         );
         r.register("problems", "Lasting failures on this broker", self.problems.clone());
         r.register("groups", "Consumer groups that this broker coordinates", self.groups.clone());

@@ -161,7 +161,8 @@ impl<'a> Manager<'a> {
     fn tick(&mut self) {
         self.ticks += 1;
         self.dirty.extend(self.later.drain());
-        if self.ticks.is_multiple_of(FULL_SCAN_TICKS) {
+        // A takeover without bookies never ends, so no event would hand its partition over.
+        if self.ticks.is_multiple_of(FULL_SCAN_TICKS) || !self.ownership.can_write() {
             self.mark_all_dirty();
         }
         if !self.wanted.is_empty() {
@@ -327,8 +328,9 @@ impl<'a> Manager<'a> {
         if let Some(log) = self.ownership.owned.log(id)
             && self.ending.insert(id)
         {
+            let can_write = self.ownership.can_write();
             self.tasks.spawn(async move {
-                release::end(&log).await;
+                release::end(&log, can_write).await;
                 Done::Ended(id, log.epoch())
             });
         }

@@ -9,7 +9,10 @@ mod sizes;
 pub(crate) mod table;
 mod upkeep;
 
-use std::sync::{Arc, atomic::AtomicU32};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU32, Ordering},
+};
 
 use tidemill_partition_log::LogContext;
 use tidemill_runtime::Opaque;
@@ -24,6 +27,7 @@ pub(crate) struct Ownership {
     logs: Opaque<Arc<LogContext>>,
     owned: Opaque<OwnedTable>,
     degraded: Arc<AtomicU32>,
+    can_write: AtomicBool,
     size_memos: sizes::SizeMemos,
     /// The memory of the logs, without their records.
     memory: parking_lot::Mutex<Charge>,
@@ -35,6 +39,7 @@ impl Ownership {
             logs: Opaque::new(logs),
             owned: Opaque::new(OwnedTable::new()),
             degraded: Arc::default(),
+            can_write: AtomicBool::new(true),
             memory: node.pools().objects.empty(None).into(),
             size_memos: sizes::SizeMemos::default(),
             node,
@@ -54,6 +59,15 @@ impl Ownership {
     /// Open ledgers with fewer replicas than configured, updated every second.
     pub(crate) fn degraded(&self) -> &Arc<AtomicU32> {
         &self.degraded
+    }
+
+    /// False while this broker cannot reach enough bookies, or no other broker. Its renewals report that.
+    pub(crate) fn can_write(&self) -> bool {
+        self.can_write.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_can_write(&self, can_write: bool) {
+        self.can_write.store(can_write, Ordering::Relaxed);
     }
 
     /// Waits until `condition` holds for the mirror and the owned partitions. Returns false if the wait ends first.

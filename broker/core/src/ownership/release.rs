@@ -9,9 +9,11 @@ use tidemill_types::meta::Release;
 /// Before the same batch is sent again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Finishes what is in flight and closes the open ledger.
-pub(super) async fn end(log: &Arc<PartitionLog>) {
-    if log.state() != LogState::Dropped {
+/// Finishes what is in flight and closes the open ledger. A broker that cannot write leaves that to the next owner's recovery.
+pub(super) async fn end(log: &Arc<PartitionLog>, can_write: bool) {
+    if !can_write {
+        log.abandon();
+    } else if log.state() != LogState::Dropped {
         let state = log.release().await;
         tracing::debug!(partition = %log.id(), epoch = %log.epoch(), ?state, "partition released");
     }

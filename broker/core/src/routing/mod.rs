@@ -3,6 +3,7 @@
 mod call;
 mod declare;
 mod encoding;
+mod relays;
 mod request;
 mod retry;
 #[cfg(test)]
@@ -26,6 +27,7 @@ use crate::{
 pub(crate) use self::{
     call::{Call, Remote, Serve},
     declare::{declare_requests, handle_requests},
+    relays::Relays,
     request::{
         AnyBroker, Declaration, GroupCoordinator, Handler, Owner, QueueHeader, Request, Scoped, respond,
     },

@@ -30,6 +30,7 @@ pub(crate) use self::sampling::run;
 use self::{backlog_history::BacklogHistory, gather::Latest, history::History};
 use crate::{
     access::Access,
+    availability::Availability,
     groups::Groups,
     metadata::Metadata,
     metrics::rates::Rates,
@@ -49,6 +50,7 @@ pub struct Statistics {
     groups: Arc<Groups>,
     queues: Arc<Catalog>,
     queue_coordinator: Arc<Coordinator>,
+    availability: Arc<Availability>,
     history: Mutex<History>,
     backlogs: Mutex<BacklogHistory>,
     /// The records and the bytes that were written to the partitions here.
@@ -72,6 +74,7 @@ impl Statistics {
         groups: Arc<Groups>,
         queues: Arc<Catalog>,
         queue_coordinator: Arc<Coordinator>,
+        availability: Arc<Availability>,
     ) -> Self {
         Self {
             history: Mutex::default(),
@@ -89,6 +92,7 @@ impl Statistics {
             groups,
             queues,
             queue_coordinator,
+            availability,
         }
     }
 }

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     access::{ClientReport, RequestContext, require_broker},
     api::{BrokerLoad, ConnectionDetails, ConnectionFilter, QueueStats},
+    availability::STATUS_TAG,
     deadline::Deadline,
     error::RequestError,
     groups::figures::GroupFigures,
@@ -123,7 +124,13 @@ impl Statistics {
     ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
         Box::pin(async move {
             require_broker(ctx)?;
-            dispatch(self, ctx, Service::Statistics.after_version(request)?)?.await
+            match Service::Statistics.after_version(request)? {
+                [STATUS_TAG, rest @ ..] => self.availability.serve_status(ctx, rest)?.await,
+                other => {
+                    self.availability.check()?;
+                    dispatch(self, ctx, other)?.await
+                }
+            }
         })
     }
 

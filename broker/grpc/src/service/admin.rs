@@ -5,7 +5,7 @@ use tidemill_proto::v1::{self, admin_server::Admin};
 use tidemill_types::{BookieState, LedgerId, Offset};
 use tonic::Request;
 
-use super::dispatch::{Reply, call_admin, call_admin_list};
+use super::dispatch::{Reply, call_admin, call_admin_list, call_diagnostic};
 use crate::convert::{health, ledger, member, offload, optional, statistics, topic};
 
 /// The service.
@@ -57,7 +57,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::DescribeHealthRequest>,
     ) -> Reply<v1::DescribeHealthResponse> {
-        call_admin(&self.0, request, |broker, ctx, _| async move {
+        call_diagnostic(&self.0, request, |broker, ctx, _| async move {
             let diagnostics = broker.diagnostics();
             let (problems, warnings) = tokio::join!(diagnostics.problems(&ctx), diagnostics.warnings(&ctx));
             Ok(v1::DescribeHealthResponse {
@@ -138,7 +138,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::StatisticsPayload>,
     ) -> Reply<v1::StatisticsPayload> {
-        call_admin(&self.0, request, |broker, ctx, r| async move {
+        call_diagnostic(&self.0, request, |broker, ctx, r| async move {
             let payload = broker.statistics().serve_report(&ctx, &r.payload).await?;
             Ok(v1::StatisticsPayload { payload: payload.into() })
         })

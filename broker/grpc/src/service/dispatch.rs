@@ -84,6 +84,16 @@ pub(super) async fn listed<R: prost::Message>(
     Ok(response)
 }
 
+/// Like [`call_admin`], for a request about the broker's condition, which an isolated broker still serves.
+pub(super) async fn call_diagnostic<'a, Q, R, F: Future<Output = Result<R, RequestError>>>(
+    slot: &'a BrokerSlot,
+    request: Request<Q>,
+    handler: impl FnOnce(&'a Arc<Broker>, RequestContext, Q) -> F,
+) -> Reply<R> {
+    let (ctx, broker) = (context::of_admin(&request)?, slot.get_even_if_isolated().map_err(status)?);
+    handler(broker, ctx, request.into_inner()).await.map(Response::new).map_err(status)
+}
+
 /// Runs an operation on the items of the list `field` that decode, and returns one result for every item. An item that does
 /// not decode fails alone.
 pub(super) async fn for_each_decoded<M, T, R, F>(

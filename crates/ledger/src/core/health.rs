@@ -103,6 +103,47 @@ pub fn too_far_behind(backlogs: &[(BookieId, u64)], limit: u64) -> Option<Bookie
     furthest.filter(|_| total > limit).map(|(bookie, _)| *bookie)
 }
 
+/// How many bookies one broker cannot use, and why.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reach {
+    /// Bookies that have a session, but no connection from this broker.
+    pub unreachable: usize,
+    reachable: usize,
+    down: usize,
+    writable: usize,
+    writable_and_reachable: usize,
+}
+
+impl Reach {
+    /// A restarted bookie, or one whose connection broke, is connected again well within this time.
+    const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
+
+    /// Counts a bookie. `away_for` is `None` if it has no session.
+    pub fn count(&mut self, state: BookieState, away_for: Option<Duration>) {
+        let Some(away_for) = away_for else {
+            self.down += 1;
+            return;
+        };
+        let (is_reachable, is_writable) = (away_for < Self::UNREACHABLE_AFTER, state == BookieState::Rw);
+        self.reachable += usize::from(is_reachable);
+        self.unreachable += usize::from(!is_reachable);
+        self.writable += usize::from(is_writable);
+        self.writable_and_reachable += usize::from(is_writable && is_reachable);
+    }
+
+    /// Whether this broker's own connections can keep it from serving a topic with one of these ack quorums. Full disks and
+    /// stopped bookies alone never do, because they affect every broker alike.
+    pub fn prevents_writes(&self, ack_quorums: impl IntoIterator<Item = u8>) -> bool {
+        let prevents = |ack_quorum: u8| {
+            let ack_quorum = usize::from(ack_quorum);
+            // A takeover must fence so many bookies that fewer than an ack quorum are left.
+            let cannot_fence = self.unreachable + self.down >= ack_quorum;
+            cannot_fence || (self.writable_and_reachable < ack_quorum && ack_quorum <= self.writable)
+        };
+        self.unreachable > 0 && (self.reachable == 0 || ack_quorums.into_iter().any(prevents))
+    }
+}
+
 /// The health of one bookie.
 #[derive(Clone, Copy, Debug)]
 pub struct Health {
@@ -196,6 +237,12 @@ impl Health {
         }
     }
 
+    /// How long there has been no connection.
+    #[must_use]
+    pub fn away_for(&self, now: Duration) -> Duration {
+        self.away_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
+    }
+
     /// The process that the live connection reaches.
     #[must_use]
     pub fn connected(&self) -> Option<Incarnation> {
@@ -215,6 +262,29 @@ mod tests {
         let mut h = Health::new(HealthConfig::default(), at(0));
         h.step(Input::Connected(Incarnation(1)), at(10));
         h
+    }
+
+    #[test]
+    fn only_a_brokers_own_connections_prevent_its_writes() {
+        use BookieState::{Ro, Rw};
+        let (up, cut, down) = ((Rw, Some(at(2_999))), (Rw, Some(at(3_000))), (Rw, None));
+        let full = (Ro, Some(at(0)));
+        let prevents = |bookies: [(BookieState, Option<Duration>); 3], ack_quorums: &[u8]| {
+            let mut reach = Reach::default();
+            for (state, away_for) in bookies {
+                reach.count(state, away_for);
+            }
+            reach.prevents_writes(ack_quorums.iter().copied())
+        };
+        for bookies in [[up; 3], [down; 3], [full; 3], [up, up, cut]] {
+            assert!(!prevents(bookies, &[2]), "{bookies:?}");
+        }
+        for bookies in [[cut; 3], [up, cut, cut], [up, cut, down], [up, cut, full]] {
+            assert!(prevents(bookies, &[2]), "{bookies:?}");
+        }
+        assert!(prevents([up, up, cut], &[2, 1]) && prevents([up, up, cut], &[2, 3]));
+        assert!(!prevents([up, up, cut], &[4]), "no broker can write this topic");
+        assert!(prevents([cut; 3], &[]) && !prevents([up, cut, cut], &[]));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::{StreamExt, future::BoxFuture};
-use tidemill_types::{BookieId, ClusterId, Entry, EntryId, LedgerId, LedgerRecord};
+use tidemill_types::{BookieId, BookieState, ClusterId, Entry, EntryId, LedgerId, LedgerRecord};
 use tokio_util::sync::DropGuard;
 
 use super::{
@@ -18,6 +18,7 @@ use crate::{
     core::{
         FenceAnswer, Unknown,
         forced::{Refusal, Remains},
+        health::Reach,
         lac::{LacRead, LacUnknown},
     },
     transport::{DiskSpace, GrpcTransport, Transport},
@@ -185,6 +186,18 @@ impl LedgerClient {
             let target = self.shared.target(bookie)?;
             self.shared.transport.disk_space(target).await
         })
+    }
+
+    /// Which bookies this process can reach. It connects to every bookie that has a session, so the result stays current while
+    /// nothing is written.
+    #[must_use]
+    pub fn reach(&self) -> Reach {
+        let (table, mut reach) = (self.shared.table(), Reach::default());
+        for bookie in table.iter().filter(|b| !matches!(b.state, BookieState::Lost | BookieState::Retired)) {
+            let away_for = bookie.live.then(|| self.shared.link(bookie.id).away_for(self.shared.now()));
+            reach.count(bookie.state, away_for);
+        }
+        reach
     }
 
     /// Whether this bookie is read-only, and can still be used for [essential](LedgerWriter::make_essential) entries.

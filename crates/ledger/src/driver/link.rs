@@ -139,6 +139,10 @@ impl Link {
         self.health.lock().verdict(now)
     }
 
+    pub(crate) fn away_for(&self, now: Duration) -> Duration {
+        self.health.lock().away_for(now)
+    }
+
     fn batch(&self) -> Vec<WireAdd> {
         let mut q = self.queue.lock();
         let mut bytes = 0;

@@ -47,6 +47,8 @@ pub struct RenewalReport {
     pub free_bytes: u64,
     /// Brokers: number of degraded ledgers.
     pub degraded_ledgers: u32,
+    /// Brokers: it cannot reach enough bookies, or no other broker.
+    pub cannot_write: bool,
     /// Bookies: above the high-water mark.
     pub read_only: bool,
 }

@@ -103,6 +103,7 @@ async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -
         positions,
         free_bytes: report.free_bytes,
         degraded_ledgers: report.degraded_ledgers,
+        cannot_write: report.cannot_write,
         read_only: report.read_only,
     };
     let limit = client.config.give_up_after;

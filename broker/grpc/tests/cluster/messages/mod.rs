@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod consume;
+mod cuts;
 mod failover;
 mod filter;
 mod membership;

@@ -1,0 +1,107 @@
+//! The connections to other brokers, and which of them are reached through a relay.
+
+use std::collections::{BTreeSet, HashMap};
+
+use parking_lot::Mutex;
+use tidemill_broker_core::RequestError;
+use tidemill_runtime::net;
+use tidemill_types::{ErrorCode, role::Role};
+use tokio_util::sync::CancellationToken;
+use tonic::transport::Channel;
+
+/// A cache of addresses is cleared when it grows beyond this many.
+const MAX_ADDRESSES: usize = 1_000;
+
+pub(crate) fn unreachable(address: &str, why: impl std::fmt::Display) -> RequestError {
+    RequestError::new(ErrorCode::NoOwner, format!("cannot reach the broker at {address}: {why}"))
+}
+
+/// One connection to each other broker, opened on first use.
+#[derive(Default)]
+pub(crate) struct Channels(Mutex<HashMap<String, Channel>>);
+
+impl Channels {
+    pub(crate) fn get(&self, address: &str) -> Result<Channel, RequestError> {
+        let mut channels = self.0.lock();
+        if let Some(channel) = channels.get(address) {
+            return Ok(channel.clone());
+        }
+        let channel =
+            net::Dialer::to(Role::Broker).lazy(&net::endpoint(address).map_err(|e| unreachable(address, e))?);
+        if channels.len() >= MAX_ADDRESSES {
+            channels.clear();
+        }
+        channels.insert(address.to_owned(), channel.clone());
+        Ok(channel)
+    }
+
+    /// The next request opens a new connection, and so resolves the address again.
+    pub(crate) fn forget(&self, address: &str) {
+        self.0.lock().remove(address);
+    }
+}
+
+/// The way to one broker.
+#[derive(Clone, Default)]
+pub(crate) struct Route {
+    pub(crate) relay: Option<String>,
+    /// Cancelled when a relay replaces this route. A channel makes one attempt to connect for each waiting request in turn, so
+    /// those requests would otherwise wait until their deadlines.
+    pub(crate) abandoned: CancellationToken,
+}
+
+/// The route to each other broker, and those that have failed.
+#[derive(Default)]
+pub(crate) struct Routes {
+    current: Mutex<HashMap<String, Route>>,
+    failed: Mutex<BTreeSet<String>>,
+}
+
+impl Routes {
+    pub(crate) fn get(&self, address: &str) -> Route {
+        let mut routes = self.current.lock();
+        if let Some(route) = routes.get(address) {
+            return route.clone();
+        }
+        if routes.len() >= MAX_ADDRESSES {
+            routes.retain(|_, route| route.relay.is_some());
+        }
+        routes.entry(address.to_owned()).or_default().clone()
+    }
+
+    pub(crate) fn set_relay(&self, address: &str, relay: Option<&str>) {
+        let route = Route { relay: relay.map(str::to_owned), ..Route::default() };
+        let old = self.current.lock().insert(address.to_owned(), route);
+        // A relay that is no longer needed finishes its requests.
+        if let Some(old) = old.filter(|_| relay.is_some()) {
+            old.abandoned.cancel();
+        }
+    }
+
+    pub(crate) fn note_failure(&self, address: &str) {
+        self.failed.lock().insert(address.to_owned());
+    }
+
+    pub(crate) fn take_failed(&self) -> Vec<String> {
+        std::mem::take(&mut *self.failed.lock()).into_iter().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_relay_ends_the_requests_on_the_old_route() {
+        let routes = Routes::default();
+        let (direct, other) = (routes.get("b:1"), routes.get("c:1"));
+        routes.set_relay("b:1", Some("c:1"));
+        let relayed = routes.get("b:1");
+        routes.set_relay("b:1", None);
+        assert_eq!(
+            [&direct, &other, &relayed].map(|route| route.abandoned.is_cancelled()),
+            [true, false, false]
+        );
+        assert_eq!((relayed.relay.as_deref(), routes.get("b:1").relay), (Some("c:1"), None));
+    }
+}

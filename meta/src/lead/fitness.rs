@@ -1,0 +1,198 @@
+//! Which brokers cannot write, and how long one that keeps failing waits for partitions. Pure.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use tidemill_types::MemberId;
+
+/// For this long, another broker must be able to write while one cannot. Brokers notice the start and the end of the same fault of
+/// the bookies at different times, and that must not move partitions.
+const CONFIRM_AFTER: Duration = Duration::from_secs(3);
+/// The wait doubles at most this many times.
+const MAX_DOUBLINGS: u32 = 6;
+/// Failures are forgotten once a broker has worked for this long after its wait.
+const FORGET_AFTER: Duration = Duration::from_mins(5);
+
+/// The brokers that the planner avoids as long as there are others.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Unfit {
+    /// They cannot write, and another broker can.
+    pub(crate) unable: BTreeSet<MemberId>,
+    /// They have failed repeatedly, and get no partitions before this time.
+    pub(crate) held_until: BTreeMap<MemberId, Duration>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Record {
+    /// The first and the last of the consecutive renewals that said that the broker can write.
+    could_write: Option<(Duration, Duration)>,
+    /// The first of the consecutive renewals that said that it cannot.
+    cannot_write_since: Option<Duration>,
+    is_unable: bool,
+    failures: u32,
+    /// The end of the wait after its last failure. `None` until it has recovered from that.
+    held_until: Option<Duration>,
+}
+
+impl Record {
+    /// One outage can show in several ways, and counts once.
+    fn fail(&mut self, now: Duration) {
+        let Some(held_until) = self.held_until.take() else { return };
+        self.failures = if now >= held_until + FORGET_AFTER { 1 } else { self.failures.saturating_add(1) };
+    }
+}
+
+/// What the leader knows about each broker's ability to serve. It is not replicated.
+#[derive(Debug)]
+pub(crate) struct Fitness {
+    /// The wait of any broker that has just started.
+    settle: Duration,
+    brokers: BTreeMap<MemberId, Record>,
+}
+
+impl Fitness {
+    pub(crate) fn new(settle: Duration) -> Self {
+        Self { settle, brokers: BTreeMap::new() }
+    }
+
+    /// Forgets everything, for a new term.
+    pub(crate) fn clear(&mut self) {
+        self.brokers.clear();
+    }
+
+    /// Records a broker's renewal. Returns whether the plan may have to change.
+    pub(crate) fn renewed(&mut self, broker: MemberId, can_write: bool, now: Duration) -> bool {
+        let new = Record { held_until: Some(now), ..Record::default() };
+        let mut record = self.brokers.get(&broker).copied().unwrap_or(new);
+        let changed = if can_write {
+            self.can_write(broker, &mut record, now)
+        } else {
+            self.cannot_write(broker, &mut record, now)
+        };
+        self.brokers.insert(broker, record);
+        changed
+    }
+
+    fn can_write(&self, broker: MemberId, record: &mut Record, now: Duration) -> bool {
+        record.could_write = Some((record.could_write.map_or(now, |(first, _)| first), now));
+        (record.cannot_write_since, record.is_unable) = (None, false);
+        if record.held_until.is_some() {
+            return false;
+        }
+        let wait = self.settle.saturating_mul(1 << record.failures.saturating_sub(1).min(MAX_DOUBLINGS));
+        record.held_until = Some(now.saturating_add(wait));
+        if record.failures > 1 {
+            tracing::warn!(member = %broker, failures = record.failures, ?wait, "a broker keeps failing; it waits before it gets partitions");
+        }
+        true
+    }
+
+    fn cannot_write(&self, broker: MemberId, record: &mut Record, now: Duration) -> bool {
+        record.could_write = None;
+        let since = *record.cannot_write_since.get_or_insert(now);
+        let can_write = |other: &Record| {
+            other.could_write.is_some_and(|(first, last)| last >= since.max(first) + CONFIRM_AFTER)
+        };
+        if record.is_unable || !self.brokers.values().any(can_write) {
+            return false;
+        }
+        tracing::warn!(member = %broker, "a broker cannot write, and others can; moving its partitions");
+        record.is_unable = true;
+        record.fail(now);
+        true
+    }
+
+    /// A member's session has expired, or its process is gone. An orderly stop causes neither.
+    pub(crate) fn failed(&mut self, member: MemberId, now: Duration) {
+        if let Some(record) = self.brokers.get_mut(&member) {
+            (record.could_write, record.cannot_write_since, record.is_unable) = (None, None, false);
+            record.fail(now);
+        }
+    }
+
+    /// The input of the next plan. Brokers that are no longer members are forgotten.
+    pub(crate) fn unfit(&mut self, is_member: impl Fn(MemberId) -> bool) -> Unfit {
+        self.brokers.retain(|id, _| is_member(*id));
+        let repeated = self.brokers.iter().filter(|(_, record)| record.failures > 1);
+        Unfit {
+            unable: self.brokers.iter().filter(|(_, record)| record.is_unable).map(|(id, _)| *id).collect(),
+            held_until: repeated.filter_map(|(id, record)| Some((*id, record.held_until?))).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const A: MemberId = MemberId(uuid::Uuid::from_u128(1));
+    const B: MemberId = MemberId(uuid::Uuid::from_u128(2));
+
+    fn secs(n: u64) -> Duration {
+        Duration::from_secs(n)
+    }
+
+    fn two_brokers() -> Fitness {
+        let mut fitness = Fitness::new(secs(2));
+        assert!(!fitness.renewed(A, true, secs(0)) && !fitness.renewed(B, true, secs(0)));
+        fitness
+    }
+
+    /// Lets `A` fail and renew at `at`, and returns how many seconds it is held.
+    fn wait_after_failure(fitness: &mut Fitness, at: u64) -> Option<u64> {
+        fitness.failed(A, secs(at));
+        assert!(fitness.renewed(A, true, secs(at)));
+        fitness.unfit(|_| true).held_until.get(&A).map(|until| until.as_secs() - at)
+    }
+
+    #[test]
+    fn a_broker_is_unable_while_another_can_write_and_until_it_can_again() {
+        let mut fitness = two_brokers();
+        for at in 1..4 {
+            assert!(!fitness.renewed(B, true, secs(at)) && !fitness.renewed(A, false, secs(at)), "{at}");
+        }
+        assert!(!fitness.renewed(B, true, secs(4)));
+        assert!(fitness.renewed(A, false, secs(4)) && !fitness.renewed(A, false, secs(5)));
+        assert_eq!(fitness.unfit(|_| true).unable, BTreeSet::from([A]));
+        assert!(fitness.renewed(A, true, secs(6)));
+        assert_eq!(fitness.unfit(|_| true), Unfit::default());
+    }
+
+    #[test]
+    fn nobody_is_unable_if_all_notice_the_same_fault_at_different_times() {
+        let mut fitness = two_brokers();
+        for at in 1..60 {
+            assert!(!fitness.renewed(B, at < 4, secs(at)) && !fitness.renewed(A, false, secs(at)), "{at}");
+        }
+        // They also recover at different times.
+        assert!(!fitness.renewed(B, true, secs(60)) && !fitness.renewed(A, false, secs(61)));
+        assert!(!fitness.renewed(B, true, secs(62)) && !fitness.renewed(A, false, secs(62)));
+        assert!(!fitness.renewed(A, true, secs(63)));
+        assert_eq!(fitness.unfit(|_| true), Unfit::default());
+    }
+
+    #[test]
+    fn a_broker_that_has_stopped_renewing_is_no_alternative() {
+        let mut fitness = two_brokers();
+        assert!((1..60).all(|at| !fitness.renewed(A, false, secs(at))));
+    }
+
+    #[test]
+    fn the_wait_doubles_up_to_a_limit_and_starts_again_after_a_quiet_time() {
+        let mut fitness = two_brokers();
+        let waits: Vec<_> = (1..=8).map(|n| wait_after_failure(&mut fitness, 10 * n)).collect();
+        assert_eq!(waits, [None, Some(4), Some(8), Some(16), Some(32), Some(64), Some(128), Some(128)]);
+        assert_eq!(wait_after_failure(&mut fitness, 80 + 128 + 300), None);
+    }
+
+    #[test]
+    fn a_crash_and_the_expiry_of_its_session_are_one_failure() {
+        let mut fitness = two_brokers();
+        fitness.failed(A, secs(1));
+        assert_eq!(wait_after_failure(&mut fitness, 4), None);
+        assert_eq!(wait_after_failure(&mut fitness, 9), Some(4));
+        assert_eq!(fitness.unfit(|id| id != A), Unfit::default());
+    }
+}
