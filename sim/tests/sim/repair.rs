@@ -217,7 +217,7 @@ fn a_replica_that_cannot_be_repaired_always_goes_first() {
 #[test]
 fn a_collection_that_does_not_see_the_replacement() {
     broken("unprotected", "F", read_only().with(|s| s.collects = true), |s| {
-        s.world_rules.repair_protects = false
+        s.world_rules.repair_protects = false;
     });
 }
 
