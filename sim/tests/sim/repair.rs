@@ -215,10 +215,9 @@ fn a_replica_that_cannot_be_repaired_always_goes_first() {
 }
 
 #[test]
-fn a_collection_that_does_not_see_the_replacement() {
-    broken("unprotected", "F", read_only().with(|s| s.collects = true), |s| {
-        s.world_rules.repair_protects = false;
-    });
+fn a_replacement_hides_another_incomplete_replica() {
+    let scope = read_only().with(|s| (s.read_only, s.must_end) = (2, false));
+    broken("replacement clears", "F", scope, |s| s.world_rules.swap_keeps_marks = false);
 }
 
 #[test]
