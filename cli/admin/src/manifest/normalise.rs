@@ -152,7 +152,7 @@ impl Findings {
         };
         match unit.and_then(|unit| ambiguity::of_unit(unit, &text)) {
             Some(Ambiguity::Misread(why)) => {
-                self.errors.push(format!("{field}: invalid value {text:?}: {why}"))
+                self.errors.push(format!("{field}: invalid value {text:?}: {why}"));
             }
             Some(Ambiguity::Doubtful(why)) => self.warnings.push(format!("{field}: {text}: {why}")),
             None => {}
