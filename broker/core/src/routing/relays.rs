@@ -82,7 +82,7 @@ impl<'a> Route<'a> {
         if relay != self.relay {
             match relay {
                 Some(relay) => {
-                    tracing::warn!(address, relay, "cannot reach a broker directly; using a relay")
+                    tracing::warn!(address, relay, "cannot reach a broker directly; using a relay");
                 }
                 None => tracing::info!(address, "no longer using a relay for a broker"),
             }
