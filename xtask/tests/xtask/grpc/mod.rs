@@ -87,7 +87,7 @@ fn page() -> Result<String> {
     let pool = compile()?;
     let (first, hidden) = (find(&pool, &FOR_APPLICATIONS)?, find(&pool, &FOR_MEMBERS)?);
     let first_types = types(&first);
-    let mut page = include_str!("introduction.md").to_owned() + &markdown::methods(&first);
+    let mut page = include_str!("introduction.txt").to_owned() + &markdown::methods(&first);
     page += "\n## Types for applications\n";
     page.extend(first_types.iter().map(markdown::definition));
 
