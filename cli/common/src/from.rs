@@ -45,9 +45,9 @@ pub fn now_ms() -> i64 {
 
 /// The warning for an offset that no partition has reached, which is often a Unix time without its `@`.
 pub fn past_the_end(offset: i64) -> String {
-    format!(
-        "warning: offset {offset} is past the end of every partition; if it is a Unix time, write @{offset}"
-    )
+    let warning = format!("warning: offset {offset} is past the end of every partition");
+    // As a time, a smaller number is in 1970, so following the hint would rewind to the start.
+    if offset < 1_000_000_000 { warning } else { format!("{warning}; if it is a Unix time, write @{offset}") }
 }
 
 /// `earliest`, `latest`, an offset or `@TIMESTAMP`, for other commands.
@@ -58,6 +58,13 @@ pub fn parse_start(text: &str) -> Result<Start, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_offset_that_could_be_a_recent_time_gets_that_hint() {
+        let hints =
+            [999, 20_260_131, 1_769_817_600, 1_769_817_600_000].map(|n| past_the_end(n).contains('@'));
+        assert_eq!(hints, [false, false, true, true]);
+    }
 
     #[test]
     fn forms() {
