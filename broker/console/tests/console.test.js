@@ -281,7 +281,7 @@ test("one partition is shifted by a count, and an ambiguous position is refused"
 });
 
 test("a refresh leaves the keyboard's focus where it is", async () => {
-  const hasFocus = (locator) => locator.evaluate((element) => element === document.activeElement);
+  const seeFocus = (locator) => locator.and(page.locator(":focus")).waitFor();
   cli(["topic", "create", "focused", "--partitions=3"]);
   cli(["group", "reset", "focused", "--topic=focused", "--to=earliest", "--execute"]);
   await page.goto(`${cluster.url}groups/focused`);
@@ -290,14 +290,14 @@ test("a refresh leaves the keyboard's focus where it is", async () => {
   await middle.press("Shift");
   cli(["produce", "focused", "--partition=0"], "x\n".repeat(77));
   await page.getByRole("cell", { name: "77", exact: true }).first().waitFor();
-  assert.ok(await hasFocus(middle));
+  await seeFocus(middle);
 
   cli(["queue", "create", "focused-jobs", "--partitions=1"]);
   cli(["queue", "send", "focused-jobs", "first job"]);
   await page.goto(`${cluster.url}queues/focused-jobs`);
   await page.getByRole("button", { name: "Pause" }).press("Shift");
   cli(["queue", "pause", "focused-jobs"]);
-  assert.ok(await hasFocus(page.getByRole("button", { name: "Resume" })));
+  await seeFocus(page.getByRole("button", { name: "Resume" }));
 
   // If the control disappears, the focus stays in its list.
   await page.locator("summary").press("Shift");
