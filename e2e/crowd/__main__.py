@@ -25,7 +25,7 @@ from crowd.client import Client, Crowd, Role
 from crowd.faults import inject_faults
 from crowd.flow import Load
 from crowd.memory import SCRAPE_SECONDS, PoolWatch, ProcessWatch
-from crowd.population import ROLES
+from crowd.population import LISTING, ROLES
 from crowd.report import Report, Violation
 from crowd.servers import Servers, start_servers
 
@@ -40,15 +40,16 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--tidemill", type=Path, required=True, help=argparse.SUPPRESS)
     parser.add_argument("--duration", type=float, default=60, metavar="SECONDS", help="length of the load (default 60)")
     parser.add_argument("--bookies", type=int, default=1, metavar="N", help="number of bookies (default 1)")
-    parser.add_argument("--topics", type=int, default=100, metavar="N", help="number of idle topics (default 100)")
+    parser.add_argument("--topics", type=int, default=0, metavar="N", help="add N topics and clients that list them")
     parser.add_argument("--faults", action="store_true", help="freeze the quorum and a bookie for 20 s of each minute")
     parser.add_argument("--only", nargs="+", default=[""], metavar="TEXT", help="run the roles with TEXT in their name")
     parser.add_argument("--seed", type=int, default=1, help="seed of the clients' start times (default 1)")
     parser.add_argument("--logs", type=Path, metavar="DIR", help="copy the servers' logs to this folder")
     arguments = parser.parse_args()
-    arguments.roles = [role for role in ROLES if any(text in role.name for text in arguments.only)]
+    roles = ROLES + LISTING if arguments.topics else ROLES
+    arguments.roles = [role for role in roles if any(text in role.name for text in arguments.only)]
     if not arguments.roles:
-        parser.error(f"--only matches none of the roles: {', '.join(role.name for role in ROLES)}")
+        parser.error(f"--only matches none of the roles: {', '.join(role.name for role in roles)}")
     return arguments
 
 

@@ -110,10 +110,11 @@ CHURNING = [
     churning("grpc", 1, grpc.churn, period=1),
 ]
 
+# They take part only in a cluster with many topics.
 LISTING = [
     Role("listing-kafka", listers.kafka, 2, period=10),
     Role("listing-grpc", listers.grpc, 2, period=10),
     leaky("listing", partial(listers.unread, connections=50, hold_seconds=HOLD_SECONDS)),
 ]
 
-ROLES = MODEST + GREEDY + SLOW + FROZEN + LEAKY + CHURNING + LISTING
+ROLES = MODEST + GREEDY + SLOW + FROZEN + LEAKY + CHURNING
