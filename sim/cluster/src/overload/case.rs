@@ -163,7 +163,7 @@ impl Case {
                 schedule.lasting(Fault::Kill(leader.to_owned()), Fault::Start(leader.to_owned()));
             }
             Trigger::BookieLost => {
-                schedule.faults.push((Duration::ZERO, Fault::Kill(LOST_BOOKIE.to_owned())))
+                schedule.faults.push((Duration::ZERO, Fault::Kill(LOST_BOOKIE.to_owned())));
             }
             Trigger::Burst => {
                 let stall = Duration::from_secs(3);
@@ -172,7 +172,7 @@ impl Case {
                 }
             }
             Trigger::BrokerCutFromBookies(direction) => {
-                schedule.cut(CUT_BROKER, &plan.bookie_names(), direction)
+                schedule.cut(CUT_BROKER, &plan.bookie_names(), direction);
             }
             Trigger::Starvation => {
                 for name in &plan.names() {

@@ -27,7 +27,7 @@ use crate::{
 const STEADY: Topic =
     Topic { name: "steady", partitions: 12, producers: 2, keys: 0, kept_bytes: 0, padding: 24 << 10 };
 const BURST: Topic = Topic { name: "burst", partitions: 1, producers: 14, padding: 40 << 10, ..STEADY };
-/// What each producer of [`BURST`] sends. Together that exceeds a broker's pool for writes.
+/// What each producer of [`BURST`] sends. Together that exceeds the credit that a broker grants to its streams.
 const BURST_BYTES: u64 = 1_300 << 10;
 const REPLICAS: u64 = 3;
 /// The cluster recovers within this time, plus [`MAX_FACTOR`] times what one link takes for the bytes that it needs.
@@ -127,9 +127,9 @@ impl Clients {
             work.replay = Some(read(client, watch::channel(Some(ends)).1));
         }
         if self.case.trigger == Trigger::Burst {
-            let client = load::client(brokers).await?;
+            // One connection gets only a part of a pool.
             for _ in 0..BURST.producers {
-                work.burst.start_bulk(&client, BURST_BYTES);
+                work.burst.start_bulk(&load::client(brokers).await?, BURST_BYTES);
             }
         }
         Ok(())
@@ -142,8 +142,10 @@ impl Clients {
             if self.case.trigger == Trigger::Burst { u64::from(BURST.producers) * BURST_BYTES } else { 0 };
         let needed = self.case.passes() * work.steady.bytes() + REPLICAS * burst_bytes;
         let limit = RECOVERY + Duration::from_secs(MAX_FACTOR * needed / self.case.rate);
+        // A lost bookie is found only by its id.
+        let mut lost = None;
         if self.case.trigger == Trigger::BookieLost {
-            declare_lost(client, &bookie_id(client, LOST_BOOKIE).await?, limit).await?;
+            declare_lost(client, lost.insert(bookie_id(client, LOST_BOOKIE).await?), limit).await?;
         }
         let mut watches_pools = self.case.trigger == Trigger::Burst;
         loop {
@@ -153,7 +155,7 @@ impl Clients {
                 watches_pools = false;
             }
             let waited = crate::now().saturating_sub(since);
-            let Some(missing) = self.missing(client, work, since).await? else {
+            let Some(missing) = Self::missing(client, work, since, lost.as_deref()).await? else {
                 self.trace.line(format_args!("overload: recovered after {waited:?} of {limit:?}"));
                 return Ok(None);
             };
@@ -163,17 +165,20 @@ impl Clients {
         }
     }
 
-    async fn missing(&self, client: &Client, work: &Work, since: Duration) -> Result<Option<String>> {
+    async fn missing(
+        client: &Client,
+        work: &Work,
+        since: Duration,
+        lost: Option<&str>,
+    ) -> Result<Option<String>> {
         if let Some(shortfall) = work.steady.shortfall(since) {
             return Ok(Some(shortfall));
         }
         if work.replay.as_ref().is_some_and(|replay| !replay.is_finished()) {
             return Ok(Some("the replay has not finished".to_owned()));
         }
-        if self.case.trigger != Trigger::BookieLost {
-            return Ok(None);
-        }
-        let ledgers = client.admin().describe_bookie(LOST_BOOKIE).await?.ledgers;
+        let Some(lost) = lost else { return Ok(None) };
+        let ledgers = client.admin().describe_bookie(lost).await?.ledgers;
         Ok((ledgers > 0).then(|| format!("{ledgers} ledgers still have a replica on {LOST_BOOKIE}")))
     }
 
