@@ -17,6 +17,10 @@ use tidemill_types::text::escape;
 const REDUCED_REDUNDANCY: &str = "ReducedRedundancy";
 /// How long the status may take after a broker has reported that the quorum does not respond. It covers an election.
 const STATUS_GRACE: Duration = Duration::from_secs(3);
+/// An isolated broker first waits 2.5 seconds for the quorum and the other brokers.
+const ISOLATED_TIMEOUT: Duration = Duration::from_secs(4);
+/// At most this many brokers without a session are asked whether they are isolated.
+const MAX_ABSENT: usize = 32;
 /// Every failover and many closed ledgers need a short repair. The quorum's clock advances in steps of 10 seconds, so this
 /// difference means that at least 10 have passed.
 const REPAIR_OVERDUE_MS: i64 = 15_000;
@@ -57,11 +61,39 @@ async fn check(client: &Client) -> Result<v1::DescribeHealthResponse, CliError> 
         status.as_mut().await;
     }
     let problems = match status.take_output() {
-        Some(Ok(status)) => problems(&status, reported),
+        Some(Ok(status)) => {
+            let mut problems = problems(&status, reported);
+            let isolated = isolated_brokers(client, &status, &problems).await;
+            problems.extend(isolated);
+            problems
+        }
         Some(Err(e)) if !lacks_quorum => return Err(failed(&e)),
         _ => reported.unwrap_or_default(),
     };
     Ok(v1::DescribeHealthResponse { problems, warnings })
+}
+
+/// Asks the brokers that have no session and are not among the `known` problems. Clients may reach one that no other broker does.
+async fn isolated_brokers(
+    client: &Client,
+    status: &v1::ClusterStatusResponse,
+    known: &[v1::HealthProblem],
+) -> Vec<v1::HealthProblem> {
+    let absent = status.members.iter().filter(|member| member.role == "broker" && !member.live);
+    let requests = absent.filter(|broker| !known.iter().any(|problem| says_isolated(problem, broker))).map(
+        |broker| async move {
+            // A broker that has stopped does not respond, which is no problem.
+            let mut admin = v1::admin_client::AdminClient::new(client.open_connection(&broker.address).ok()?);
+            let request = admin.describe_health(v1::DescribeHealthRequest {});
+            let health = tokio::time::timeout(ISOLATED_TIMEOUT, request).await.ok()?.ok()?;
+            health.into_inner().problems.into_iter().find(|problem| says_isolated(problem, broker))
+        },
+    );
+    futures::future::join_all(requests.take(MAX_ABSENT)).await.into_iter().flatten().collect()
+}
+
+fn says_isolated(problem: &v1::HealthProblem, broker: &v1::Member) -> bool {
+    problem.reason == "BrokerIsolated" && problem.message.starts_with(&format!("broker {} ", broker.name))
 }
 
 fn problem(reason: &str, message: String) -> v1::HealthProblem {
