@@ -12,7 +12,9 @@ use crate::{lead::AuditReport, node::Node};
 
 pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
     let stopping = |e: &dyn std::fmt::Display| refuse(ErrorCode::NotReady, &e.to_string());
-    let initialized = node.raft.is_initialized().await.map_err(|e| stopping(&e))?;
+    // Raft serves no request while it writes a vote, and clients take a member for dead if its status is late.
+    let has_members = node.raft.server_metrics().borrow_watched().membership_config.nodes().next().is_some();
+    let initialized = has_members || node.raft.is_initialized().await.map_err(|e| stopping(&e))?;
     let m = node.raft.metrics().borrow_watched().clone();
     let role = match m.state {
         _ if !initialized => "uninitialized",
