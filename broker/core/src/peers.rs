@@ -42,8 +42,10 @@ pub enum Probe {
     Reached,
     /// A broker refused the probe, or the relay runs a version that cannot relay.
     Inconclusive,
-    /// The connection failed, or the deadline passed.
+    /// The connection failed.
     Failed,
+    /// The deadline passed while the connection was still open, or was being made.
+    Late,
 }
 
 /// Sends requests to other brokers; a front implements it with its own protocol. The parts of the core reach it only through

@@ -188,8 +188,7 @@ impl GrpcPeers {
         *request.metadata_mut() = self.metadata(ctx, address, relay.is_some())?;
         let first_hop = relay.unwrap_or(address);
         let mut client = HealthClient::new(self.probe_channels.get(first_hop)?);
-        let response =
-            ctx.deadline.bound(client.check(request)).await.map_err(|_| RequestError::deadline())?;
+        let Ok(response) = ctx.deadline.bound(client.check(request)).await else { return Ok(Probe::Late) };
         match response {
             Ok(response) if relay.is_none() || response.metadata().contains_key(RELAYED) => {
                 Ok(Probe::Reached)

@@ -133,10 +133,13 @@ impl Availability {
     }
 
     async fn watch_peers(&self) {
-        let mut ticks = every(PROBE_INTERVAL);
+        let (mut ticks, mut was_cut_off) = (every(PROBE_INTERVAL), false);
         loop {
             ticks.tick().await;
-            self.lacks_peers.store(self.router.is_cut_off().await, Ordering::Relaxed);
+            // A pause of this process breaks all its connections at once, so new ones must fail too.
+            let is_cut_off = self.router.is_cut_off().await;
+            self.lacks_peers.store(is_cut_off && was_cut_off, Ordering::Relaxed);
+            was_cut_off = is_cut_off;
         }
     }
 

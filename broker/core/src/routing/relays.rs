@@ -16,8 +16,8 @@ use crate::{
 
 /// The timeout of a probe after a request has failed. It covers one attempt to connect.
 const ROUTE_TIMEOUT: Duration = Duration::from_millis(2_500);
-/// The timeout of a routine probe. Keepalive takes as long to give a connection up.
-const LOOP_TIMEOUT: Duration = Duration::from_secs(4);
+/// The timeout of a routine probe. Keepalive gives a dead connection up well before it, so a probe that is this late met overload.
+const LOOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How many other brokers are tried as relays.
 const MAX_RELAYS: usize = 3;
 
@@ -93,7 +93,9 @@ impl<'a> Route<'a> {
 
     async fn choose(self, peers: &dyn Peers, candidates: &'a [String]) -> Option<&'a str> {
         let ctx = RequestContext::system(Deadline::within(ROUTE_TIMEOUT));
-        if !self.is_live || peers.probe(&ctx, self.address, None).await != Probe::Failed {
+        if !self.is_live
+            || !matches!(peers.probe(&ctx, self.address, None).await, Probe::Failed | Probe::Late)
+        {
             return None;
         }
         if !self.has_failed {
