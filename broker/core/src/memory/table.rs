@@ -100,7 +100,7 @@ pools! {
     /// Reads from bookies for consumers that are behind.
     catch_up: Work, 2, 32, 32, 0;
     /// Reads from bookies with which new owners rebuild the state of their partitions.
-    takeovers: Work, 1, 2, 2, 0;
+    takeovers: Work, 0, 2, 2, 0;
     /// Blocks from the bucket. That cache has a fixed size, so a broker with a bucket takes all of this pool.
     bucket_cache: Work, 0, 16, 16, 0;
     /// Finished reads from the bucket that a fetch has not collected.
