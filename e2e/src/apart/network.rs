@@ -100,7 +100,8 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         for name in &self.names {
-            // The cable goes with it.
+            // The kernel removes a namespace's cable in the background, and the next network may need its name at once.
+            drop(self.cable(name).and_then(|cable| ip(&["link", "delete", &cable])));
             drop(ip(&["netns", "delete", &self.space(name)]));
         }
         drop(ip(&["link", "delete", &bridge(self.number)]));
