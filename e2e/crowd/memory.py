@@ -24,6 +24,8 @@ OBJECTS_POOL = "objects"
 TRANSACTIONS_POOL = "transactional_ids"
 KEPT_IDS = 2
 MAX_ID_BYTES = 10 << 10
+# A broker connects to another one for its own requests, for its probes, and for what it relays.
+CONNECTIONS_PER_PEER = 3
 # At least 3 seconds, which is several of the brokers' updates.
 STABLE_SCRAPES = 30
 POOL_SERIES = re.compile(r'^tidemill_broker_memory_(used|capacity)_bytes\{[^}]*\bpool="([^"]+)"[^}]*\} (\S+)$', re.M)
@@ -136,7 +138,7 @@ class PoolWatch:
         self._peak: defaultdict[str, int] = defaultdict(int)
         # Brokers connect to each other when they first need to, and stay connected. These connections take their place.
         with ExitStack() as peers:
-            for broker in brokers * (len(brokers) - 1):
+            for broker in brokers * (CONNECTIONS_PER_PEER * (len(brokers) - 1)):
                 peers.enter_context(connected_channel(broker.grpc))
             used = self.scrape()
         self._idle = totals(used)
