@@ -238,7 +238,8 @@ impl Acceptor {
             tls.for_client(start.client_hello().server_name()).config.clone()
         };
         config.alpn_protocols = match self.protocol {
-            Protocol::Internal | Protocol::Broker => vec![b"h2".to_vec()],
+            Protocol::Internal => vec![b"h2".to_vec()],
+            Protocol::Broker => vec![b"h2".to_vec(), b"http/1.1".to_vec(), b"http/1.0".to_vec()],
             Protocol::Http | Protocol::Monitoring => vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()],
             Protocol::Kafka { .. } | Protocol::Amqp => Vec::new(),
         };
