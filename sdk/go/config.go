@@ -1,0 +1,90 @@
+package tidemill
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/resolver"
+)
+
+// Config has the settings of a [Client]. An empty field takes the environment variable in its comment, or its default.
+// An https:// server, a CA, a certificate or a token turns TLS on.
+type Config struct {
+	// Server is host:port with an optional http:// or https://, or several of them separated by commas.
+	// TIDEMILL_SERVER; the default is 127.0.0.1:7450.
+	Server string
+	// CAFile has the PEM certificates that verify the brokers. TIDEMILL_CA_FILE; the default is those of the system.
+	CAFile string
+	// Token is a user's token. TIDEMILL_TOKEN.
+	Token string
+	// TokenFile has a token, and may change while the client runs. TIDEMILL_TOKEN_FILE.
+	TokenFile string
+	// CertFile and KeyFile are a PEM client certificate and its key. TIDEMILL_CERT_FILE and TIDEMILL_KEY_FILE.
+	CertFile, KeyFile string
+	// TLSServerName is the name that the brokers' certificates must have. TIDEMILL_TLS_SERVER_NAME; the default is the host.
+	TLSServerName string
+	// IgnoreEnvironment makes the client use neither the variables nor the files in /var/run/tidemill.
+	IgnoreEnvironment bool
+
+	// DeliveryTimeout limits how long a record waits for its turn, and then how long it is retried. The default is 2 minutes.
+	DeliveryTimeout time.Duration
+	// Traceparent returns the W3C trace context for a record that has none, or "". It gets the context of the publishing call.
+	Traceparent func(context.Context) string
+	// Logger receives warnings about retries, gaps and failed handlers. The default is [slog.Default].
+	Logger *slog.Logger
+}
+
+// A pod mounts its CA and token here.
+const podDirectory = "/var/run/tidemill"
+
+// withEnvironment fills the empty fields from the variables, and from the files in directory.
+func (c Config) withEnvironment(directory string) Config {
+	c.Server = cmp.Or(c.Server, os.Getenv("TIDEMILL_SERVER"))
+	c.CAFile = cmp.Or(c.CAFile, os.Getenv("TIDEMILL_CA_FILE"))
+	c.TLSServerName = cmp.Or(c.TLSServerName, os.Getenv("TIDEMILL_TLS_SERVER_NAME"))
+	if c.Token == "" && c.TokenFile == "" {
+		c.Token, c.TokenFile = os.Getenv("TIDEMILL_TOKEN"), os.Getenv("TIDEMILL_TOKEN_FILE")
+	}
+	if c.CertFile == "" && c.KeyFile == "" {
+		c.CertFile, c.KeyFile = os.Getenv("TIDEMILL_CERT_FILE"), os.Getenv("TIDEMILL_KEY_FILE")
+	}
+	if strings.Contains(c.Server, "https://") {
+		c.CAFile = cmp.Or(c.CAFile, ifExists(filepath.Join(directory, "ca.crt")))
+		if c.Token == "" {
+			c.TokenFile = cmp.Or(c.TokenFile, ifExists(filepath.Join(directory, "token")))
+		}
+	}
+	return c
+}
+
+func ifExists(path string) string {
+	if _, err := os.Stat(path); os.IsNotExist(err) {
+		return ""
+	}
+	return path
+}
+
+func (c Config) usesTLS() bool {
+	return strings.Contains(c.Server, "https://") || cmp.Or(c.CAFile, c.CertFile, c.KeyFile, c.Token, c.TokenFile) != ""
+}
+
+func (c Config) addresses() ([]resolver.Address, error) {
+	var addresses []resolver.Address
+	for server := range strings.SplitSeq(cmp.Or(c.Server, "127.0.0.1:7450"), ",") {
+		address := strings.TrimSuffix(strings.TrimSpace(server), "/")
+		address = strings.TrimPrefix(strings.TrimPrefix(address, "http://"), "https://")
+		host, port, splitErr := net.SplitHostPort(address)
+		if number, err := strconv.ParseUint(port, 10, 16); splitErr != nil || err != nil || number == 0 || host == "" {
+			return nil, invalid("invalid server %q: use host:port, with an optional http:// or https://", server)
+		}
+		addresses = append(addresses, resolver.Address{Addr: address, ServerName: cmp.Or(c.TLSServerName, address)})
+	}
+	return addresses, nil
+}

@@ -1,0 +1,101 @@
+// Command conformance is the Go program of the conformance suite. sdk/conformance/README.md describes its roles.
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"maps"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	tidemill "tidemill.dev/sdk/go"
+)
+
+type arguments struct {
+	Role, Topic, Queue, Pattern, Group, From, To, Traceparent string
+
+	Topics                     []string
+	Partition                  *uint32
+	Skip, Reject               bool
+	Concurrency, Records, Size int
+	DeliveryTimeoutMs          int64   `json:"delivery_timeout_ms"`
+	HandlerMs                  int64   `json:"handler_ms"`
+	LeaseMs                    int64   `json:"lease_ms"`
+	FailValue                  *string `json:"fail_value"`
+	FailTimes                  *int    `json:"fail_times"`
+	TransactionalID            string  `json:"transactional_id"`
+}
+
+type fields map[string]any
+
+var roles = map[string]func(context.Context, *tidemill.Client, *arguments) error{
+	"publish": publish, "consume": consume, "work": work, "transform": transform, "errors": convertErrors, "bench": bench,
+}
+
+func main() {
+	var args arguments
+	if len(os.Args) != 2 || json.Unmarshal([]byte(os.Args[1]), &args) != nil || roles[args.Role] == nil {
+		log.Fatal("usage: run JSON, where JSON is an object with a known role")
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	emit("ready")
+	client, err := tidemill.Connect(tidemill.Config{DeliveryTimeout: milliseconds(args.DeliveryTimeoutMs)})
+	if err == nil {
+		err = errors.Join(roles[args.Role](ctx, client, &args), closeClient(client))
+	}
+	if err != nil {
+		emit("error", errorFields(err))
+		log.Fatal(err)
+	}
+}
+
+// closeClient leaves out the failures of single records, which have their own events.
+func closeClient(client *tidemill.Client) error {
+	err := client.Close()
+	if errors.Is(err, tidemill.ErrNotWritten) || errors.Is(err, tidemill.ErrOutcomeUnknown) {
+		return nil
+	}
+	return err
+}
+
+func milliseconds(count int64) time.Duration { return time.Duration(count) * time.Millisecond }
+
+var output sync.Mutex
+
+func emit(event string, parts ...fields) {
+	line := fields{"event": event}
+	for _, part := range parts {
+		maps.Copy(line, part)
+	}
+	output.Lock()
+	defer output.Unlock()
+	if err := json.NewEncoder(os.Stdout).Encode(line); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func errorFields(err error) fields {
+	e := &tidemill.Error{Code: fmt.Sprint(err)}
+	errors.As(err, &e)
+	return fields{"code": e.Code, "subcode": e.Subcode, "retryable": e.Retryable}
+}
+
+func valueFields(key, value []byte, headers tidemill.Headers) fields {
+	text, _, _ := bytes.Cut(value, []byte(" "))
+	result := fields{"key": nil, "value": string(text), "size": len(value), "traceparent": nil}
+	if key != nil {
+		result["key"] = string(key)
+	}
+	if traceparent := headers.Traceparent(); traceparent != "" {
+		result["traceparent"] = traceparent
+	}
+	return result
+}

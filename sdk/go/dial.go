@@ -1,0 +1,152 @@
+package tidemill
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	grpcbackoff "google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+)
+
+const (
+	// A record can have 64 MiB if its producer compressed it.
+	maxResponseBytes = 65 << 20
+	// gRPC's default of 32 KiB costs a system call for every few records.
+	socketBufferBytes = 256 << 10
+	maxTokenBytes     = 64 << 10
+	pingInterval      = 10 * time.Second
+)
+
+func dial(config Config) (*grpc.ClientConn, error) {
+	addresses, err := config.addresses()
+	if err != nil {
+		return nil, err
+	}
+	transport, err := transportCredentials(config)
+	if err != nil {
+		return nil, err
+	}
+	// The dialer looks the names up for each connection, so it follows changes in DNS.
+	servers := manual.NewBuilderWithScheme("tidemill")
+	servers.InitialState(resolver.State{Addresses: addresses})
+	options := []grpc.DialOption{
+		grpc.WithResolvers(servers),
+		grpc.WithNoProxy(),
+		grpc.WithTransportCredentials(transport),
+		grpc.WithUserAgent("tidemill-go/" + Version),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)),
+		grpc.WithReadBufferSize(socketBufferBytes),
+		grpc.WithWriteBufferSize(socketBufferBytes),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: pingInterval, PermitWithoutStream: true}),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			// With its jitter, the delay stays below 5 seconds.
+			Backoff:           grpcbackoff.Config{BaseDelay: 2 * minBackoff, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 4 * time.Second},
+			MinConnectTimeout: 2 * pingInterval,
+		}),
+	}
+	if config.Token != "" || config.TokenFile != "" {
+		token, err := newBearer(config)
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, grpc.WithPerRPCCredentials(token))
+	}
+	return grpc.NewClient("tidemill:///"+addresses[0].Addr, options...)
+}
+
+func transportCredentials(config Config) (credentials.TransportCredentials, error) {
+	if !config.usesTLS() {
+		return insecure.NewCredentials(), nil
+	}
+	settings := &tls.Config{MinVersion: tls.VersionTLS12}
+	if config.CAFile != "" {
+		pem, err := os.ReadFile(config.CAFile)
+		if err != nil {
+			return nil, invalid("cannot read the CA file: %v", err)
+		}
+		settings.RootCAs = x509.NewCertPool()
+		if !settings.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, invalid("the CA file %q has no PEM certificate", config.CAFile)
+		}
+	}
+	if config.CertFile != "" || config.KeyFile != "" {
+		// Each connection loads the files, so that it uses a renewed certificate.
+		settings.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			certificate, err := tls.LoadX509KeyPair(config.CertFile, config.KeyFile)
+			return &certificate, err
+		}
+		if _, err := settings.GetClientCertificate(nil); err != nil {
+			return nil, invalid("cannot load the certificate file %q with the key file %q: %v", config.CertFile, config.KeyFile, err)
+		}
+	}
+	return credentials.NewTLS(settings), nil
+}
+
+// bearer adds the token to each request.
+type bearer struct {
+	file string
+	log  *slog.Logger
+
+	mu    sync.Mutex
+	token string
+}
+
+func newBearer(config Config) (*bearer, error) {
+	b := &bearer{file: config.TokenFile, log: config.Logger}
+	switch {
+	case config.TokenFile == "":
+		return b, b.set(config.Token)
+	case config.Token == "":
+		return b, b.reload()
+	default:
+		return nil, invalid("set a token or a token file, not both")
+	}
+}
+
+func (b *bearer) set(token string) error {
+	token = strings.TrimSpace(token)
+	if token == "" || len(token) > maxTokenBytes || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return invalid("invalid token: it must have 1 to %d printable ASCII characters without spaces", maxTokenBytes)
+	}
+	b.token = token
+	return nil
+}
+
+func (b *bearer) reload() error {
+	file, err := os.Open(b.file)
+	if err != nil {
+		return invalid("cannot open the token file: %v", err)
+	}
+	defer file.Close()
+	token, err := io.ReadAll(io.LimitReader(file, 2*maxTokenBytes))
+	if err != nil {
+		return invalid("cannot read the token file: %v", err)
+	}
+	return b.set(string(token))
+}
+
+// GetRequestMetadata reads the file for each request, which costs little next to the request itself.
+func (b *bearer) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.file != "" {
+		if err := b.reload(); err != nil {
+			b.log.WarnContext(ctx, "using the previous token", "file", b.file, "error", err)
+		}
+	}
+	return map[string]string{"authorization": "Bearer " + b.token}, nil
+}
+
+func (*bearer) RequireTransportSecurity() bool { return true }

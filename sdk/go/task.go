@@ -1,0 +1,136 @@
+package tidemill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	pb "tidemill.dev/sdk/go/tidemillv1"
+)
+
+// The broker keeps this much of a handler's error.
+const maxErrorBytes = 1024
+
+// RetryAfter wraps the error of a worker's handler, so that the message is delivered again after this delay.
+func RetryAfter(err error, delay time.Duration) error { return &verdict{cause: err, delay: delay} }
+
+// Reject wraps the error of a worker's handler, so that the message becomes a dead letter at once.
+// A queue without a dead-letter topic drops it.
+func Reject(err error) error { return &verdict{cause: err, reject: true} }
+
+type verdict struct {
+	cause  error
+	reject bool
+	delay  time.Duration
+}
+
+func (v *verdict) Error() string { return fmt.Sprint(v.cause) }
+func (v *verdict) Unwrap() error { return v.cause }
+
+// task takes one leased message from its arrival to its settlement.
+type task struct {
+	*worker
+	message      *pb.QueueMessage
+	done         chan struct{}
+	acknowledged bool // Valid once done is closed.
+}
+
+func (t *task) run(stopping context.Context, previous *task, leaseMs uint32) {
+	detached := context.WithoutCancel(stopping)
+	leased, end := context.WithCancelCause(detached)
+	defer end(nil)
+	go t.extend(leased, end, time.Now(), leaseMs)
+
+	started := t.awaitTurn(stopping, leased, previous)
+	var failure error
+	if m := t.message; started {
+		delivery := Delivery{m.Id, m.Key, m.Body, decodeHeaders(m.Headers), m.Deliveries, m.Priority, time.UnixMilli(m.SentMs), m.DeadLetter}
+		failure = t.client.protect(func() error { return t.handler(leased, delivery) })
+	}
+	// Finished work is acknowledged even after its lease seems lost, because that may still spare a repetition.
+	if leased.Err() == nil || started && failure == nil {
+		end(nil)
+		ctx, cancel := context.WithTimeout(detached, settleTimeout)
+		defer cancel()
+		err := t.settle(ctx, started, failure)
+		if err != nil {
+			t.warn("cannot settle a message, so it may be delivered again", err)
+		}
+		t.acknowledged = started && failure == nil && err == nil
+	}
+	if previous != nil {
+		<-previous.done // The next task of the key must not overtake a handler that still runs.
+	}
+}
+
+// awaitTurn waits for the previous message of the key, and reports whether this one may start.
+func (t *task) awaitTurn(stopping, leased context.Context, previous *task) bool {
+	if previous != nil {
+		select {
+		case <-previous.done:
+			// A message with an offset that is not higher is a new delivery, which starts the key over.
+			if !previous.acknowledged && t.message.Offset > previous.message.Offset {
+				return false
+			}
+		case <-stopping.Done():
+		case <-leased.Done():
+		}
+	}
+	return stopping.Err() == nil && leased.Err() == nil
+}
+
+// extend renews the lease whenever a third of it has passed, until ctx ends or the lease is lost.
+func (t *task) extend(ctx context.Context, lose context.CancelCauseFunc, renewed time.Time, leaseMs uint32) {
+	lease := time.Duration(leaseMs) * time.Millisecond
+	request := &pb.ExtendRequest{Queue: t.config.Queue, Receipts: []string{t.message.Receipt}, LeaseMs: &leaseMs}
+	for sleep(ctx, time.Until(renewed.Add(lease/3))) {
+		held, cancel := context.WithDeadline(ctx, renewed.Add(lease))
+		renewed = time.Now()
+		err := useReceipt(held, t.client, "extend a lease", t.client.queues.Extend, request)
+		cancel()
+		if err != nil && ctx.Err() == nil {
+			t.warn("the lease of a message is lost", err)
+			lose(fmt.Errorf("%w: %w", ErrLeaseLost, err))
+		}
+	}
+}
+
+func (t *task) settle(ctx context.Context, started bool, failure error) error {
+	c, queue, receipts := t.client, t.config.Queue, []string{t.message.Receipt}
+	if started && failure == nil {
+		return useReceipt(ctx, c, "acknowledge", c.queues.Acknowledge, &pb.AcknowledgeRequest{Queue: queue, Receipts: receipts})
+	}
+	release := &pb.ReleaseRequest{Queue: queue, Receipts: receipts, NotStarted: !started}
+	if failure != nil {
+		t.warn("the handler failed", failure)
+		text := failure.Error()
+		release.Error = strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "?")
+	}
+	if v := (*verdict)(nil); errors.As(failure, &v) {
+		if v.reject {
+			return useReceipt(ctx, c, "reject", c.queues.Reject, &pb.RejectRequest{Queue: queue, Receipts: receipts, Error: release.Error})
+		}
+		release.DelayMs = new(milliseconds(v.delay))
+	}
+	return useReceipt(ctx, c, "release", c.queues.Release, release)
+}
+
+func (t *task) warn(text string, err error) {
+	t.client.log.Warn(text, "queue", t.config.Queue, "id", t.message.Id, "error", err)
+}
+
+// useReceipt retries a request for one receipt, and treats the receipt's refusal as the failure of the request.
+func useReceipt[Request any](ctx context.Context, c *Client, what string, method rpc[Request, *pb.SettleResponse], request Request) error {
+	_, err := retry(ctx, c, what, func(ctx context.Context, request Request, _ ...grpc.CallOption) (*pb.SettleResponse, error) {
+		response, err := method(ctx, request)
+		if refused := response.GetRefused(); len(refused) > 0 {
+			return nil, itemError(refused[0].Error)
+		}
+		return response, err
+	}, request)
+	return err
+}

@@ -1,0 +1,153 @@
+package tidemill
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	pb "tidemill.dev/sdk/go/tidemillv1"
+)
+
+// Output is a record that a transformation writes to a topic.
+type Output struct {
+	Topic string
+	Record
+}
+
+// Transform reads, transforms and writes exactly once: it commits the outputs and the group's offsets in one transaction.
+// The function may be called again for a record whose transaction did not commit, so it should have no other effects.
+// Its failures are treated as in [Client.Consume]. An output without a traceparent gets that of its input.
+//
+// Each running instance needs its own transactionalID, and should keep it across restarts. Transform fails with
+// PRODUCER_FENCED when another instance takes the ID over. When ctx ends, it completes a commit that has begun and returns nil.
+func (c *Client) Transform(
+	ctx context.Context, transactionalID string, config ConsumeConfig, transform func(context.Context, ConsumedRecord) ([]Output, error),
+) error {
+	if err := config.validate(); err != nil {
+		return err
+	}
+	return c.run(ctx, func(ctx context.Context) error {
+		finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		defer cancel()
+		defer context.AfterFunc(ctx, func() { time.AfterFunc(settleTimeout, cancel) })()
+		t := &transformer{client: c, stub: pb.NewTransactionsClient(c.conn), finishing: finishing, transform: transform}
+		return t.run(ctx, transactionalID, config)
+	})
+}
+
+type transformer struct {
+	client      *Client
+	stub        pb.TransactionsClient
+	finishing   context.Context // Ends some time after the caller has stopped.
+	transform   func(context.Context, ConsumedRecord) ([]Output, error)
+	transaction *pb.Transaction
+	open        bool // The transaction may have records or offsets.
+	backoff     backoff
+}
+
+func (t *transformer) run(ctx context.Context, id string, config ConsumeConfig) error {
+	for {
+		if t.transaction == nil {
+			next, err := retry(ctx, t.client, "initialize "+id, t.stub.InitTransactions, &pb.InitTransactionsRequest{TransactionalId: id})
+			if ctx.Err() != nil {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			t.transaction = next.Transaction
+		}
+		s := t.client.subscribe(ctx, config)
+		err := s.each(func(response *pb.ConsumeResponse) error { return t.process(s, response) })
+		if stop := (stopped{}); errors.As(err, &stop) {
+			return stop.error
+		}
+		if err == nil || hasCode(err, "PRODUCER_FENCED") {
+			return err
+		}
+		if failure := t.abort(); failure != nil {
+			return errors.Join(failure, err)
+		}
+		if !isRetryable(err) && !lostPartition(err) && !hasCode(err, "TRANSACTION_ABORTED", "UNKNOWN_TRANSACTION", "UNKNOWN_PRODUCER") {
+			return err
+		}
+		if !t.client.pause(ctx, &t.backoff, "transform as "+id, err) {
+			return nil
+		}
+	}
+}
+
+// abort ends an open transaction. Initializing the ID again would do that too, but would fence an instance that has taken over.
+func (t *transformer) abort() error {
+	if !t.open {
+		return nil
+	}
+	next, err := retry(t.finishing, t.client, "abort", t.stub.AbortTransaction, &pb.AbortTransactionRequest{Transaction: t.transaction})
+	t.transaction, t.open = next.GetTransaction(), false
+	if hasCode(err, "UNKNOWN_TRANSACTION") {
+		return nil // The ID has expired, so no other instance has it.
+	}
+	return err
+}
+
+func (t *transformer) process(s *subscription, response *pb.ConsumeResponse) error {
+	if len(response.Records)+len(response.Gaps) == 0 {
+		return nil
+	}
+	outputs := map[destination][]*entry{}
+	for _, record := range response.Records {
+		collect := func(ctx context.Context, input ConsumedRecord) error { return t.collect(ctx, input, outputs) }
+		if err := s.handle(record, collect, func() error { return nil }); err != nil {
+			return err
+		}
+	}
+	t.open = true
+	for to, entries := range outputs {
+		if err := t.publish(to, entries); err != nil {
+			return err
+		}
+	}
+	request := &pb.CommitTransactionRequest{Transaction: t.transaction, Token: response.Token}
+	next, err := retry(t.finishing, t.client, "commit", t.stub.CommitTransaction, request)
+	if err == nil {
+		t.transaction, t.open, t.backoff = next.Transaction, false, backoff{}
+	}
+	return err
+}
+
+// collect adds all outputs of one input, or none.
+func (t *transformer) collect(ctx context.Context, input ConsumedRecord, outputs map[destination][]*entry) error {
+	results, err := t.transform(ctx, input)
+	if err != nil {
+		return err
+	}
+	entries := make([]entry, len(results))
+	for i, output := range results {
+		output.Traceparent = t.client.trace(ctx, cmp.Or(output.Traceparent, input.Headers.Traceparent()))
+		if entries[i].record, entries[i].size, err = output.encode(); err != nil {
+			return err
+		}
+	}
+	for i, output := range results {
+		to := topicDestination(output.Topic, output.Partition)
+		outputs[to] = append(outputs[to], &entries[i])
+	}
+	return nil
+}
+
+// publish never retries, because a repeated request aborts the transaction.
+func (t *transformer) publish(to destination, entries []*entry) error {
+	for len(entries) > 0 {
+		count, _ := requestPrefix(entries)
+		request := to.publishRequest(recordsOf(entries[:count]))
+		request.Transaction = t.transaction
+		ctx, cancel := context.WithTimeout(t.finishing, attemptTimeout)
+		response, err := t.client.messages.Publish(ctx, request)
+		cancel()
+		if err != nil {
+			return convert(err)
+		}
+		t.transaction, entries = response.Transaction, entries[count:]
+	}
+	return nil
+}

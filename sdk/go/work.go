@@ -1,0 +1,190 @@
+package tidemill
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	pb "tidemill.dev/sdk/go/tidemillv1"
+)
+
+const (
+	maxConcurrency = 10_000
+	maxLease       = 12 * time.Hour
+	// How long a stopping worker waits for messages that are on their way, so that it can return them.
+	drainTimeout = 500 * time.Millisecond
+)
+
+// WorkConfig says which queue to work on, and how.
+type WorkConfig struct {
+	Queue       string
+	Concurrency int           // How many handlers run at once, up to 10,000. The default is 1.
+	Lease       time.Duration // How long a message stays leased after its worker dies, up to 12 hours. The default is the queue's.
+}
+
+// Delivery is a message that a worker has leased.
+type Delivery struct {
+	ID         string // The same for every delivery of the message.
+	Key, Body  []byte
+	Headers    Headers
+	Deliveries uint32 // How often the queue has delivered it, including this time.
+	Priority   uint32
+	SentAt     time.Time
+	DeadLetter *pb.DeadLetter // Set if another queue gave it up.
+}
+
+// Work calls the handler for the messages of a queue, and extends their leases while it runs. Messages of a FIFO queue that
+// share a key run one after the other. If the handler returns nil, the message is acknowledged. After an error or a panic it is
+// delivered again after the queue's backoff; see [RetryAfter] and [Reject] for other choices.
+//
+// The handler's context has the values of ctx, and is cancelled only with [ErrLeaseLost]. When ctx ends, Work returns the
+// unstarted messages, waits for the running handlers and returns nil. It returns an error if a retry cannot cure it.
+func (c *Client) Work(ctx context.Context, config WorkConfig, handler func(context.Context, Delivery) error) error {
+	if config.Concurrency < 0 || config.Concurrency > maxConcurrency {
+		return invalid("invalid Concurrency %d: use 1 to %d", config.Concurrency, maxConcurrency)
+	}
+	if config.Lease < 0 || config.Lease > maxLease {
+		return invalid("invalid Lease %v: use up to %v", config.Lease, maxLease)
+	}
+	w := &worker{
+		client: c, config: config, handler: handler,
+		free: make(chan struct{}, max(config.Concurrency, 1)), lastOfKey: map[string]*task{},
+	}
+	w.addFree(cap(w.free))
+	return c.run(ctx, w.run)
+}
+
+type worker struct {
+	client  *Client
+	config  WorkConfig
+	handler func(context.Context, Delivery) error
+	fifo    bool
+	free    chan struct{} // One for each handler that has neither a message nor credit.
+	tasks   sync.WaitGroup
+
+	mu        sync.Mutex
+	lastOfKey map[string]*task
+}
+
+func (w *worker) run(ctx context.Context) error {
+	c, what := w.client, "work on "+w.config.Queue
+	queue, err := retry(ctx, c, what, c.queues.DescribeQueue, &pb.DescribeQueueRequest{Name: w.config.Queue})
+	if ctx.Err() != nil {
+		return nil
+	} else if err != nil && !hasCode(err, "PERMISSION_DENIED") {
+		return err
+	}
+	// Keeping the order is correct for any queue, so it is the choice of a user who may not describe this one.
+	w.fifo = err != nil || queue.Fifo
+	defer w.tasks.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	for b := (backoff{}); ; {
+		err := w.receive(ctx, &b)
+		if ctx.Err() == nil && !err.Retryable {
+			return err
+		}
+		if !c.pause(ctx, &b, what, err) {
+			return nil
+		}
+	}
+}
+
+// receive runs one stream until it ends.
+func (w *worker) receive(ctx context.Context, b *backoff) *Error {
+	streamCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	unlink := context.AfterFunc(ctx, cancel)
+	stream, err := w.client.queues.ReceiveStream(streamCtx)
+	unlink()
+	if err != nil {
+		return convert(err)
+	}
+	responses, ended := make(chan *pb.ReceiveResponse), make(chan error, 1)
+	go func() {
+		for {
+			response, err := stream.Recv()
+			if err != nil {
+				ended <- err
+				return
+			}
+			responses <- response
+		}
+	}()
+	credit := 0
+	defer func() { w.addFree(credit) }()
+	grant := func(request *pb.ReceiveStreamRequest) {
+		for range len(w.free) {
+			<-w.free
+			request.Credit++
+		}
+		credit += int(request.Credit)
+		// A failed Send ends the stream, and Recv returns the reason.
+		_ = stream.Send(request)
+	}
+	first := &pb.ReceiveStreamRequest{Queue: w.config.Queue}
+	if w.config.Lease > 0 {
+		first.LeaseMs = new(uint32(milliseconds(w.config.Lease)))
+	}
+	grant(first)
+	for free, stopping := w.free, ctx.Done(); ; {
+		select {
+		case <-free:
+			if ctx.Err() == nil {
+				grant(&pb.ReceiveStreamRequest{Credit: 1})
+			}
+		case response := <-responses:
+			*b, credit = backoff{}, credit-len(response.Messages)
+			w.start(ctx, response)
+		case <-stopping:
+			free, stopping = nil, nil
+			time.AfterFunc(drainTimeout, cancel)
+		case err := <-ended:
+			return convert(err)
+		}
+		if stopping == nil && credit <= 0 {
+			cancel()
+		}
+	}
+}
+
+func (w *worker) addFree(count int) {
+	for range count {
+		select {
+		case w.free <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// start runs a task for each message. In a FIFO queue, a task follows the last one of its key.
+func (w *worker) start(ctx context.Context, response *pb.ReceiveResponse) {
+	if response.ReadError != "" {
+		w.client.log.Warn("cannot read a partition of the queue", "queue", w.config.Queue, "error", response.ReadError)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, message := range response.Messages {
+		t, key := &task{worker: w, message: message, done: make(chan struct{})}, string(message.Key)
+		previous := w.lastOfKey[key]
+		if w.fifo && message.Key != nil {
+			w.lastOfKey[key] = t
+		} else {
+			previous = nil
+		}
+		w.tasks.Go(func() {
+			defer w.finish(t, key)
+			t.run(ctx, previous, response.LeaseMs)
+		})
+	}
+}
+
+func (w *worker) finish(t *task, key string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.lastOfKey[key] == t {
+		delete(w.lastOfKey, key)
+	}
+	close(t.done)
+	w.addFree(1)
+}
