@@ -1,0 +1,63 @@
+package conformance;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.gson.JsonObject;
+import dev.tidemill.Delivery;
+import dev.tidemill.Job;
+import dev.tidemill.Received;
+import dev.tidemill.TidemillException;
+
+/** One line of the program's output. */
+final class Event {
+  private final JsonObject fields = new JsonObject();
+
+  Event(String name) {
+    fields.addProperty("event", name);
+  }
+
+  Event with(String name, String value) {
+    fields.addProperty(name, value);
+    return this;
+  }
+
+  Event with(String name, Number value) {
+    fields.addProperty(name, value);
+    return this;
+  }
+
+  Event with(TidemillException error) {
+    fields.addProperty("retryable", error.retryable());
+    return with("code", error.code()).with("subcode", error.subcode());
+  }
+
+  Event with(Received record) {
+    with("topic", record.topic()).with("partition", record.partition());
+    return with("offset", record.offset()).withValue(record);
+  }
+
+  Event with(Job job) {
+    return with("id", job.id()).with("deliveries", job.deliveries()).withValue(job);
+  }
+
+  void print() {
+    byte[] line = (fields + "\n").getBytes(UTF_8);
+    synchronized (System.out) {
+      System.out.write(line, 0, line.length);
+      System.out.flush();
+    }
+  }
+
+  /** Returns the text before the value's first space. */
+  static String word(Delivery item) {
+    String text = item.value() == null ? "" : item.text();
+    int space = text.indexOf(' ');
+    return space < 0 ? text : text.substring(0, space);
+  }
+
+  private Event withValue(Delivery item) {
+    byte[] value = item.value();
+    with("key", item.keyText()).with("value", word(item));
+    return with("size", value == null ? 0 : value.length).with("traceparent", item.traceparent());
+  }
+}

@@ -1,0 +1,40 @@
+package conformance;
+
+import dev.tidemill.Client;
+import dev.tidemill.Settings;
+import dev.tidemill.TidemillException;
+import java.time.Duration;
+
+/** The program that sdk/conformance/README.md describes. */
+public final class Main {
+  private Main() {}
+
+  /** Runs the role that the one argument names. */
+  public static void main(String[] argv) {
+    var arguments = Arguments.parse(argv[0]);
+    var settings = new Settings();
+    if (arguments.has("delivery_timeout_ms")) {
+      settings.deliveryTimeout(Duration.ofMillis(arguments.number("delivery_timeout_ms", 0)));
+    }
+    Client client = Client.connect(settings);
+    var roles = new Roles(client, arguments);
+    // Only halt can replace the exit code 143 that the JVM has after SIGTERM.
+    Runtime.getRuntime().addShutdownHook(new Thread(() -> exit(roles, 0)));
+    new Event("ready").print();
+    try {
+      roles.run();
+      exit(roles, 0);
+    } catch (TidemillException error) {
+      new Event("error").with(error).print();
+      exit(roles, 1);
+    } catch (Exception error) {
+      error.printStackTrace();
+      exit(roles, 2);
+    }
+  }
+
+  private static void exit(Roles roles, int code) {
+    roles.close();
+    Runtime.getRuntime().halt(code);
+  }
+}

@@ -1,0 +1,213 @@
+package dev.tidemill;
+
+import io.grpc.Channel;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
+import java.util.function.Supplier;
+import tidemill.v1.AdminOuterClass.CreateTopicRequest;
+import tidemill.v1.CreateQueueRequest;
+
+/**
+ * A connection to a Tidemill cluster. It is safe for concurrent use, and one is enough for a
+ * process. Failures of requests are {@link TidemillException}s.
+ */
+public final class Client implements AutoCloseable {
+  private final Connection connection;
+  private final Stubs stubs;
+  private final Outbox outbox;
+  private final long timeoutMs;
+  private final Supplier<String> tracer;
+  // The set's monitor guards it and `closing`.
+  private final Set<Subscription> subscriptions = new HashSet<>();
+  private boolean closing;
+
+  private Client(Settings settings) throws IOException {
+    connection = new Connection(settings);
+    stubs = new Stubs(connection);
+    timeoutMs = settings.deliveryTimeout.toMillis();
+    tracer = settings.traceparent;
+    outbox = new Outbox(stubs, timeoutMs);
+  }
+
+  /** Returns a client that is configured by the environment. */
+  public static Client connect() {
+    return connect(new Settings());
+  }
+
+  /**
+   * Returns a client, which opens its connection at the first request.
+   *
+   * @throws IllegalArgumentException if a setting is invalid
+   * @throws UncheckedIOException if a certificate or token file cannot be read
+   */
+  public static Client connect(Settings settings) {
+    try {
+      return new Client(settings);
+    } catch (IOException error) {
+      throw new UncheckedIOException("cannot read a certificate, key or token: " + error, error);
+    }
+  }
+
+  /**
+   * Publishes a record and waits until it is durable. An interrupt ends only the wait.
+   *
+   * @throws TidemillException if it is not written, or {@linkplain TidemillException#outcomeUnknown
+   *     may not be}
+   */
+  public Written publish(String topic, Message message) throws InterruptedException {
+    Outbox.requireMayWait();
+    return Futures.get(publishAsync(topic, message));
+  }
+
+  /**
+   * Publishes a record, and waits only while the client holds 32 MiB of records. Cancelling the
+   * future does not withdraw the record.
+   *
+   * <p>The future's callbacks run on the thread that sends the topic's next request. They must be
+   * quick, and must not wait for another future of this client.
+   */
+  public CompletableFuture<Written> publishAsync(String topic, Message message) {
+    var destination = new Destination(Checks.notEmpty("topic", topic), false, message.partition);
+    return outbox.add(destination, message.toRecord(traceparent(message)));
+  }
+
+  /** Sends a message to a queue, and otherwise behaves like {@link #publish}. */
+  public Written send(String queue, Message message) throws InterruptedException {
+    Outbox.requireMayWait();
+    return Futures.get(sendAsync(queue, message));
+  }
+
+  /** Sends a message to a queue, and otherwise behaves like {@link #publishAsync}. */
+  public CompletableFuture<Written> sendAsync(String queue, Message message) {
+    var destination = new Destination(Checks.notEmpty("queue", queue), true, Message.ANY_PARTITION);
+    return outbox.add(destination, message.toOutgoing(traceparent(message)));
+  }
+
+  /** Waits until the futures of all earlier records are complete. Only they report failures. */
+  public void flush() throws InterruptedException {
+    Outbox.requireMayWait();
+    outbox.flush();
+  }
+
+  /** Starts to consume a topic as a member of a group, with the default options. */
+  public Subscription consume(String topic, String group, Handler<Received> handler) {
+    return consume(ConsumeOptions.topics(topic).group(group), handler);
+  }
+
+  /** Starts a consumer, which calls the handler for one record at a time and commits after it. */
+  public Subscription consume(ConsumeOptions options, Handler<Received> handler) {
+    Objects.requireNonNull(handler, "handler");
+    return start(signal -> new GroupConsumer(stubs, signal, options, handler));
+  }
+
+  /**
+   * Starts a worker. It acknowledges a message when the handler returns, and releases it for the
+   * queue's backoff if the handler throws. See also {@link Job.Reject} and {@link Job.RetryAfter}.
+   */
+  public Subscription work(WorkOptions options, Handler<Job> handler) {
+    Objects.requireNonNull(handler, "handler");
+    return start(signal -> new Worker(stubs, signal, options, handler));
+  }
+
+  /**
+   * Starts to transform records exactly once: the outputs and the group's offsets are committed in
+   * one transaction. Each instance needs its own transactional id, and keeps it across restarts. A
+   * second instance with the same id ends the first with {@code PRODUCER_FENCED}.
+   */
+  public Subscription transform(
+      ConsumeOptions options, String transactionalId, Transformation function) {
+    Checks.notEmpty("transactionalId", transactionalId);
+    Objects.requireNonNull(function, "function");
+    return start(signal -> new Transformer(stubs, signal, options, transactionalId, function));
+  }
+
+  /** Creates a topic with the default configuration, unless the same topic exists. */
+  public void createTopic(String name, int partitions) {
+    createTopic(name, partitions, Map.of());
+  }
+
+  /** Creates a topic with settings such as {@code retention.ms}, unless the same topic exists. */
+  public void createTopic(String name, int partitions, Map<String, String> config) {
+    var request = CreateTopicRequest.newBuilder().setName(name).setPartitions(partitions);
+    request.putAllConfig(config).setIfNotExists(true);
+    retry(() -> stubs.admin().createTopic(request.build()));
+  }
+
+  /** Creates a standard queue with the default settings, unless the same queue exists. */
+  public void createQueue(String name) {
+    createQueue(name, false, Map.of());
+  }
+
+  /** Creates a queue with settings such as {@code queue.lease.ms}, unless the same queue exists. */
+  public void createQueue(String name, boolean fifo, Map<String, String> settings) {
+    var request = CreateQueueRequest.newBuilder().setName(name).setFifo(fifo);
+    request.putAllSettings(settings).setIfNotExists(true);
+    retry(() -> stubs.queues(Stubs.TIMEOUT_MS).createQueue(request.build()));
+  }
+
+  /**
+   * Returns the authenticated channel, for the generated stubs in {@code tidemill.v1}. {@link
+   * TidemillException#from(Throwable)} converts their exceptions.
+   */
+  public Channel channel() {
+    return connection;
+  }
+
+  /**
+   * Stops the subscriptions, waits for their handlers and for all records, and disconnects. It can
+   * be called more than once and from a shutdown hook, but not from a handler or callback.
+   */
+  @Override
+  public void close() {
+    if (Threads.isOwn()) {
+      throw new IllegalStateException(
+          "a handler or callback cannot close the client: call Subscription.stop instead");
+    }
+    List<Subscription> running;
+    synchronized (subscriptions) {
+      closing = true;
+      running = List.copyOf(subscriptions);
+    }
+    running.forEach(Subscription::stop);
+    running.forEach(Subscription::close);
+    outbox.close();
+    connection.close();
+  }
+
+  private String traceparent(Message message) {
+    return message.traced() ? null : tracer.get();
+  }
+
+  private void retry(Supplier<?> request) {
+    Deadline deadline = Deadline.in(timeoutMs);
+    Thread caller = Thread.currentThread();
+    Backoff.retry(new Signal(), () -> deadline.passed() || caller.isInterrupted(), request);
+  }
+
+  private Subscription start(Function<Signal, Runnable> makeLoop) {
+    var signal = new Signal();
+    Runnable loop = makeLoop.apply(signal);
+    var subscription = new Subscription(signal);
+    synchronized (subscriptions) {
+      if (closing) {
+        throw new IllegalStateException("the client is closed");
+      }
+      subscription.start(loop, this::forget);
+      subscriptions.add(subscription);
+    }
+    return subscription;
+  }
+
+  private void forget(Subscription subscription) {
+    synchronized (subscriptions) {
+      subscriptions.remove(subscription);
+    }
+  }
+}

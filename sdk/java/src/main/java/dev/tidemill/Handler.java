@@ -1,0 +1,12 @@
+package dev.tidemill;
+
+/**
+ * Processes a record or a queue's message.
+ *
+ * @param <T> what it processes
+ */
+@FunctionalInterface
+public interface Handler<T> {
+  /** Returns when the item is processed, or throws to have it processed again. */
+  void handle(T item) throws Exception;
+}

@@ -1,0 +1,22 @@
+package dev.tidemill;
+
+import java.lang.System.Logger;
+
+/** Writes to the logger {@code dev.tidemill}, which is only set up when it is first needed. */
+final class Log {
+  private static final Logger LOGGER = System.getLogger("dev.tidemill");
+
+  private Log() {}
+
+  static void warn(String message) {
+    LOGGER.log(Logger.Level.WARNING, message);
+  }
+
+  static void warn(String message, Throwable cause) {
+    LOGGER.log(Logger.Level.WARNING, message, cause);
+  }
+
+  static void error(String message, Throwable cause) {
+    LOGGER.log(Logger.Level.ERROR, message, cause);
+  }
+}

@@ -1,0 +1,168 @@
+package dev.tidemill;
+
+import com.google.protobuf.ByteString;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import tidemill.v1.Common;
+import tidemill.v1.OutgoingMessage;
+
+/**
+ * A record to publish to a topic, or a message to send to a queue. It copies the arrays that it is
+ * given, and later changes do not affect what was already published.
+ */
+public final class Message {
+  static final String TRACEPARENT = "traceparent";
+  static final int ANY_PARTITION = -1;
+
+  private final ByteString value;
+  private final List<Common.Header> headers = new ArrayList<>(0);
+  private ByteString key;
+  private long timestampMs;
+  private OutgoingMessage.Builder queueOptions;
+  int partition = ANY_PARTITION;
+
+  private Message(ByteString value) {
+    this.value = value;
+  }
+
+  /** Returns a message with this value. */
+  public static Message of(byte[] value) {
+    return new Message(ByteString.copyFrom(value));
+  }
+
+  /** Returns a message whose value is this text in UTF-8. */
+  public static Message of(String value) {
+    return new Message(ByteString.copyFromUtf8(value));
+  }
+
+  /** Returns a record without a value, which deletes its key in a compacted topic. */
+  public static Message tombstone() {
+    return new Message(null);
+  }
+
+  /** Sets the key, or removes it if it is null. Messages with the same key keep their order. */
+  public Message key(byte[] key) {
+    this.key = key == null ? null : ByteString.copyFrom(key);
+    return this;
+  }
+
+  /** Sets the key to this text in UTF-8, or removes it if the text is null. */
+  public Message key(String key) {
+    this.key = key == null ? null : ByteString.copyFromUtf8(key);
+    return this;
+  }
+
+  /** Adds a header, whose value may be null. Names may repeat. */
+  public Message header(String name, byte[] value) {
+    var header = Common.Header.newBuilder().setKey(name);
+    headers.add((value == null ? header : header.setValue(ByteString.copyFrom(value))).build());
+    return this;
+  }
+
+  /** Adds a header whose value is this text in UTF-8. */
+  public Message header(String name, String value) {
+    headers.add(textHeader(name, value));
+    return this;
+  }
+
+  /** Sets the W3C trace context, which is stored as the header {@code traceparent}. */
+  public Message traceparent(String traceparent) {
+    headers.removeIf(header -> header.getKey().equals(TRACEPARENT));
+    return header(TRACEPARENT, traceparent);
+  }
+
+  /** For a topic: names the partition, whatever the key is. */
+  public Message partition(int partition) {
+    this.partition = (int) Checks.range("partition", partition, 0, Integer.MAX_VALUE);
+    return this;
+  }
+
+  /** For a topic: sets the timestamp. The default is the broker's time. */
+  public Message timestamp(Instant timestamp) {
+    timestampMs = timestamp.toEpochMilli();
+    return this;
+  }
+
+  /** For a queue: keeps the message invisible for this long. */
+  public Message delay(Duration delay) {
+    queueOptions().setDelayMs(Checks.range("delay in ms", delay.toMillis(), 0, Long.MAX_VALUE));
+    return this;
+  }
+
+  /** For a queue: lets the message expire this long after it is sent. */
+  public Message ttl(Duration ttl) {
+    queueOptions().setTtlMs(Checks.range("ttl in ms", ttl.toMillis(), 1, Long.MAX_VALUE));
+    return this;
+  }
+
+  /** For a queue: sets the priority. Higher priorities are delivered first. */
+  public Message priority(int priority) {
+    queueOptions().setPriority((int) Checks.range("priority", priority, 0, 255));
+    return this;
+  }
+
+  /** For a queue: sets the id by which the queue recognises a duplicate. */
+  public Message dedupId(String id) {
+    queueOptions().setDedupId(id);
+    return this;
+  }
+
+  boolean traced() {
+    for (Common.Header header : headers) {
+      if (header.getKey().equals(TRACEPARENT)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** Converts the message for a topic, and adds the traceparent unless that is null. */
+  Common.Record toRecord(String traceparent) {
+    if (queueOptions != null) {
+      throw new IllegalArgumentException("delay, ttl, priority and dedupId apply only to queues");
+    }
+    var record = Common.Record.newBuilder().setTimestampMs(timestampMs);
+    if (key != null) {
+      record.setKey(key);
+    }
+    if (value != null) {
+      record.setValue(value);
+    }
+    if (!headers.isEmpty()) {
+      record.addAllHeaders(headers);
+    }
+    if (traceparent != null) {
+      record.addHeaders(textHeader(TRACEPARENT, traceparent));
+    }
+    return record.build();
+  }
+
+  /** Converts the message for a queue, and adds the traceparent unless that is null. */
+  OutgoingMessage toOutgoing(String traceparent) {
+    if (partition != ANY_PARTITION || timestampMs != 0 || value == null) {
+      throw new IllegalArgumentException("partition, timestamp and tombstone apply only to topics");
+    }
+    var message = queueOptions == null ? OutgoingMessage.newBuilder() : queueOptions.clone();
+    if (key != null) {
+      message.setKey(key);
+    }
+    message.setBody(value).addAllHeaders(headers);
+    if (traceparent != null) {
+      message.addHeaders(textHeader(TRACEPARENT, traceparent));
+    }
+    return message.build();
+  }
+
+  private OutgoingMessage.Builder queueOptions() {
+    if (queueOptions == null) {
+      queueOptions = OutgoingMessage.newBuilder();
+    }
+    return queueOptions;
+  }
+
+  private static Common.Header textHeader(String name, String value) {
+    return Common.Header.newBuilder().setKey(name).setValue(ByteString.copyFromUtf8(value)).build();
+  }
+}

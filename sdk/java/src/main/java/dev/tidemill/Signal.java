@@ -1,0 +1,39 @@
+package dev.tidemill;
+
+import java.util.function.BooleanSupplier;
+
+/** A monitor on which a loop waits for its events and for the request to stop. */
+final class Signal {
+  static final long FOREVER_MS = Long.MAX_VALUE / 4_000_000;
+
+  private volatile boolean stopped;
+
+  void stop() {
+    stopped = true;
+    wake();
+  }
+
+  boolean stopped() {
+    return stopped;
+  }
+
+  synchronized void wake() {
+    notifyAll();
+  }
+
+  /** Waits until the condition holds or the time has passed. An interrupt stays pending. */
+  synchronized void await(long millis, BooleanSupplier condition) {
+    Deadline deadline = Deadline.in(millis);
+    boolean interrupted = false;
+    while (!condition.getAsBoolean() && !deadline.passed()) {
+      try {
+        wait(Math.max(1, deadline.remainingMillis()));
+      } catch (InterruptedException pending) {
+        interrupted = true;
+      }
+    }
+    if (interrupted) {
+      Thread.currentThread().interrupt();
+    }
+  }
+}

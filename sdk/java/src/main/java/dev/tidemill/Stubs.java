@@ -1,0 +1,31 @@
+package dev.tidemill;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import io.grpc.Channel;
+import tidemill.v1.AdminGrpc;
+import tidemill.v1.MessagesGrpc;
+import tidemill.v1.QueuesGrpc;
+import tidemill.v1.TransactionsGrpc;
+
+/** Makes blocking stubs for one request each, with its deadline. */
+record Stubs(Channel channel) {
+  // A broker retries a request for at most 30 seconds.
+  static final long TIMEOUT_MS = 35_000;
+
+  MessagesGrpc.MessagesBlockingStub messages(long timeoutMs) {
+    return MessagesGrpc.newBlockingStub(channel).withDeadlineAfter(timeoutMs, MILLISECONDS);
+  }
+
+  QueuesGrpc.QueuesBlockingStub queues(long timeoutMs) {
+    return QueuesGrpc.newBlockingStub(channel).withDeadlineAfter(timeoutMs, MILLISECONDS);
+  }
+
+  TransactionsGrpc.TransactionsBlockingStub transactions() {
+    return TransactionsGrpc.newBlockingStub(channel).withDeadlineAfter(TIMEOUT_MS, MILLISECONDS);
+  }
+
+  AdminGrpc.AdminBlockingStub admin() {
+    return AdminGrpc.newBlockingStub(channel).withDeadlineAfter(TIMEOUT_MS, MILLISECONDS);
+  }
+}

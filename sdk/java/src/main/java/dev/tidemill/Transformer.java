@@ -1,0 +1,154 @@
+package dev.tidemill;
+
+import io.grpc.StatusRuntimeException;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.function.Supplier;
+import tidemill.v1.AbortTransactionRequest;
+import tidemill.v1.CommitTransactionRequest;
+import tidemill.v1.Common;
+import tidemill.v1.ConsumeResponse;
+import tidemill.v1.ConsumedRecord;
+import tidemill.v1.InitTransactionsRequest;
+import tidemill.v1.NextTransaction;
+import tidemill.v1.PublishRequest;
+
+/** Reads, transforms, writes and commits, with one transaction for each response. */
+final class Transformer implements Runnable {
+  // These errors end a transaction, but the next one can succeed.
+  private static final Set<String> RESTARTABLE =
+      Set.of(
+          "TRANSACTION_ABORTED",
+          "INVALID_TRANSACTION_STATE",
+          "UNKNOWN_TRANSACTION",
+          "UNKNOWN_PRODUCER",
+          "OUT_OF_ORDER_SEQUENCE",
+          "FENCED_MEMBER",
+          "UNKNOWN_MEMBER");
+  // How long the end of a transaction is still retried after a stop.
+  private static final long LAST_REQUEST_MS = 10_000;
+
+  private final Stubs stubs;
+  private final Signal signal;
+  private final Reader reader;
+  private final InitTransactionsRequest init;
+  private final Transformation transformation;
+  private Common.Transaction transaction;
+  private boolean open;
+
+  Transformer(
+      Stubs stubs, Signal signal, ConsumeOptions options, String id, Transformation function) {
+    this.stubs = stubs;
+    this.signal = signal;
+    this.reader = new Reader(stubs, signal, options);
+    this.init = InitTransactionsRequest.newBuilder().setTransactionalId(id).build();
+    this.transformation = function;
+  }
+
+  @Override
+  public void run() {
+    while (!signal.stopped()) {
+      try {
+        if (transaction == null) {
+          advance(() -> stubs.transactions().initTransactions(init));
+        }
+        reader.read(this::process);
+        reader.pause(null);
+      } catch (StatusRuntimeException | TidemillException failure) {
+        recover(TidemillException.from(failure));
+      }
+    }
+  }
+
+  private void recover(TidemillException error) {
+    boolean fatal = !error.retryable() && !RESTARTABLE.contains(error.code());
+    // Initialising again would take the id back from a newer instance, so the transaction is
+    // aborted.
+    if (open && !error.code().equals("PRODUCER_FENCED")) {
+      var request = AbortTransactionRequest.newBuilder().setTransaction(transaction).build();
+      try {
+        advance(() -> stubs.transactions().abortTransaction(request));
+      } catch (TidemillException second) {
+        if (second.code().equals("UNKNOWN_TRANSACTION")) {
+          transaction = null;
+          open = false;
+        } else if (!fatal && !second.retryable()) {
+          throw second;
+        } else {
+          Log.warn("cannot abort the transaction, so it will time out: " + second.getMessage());
+        }
+      }
+    }
+    if (fatal) {
+      throw error;
+    }
+    reader.pause(error);
+  }
+
+  private boolean process(Inbox inbox, ConsumeResponse response) {
+    var outputs = new LinkedHashMap<Destination, List<Common.Record>>();
+    Handler<Received> handler = record -> collect(record, outputs);
+    for (ConsumedRecord record : response.getRecordsList()) {
+      if (!reader.handle(inbox, new Received(record), handler, () -> true)) {
+        return false;
+      }
+    }
+    if (response.getToken().isEmpty()) {
+      return true;
+    }
+    open = true;
+    outputs.forEach(this::publish);
+    var commit =
+        CommitTransactionRequest.newBuilder()
+            .setTransaction(transaction)
+            .setToken(response.getToken())
+            .build();
+    advance(() -> stubs.transactions().commitTransaction(commit));
+    return true;
+  }
+
+  /** Adds all outputs of a record, or none if one of them is invalid. */
+  private void collect(Received input, Map<Destination, List<Common.Record>> outputs)
+      throws Exception {
+    var converted = new ArrayList<Map.Entry<Destination, Common.Record>>();
+    for (Transformation.Output output : transformation.apply(input)) {
+      Message message = output.message();
+      var to = new Destination(Checks.notEmpty("topic", output.topic()), false, message.partition);
+      converted.add(Map.entry(to, message.toRecord(message.traced() ? null : input.traceparent())));
+    }
+    for (var entry : converted) {
+      outputs.computeIfAbsent(entry.getKey(), to -> new ArrayList<>()).add(entry.getValue());
+    }
+  }
+
+  private void publish(Destination destination, List<Common.Record> records) {
+    PublishRequest.Builder request = destination.publishRequest();
+    long bytes = 0;
+    for (Common.Record record : records) {
+      if (!Destination.fits(request.getRecordsCount(), bytes, record.getSerializedSize())) {
+        publish(request);
+        request.clearRecords();
+        bytes = 0;
+      }
+      request.addRecords(record);
+      bytes += record.getSerializedSize();
+    }
+    publish(request);
+  }
+
+  /** A request in a transaction cannot be repeated, so any failure aborts the transaction. */
+  private void publish(PublishRequest.Builder request) {
+    request.setTransaction(transaction);
+    transaction = stubs.messages(Stubs.TIMEOUT_MS).publish(request.build()).getTransaction();
+  }
+
+  private void advance(Supplier<NextTransaction> request) {
+    Deadline limit = Deadline.in(open ? LAST_REQUEST_MS : 0);
+    var next = Backoff.retry(signal, () -> signal.stopped() && limit.passed(), request);
+    transaction = next.getTransaction();
+    open = false;
+  }
+}

@@ -1,0 +1,48 @@
+package dev.tidemill;
+
+import java.time.Duration;
+import java.util.Objects;
+import java.util.function.BiConsumer;
+
+/** Which queue a worker serves, and how. */
+public final class WorkOptions {
+  final String queue;
+  int concurrency = 1;
+  int leaseMs;
+  BiConsumer<Job, Throwable> onError = WorkOptions::log;
+
+  private WorkOptions(String queue) {
+    this.queue = queue;
+  }
+
+  /** Serves this queue. */
+  public static WorkOptions queue(String name) {
+    return new WorkOptions(Checks.notEmpty("queue", name));
+  }
+
+  /** Sets how many handlers run at once, each on its own thread. The default is 1. */
+  public WorkOptions concurrency(int handlers) {
+    concurrency = (int) Checks.range("concurrency", handlers, 1, 10_000);
+    return this;
+  }
+
+  /** Sets how long a message stays leased after this worker dies. The default is the queue's. */
+  public WorkOptions lease(Duration lease) {
+    leaseMs =
+        (int) Checks.range("lease in ms", lease.toMillis(), 1, Duration.ofHours(12).toMillis());
+    return this;
+  }
+
+  /**
+   * Sets the callback for whatever a handler throws, in place of the log. If it throws, the worker
+   * stops.
+   */
+  public WorkOptions onError(BiConsumer<Job, Throwable> callback) {
+    onError = Objects.requireNonNull(callback, "callback");
+    return this;
+  }
+
+  private static void log(Job job, Throwable error) {
+    Log.warn("the handler failed in delivery " + job.deliveries() + " of " + job, error);
+  }
+}
