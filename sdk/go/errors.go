@@ -92,6 +92,7 @@ func convert(err error) *Error {
 	}
 	switch {
 	case e.Code != "":
+		e.Retryable = e.Retryable || s.Code() == codes.Unavailable
 	case plainStatuses[s.Code()] != "":
 		e.Code = plainStatuses[s.Code()]
 	case s.Code() == codes.ResourceExhausted && strings.Contains(e.Message, "larger than max"):

@@ -16,8 +16,10 @@ for path in ../../proto/tidemill/v1/*.proto; do
     file=${path#../../proto/}
     args+=("--go_opt=M$file=$module/tidemillv1" "--go-grpc_opt=M$file=$module/tidemillv1" "$file")
 done
-go build -o "$out/" tool
-PATH=$out:$PATH "$python" -m grpc_tools.protoc -I../../proto \
+for plugin in protoc-gen-go protoc-gen-go-grpc; do
+    args+=("--plugin=$plugin=$(go tool -n "$plugin")")
+done
+"$python" -m grpc_tools.protoc -I../../proto \
     --go_out="$out" --go_opt=module="$module" --go-grpc_out="$out" --go-grpc_opt=module="$module" "${args[@]}"
 
 if [[ $# == 0 ]]; then

@@ -51,7 +51,8 @@ fn collect(workspace: &Workspace) -> anyhow::Result<Vec<(usize, String)>> {
 fn is_source(name: &str) -> bool {
     let Some((stem, extension)) = name.rsplit_once('.') else { return false };
     let test = stem == "tests" || stem.ends_with("_test") || stem.ends_with("_tests");
-    !test && ["rs", "proto", "py", "go"].contains(&extension)
+    let generated = name.ends_with(".pb.go");
+    !test && !generated && ["rs", "proto", "py", "go"].contains(&extension)
 }
 
 /// Lines of a file without its `#[cfg(test)]` items. Relies on rustfmt: an item that starts in the first column ends at

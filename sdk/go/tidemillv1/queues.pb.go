@@ -251,11 +251,11 @@ func (x *SendResponse) GetPublisher() *Publisher {
 
 type SendResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The message's id, which it keeps in a dead-letter queue. Empty if a retry found it stored and its offset is no longer known.
+	// The message's id, which it keeps in a dead-letter queue.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The partition that stores it.
 	Partition uint32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Its offset there, or -1 if it failed or is no longer known.
+	// Its offset there, or -1 if it failed.
 	Offset int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	// The message was not stored again, and the other fields describe the original.
 	Duplicate bool `protobuf:"varint,4,opt,name=duplicate,proto3" json:"duplicate,omitempty"`

@@ -1,0 +1,136 @@
+package tidemill
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "tidemill.dev/sdk/go/tidemillv1"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func TestStatusesBecomeErrors(t *testing.T) {
+	full := must(status.New(codes.Unavailable, "full").WithDetails(
+		&errdetails.ErrorInfo{Domain: "tidemill", Reason: "OVERLOADED", Metadata: map[string]string{"subcode": "QUEUE_FULL"}},
+		&errdetails.RetryInfo{RetryDelay: durationpb.New(time.Minute)})).Err()
+	for _, test := range []struct {
+		err              error
+		code             string
+		retryable, doubt bool
+	}{
+		{full, "OVERLOADED", true, false},
+		{status.Error(codes.Unavailable, "reset"), "NOT_READY", true, true},
+		{status.Error(codes.Internal, "RST_STREAM"), "NOT_READY", true, true},
+		{status.Error(codes.DeadlineExceeded, "late"), "DEADLINE_EXCEEDED", true, true},
+		{status.Error(codes.Unimplemented, "old"), "UNSUPPORTED", false, false},
+	} {
+		if e := convert(test.err); e.Code != test.code || e.Retryable != test.retryable || e.leavesDoubt() != test.doubt {
+			t.Errorf("%v became %#v", test.err, e)
+		}
+	}
+	err := FromGRPC(full)
+	if !errors.Is(err, &Error{Code: "OVERLOADED"}) || errors.Is(err, &Error{Code: "OVERLOADED", Subcode: "TOPIC_FULL"}) {
+		t.Errorf("%#v does not match by code and subcode", err)
+	}
+	if delay := new(backoff).next(err); delay != time.Minute {
+		t.Errorf("the delay is %v instead of the broker's", delay)
+	}
+}
+
+func TestBackoffStaysInItsRange(t *testing.T) {
+	var b backoff
+	for range 100 {
+		if delay := b.next(nil); delay < minBackoff || delay > maxBackoff {
+			t.Fatalf("the delay is %v", delay)
+		}
+	}
+}
+
+func TestPodFilesServeOnlyHTTPSAndTheTokenIsReadAgain(t *testing.T) {
+	for _, name := range []string{"CA_FILE", "TOKEN", "TOKEN_FILE", "CERT_FILE", "KEY_FILE"} {
+		t.Setenv("TIDEMILL_"+name, "")
+	}
+	t.Setenv("TIDEMILL_SERVER", "https://127.0.0.1:1")
+	directory := t.TempDir()
+	write := func(token string) {
+		if err := os.WriteFile(filepath.Join(directory, "token"), []byte(token+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("first")
+	if config := (Config{Server: "127.0.0.1:1"}).withEnvironment(directory); config.usesTLS() {
+		t.Errorf("a plain server got %+v", config)
+	}
+	if config := (Config{Token: "given"}).withEnvironment(directory); config.TokenFile != "" {
+		t.Errorf("a given token got %+v", config)
+	}
+	token := must(newBearer(Config{}.withEnvironment(directory)))
+	write("second")
+	if got := must(token.GetRequestMetadata(t.Context()))["authorization"]; got != "Bearer second" {
+		t.Errorf("the request has %q", got)
+	}
+}
+
+func TestInvalidSettingsAreRefused(t *testing.T) {
+	for _, config := range []Config{
+		{Server: "127.0.0.1"}, {Server: "127.0.0.1:1,"}, {Server: "ftp://127.0.0.1:1"}, {Server: "127.0.0.1:70000"},
+		{Token: "a", TokenFile: "b"}, {Token: "a\nb"}, {CAFile: os.DevNull}, {KeyFile: os.DevNull}, {DeliveryTimeout: -1},
+	} {
+		config.IgnoreEnvironment = true
+		if _, err := Connect(config); !hasCode(err, "INVALID_ARGUMENT") {
+			t.Errorf("%+v: %v", config, err)
+		}
+	}
+}
+
+func TestARequestHasAtLeastOneRecordAndKeepsItsLimits(t *testing.T) {
+	for size, want := range map[int64]int{maxRecordBytes: 1, 1 << 20: 4, 1: maxRequestRecords} {
+		entries := make([]*entry, 2*maxRequestRecords)
+		for i := range entries {
+			entries[i] = &entry{size: size}
+		}
+		if count, total := requestPrefix(entries); count != want || total != int64(want)*size {
+			t.Errorf("records of %d bytes: %d in a request of %d bytes", size, count, total)
+		}
+	}
+}
+
+func TestProgressNamesTheFirstUnprocessedOffsetOfEachPartition(t *testing.T) {
+	got := firstOffsets([]*pb.ConsumedRecord{{Topic: "a", Offset: 3}, {Topic: "b", Offset: 7}, {Topic: "a", Offset: 4}})
+	if len(got) != 2 || got[0].Offset != 3 || got[1].Offset != 7 {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestDoubtOutlastsALaterRefusal(t *testing.T) {
+	l := &lane{client: &Client{}}
+	batch := []*entry{{Result: Result{done: make(chan struct{})}}, {Result: Result{done: make(chan struct{})}}}
+	for _, code := range []string{"OUTCOME_UNKNOWN", "NOT_WRITTEN"} {
+		failure := l.try(func(context.Context) ([]outcome, *pb.Publisher, error) {
+			return []outcome{{err: &pb.Error{Code: code, Retryable: true}}, {err: &pb.Error{Code: "NOT_WRITTEN"}}}, nil, nil
+		}, batch, time.Minute)
+		if failure.Code != code {
+			t.Errorf("the attempt failed with %v", failure)
+		}
+	}
+	for i, want := range []error{ErrOutcomeUnknown, ErrNotWritten} {
+		l.client.fail(batch[i], batch[i].failure)
+		if _, err := batch[i].Wait(t.Context()); !errors.Is(err, want) {
+			t.Errorf("record %d: %v", i, err)
+		}
+	}
+}
