@@ -85,17 +85,10 @@ make_python_stubs() {
     "$python" -m grpc_tools.protoc -Iproto --python_out="$1" --pyi_out="$1" --grpc_python_out="$1" proto/tidemill/v1/*.proto
 }
 
-make_go_stubs() {
+fetch_go_modules() {
     require go
-    # Optimising takes longer than these programs run. xtask builds its Go programs with the same flags, so they share the
-    # compiled standard library.
-    GOFLAGS="$(go env GOFLAGS) '-gcflags=all=-N -l -dwarf=false'"
-    export GOFLAGS
-    # grpcio-tools provides protoc.
-    make_venv
     # A failed download continues from what has arrived.
     (cd examples/go && { go mod download || go mod download || go mod download; })
-    PYTHON=$python examples/go/generate.sh
 }
 
 run_rust() {
@@ -138,10 +131,12 @@ run_python() {
 }
 
 run_go() {
-    make_go_stubs
-    (cd examples/go && go build -buildvcs=false -o "$build/go/" ./publish ./consume ./worker && go build -buildvcs=false -o "$build/go/routing" .)
+    fetch_go_modules
+    go -C examples/go build -buildvcs=false -o "$build/go/" ./...
     start_cluster
-    "$build/go/routing" -server "$server"
+    local printed
+    printed=$(TIDEMILL_SERVER=$server timeout 180 "$build/go/quickstart")
+    grep -Fx "invoice for book" <<<"$printed" || fail "quickstart did not finish its job: $printed"
     stop_cluster
     check_failover "${build@Q}/go/publish" "${build@Q}/go/consume"
     python3 examples/check/jobs.py "$tidemill" "$build/go/worker"
@@ -215,8 +210,8 @@ case ${1:-} in
         MYPYPATH=$build/mypy-stubs "$python" -m mypy --config-file examples/pyproject.toml --cache-dir "$build/mypy-cache" "${@:2}"
         ;;
     vet)
-        make_go_stubs
-        (cd examples/go && go vet ./connect ./publish ./consume ./worker)
+        fetch_go_modules
+        go -C examples/go vet ./...
         ;;
     *)
         fail "usage: examples/run.sh rust|python|go|java|node|docs|console|monitoring|venv|mypy|vet"

@@ -9,10 +9,8 @@ use crate::{go_program, tree};
 const SHIPPED: [&str; 2] = ["tidemill", "tidemill-operator"];
 
 /// The Python and Go files that predate their linters. No file is ever added here.
-const NOT_LINTED: [&str; 8] = [
+const NOT_LINTED: [&str; 6] = [
     "e2e/kube/kstatus/main.go",
-    "examples/go/group.go",
-    "examples/go/main.go",
     "examples/python/files.py",
     "examples/python/group.py",
     "examples/python/reflect.py",

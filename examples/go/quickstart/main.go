@@ -1,0 +1,40 @@
+// Publishes an order, turns it into a job as a member of a group, and works on the job.
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+
+	tidemill "tidemill.dev/sdk/go"
+)
+
+func main() {
+	ctx, stop := context.WithCancel(context.Background())
+	client, err := tidemill.Connect(tidemill.Config{}) // Reads the address, CA and token from the environment.
+	check(err)
+	defer client.Close()
+	check(client.CreateTopic(ctx, "orders", tidemill.TopicConfig{Partitions: 4}))
+	check(client.CreateQueue(ctx, "invoices", tidemill.QueueConfig{}))
+	_, err = client.Publish(ctx, "orders", tidemill.Record{Key: []byte("alice"), Value: []byte("book")})
+	check(err)
+	go func() {
+		billing := tidemill.ConsumeConfig{Topics: []string{"orders"}, Group: "billing"}
+		check(client.Consume(ctx, billing, func(ctx context.Context, order tidemill.ConsumedRecord) error {
+			_, err := client.Send(ctx, "invoices", tidemill.Message{Body: order.Value})
+			return err
+		}))
+	}()
+	workers := tidemill.WorkConfig{Queue: "invoices", Concurrency: 8}
+	check(client.Work(ctx, workers, func(_ context.Context, job tidemill.Delivery) error {
+		defer stop() // A service would stop at SIGTERM instead.
+		_, err := fmt.Printf("invoice for %s\n", job.Body)
+		return err
+	}))
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
