@@ -1,0 +1,101 @@
+"""The error that the library raises, and the exceptions with which a handler settles a message."""
+
+from typing import Any
+
+import grpc
+from google.protobuf.message import DecodeError
+from google.rpc import error_details_pb2, status_pb2
+
+from .v1 import common_pb2
+
+_IN_DOUBT = {"OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "INTERNAL"}
+# gRPC reports a broken connection or a reset stream with any of these statuses.
+_TRANSPORT = {"UNAVAILABLE", "CANCELLED", "UNKNOWN", "INTERNAL", "ABORTED", "RESOURCE_EXHAUSTED"}
+_RENAMED = {"UNIMPLEMENTED": "UNSUPPORTED", "OUT_OF_RANGE": "MESSAGE_TOO_LARGE"}
+
+
+class Error(Exception):
+    """A failed request or record."""
+
+    code: str
+    """Tidemill's error code, such as "UNKNOWN_TOPIC"."""
+    message: str
+    """What failed and why."""
+    subcode: str
+    """Narrows the code, such as "QUEUE_FULL". Empty if there is none."""
+    retryable: bool
+    """Whether the same request can succeed later."""
+    retry_after: float
+    """Seconds that the broker asks to wait before a retry."""
+    outcome_unknown: bool
+    """After publishing or sending: True if the record may have been written, and False if it was not."""
+    status: grpc.StatusCode | None
+    """The gRPC status, if a whole request failed."""
+
+    def __init__(
+        self,
+        code: str,
+        message: str,
+        *,
+        subcode: str = "",
+        retryable: bool = False,
+        retry_after: float = 0.0,
+        status: grpc.StatusCode | None = None,
+    ) -> None:
+        super().__init__(code, message)
+        self.code, self.message, self.subcode = code, message, subcode
+        self.retryable, self.retry_after, self.status = retryable, retry_after, status
+        self.outcome_unknown = code in _IN_DOUBT
+        self._transport = False
+
+    def __str__(self) -> str:
+        return self.message if self.code in self.message else f"{self.message} ({self.code})"
+
+    @staticmethod
+    def from_rpc(failure: grpc.RpcError) -> "Error":
+        """Convert the failure of a request that was made with a generated stub."""
+        status, text = failure.code(), failure.details() or failure.code().name
+        info, retry, retryable = error_details_pb2.ErrorInfo(), error_details_pb2.RetryInfo(), False
+        try:
+            for detail in _details(failure):
+                detail.Unpack(info)
+                retryable |= detail.Unpack(retry)
+        except DecodeError:
+            text += " (the details of the status are malformed)"
+        if info.domain == "tidemill":
+            subcode, delay = info.metadata.get("subcode", ""), retry.retry_delay.ToMilliseconds() / 1000
+            return Error(info.reason, text, subcode=subcode, retryable=retryable, retry_after=delay, status=status)
+        if status is grpc.StatusCode.RESOURCE_EXHAUSTED and "larger than max" in text:
+            return Error("MESSAGE_TOO_LARGE", text, status=status)
+        if status.name in _TRANSPORT or status is grpc.StatusCode.DEADLINE_EXCEEDED:
+            code = "NOT_READY" if status.name in _TRANSPORT else "DEADLINE_EXCEEDED"
+            error = Error(code, text, retryable=True, status=status)
+            error.outcome_unknown = error._transport = True
+            return error
+        return Error(_RENAMED.get(status.name, status.name), text, status=status)
+
+    @staticmethod
+    def from_item(item: common_pb2.Error) -> "Error":
+        """Convert the error of one item in a response."""
+        delay = item.retry_after_ms / 1000
+        return Error(item.code, item.message, subcode=item.subcode, retryable=item.retryable, retry_after=delay)
+
+
+def _details(failure: grpc.RpcError) -> Any:
+    trailers: Any = failure.trailing_metadata() or ()
+    encoded = next((value for key, value in trailers if key == "grpc-status-details-bin"), b"")
+    return status_pb2.Status.FromString(encoded).details
+
+
+class Retry(Exception):
+    """Raise this in a worker's handler to get the message again after `delay` seconds."""
+
+    def __init__(self, reason: str = "", *, delay: float) -> None:
+        if not 0 <= delay <= 366 * 86_400:
+            raise ValueError(f"invalid delay {delay}: it must be 0 seconds to 366 days")
+        super().__init__(reason)
+        self.delay = delay
+
+
+class Reject(Exception):
+    """Raise this in a worker's handler to make the message a dead letter at once, with this text as its error."""

@@ -1,0 +1,138 @@
+"""The values that applications pass and receive."""
+
+import enum
+import threading
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple, TypeAlias
+
+from ._errors import Error
+from .v1 import common_pb2, messages_pb2, queues_pb2
+
+Headers: TypeAlias = Mapping[str, bytes | None] | Sequence[tuple[str, bytes | None]]
+"""Headers to write. Use a sequence of pairs to repeat a name."""
+
+
+class _WithHeaders:
+    __slots__ = ()
+    headers: Sequence[tuple[str, bytes | None]]
+
+    def header(self, name: str) -> bytes | None:
+        """Return the value of the last header with this name, or None."""
+        return next((value for key, value in reversed(self.headers) if key == name), None)
+
+    @property
+    def traceparent(self) -> str | None:
+        """The W3C trace context that the sender attached, or None."""
+        value = self.header("traceparent")
+        return None if value is None else value.decode(errors="replace")
+
+
+@dataclass(slots=True)
+class Record(_WithHeaders):
+    """A record of a topic. A missing key or value is None, which differs from an empty one."""
+
+    topic: str
+    partition: int
+    offset: int
+    key: bytes | None
+    value: bytes | None
+    headers: Sequence[tuple[str, bytes | None]] = ()
+    timestamp_ms: int = 0
+    """Milliseconds since the Unix epoch."""
+
+
+@dataclass(slots=True)
+class Message(_WithHeaders):
+    """A message of a queue, which is leased to this worker."""
+
+    id: str
+    """The same for every delivery."""
+    body: bytes
+    key: bytes | None = None
+    headers: Sequence[tuple[str, bytes | None]] = ()
+    deliveries: int = 1
+    """The number of deliveries, including this one."""
+    sent_ms: int = 0
+    """When it was sent, in milliseconds since the Unix epoch."""
+    dead_letter: queues_pb2.DeadLetter | None = None
+    """Where it comes from and why, if another queue gave it up."""
+    cancelled: threading.Event = field(default_factory=threading.Event)
+    """Set when the lease is lost. Another worker may have the message then, so the handler should return."""
+
+
+@dataclass(slots=True)
+class Output:
+    """A record that a transformation writes."""
+
+    topic: str
+    value: bytes | None
+    key: bytes | None = None
+    headers: Headers = ()
+
+
+class Published(NamedTuple):
+    """Where a record or message is stored. The offset is -1 if a retry found it written at an unknown offset."""
+
+    partition: int
+    offset: int
+    id: str = ""
+    """The id of a queue's message. Empty for a topic, and if the offset is unknown."""
+
+
+class Gap(NamedTuple):
+    """The offsets from `start` to before `end`, whose records no longer exist."""
+
+    topic: str
+    partition: int
+    start: int
+    end: int
+    reason: str
+    """One of TRIMMED, COMPACTED and DATA_LOSS."""
+
+
+class Unreadable(NamedTuple):
+    """A partition that the broker cannot read at present. It keeps trying."""
+
+    topic: str
+    partition: int
+    error: Error
+
+
+class Action(enum.Enum):
+    """What a consumer does after its handler has failed."""
+
+    RETRY = enum.auto()
+    """Call the handler again with the same record, after a backoff."""
+    SKIP = enum.auto()
+    """Continue with the next record."""
+    STOP = enum.auto()
+    """Commit the earlier records, and raise the handler's exception."""
+
+
+def encode_headers(headers: Headers, traceparent: str | None) -> list[common_pb2.Header]:
+    """Return the headers for a request, with `traceparent` unless they have their own."""
+    pairs = headers.items() if isinstance(headers, Mapping) else headers
+    encoded = [common_pb2.Header(key=key, value=value) for key, value in pairs]
+    if traceparent and all(header.key != "traceparent" for header in encoded):
+        encoded.append(common_pb2.Header(key="traceparent", value=traceparent.encode()))
+    return encoded
+
+
+def _decode_headers(headers: Iterable[common_pb2.Header]) -> list[tuple[str, bytes | None]]:
+    return [(header.key, header.value if header.HasField("value") else None) for header in headers]
+
+
+def decode_record(raw: messages_pb2.ConsumedRecord) -> Record:
+    """Convert a record of a response."""
+    key = raw.key or (b"" if raw.HasField("key") else None)
+    value = raw.value or (b"" if raw.HasField("value") else None)
+    headers = _decode_headers(raw.headers) if raw.headers else ()
+    return Record(raw.topic, raw.partition, raw.offset, key, value, headers, raw.timestamp_ms)
+
+
+def decode_message(raw: queues_pb2.QueueMessage) -> Message:
+    """Convert a message of a response."""
+    key = raw.key if raw.HasField("key") else None
+    origin = raw.dead_letter if raw.HasField("dead_letter") else None
+    return Message(raw.id, raw.body, key, _decode_headers(raw.headers), raw.deliveries, raw.sent_ms, origin)

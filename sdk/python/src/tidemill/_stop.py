@@ -1,0 +1,63 @@
+"""The request to stop."""
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+
+
+class Stop:
+    """Pass this as `stop` to end one consumer or worker while the client stays in use.
+
+    It takes no lock, so any thread, task or signal handler can set it.
+    """
+
+    def __init__(self) -> None:
+        self._set = False
+        self._listeners: list[Callable[[], object]] = []
+
+    def set(self) -> None:
+        """Let the running handlers finish, and start no others."""
+        self._set = True
+        for listener in self._listeners.copy():
+            listener()
+
+    def is_set(self) -> bool:
+        """Return whether `set` has been called."""
+        return self._set
+
+    async def wait(self, timeout: float | None = None) -> bool:
+        """Wait until it is set, for at most `timeout` seconds, and return whether it is."""
+        event, loop = asyncio.Event(), asyncio.get_running_loop()
+        with self._calling(lambda: loop.call_soon_threadsafe(event.set)):
+            await wait_for_event(event, timeout)
+        return self._set
+
+    @contextmanager
+    def _calling(self, listener: Callable[[], object]) -> Iterator[None]:
+        self._listeners.append(listener)
+        try:
+            if self._set:
+                listener()
+            yield
+        finally:
+            self._listeners.remove(listener)
+
+
+async def wait_for_event(event: asyncio.Event, timeout: float | None = None) -> None:
+    """Wait until the event is set or the timeout has passed, and clear it. Only one task may wait for it."""
+    # asyncio.wait_for can swallow a cancellation before Python 3.12.
+    timer = None if timeout is None else asyncio.get_running_loop().call_later(timeout, event.set)
+    try:
+        await event.wait()
+        event.clear()
+    finally:
+        if timer:
+            timer.cancel()
+
+
+async def cancel(task: "asyncio.Task[None]") -> None:
+    """Cancel a task and wait for its end. If it has failed, raise its exception."""
+    task.cancel()
+    await asyncio.wait([task])
+    with suppress(asyncio.CancelledError):
+        task.result()

@@ -1,0 +1,130 @@
+"""Reads, transforms, writes and commits in transactions."""
+
+import inspect
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from functools import partial
+from typing import Any
+
+from ._connection import REQUEST_TIMEOUT, Connection, Stubs
+from ._consumer import Consumer
+from ._errors import Error
+from ._outbox import MAX_REQUEST_BYTES, MAX_REQUEST_RECORDS, Outbox, Outgoing
+from ._records import Output, Record
+from ._retry import Backoff, log, retry
+from ._stop import Stop
+from ._stream import Stream, open_stream
+from .v1 import transactions_pb2 as pb
+from .v1.common_pb2 import Transaction
+from .v1.messages_pb2 import PublishRequest
+
+# These end one transaction or one stream. The next can succeed.
+_RECOVERABLE = {
+    "TRANSACTION_ABORTED",
+    "INVALID_TRANSACTION_STATE",
+    "UNKNOWN_TRANSACTION",
+    "UNKNOWN_PRODUCER",
+    "OUT_OF_ORDER_SEQUENCE",
+    "FENCED_MEMBER",
+    "UNKNOWN_MEMBER",
+}
+
+
+class Transformer:
+    """Commits the outputs of each response together with its offsets."""
+
+    def __init__(self, consumer: Consumer, outbox: Outbox, transactional_id: str, function: Callable[..., Any]) -> None:
+        self._consumer, self._outbox, self._id, self._function = consumer, outbox, transactional_id, function
+        self._connection: Connection = consumer.connection
+        self._transaction = Transaction()
+        self._outputs: list[Outgoing] = []
+        self._backoff = Backoff()
+
+    async def run(self, stop: Stop) -> None:
+        """Transform until the stop, or until an error that no new transaction can cure."""
+        error = await self._init(stop)
+        while error is None and not stop.is_set():
+            async with open_stream(self._connection, self._consumer.request, stop) as stream:
+                failure = await self._follow(stream, stop)
+            if failure is None:
+                return
+            error = failure if failure.code == "PRODUCER_FENCED" else await self._abort(stop)
+            if not failure.retryable and failure.code not in _RECOVERABLE:
+                raise failure
+            if error is None:
+                await self._backoff.pause(failure, stop=stop)
+        if error and not error.retryable:
+            raise error
+        if error:
+            log.warning("stopped without a response from the transaction coordinator: %s", error)
+
+    async def _follow(self, stream: Stream, stop: Stop) -> Error | None:
+        while batch := await stream.next():
+            self._outputs = []
+            await self._consumer.report(batch)
+            if not await self._consumer.handle(stream, batch, self._apply) or not batch.response.token:
+                continue
+            try:
+                for request in _requests(self._outputs):
+                    request.transaction.CopyFrom(self._transaction)
+                    self._transaction = await self._connection.call(partial(_publish, request))
+            except Error as error:
+                return error
+            commit = pb.CommitTransactionRequest(transaction=self._transaction, token=batch.response.token)
+            if failure := await self._advance("CommitTransaction", commit, stop):
+                return failure
+            self._backoff = Backoff()
+        return stream.error
+
+    def _apply(self, record: Record) -> Awaitable[None] | None:
+        def keep(outputs: Iterable[Output]) -> None:
+            encode = partial(self._outbox.record, traceparent=record.traceparent)
+            # The list is complete before any of it is kept, so a generator that fails leaves nothing behind.
+            self._outputs += [encode(out.topic, out.value, key=out.key, headers=out.headers) for out in outputs]
+
+        async def keep_later(outputs: Awaitable[Iterable[Output]]) -> None:
+            keep(await outputs)
+
+        result = self._function(record)
+        if inspect.isawaitable(result):
+            return keep_later(result)
+        keep(result)
+        return None
+
+    async def _init(self, stop: Stop) -> Error | None:
+        return await self._advance("InitTransactions", pb.InitTransactionsRequest(transactional_id=self._id), stop)
+
+    async def _abort(self, stop: Stop) -> Error | None:
+        # Initialising instead would take the id back from a process that has replaced this one.
+        error = await self._advance("AbortTransaction", pb.AbortTransactionRequest(transaction=self._transaction), stop)
+        return await self._init(stop) if error and error.code == "UNKNOWN_TRANSACTION" else error
+
+    async def _advance(self, method: str, request: object, stop: Stop) -> Error | None:
+        """Repeat a request that returns the next transaction."""
+
+        def send(stubs: Stubs) -> Awaitable[pb.NextTransaction]:
+            call: Awaitable[pb.NextTransaction] = getattr(stubs.transactions, method)(request, timeout=REQUEST_TIMEOUT)
+            return call
+
+        try:
+            self._transaction = (await retry(partial(self._connection.call, send), stop=stop)).transaction
+        except Error as error:
+            return error
+        return None
+
+
+async def _publish(request: PublishRequest, stubs: Stubs) -> Transaction:
+    return (await stubs.messages.Publish(request, timeout=REQUEST_TIMEOUT)).transaction
+
+
+def _requests(outputs: list[Outgoing]) -> Iterator[PublishRequest]:
+    """Split the outputs by topic and size, and keep their order within each topic."""
+    requests: dict[str, tuple[list[Any], int]] = {}
+    for target, item, size in outputs:
+        items, total = requests.get(target.name, ([], 0))
+        if items and (total + size > MAX_REQUEST_BYTES or len(items) == MAX_REQUEST_RECORDS):
+            yield PublishRequest(topic=target.name, records=items)
+            items, total = [], 0
+        items.append(item)
+        requests[target.name] = items, total + size
+    for topic, (items, _) in requests.items():
+        yield PublishRequest(topic=topic, records=items)

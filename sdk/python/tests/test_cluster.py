@@ -1,0 +1,181 @@
+"""Both forms of the client against a real cluster with TLS and a token. The conformance suite covers faults."""
+
+import asyncio
+import logging
+import re
+import threading
+import unittest
+from contextlib import ExitStack
+
+import tidemill
+import tidemill.testing
+from tidemill.v1.queues_pb2 import DescribeQueueRequest, PurgeQueueRequest
+from tidemill.v1.queues_pb2_grpc import QueuesStub
+
+# Only turns a hang into a failure.
+TIMEOUT = 180
+TRACE = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+
+
+def setUpModule():
+    global cluster
+    logging.getLogger("tidemill").setLevel(logging.ERROR)
+    stack = ExitStack()
+    unittest.addModuleCleanup(stack.close)
+    cluster = stack.enter_context(tidemill.testing.cluster("--secure"))
+
+
+class BlockingTest(unittest.TestCase):
+    def setUp(self):
+        self.client = cluster.connect()
+        self.addCleanup(self.client.close)
+        watchdog = threading.Timer(TIMEOUT, self.client.stop)
+        watchdog.start()
+        self.addCleanup(watchdog.cancel)
+
+    def take(self, topic, count, **options):
+        """Return the next values that the topic's group receives."""
+        values, stop = [], tidemill.Stop()
+
+        def keep(record):
+            values.append(record.value)
+            if len(values) == count:
+                stop.set()
+
+        self.client.consume(topic, group=f"{topic}-g", handler=keep, stop=stop, **options)
+        return values
+
+    def test_an_invalid_record_fails_alone(self):
+        self.client.create_topic("compacted", config={"cleanup.policy": "compact"})
+        keys = [b"a", b"b", None, b"c", b""]
+        futures = [self.client.publish_async("compacted", b"value", key=key) for key in keys]
+        self.client.flush()
+        self.assertTrue(all(future.done() for future in futures))
+        error = futures.pop(2).exception()
+        self.assertEqual((error.code, error.retryable, error.outcome_unknown), ("KEY_REQUIRED", False, False))
+        self.assertEqual([future.result().offset for future in futures], [0, 1, 2, 3])
+
+    def test_an_interrupted_consumer_continues_at_the_unfinished_record(self):
+        self.client.create_topic("interrupted")
+        for value in (b"0", b"1", b"", None):
+            self.client.publish("interrupted", value)
+
+        def handle(record):
+            self.assertIs(threading.current_thread(), threading.main_thread())
+            if record.offset == 1:
+                raise KeyboardInterrupt
+
+        with self.assertRaises(KeyboardInterrupt):
+            self.client.consume("interrupted", group="interrupted-g", handler=handle)
+        self.assertEqual(self.take("interrupted", 3), [b"1", b"", None])
+
+    def test_at_most_once_does_not_repeat_a_failed_record(self):
+        self.client.create_topic("once")
+        for value in (b"1", b"two", b"3"):
+            self.client.publish("once", value)
+        options = {"at_most_once": True, "on_error": lambda *_: tidemill.Action.STOP}
+        with self.assertRaises(ValueError):
+            self.client.consume("once", group="once-g", handler=lambda record: int(record.value), **options)
+        self.assertEqual(self.take("once", 1, at_most_once=True), [b"3"])
+
+    def test_a_fifo_key_keeps_its_order_after_a_failure(self):
+        self.client.create_queue("fifo", fifo=True, settings={"queue.lease.ms": "600000"})
+        for body in (b"0", b"1", b"2"):
+            self.client.send("fifo", body, key=b"key")
+        seen = []
+
+        def handle(message):
+            seen.append((message.body, message.deliveries))
+            if len(seen) == 1:
+                raise tidemill.Retry(delay=0)
+            if message.body == b"2":
+                self.client.stop()
+
+        self.client.work("fifo", handler=handle, concurrency=3)
+        self.assertEqual(seen, [(b"0", 1), (b"0", 2), (b"1", 1), (b"2", 1)])
+        counts = QueuesStub(self.client.channel).DescribeQueue(DescribeQueueRequest(name="fifo")).counts
+        self.assertEqual(counts.acknowledged, 3)
+
+
+class AsyncioTest(unittest.TestCase):
+    def run_with_client(self, test):
+        async def main():
+            async with tidemill.aio.connect(cluster.server, **cluster.options) as client:
+                await asyncio.wait_for(test(client), TIMEOUT)
+
+        asyncio.run(main())
+
+    def test_records_pass_through_a_transformation_in_order(self):
+        async def test(client):
+            await client.create_topic("in")
+            await client.create_topic("out-1")
+            values, seen, failed = [b"v%d" % n for n in range(20)], [], []
+            await asyncio.gather(*(client.publish("in", value, traceparent=TRACE) for value in values))
+
+            async def upper(record):
+                if record.offset == 3 and not failed:
+                    failed.append(record.value)
+                    raise ValueError("once")
+                return [tidemill.Output("out-1", record.value.upper())]
+
+            async def keep(record):
+                seen.append((record.value, record.traceparent))
+                if len(seen) == len(values):
+                    client.stop()
+
+            await asyncio.gather(
+                client.transform("in", group="upper", transactional_id="upper", handler=upper),
+                client.consume(re.compile(r"out-\d"), group="reader", handler=keep),
+            )
+            self.assertEqual((seen, failed), ([(value.upper(), TRACE) for value in values], [b"v3"]))
+
+        self.run_with_client(test)
+
+    def test_cancelling_a_worker_lets_its_handler_finish(self):
+        async def test(client):
+            await client.create_queue("jobs", settings={"queue.lease.ms": "600000"})
+            await client.send("jobs", b"job")
+
+            async def handle(_message):
+                worker.cancel()
+                await client.send("jobs", b"next")
+
+            worker = asyncio.create_task(client.work("jobs", handler=handle))
+            await asyncio.wait([worker])
+            counts = (await QueuesStub(client.channel).DescribeQueue(DescribeQueueRequest(name="jobs"))).counts
+            self.assertEqual((worker.cancelled(), counts.acknowledged, counts.in_flight), (True, 1, 0))
+
+        self.run_with_client(test)
+
+    def test_a_lost_lease_cancels_the_handler(self):
+        async def test(client):
+            await client.create_queue("purged")
+            await client.send("purged", b"job")
+            cancelled = []
+
+            async def handle(message):
+                try:
+                    await QueuesStub(client.channel).PurgeQueue(PurgeQueueRequest(name="purged"))
+                    await asyncio.Event().wait()
+                except asyncio.CancelledError:
+                    cancelled.append(message.cancelled.is_set())
+                    client.stop()
+                    raise
+
+            await client.work("purged", handler=handle, lease=3)
+            self.assertEqual(cancelled, [True])
+
+        self.run_with_client(test)
+
+    def test_an_unknown_name_is_an_error(self):
+        async def test(client):
+            for code, call in [
+                ("UNKNOWN_TOPIC", lambda: client.publish("missing", b"")),
+                ("UNKNOWN_TOPIC", lambda: client.consume("missing", group="missing-g", handler=print)),
+                ("UNKNOWN_QUEUE", lambda: client.work("missing", handler=print)),
+            ]:
+                with self.assertRaises(tidemill.Error) as raised:
+                    await call()
+                self.assertEqual(raised.exception.code, code)
+
+        self.run_with_client(test)

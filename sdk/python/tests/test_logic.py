@@ -1,0 +1,78 @@
+"""Settings, errors and positions, which need no cluster."""
+
+import pickle
+import tempfile
+import unittest
+from pathlib import Path
+
+import grpc
+from google.rpc import error_details_pb2, status_pb2
+
+from tidemill import Error, Stop
+from tidemill._settings import resolve
+from tidemill._stream import Batch
+from tidemill.v1.messages_pb2 import ConsumeResponse
+
+
+class SettingsTest(unittest.TestCase):
+    def test_a_token_turns_tls_on_and_is_not_printed(self):
+        settings = resolve(None, {}, {"TIDEMILL_SERVER": "http://a:1, [::1]:2", "TIDEMILL_TOKEN": "secret"})
+        self.assertEqual((settings.servers, settings.tls), (["a:1", "[::1]:2"], True))
+        self.assertNotIn("secret", repr(settings))
+        self.assertFalse(resolve(None, {}, {}).tls)
+
+    def test_a_token_argument_replaces_both_variables(self):
+        settings = resolve("b:1", {"token": "new"}, {"TIDEMILL_SERVER": "a:1", "TIDEMILL_TOKEN_FILE": "old"})
+        self.assertEqual((settings.servers, settings.token, settings.token_file), (["b:1"], "new", ""))
+
+    def test_a_pods_files_are_used_only_for_https_without_other_credentials(self):
+        with tempfile.TemporaryDirectory() as folder:
+            pod = Path(folder)
+            (pod / "token").write_text("secret")
+            self.assertEqual(resolve("https://a:1", {}, {}, pod).token_file, str(pod / "token"))
+            self.assertEqual(resolve("a:1", {}, {}, pod).token_file, "")
+            self.assertEqual(resolve("https://a:1", {"ca_file": "other"}, {}, pod).token_file, "")
+
+    def test_invalid_settings_are_named(self):
+        cases = [("a", {}, "server"), ("a:70000", {}, "server"), ("a:1", {"cert_file": "c"}, "key_file")]
+        for server, given, name in [*cases, ("a:1", {"token": "t", "token_file": "f"}, "not both")]:
+            self.assertRaisesRegex(ValueError, name, resolve, server, given, {})
+        self.assertRaisesRegex(TypeError, "tokn", resolve, "a:1", {"tokn": "t"}, {})
+
+
+def convert(code, *details):
+    status = status_pb2.Status()
+    for detail in details:
+        status.details.add().Pack(detail)
+    trailers = grpc.aio.Metadata(("grpc-status-details-bin", status.SerializeToString()))
+    return Error.from_rpc(grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailers, "text"))
+
+
+class ErrorTest(unittest.TestCase):
+    def test_details_decide_and_survive_pickling(self):
+        info = error_details_pb2.ErrorInfo(domain="tidemill", reason="OVERLOADED", metadata={"subcode": "QUEUE_FULL"})
+        retry = error_details_pb2.RetryInfo(retry_delay={"nanos": 250_000_000})
+        error = pickle.loads(pickle.dumps(convert(grpc.StatusCode.UNAVAILABLE, info, retry)))
+        fields = error.code, error.subcode, error.retryable, error.retry_after, error.outcome_unknown
+        self.assertEqual(fields, ("OVERLOADED", "QUEUE_FULL", True, 0.25, False))
+
+    def test_statuses_without_details(self):
+        for status, expected in [
+            (grpc.StatusCode.INTERNAL, ("NOT_READY", True, True)),
+            (grpc.StatusCode.DEADLINE_EXCEEDED, ("DEADLINE_EXCEEDED", True, True)),
+            (grpc.StatusCode.UNIMPLEMENTED, ("UNSUPPORTED", False, False)),
+        ]:
+            error = convert(status)
+            self.assertEqual((error.code, error.retryable, error.outcome_unknown), expected)
+
+
+class BatchTest(unittest.TestCase):
+    def test_the_running_record_is_still_pending(self):
+        places = [(0, 5), (1, 7), (0, 6), (1, 9)]
+        batch = Batch(ConsumeResponse(records=[{"topic": "t", "partition": p, "offset": o} for p, o in places]))
+        ended = Stop()
+        records = batch.remaining(ended)
+        self.assertEqual([next(records).offset, next(records).offset], [5, 7])
+        self.assertEqual({(p.partition, p.offset) for p in batch.pending(batch.handled)}, {(0, 6), (1, 7)})
+        ended.set()
+        self.assertEqual((list(records), batch.handled), ([], 2))
