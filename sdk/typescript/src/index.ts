@@ -1,0 +1,19 @@
+/**
+ * The client library of Tidemill. Start with {@link connect}. The generated stubs are in `tidemill/v1/FILE`, and a
+ * temporary cluster for tests is in `tidemill/testing`.
+ * @packageDocumentation
+ */
+
+export { Client, connect } from "./client.js";
+export type { PublishOptions, QueueOptions, SendOptions, TopicOptions } from "./client.js";
+export type { StubClass } from "./connection.js";
+export type { RecordHandler } from "./consumer.js";
+export { TidemillError } from "./errors.js";
+export type { ErrorFields, Outcome } from "./errors.js";
+export type { ConsumeOptions, ErrorAction, Gap, Topics } from "./feed.js";
+export { Reject, RetryLater } from "./lease.js";
+export type { Published, Sent } from "./producer.js";
+export type { ConsumedRecord, Data, Envelope, MessageFields, QueueMessage, RecordFields, Traced } from "./records.js";
+export type { ConnectOptions, Logger } from "./settings.js";
+export type { OutputRecord, Transformation, TransformOptions } from "./transformer.js";
+export type { MessageHandler, WorkOptions } from "./worker.js";

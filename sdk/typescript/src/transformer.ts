@@ -1,0 +1,147 @@
+import type { Connection, Limits } from "./connection.js";
+import { describe, invalid, TidemillError } from "./errors.js";
+import { Feed, toConsumeRequest, type ConsumeOptions, type Topics } from "./feed.js";
+import type { Record as WireRecord, Transaction } from "./gen/tidemill/v1/common.js";
+import type { ConsumeResponse } from "./gen/tidemill/v1/messages.js";
+import { TransactionsClient } from "./gen/tidemill/v1/transactions.js";
+import { sizeOf, takeRequest, toRecord, traced } from "./records.js";
+import type { ConsumedRecord, Data, RecordFields } from "./records.js";
+import { Backoff, isAborted } from "./waiting.js";
+
+/** How long the end of a transaction is retried while the helper stops. */
+const LAST_CALL_MS = 15_000;
+/** These end one transaction, and the next one can succeed. */
+const RESTART_CODES = new Set([
+  "TRANSACTION_ABORTED",
+  "INVALID_TRANSACTION_STATE",
+  "UNKNOWN_TRANSACTION",
+  "FENCED_MEMBER",
+  "UNKNOWN_MEMBER",
+  "OUT_OF_ORDER_SEQUENCE",
+  "UNKNOWN_PRODUCER",
+]);
+
+/** A record that a transformation produces. */
+export interface OutputRecord extends RecordFields {
+  /** The topic to write it to. */
+  topic: string;
+  /** In a compacted topic, an absent value deletes the key. */
+  value: Data | null | undefined;
+}
+
+/** Returns the outputs of a record. It can be called again for the same record, so it should have no other effects. */
+export type Transformation = (record: ConsumedRecord) => readonly OutputRecord[] | Promise<readonly OutputRecord[]>;
+
+/** The settings of the exactly-once helper. */
+export interface TransformOptions extends ConsumeOptions {
+  /** Identifies this instance across restarts. A new instance with the same id stops it with `PRODUCER_FENCED`. */
+  transactionalId: string;
+}
+
+/** Writes the outputs of each response and commits its offsets in one transaction. */
+export class Transformer {
+  private readonly stub: TransactionsClient;
+  private transaction: Transaction | undefined;
+  private open = false;
+
+  constructor(
+    private readonly connection: Connection,
+    private readonly options: TransformOptions,
+    private readonly transformation: Transformation,
+    private readonly stop: AbortSignal,
+  ) {
+    this.stub = connection.stub(TransactionsClient);
+  }
+
+  async run(topics: Topics): Promise<void> {
+    const { connection, options, stop } = this;
+    if (!options.transactionalId) throw invalid("transactionalId is required");
+    const request = toConsumeRequest(topics, options);
+    const backoff = new Backoff();
+    try {
+      while (!stop.aborted) {
+        let error = await this.prepare().then(() => undefined, recoverable);
+        if (!error) {
+          const feed = new Feed(connection, request, options, stop);
+          try {
+            for (let response; !error && (response = await feed.next());) {
+              const outputs = await this.transform(feed, response);
+              if (outputs) error = await this.write(outputs, response.token).then(() => undefined, recoverable);
+              if (!error) backoff.reset();
+            }
+          } finally {
+            feed.close();
+          }
+          error ??= feed.error && recoverable(feed.error);
+        }
+        if (error?.code === "UNKNOWN_TRANSACTION") this.transaction = undefined;
+        if (error && !isAborted(stop)) connection.warn(`retrying: ${error.message}`);
+        await backoff.wait(error?.retryAfterMs ?? 0, stop);
+      }
+    } finally {
+      await this.abort({ deadline: performance.now() + LAST_CALL_MS }).catch((error: unknown) =>
+        connection.warn(`cannot abort the last transaction: ${describe(error)}`),
+      );
+    }
+  }
+
+  /** Gets an empty transaction. Only then are the group's offsets final, so that a stream can start. */
+  private async prepare(): Promise<void> {
+    const { connection, stub, stop: signal } = this;
+    await this.abort({ signal });
+    const request = { transactionalId: this.options.transactionalId, timeoutMs: 0 };
+    this.transaction ??= (await connection.retry(stub, stub.initTransactions, request, { signal })).transaction;
+  }
+
+  private async abort(limits: Limits): Promise<void> {
+    const { connection, stub, transaction } = this;
+    if (this.open && transaction) {
+      this.transaction = (await connection.retry(stub, stub.abortTransaction, { transaction }, limits)).transaction;
+    }
+    this.open = false;
+  }
+
+  /** Returns the outputs by topic, or undefined if the feed ends first. */
+  private async transform(feed: Feed, response: ConsumeResponse): Promise<Map<string, WireRecord[]> | undefined> {
+    const outputs = new Map<string, WireRecord[]>();
+    const collect = async (input: ConsumedRecord): Promise<void> => {
+      const tracer = (): string | undefined => input.traceparent ?? this.connection.settings.traceparent?.();
+      // Convert all outputs first, so that an invalid one leaves nothing behind for the retry.
+      const converted = (await this.transformation(input)).map(
+        (output) => [output.topic, toRecord(output.value, output, tracer)] as const,
+      );
+      for (const [topic, record] of converted) {
+        if (!outputs.has(topic)) outputs.set(topic, []);
+        outputs.get(topic)?.push(record);
+      }
+    };
+    for (const record of response.records) if (!(await feed.handle(traced(record), collect))) return undefined;
+    return outputs;
+  }
+
+  private async write(outputs: Map<string, WireRecord[]>, token: Buffer): Promise<void> {
+    const { connection, stub } = this;
+    if (token.length === 0) return;
+    this.open = true;
+    for (const [topic, rest] of outputs) {
+      while (rest.length > 0) {
+        const records = takeRequest(rest, sizeOf);
+        const request = { topic, records, transaction: this.transaction, idempotencyKey: "", atomic: false };
+        const response = await connection.call(connection.messages, connection.messages.publish, request);
+        this.transaction = response.transaction;
+      }
+    }
+    const request = { transaction: this.transaction, token, noWait: false };
+    // A stop lets the running attempt finish.
+    const commit = () => connection.call(stub, stub.commitTransaction, request);
+    this.transaction = (await connection.repeat(commit, { signal: this.stop })).transaction;
+    this.open = false;
+  }
+}
+
+/** Returns an error after which the helper continues or stops in order, and throws any other. */
+function recoverable(thrown: unknown): TidemillError {
+  const error = TidemillError.from(thrown);
+  if (error.retryable || error.code === "CANCELLED" || RESTART_CODES.has(error.code)) return error;
+  throw error;
+}

@@ -1,0 +1,57 @@
+const callbacks = new WeakMap<AbortSignal, Set<() => void>>();
+
+/**
+ * Calls `callback` when the signal is aborted, or at once if it already is. Returns a function that unsubscribes.
+ * All callbacks of a signal share one listener, because thousands of records may wait on it.
+ */
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+  if (signal?.aborted) callback();
+  if (!signal || signal.aborted) return () => undefined;
+  const set = callbacks.get(signal) ?? new Set();
+  if (!callbacks.has(signal)) {
+    callbacks.set(signal, set);
+    signal.addEventListener("abort", () => set.forEach((each) => each()), { once: true });
+  }
+  set.add(callback);
+  return () => set.delete(callback);
+}
+
+/** Reads `signal.aborted`, which the compiler would assume to be unchanged after an `await`. */
+export function isAborted(signal: AbortSignal): boolean {
+  return signal.aborted;
+}
+
+/** Lets tasks wait for a condition that another task changes. */
+export class Condition {
+  private waiters: (() => void)[] = [];
+
+  notify(): void {
+    for (const wake of this.waiters.splice(0)) wake();
+  }
+
+  async until(holds: () => boolean): Promise<void> {
+    while (!holds()) await new Promise<void>((wake) => this.waiters.push(wake));
+  }
+}
+
+/** The pauses between retries, which double from 50 ms to 2 seconds. */
+export class Backoff {
+  private attempts = 0;
+
+  reset(): void {
+    this.attempts = 0;
+  }
+
+  /** Waits for the next pause, but at least `minimumMs`. It returns early if the signal is aborted. */
+  async wait(minimumMs: number, signal?: AbortSignal): Promise<void> {
+    const pauseMs = Math.min(50 * 2 ** this.attempts++ * (1 + Math.random() / 2), 2000 - Math.random() * 400);
+    let timer: NodeJS.Timeout | undefined;
+    let forget: (() => void) | undefined;
+    await new Promise<void>((resolve) => {
+      timer = setTimeout(resolve, Math.max(pauseMs, minimumMs));
+      forget = onAbort(signal, resolve);
+    });
+    clearTimeout(timer);
+    forget?.();
+  }
+}

@@ -1,0 +1,134 @@
+import type { Connection } from "./connection.js";
+import { describe, integer, TidemillError } from "./errors.js";
+import type { ReceiveResponse } from "./gen/tidemill/v1/queues.js";
+import { Lease, Reject, RetryLater } from "./lease.js";
+import { traced, type QueueMessage } from "./records.js";
+import { Backoff, Condition, isAborted, onAbort } from "./waiting.js";
+
+/**
+ * Handles one message, which is acknowledged when the handler returns or its promise resolves. If it throws, the
+ * message is delivered again after the queue's backoff; see also {@link RetryLater} and {@link Reject}.
+ * The signal is aborted if the lease is lost, because another worker may then have the message.
+ */
+export type MessageHandler = (message: QueueMessage, signal: AbortSignal) => unknown;
+
+/** The settings of a worker. */
+export interface WorkOptions {
+  /** How many handlers run at once, from 1 to 10,000. Default: 1. */
+  concurrency?: number;
+  /** The duration of the leases, which the worker extends. Default: the queue's setting. */
+  leaseMs?: number;
+  /** Stops the worker after the running handlers. It does not cancel them. */
+  signal?: AbortSignal;
+}
+
+/** Receives the messages of a queue and runs their handlers. */
+export class Worker {
+  private readonly concurrency: number;
+  private readonly leaseMs: number | undefined;
+  /** The messages that wait behind a running one, by FIFO key. */
+  private readonly waiting = new Map<string, Lease[]>();
+  private readonly settled = new Condition();
+  private readonly backoff = new Backoff();
+  private held = 0;
+  private fifo = false;
+  private grantCredit: ((credit: number) => void) | undefined;
+
+  constructor(
+    private readonly connection: Connection,
+    private readonly queue: string,
+    options: WorkOptions,
+    private readonly handler: MessageHandler,
+    private readonly stop: AbortSignal,
+  ) {
+    this.concurrency = integer("concurrency", options.concurrency ?? 1, 1, 10_000);
+    this.leaseMs = integer("leaseMs", options.leaseMs, 1, 12 * 3_600_000);
+  }
+
+  async run(): Promise<void> {
+    const { connection, stop: signal } = this;
+    const { queues } = connection;
+    try {
+      this.fifo = (await connection.retry(queues, queues.describeQueue, { name: this.queue }, { signal })).fifo;
+      while (!signal.aborted) {
+        const error = await this.receive();
+        if (isAborted(signal) || !error.retryable) throw error;
+        connection.warn(`retrying: ${error.message}`);
+        await this.backoff.wait(error.retryAfterMs, signal);
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    } finally {
+      for (const leases of this.waiting.values()) void this.returnUnstarted(leases.splice(0));
+      await this.settled.until(() => this.held === 0);
+    }
+  }
+
+  /** Runs one stream, and returns why it ended. */
+  private async receive(): Promise<TidemillError> {
+    const { queue, leaseMs } = this;
+    const stream = this.connection.queues.receiveStream();
+    const ended = new Promise<unknown>((resolve) => {
+      stream.on("error", resolve);
+      stream.on("end", () => resolve(new TidemillError("NOT_READY", "the stream ended", { retryable: true })));
+    });
+    stream.on("data", (response: ReceiveResponse) => this.accept(response));
+    stream.write({ queue, leaseMs, credit: Math.max(this.concurrency - this.held, 0) });
+    this.grantCredit = (credit) => stream.write({ queue: "", credit });
+    const forget = onAbort(this.stop, () => stream.cancel());
+    const error = await ended;
+    forget();
+    this.grantCredit = undefined;
+    stream.cancel();
+    return TidemillError.from(error);
+  }
+
+  private accept({ messages, leaseMs, readError }: ReceiveResponse): void {
+    this.backoff.reset();
+    if (readError) this.connection.warn(`queue ${this.queue} cannot read a partition: ${readError}`);
+    for (const message of messages) {
+      const lease = new Lease(this.connection, this.queue, traced(message), leaseMs);
+      const key = this.fifo ? message.key?.toString("latin1") : undefined;
+      const waiting = key === undefined ? undefined : this.waiting.get(key);
+      this.held++;
+      if (this.stop.aborted) void this.returnUnstarted([lease]);
+      else if (waiting) waiting.push(lease);
+      else void this.runInOrder(key, [lease]);
+    }
+  }
+
+  private async runInOrder(key: string | undefined, leases: Lease[]): Promise<void> {
+    if (key !== undefined) this.waiting.set(key, leases);
+    for (let lease; !this.stop.aborted && (lease = leases.shift());) {
+      const acknowledged = await this.handle(lease);
+      if (!acknowledged) await this.returnUnstarted(leases.splice(0));
+      this.free(1);
+    }
+    if (key !== undefined) this.waiting.delete(key);
+    await this.returnUnstarted(leases.splice(0));
+  }
+
+  /** Returns whether the message was acknowledged. */
+  private async handle(lease: Lease): Promise<boolean> {
+    try {
+      if (!lease.lost.aborted) await this.handler(lease.message, lease.lost);
+    } catch (error) {
+      const expected = error instanceof RetryLater || error instanceof Reject || lease.lost.aborted;
+      if (!expected) this.connection.warn(`the handler failed for message ${lease.message.id}: ${describe(error)}`);
+      await lease.fail(error);
+      return false;
+    }
+    return lease.acknowledge();
+  }
+
+  private async returnUnstarted(leases: Lease[]): Promise<void> {
+    await Promise.all(leases.map((lease) => lease.returnUnstarted()));
+    this.free(leases.length);
+  }
+
+  private free(count: number): void {
+    this.held -= count;
+    if (count > 0 && !this.stop.aborted) this.grantCredit?.(count);
+    this.settled.notify();
+  }
+}

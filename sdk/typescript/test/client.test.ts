@@ -1,0 +1,80 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { connect, Reject, RetryLater, type Client, type ConsumedRecord } from "tidemill";
+import { startCluster } from "tidemill/testing";
+
+/** Consumes `count` records, and then stops in order. */
+async function take(client: Client, topic: string, group: string, count: number): Promise<ConsumedRecord[]> {
+  const records: ConsumedRecord[] = [];
+  const stop = new AbortController();
+  await client.consume(topic, { group, signal: stop.signal }, (record) => {
+    if (records.push(record) === count) stop.abort();
+  });
+  return records;
+}
+
+const values = (records: ConsumedRecord[]) => records.map(({ value }) => String(value));
+
+test("a client of a real cluster", { timeout: 600_000 }, async (t) => {
+  const cluster = await startCluster();
+  const client = connect({ server: cluster.server });
+  t.after(() => Promise.all([cluster.stop(), client.close()]));
+  await client.createTopic("in", { settings: { "max.message.bytes": "4096" } });
+
+  await t.test("fails only the invalid and the aborted record of a request", async () => {
+    const refused = { outcome: "not_written", retryable: false };
+    const [a, , , b, c] = await Promise.all([
+      client.publish("in", "a", { traceparent: "trace" }),
+      assert.rejects(client.publish("in", Buffer.alloc(8192)), { ...refused, code: "MESSAGE_TOO_LARGE" }),
+      assert.rejects(client.publish("in", "x", { signal: AbortSignal.abort() }), { ...refused, code: "CANCELLED" }),
+      client.publish("in", "b"),
+      client.publish("in", "c"),
+      assert.rejects(client.publish("missing", "x"), { ...refused, code: "UNKNOWN_TOPIC" }),
+    ]);
+    assert.deepEqual([a.offset, b.offset, c.offset], [0n, 1n, 2n]);
+  });
+
+  await t.test("commits exactly the handled records when it stops", async () => {
+    assert.deepEqual(values(await take(client, "in", "g", 1)), ["a"]);
+    const attempts: number[] = [];
+    const onError = (_error: unknown, _record: unknown, attempt: number) =>
+      attempts.push(attempt) < 2 ? "retry" : "stop";
+    const failing = client.consume("in", { group: "g", onError }, ({ value }) => {
+      if (String(value) === "c") throw new Error("bad record");
+    });
+    await assert.rejects(failing, /bad record/);
+    assert.deepEqual(values(await take(client, "in", "g", 1)), ["c"]);
+  });
+
+  await t.test("transforms records and passes their trace context on", async () => {
+    await client.createTopic("out");
+    const stop = new AbortController();
+    const options = { group: "t", transactionalId: "t", signal: stop.signal };
+    const [outputs] = await Promise.all([
+      take(client, "out", "check", 3).finally(() => stop.abort()),
+      client.transform("in", options, ({ value }) => [{ topic: "out", value: String(value).toUpperCase() }]),
+    ]);
+    assert.deepEqual(values(outputs), ["A", "B", "C"]);
+    assert.equal(outputs[0]?.traceparent, "trace");
+  });
+
+  await t.test("keeps the order of a FIFO key when a handler fails", async () => {
+    await client.createQueue("jobs", { fifo: true, settings: { "queue.lease.ms": "300000" } });
+    await Promise.all(["retry", "reject", "last"].map((body) => client.send("jobs", body, { key: "k" })));
+    const seen: string[] = [];
+    const stop = new AbortController();
+    await client.work("jobs", { concurrency: 4, signal: stop.signal }, ({ body, deliveries }) => {
+      seen.push(`${String(body)} ${deliveries}`);
+      if (String(body) === "retry" && deliveries === 1) throw new RetryLater(0);
+      if (String(body) === "reject") throw new Reject("bad message");
+      if (String(body) === "last") stop.abort();
+    });
+    assert.deepEqual(seen, ["retry 1", "retry 2", "reject 1", "last 1"]);
+  });
+
+  await t.test("writes its records before it closes, and none afterwards", async () => {
+    const [{ offset }] = await Promise.all([client.publish("in", "d"), client.close()]);
+    assert.equal(offset, 3n);
+    await assert.rejects(client.publish("in", "e"), { code: "CANCELLED", outcome: "not_written" });
+  });
+});
