@@ -1,7 +1,7 @@
 // The program that the conformance suite drives. sdk/conformance/README.md describes its roles and events.
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect, Reject, TidemillError, type Client, type Published, type Traced } from "tidemill";
+import { connect, Reject, TidemillError, type Client, type Traced } from "tidemill";
 import { MessagesClient } from "tidemill/v1/messages";
 
 /** Each role uses some of these. */
@@ -73,9 +73,7 @@ async function publish(client: Client): Promise<void> {
     bytes.write(value);
     const options = { key, partition: args.partition, traceparent: args.traceparent };
     await client.waitForRoom();
-    const result: Promise<Published> = args.queue
-      ? client.send(args.queue, bytes, options)
-      : client.publish(args.topic, bytes, options);
+    const result = args.queue ? client.send(args.queue, bytes, options) : client.publish(args.topic, bytes, options);
     void result.then(
       ({ partition, offset }) => emit("result", { id, outcome: "written", partition, offset }),
       (error: unknown) => emit("result", { id, outcome: TidemillError.from(error).outcome, ...errorFields(error) }),

@@ -2,8 +2,8 @@ import { Connection, type Limits, type StubClass } from "./connection.js";
 import { consume, type RecordHandler } from "./consumer.js";
 import { integer, TidemillError } from "./errors.js";
 import type { ConsumeOptions, Topics } from "./feed.js";
-import { AdminClient, CreateTopicRequest } from "./gen/tidemill/v1/admin.js";
-import { CreateQueueRequest } from "./gen/tidemill/v1/queues.js";
+import { AdminService, CreateTopicRequest } from "./gen/tidemill/v1/admin.js";
+import { CreateQueueRequest, QueuesService } from "./gen/tidemill/v1/queues.js";
 import { withOutcome } from "./lane.js";
 import { Producer, type Published, type Sent } from "./producer.js";
 import { toMessage, toRecord, type Data, type MessageFields, type RecordFields } from "./records.js";
@@ -122,20 +122,18 @@ export class Client {
   /** Creates a topic. It also succeeds if the topic exists with the same partitions and settings. */
   createTopic(name: string, { partitions = 1, settings, signal }: TopicOptions = {}): Promise<void> {
     return this.run(signal, async (stop) => {
-      const admin = this.stub(AdminClient);
       integer("partitions", partitions, 1, 100_000);
       const request = CreateTopicRequest.create({ name, partitions, config: settings, ifNotExists: true });
-      await this.connection.retry(admin, admin.createTopic, request, this.limits(stop));
+      await this.connection.retry(AdminService.createTopic, request, this.limits(stop));
     });
   }
 
   /** Creates a queue. It also succeeds if the queue exists with the same mode and settings. */
   createQueue(name: string, { partitions = 1, settings, fifo, signal }: QueueOptions = {}): Promise<void> {
     return this.run(signal, async (stop) => {
-      const { queues } = this.connection;
       integer("partitions", partitions, 1, 100_000);
       const request = CreateQueueRequest.create({ name, partitions, settings, fifo, ifNotExists: true });
-      await this.connection.retry(queues, queues.createQueue, request, this.limits(stop));
+      await this.connection.retry(QueuesService.createQueue, request, this.limits(stop));
     });
   }
 

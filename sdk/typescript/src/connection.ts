@@ -1,5 +1,4 @@
-import { Metadata } from "@grpc/grpc-js";
-import type { CallOptions, ChannelCredentials, ClientOptions, ClientUnaryCall, ServiceError } from "@grpc/grpc-js";
+import type { ChannelCredentials, ClientOptions, MethodDefinition } from "@grpc/grpc-js";
 import { FailoverChannel } from "./channel.js";
 import { loadCredentials } from "./credentials.js";
 import { TidemillError } from "./errors.js";
@@ -15,13 +14,6 @@ const MIN_ATTEMPT_MS = 5000;
 
 /** The class of a generated stub, such as `MessagesClient`. */
 export type StubClass<Stub> = new (address: string, credentials: ChannelCredentials, options: ClientOptions) => Stub;
-
-type Method<Request, Response> = (
-  request: Request,
-  metadata: Metadata,
-  options: CallOptions,
-  done: (error: ServiceError | null, response: Response) => void,
-) => ClientUnaryCall;
 
 /** When to give up: at a time of `performance.now()`, or on a signal. */
 export interface Limits {
@@ -49,10 +41,9 @@ export class Connection {
     this.settings.logger.warn(`tidemill: ${message}`);
   }
 
-  /** Calls a method of a stub once. */
+  /** Calls a unary method once. */
   call<Request, Response>(
-    stub: object,
-    method: Method<Request, Response>,
+    method: MethodDefinition<Request, Response>,
     request: NoInfer<Request>,
     { deadline = Infinity, signal }: Limits = {},
   ): Promise<Response> {
@@ -60,23 +51,23 @@ export class Connection {
       if (signal?.aborted) throw cancelled(signal);
       const timeoutMs = Math.min(Math.max(deadline - performance.now(), MIN_ATTEMPT_MS), MAX_ATTEMPT_MS);
       const options = { deadline: Date.now() + Math.ceil(timeoutMs) };
-      const call = method.call(stub, request, new Metadata(), options, (error, response) => {
+      const { path, requestSerialize: encode, responseDeserialize: decode } = method;
+      const call = this.messages.makeUnaryRequest(path, encode, decode, request, options, (error, response) => {
         forget();
         if (error) reject(signal?.aborted ? cancelled(signal) : TidemillError.from(error));
-        else resolve(response);
+        else resolve(response as Response);
       });
       const forget = onAbort(signal, () => call.cancel());
     });
   }
 
-  /** Calls a method of a stub until it succeeds or a retry cannot help. */
+  /** Calls a unary method until it succeeds or a retry cannot help. */
   retry<Request, Response>(
-    stub: object,
-    method: Method<Request, Response>,
+    method: MethodDefinition<Request, Response>,
     request: NoInfer<Request>,
     limits: Limits,
   ): Promise<Response> {
-    return this.repeat(() => this.call(stub, method, request, limits), limits);
+    return this.repeat(() => this.call(method, request, limits), limits);
   }
 
   /** Runs `attempt` until it succeeds or a retry cannot help. */

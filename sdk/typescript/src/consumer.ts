@@ -1,7 +1,7 @@
 import type { Connection, Limits } from "./connection.js";
 import { describe, TidemillError } from "./errors.js";
 import { Feed, toConsumeRequest, type ConsumeOptions, type Topics } from "./feed.js";
-import type { ConsumeResponse, PartitionOffset } from "./gen/tidemill/v1/messages.js";
+import { MessagesService, type ConsumeResponse, type PartitionOffset } from "./gen/tidemill/v1/messages.js";
 import { traced, type ConsumedRecord } from "./records.js";
 import { Backoff, isAborted } from "./waiting.js";
 
@@ -22,23 +22,26 @@ export async function consume(
 ): Promise<void> {
   const request = toConsumeRequest(topics, options);
   const backoff = new Backoff();
-  for (let pauseMs = 0; !stop.aborted; await backoff.wait(pauseMs, stop)) {
+  while (!stop.aborted) {
     const feed = new Feed(connection, request, options, stop);
     const progress = new Progress(connection, feed);
-    let lastCommit: unknown;
+    let commitError: unknown;
     try {
-      for (let response; (response = await feed.next()); backoff.reset()) await progress.process(response, handler);
+      for (let response; (response = await feed.next());) {
+        await progress.process(response, handler);
+        backoff.reset();
+      }
     } finally {
       await progress.commit({ deadline: performance.now() + LAST_COMMIT_MS }).catch((error: unknown) => {
-        lastCommit = error;
+        commitError = error;
         connection.warn(`handled records will be delivered again, because their commit failed: ${describe(error)}`);
       });
       feed.close();
     }
-    if (lastCommit && isAborted(stop)) throw TidemillError.from(lastCommit);
+    if (commitError && isAborted(stop)) throw TidemillError.from(commitError);
     if (feed.error && !feed.error.retryable) throw feed.error;
     if (feed.error) connection.warn(`retrying: ${feed.error.message}`);
-    pauseMs = feed.error?.retryAfterMs ?? 0;
+    await backoff.wait(feed.error?.retryAfterMs ?? 0, stop);
   }
 }
 
@@ -73,12 +76,11 @@ class Progress {
   async commit(limits: Limits): Promise<void> {
     if (!this.uncommitted) return;
     const { connection } = this;
-    const { messages } = connection;
     const { token, records } = this.uncommitted.response;
     const pending = firstOffsets(records.slice(this.uncommitted.handled));
     const { refused } = await (pending.length > 0
-      ? connection.retry(messages, messages.commitProgress, { token, pending }, limits)
-      : connection.retry(messages, messages.commit, { token }, limits));
+      ? connection.retry(MessagesService.commitProgress, { token, pending }, limits)
+      : connection.retry(MessagesService.commit, { token }, limits));
     this.uncommitted = undefined;
     if (!refused[0]) return;
     const { topic, partition, error } = refused[0];

@@ -2,6 +2,7 @@ import { setImmediate } from "node:timers/promises";
 import { cancelled, type Connection, type Limits } from "./connection.js";
 import { TidemillError } from "./errors.js";
 import type { Error as ItemError, Publisher } from "./gen/tidemill/v1/common.js";
+import { MessagesService } from "./gen/tidemill/v1/messages.js";
 import { takeRequest } from "./records.js";
 import { Condition, onAbort } from "./waiting.js";
 
@@ -125,9 +126,8 @@ export class Lane<Item, Result> {
 
   private async nextPublisher(deadline: number): Promise<Publisher> {
     if (this.publisher && performance.now() < this.freshUntil) return this.publisher;
-    const { messages } = this.connection;
     const request = { topic: this.target.topic, queue: this.target.queue, previous: this.publisher };
-    const { publisher } = await this.connection.retry(messages, messages.initPublisher, request, { deadline });
+    const { publisher } = await this.connection.retry(MessagesService.initPublisher, request, { deadline });
     if (!publisher) throw new TidemillError("INTERNAL", "InitPublisher returned no publisher");
     return (this.publisher = publisher);
   }

@@ -1,6 +1,6 @@
 import type { Connection, Limits } from "./connection.js";
 import { describe, integer, TidemillError } from "./errors.js";
-import type { SettleResponse } from "./gen/tidemill/v1/queues.js";
+import { QueuesService, type SettleResponse } from "./gen/tidemill/v1/queues.js";
 import type { QueueMessage } from "./records.js";
 
 /** How long an acknowledgement, release or rejection is retried. */
@@ -49,30 +49,27 @@ export class Lease {
   /** Returns whether the message is now removed from the queue. */
   acknowledge(): Promise<boolean> {
     const { connection, request } = this;
-    const { queues } = connection;
-    return this.settle("acknowledge", (limits) => connection.call(queues, queues.acknowledge, request, limits));
+    return this.settle("acknowledge", (limits) => connection.call(QueuesService.acknowledge, request, limits));
   }
 
   /** Rejects or releases the message, as the handler's error asks. */
   async fail(thrown: unknown): Promise<void> {
     const { connection } = this;
-    const { queues } = connection;
     const request = { ...this.request, error: describe(thrown).slice(0, 1024) };
     if (thrown instanceof Reject) {
-      await this.settle("reject", (limits) => connection.call(queues, queues.reject, request, limits));
+      await this.settle("reject", (limits) => connection.call(QueuesService.reject, request, limits));
     } else {
       const delayMs = thrown instanceof RetryLater ? BigInt(thrown.delayMs) : undefined;
       const release = { ...request, delayMs, notStarted: false };
-      await this.settle("release", (limits) => connection.call(queues, queues.release, release, limits));
+      await this.settle("release", (limits) => connection.call(QueuesService.release, release, limits));
     }
   }
 
   /** Returns the message to the queue without counting this delivery. */
   async returnUnstarted(): Promise<void> {
     const { connection } = this;
-    const { queues } = connection;
     const request = { ...this.request, error: "", notStarted: true };
-    await this.settle("release", (limits) => connection.call(queues, queues.release, request, limits));
+    await this.settle("release", (limits) => connection.call(QueuesService.release, request, limits));
   }
 
   private async settle(verb: string, call: (limits: Limits) => Promise<SettleResponse>): Promise<boolean> {
@@ -109,11 +106,10 @@ export class Lease {
 
   private async extend(): Promise<void> {
     const { connection, leaseMs } = this;
-    const { queues } = connection;
     let sent = 0;
     const call = (limits: Limits): Promise<SettleResponse> => {
       sent = performance.now();
-      return connection.call(queues, queues.extend, { ...this.request, leaseMs }, limits);
+      return connection.call(QueuesService.extend, { ...this.request, leaseMs }, limits);
     };
     try {
       await this.repeat(call, { signal: this.done.signal });

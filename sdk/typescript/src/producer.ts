@@ -1,7 +1,7 @@
 import type { Connection } from "./connection.js";
 import type { Record as WireRecord } from "./gen/tidemill/v1/common.js";
-import type { PublishResult } from "./gen/tidemill/v1/messages.js";
-import type { OutgoingMessage, SendResult } from "./gen/tidemill/v1/queues.js";
+import { MessagesService, type PublishResult } from "./gen/tidemill/v1/messages.js";
+import { QueuesService, type OutgoingMessage, type SendResult } from "./gen/tidemill/v1/queues.js";
 import { Lane, type Target } from "./lane.js";
 import { sizeOf } from "./records.js";
 import { Condition } from "./waiting.js";
@@ -33,7 +33,7 @@ export class Producer {
         queue: "",
         write(records, publisher, limits) {
           const request = { topic, records, publisher, partition, idempotencyKey: "", atomic: false };
-          return connection.call(connection.messages, connection.messages.publish, request, limits);
+          return connection.call(MessagesService.publish, request, limits);
         },
       });
     return lane.add(record, this.hold(sizeOf(record)), signal);
@@ -47,7 +47,7 @@ export class Producer {
         topic: "",
         queue,
         write: (messages, publisher, limits) =>
-          connection.call(connection.queues, connection.queues.send, { queue, messages, publisher }, limits),
+          connection.call(QueuesService.send, { queue, messages, publisher }, limits),
       });
     return lane.add(message, this.hold(sizeOf(message)), signal);
   }

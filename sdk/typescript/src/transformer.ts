@@ -2,8 +2,8 @@ import type { Connection, Limits } from "./connection.js";
 import { describe, invalid, TidemillError } from "./errors.js";
 import { Feed, toConsumeRequest, type ConsumeOptions, type Topics } from "./feed.js";
 import type { Record as WireRecord, Transaction } from "./gen/tidemill/v1/common.js";
-import type { ConsumeResponse } from "./gen/tidemill/v1/messages.js";
-import { TransactionsClient } from "./gen/tidemill/v1/transactions.js";
+import { MessagesService, type ConsumeResponse } from "./gen/tidemill/v1/messages.js";
+import { TransactionsService } from "./gen/tidemill/v1/transactions.js";
 import { sizeOf, takeRequest, toRecord, traced } from "./records.js";
 import type { ConsumedRecord, Data, RecordFields } from "./records.js";
 import { Backoff, isAborted } from "./waiting.js";
@@ -40,7 +40,6 @@ export interface TransformOptions extends ConsumeOptions {
 
 /** Writes the outputs of each response and commits its offsets in one transaction. */
 export class Transformer {
-  private readonly stub: TransactionsClient;
   private transaction: Transaction | undefined;
   private open = false;
 
@@ -49,9 +48,7 @@ export class Transformer {
     private readonly options: TransformOptions,
     private readonly transformation: Transformation,
     private readonly stop: AbortSignal,
-  ) {
-    this.stub = connection.stub(TransactionsClient);
-  }
+  ) {}
 
   async run(topics: Topics): Promise<void> {
     const { connection, options, stop } = this;
@@ -87,16 +84,20 @@ export class Transformer {
 
   /** Gets an empty transaction. Only then are the group's offsets final, so that a stream can start. */
   private async prepare(): Promise<void> {
-    const { connection, stub, stop: signal } = this;
+    const { connection, stop: signal } = this;
     await this.abort({ signal });
     const request = { transactionalId: this.options.transactionalId, timeoutMs: 0 };
-    this.transaction ??= (await connection.retry(stub, stub.initTransactions, request, { signal })).transaction;
+    this.transaction ??= (
+      await connection.retry(TransactionsService.initTransactions, request, { signal })
+    ).transaction;
   }
 
   private async abort(limits: Limits): Promise<void> {
-    const { connection, stub, transaction } = this;
+    const { connection, transaction } = this;
     if (this.open && transaction) {
-      this.transaction = (await connection.retry(stub, stub.abortTransaction, { transaction }, limits)).transaction;
+      this.transaction = (
+        await connection.retry(TransactionsService.abortTransaction, { transaction }, limits)
+      ).transaction;
     }
     this.open = false;
   }
@@ -120,20 +121,20 @@ export class Transformer {
   }
 
   private async write(outputs: Map<string, WireRecord[]>, token: Buffer): Promise<void> {
-    const { connection, stub } = this;
+    const { connection } = this;
     if (token.length === 0) return;
     this.open = true;
     for (const [topic, rest] of outputs) {
       while (rest.length > 0) {
         const records = takeRequest(rest, sizeOf);
         const request = { topic, records, transaction: this.transaction, idempotencyKey: "", atomic: false };
-        const response = await connection.call(connection.messages, connection.messages.publish, request);
+        const response = await connection.call(MessagesService.publish, request);
         this.transaction = response.transaction;
       }
     }
     const request = { transaction: this.transaction, token, noWait: false };
     // A stop lets the running attempt finish.
-    const commit = () => connection.call(stub, stub.commitTransaction, request);
+    const commit = () => connection.call(TransactionsService.commitTransaction, request);
     this.transaction = (await connection.repeat(commit, { signal: this.stop })).transaction;
     this.open = false;
   }

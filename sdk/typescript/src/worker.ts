@@ -1,6 +1,6 @@
 import type { Connection } from "./connection.js";
 import { describe, integer, TidemillError } from "./errors.js";
-import type { ReceiveResponse } from "./gen/tidemill/v1/queues.js";
+import { QueuesService, type ReceiveResponse } from "./gen/tidemill/v1/queues.js";
 import { Lease, Reject, RetryLater } from "./lease.js";
 import { traced, type QueueMessage } from "./records.js";
 import { Backoff, Condition, isAborted, onAbort } from "./waiting.js";
@@ -47,9 +47,8 @@ export class Worker {
 
   async run(): Promise<void> {
     const { connection, stop: signal } = this;
-    const { queues } = connection;
     try {
-      this.fifo = (await connection.retry(queues, queues.describeQueue, { name: this.queue }, { signal })).fifo;
+      this.fifo = (await connection.retry(QueuesService.describeQueue, { name: this.queue }, { signal })).fifo;
       while (!signal.aborted) {
         const error = await this.receive();
         if (isAborted(signal) || !error.retryable) throw error;
@@ -86,9 +85,9 @@ export class Worker {
   private accept({ messages, leaseMs, readError }: ReceiveResponse): void {
     this.backoff.reset();
     if (readError) this.connection.warn(`queue ${this.queue} cannot read a partition: ${readError}`);
-    for (const message of messages) {
-      const lease = new Lease(this.connection, this.queue, traced(message), leaseMs);
-      const key = this.fifo ? message.key?.toString("latin1") : undefined;
+    const leases = messages.map((message) => new Lease(this.connection, this.queue, traced(message), leaseMs));
+    for (const lease of leases) {
+      const key = this.fifo ? lease.message.key?.toString("latin1") : undefined;
       const waiting = key === undefined ? undefined : this.waiting.get(key);
       this.held++;
       if (this.stop.aborted) void this.returnUnstarted([lease]);
