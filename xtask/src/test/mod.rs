@@ -4,6 +4,7 @@ mod clippy;
 mod cpu;
 mod job;
 mod lanes;
+mod libraries;
 mod lints;
 mod needs;
 mod output;

@@ -3,11 +3,11 @@
 use super::job::Job;
 use super::lanes::Lane;
 use super::needs::{
-    BASH, CLIPPY, DENY, GO, JAVA, KCAT, LUA, MICROMAMBA, NETWORK_TOOLS, NODE, NODE_TOOLS, Need, PYTHON, ROOT,
-    RUSTFMT,
+    BASH, CLIPPY, DENY, GIT, GO, JAVA, KCAT, LUA, MICROMAMBA, NETWORK_TOOLS, NODE, NODE_TOOLS, Need, PYTHON,
+    ROOT, RUSTFMT,
 };
 use super::suites::{ARGOCD, BUCKET, CHECKOUT, INSTRUCTIONS, PRIVILEGED, TERMINAL};
-use super::{clippy, lints, release_files, suites};
+use super::{clippy, libraries, lints, release_files, suites};
 use crate::build_size;
 
 /// One entry of the table.
@@ -304,6 +304,22 @@ pub(super) static STEPS: &[Step] = &[
         needs: &[&BASH, &PYTHON, &KCAT, &NODE_TOOLS, &MICROMAMBA],
         after: &["build", "venv"],
         run: release_files::run,
+    },
+    Step {
+        name: "libraries",
+        about: "the linters, type checkers and own tests of the Go, Python, Java and TypeScript libraries",
+        lane: Lane::Clients,
+        needs: &[&BASH, &GIT, &GO, &PYTHON, &JAVA, &NODE],
+        after: &["build"],
+        run: libraries::check,
+    },
+    Step {
+        name: "conformance",
+        about: "the same scenarios with each of the four libraries, on clusters with faults",
+        lane: Lane::Clients,
+        needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE, &ROOT],
+        after: &["build"],
+        run: libraries::conformance,
     },
     Step {
         name: "sqs-clients",

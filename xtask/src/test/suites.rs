@@ -14,9 +14,12 @@ use crate::workspace::{FEATURES, Workspace};
 const E2E: &str = "tidemill-e2e";
 /// The test binary of [`E2E`] that `cargo xtask e2e` runs, as one process.
 const KUBERNETES: &str = "kubernetes";
-/// The files in which [`build_for_clusters`] records the test binaries, so that the lanes that run them need no cargo.
+/// The test binary of [`E2E`] that needs the programs of the client libraries.
+pub(super) const CONFORMANCE: &str = "conformance";
+/// The test binaries that only their own step runs.
+const SEPARATE: [&str; 2] = [KUBERNETES, CONFORMANCE];
+/// The file in which [`build_for_clusters`] records the other test binaries, so that the lanes that run them need no cargo.
 const E2E_LIST: &str = "e2e-binaries.json";
-const KUBERNETES_PATH: &str = "kubernetes-binary.txt";
 
 /// Tests that need more than Rust. They fail without it, so they have a step of their own and other steps leave them out.
 pub(super) struct Special {
@@ -70,25 +73,31 @@ impl Special {
 /// Builds only what the lanes with clusters need, so that they can start while the rest compiles.
 pub(super) fn build_for_clusters(job: &Job<'_>) -> anyhow::Result<()> {
     let workspace = job.workspace;
-    let targets = ["--bins", "--examples", "--test", "e2e", "--test", KUBERNETES];
-    let mut build = workspace.cargo_dev("build", &["tidemill", "tidemill-operator", "tidemill-client", E2E]);
+    let targets = ["--bins", "--examples", "--test", "e2e", "--test", KUBERNETES, "--test", CONFORMANCE];
+    let packages = ["tidemill", "tidemill-operator", "tidemill-client", "tidemill-broker", E2E];
+    let mut build = workspace.cargo_dev("build", &packages);
     job.exec(build.arg("--locked").args(targets))?;
 
     let messages = stdout(build.arg("--message-format=json"))?;
-    let binary = Message::parse_stream(messages.as_slice()).find_map(|message| match message {
-        Ok(Message::CompilerArtifact(artifact)) if artifact.target.name == KUBERNETES => artifact.executable,
-        _ => None,
-    });
-    fs::write(
-        record(workspace, KUBERNETES_PATH)?,
-        binary.context("cargo built no Kubernetes tests")?.as_str(),
-    )?;
+    for name in SEPARATE {
+        let binary = Message::parse_stream(messages.as_slice()).find_map(|message| match message {
+            Ok(Message::CompilerArtifact(artifact)) if artifact.target.name == name => artifact.executable,
+            _ => None,
+        });
+        let binary = binary.with_context(|| format!("cargo did not build the {name} tests"))?;
+        fs::write(record(workspace, &format!("{name}-binary.txt"))?, binary.as_str())?;
+    }
     if job.nextest {
         let mut list =
             workspace.cargo(&["nextest", "list", "--list-type=binaries-only", "--message-format=json"]);
         fs::write(record(workspace, E2E_LIST)?, stdout(list.args(package_selection(workspace, E2E)?))?)?;
     }
     Ok(())
+}
+
+/// The path of one of the [`SEPARATE`] test binaries, which [`build_for_clusters`] has recorded.
+pub(super) fn built_binary(workspace: &Workspace, name: &str) -> anyhow::Result<String> {
+    Ok(fs::read_to_string(record(workspace, &format!("{name}-binary.txt"))?)?)
 }
 
 pub(super) fn workspace(job: &Job<'_>) -> anyhow::Result<()> {
@@ -108,7 +117,7 @@ pub(super) fn e2e(job: &Job<'_>) -> anyhow::Result<()> {
 }
 
 pub(super) fn kubernetes(job: &Job<'_>) -> anyhow::Result<()> {
-    let binary = fs::read_to_string(record(job.workspace, KUBERNETES_PATH)?)?;
+    let binary = built_binary(job.workspace, KUBERNETES)?;
     let mut command = job.xtask_command(&["e2e", "--test-binary", &binary])?;
     if job.args.full {
         command.arg("--full");
@@ -186,7 +195,7 @@ fn e2e_harness_args(job: &Job<'_>) -> Option<&'static str> {
     (!job.nextest).then_some("--test-threads=2")
 }
 
-/// Cargo's arguments for the tests of one package, without doctests and without the Kubernetes tests.
+/// Cargo's arguments for the tests of one package, without doctests and without the [`SEPARATE`] ones.
 fn package_selection(workspace: &Workspace, name: &str) -> anyhow::Result<Vec<String>> {
     let packages = workspace.metadata()?.packages;
     let package = packages.iter().find(|package| package.name.as_str() == name).with_context(|| {
@@ -199,7 +208,8 @@ fn package_selection(workspace: &Workspace, name: &str) -> anyhow::Result<Vec<St
 }
 
 fn test_targets(package: &Package) -> Vec<String> {
-    let tested = package.targets.iter().filter(|target| target.test && target.name != KUBERNETES);
+    let tested =
+        package.targets.iter().filter(|target| target.test && !SEPARATE.contains(&target.name.as_str()));
     tested
         .map(|target| match target {
             _ if target.is_lib() => "--lib".to_owned(),
@@ -247,9 +257,9 @@ mod tests {
     }
 
     #[test]
-    fn the_e2e_selection_has_the_shared_features_and_no_kubernetes_tests() {
+    fn the_e2e_selection_has_the_shared_features_and_no_separate_tests() {
         let selection = package_selection(&Workspace::find().unwrap(), E2E).unwrap().join(" ");
         assert!(selection.contains(FEATURES) && selection.contains("--test=e2e"), "{selection}");
-        assert!(!selection.contains(KUBERNETES), "{selection}");
+        assert!(SEPARATE.iter().all(|name| !selection.contains(name)), "{selection}");
     }
 }

@@ -1,0 +1,148 @@
+//! One running conformance program, and the events that it writes.
+
+use std::{
+    fs::{self, File},
+    io::Write,
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use serde::Deserialize;
+
+/// Only a hang takes this long. It is above the libraries' delivery timeout, so that their own error shows first.
+const LIMIT: Duration = Duration::from_secs(150);
+const POLL: Duration = Duration::from_millis(100);
+
+/// Polls until `is_done`. An error ends the wait at once.
+pub(crate) fn until(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
+    let end = Instant::now() + LIMIT;
+    while !is_done().with_context(|| format!("while waiting for {what}"))? {
+        ensure!(Instant::now() < end, "waited {LIMIT:?} for {what}");
+        thread::park_timeout(POLL);
+    }
+    Ok(())
+}
+
+/// One line of a program's output. Fields that an event does not have are empty.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Event {
+    pub(crate) event: String,
+    /// A number in a `result`, and a string in a worker's events.
+    pub(crate) id: serde_json::Value,
+    pub(crate) outcome: String,
+    pub(crate) topic: String,
+    pub(crate) partition: u32,
+    pub(crate) offset: i64,
+    pub(crate) key: Option<String>,
+    pub(crate) value: String,
+    pub(crate) size: usize,
+    pub(crate) traceparent: Option<String>,
+    pub(crate) deliveries: u32,
+    pub(crate) name: String,
+    pub(crate) grpc: i32,
+    pub(crate) code: String,
+    pub(crate) subcode: String,
+    pub(crate) retryable: bool,
+}
+
+/// A child process, which is killed when the value is dropped.
+pub(crate) struct Process(pub(crate) Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // It has usually exited already.
+        drop(self.0.kill());
+        drop(self.0.wait());
+    }
+}
+
+pub(crate) struct Program {
+    process: Process,
+    output: PathBuf,
+    /// How much of the output has become `events`.
+    parsed_bytes: usize,
+    events: Vec<Event>,
+}
+
+impl Program {
+    /// Starts `command` without waiting for it. Its streams go to `files` with the extensions `stdout` and `stderr`.
+    pub(crate) fn start(command: &mut Command, files: &Path) -> Result<Self> {
+        let output = files.with_extension("stdout");
+        command.stdin(Stdio::piped()).stdout(File::create(&output)?);
+        command.stderr(File::create(files.with_extension("stderr"))?);
+        let child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
+        Ok(Self { process: Process(child), output, parsed_bytes: 0, events: Vec::new() })
+    }
+
+    pub(crate) fn write(&mut self, text: &str) -> Result<()> {
+        let input = self.process.0.stdin.as_mut().context("the input is closed")?;
+        input.write_all(text.as_bytes()).context("the program does not read its input")
+    }
+
+    /// Reads the new events. It fails if the program has exited.
+    pub(crate) fn poll(&mut self) -> Result<&Self> {
+        if let Some(status) = self.process.0.try_wait()? {
+            bail!("the program of {} ended early: {status}", self.output.display());
+        }
+        self.read()?;
+        Ok(self)
+    }
+
+    fn read(&mut self) -> Result<()> {
+        let bytes = fs::read(&self.output)?;
+        // The last line may still be incomplete.
+        let lines = bytes[self.parsed_bytes..].split_inclusive(|byte| *byte == b'\n');
+        for line in lines.filter(|line| line.ends_with(b"\n")) {
+            let event = serde_json::from_slice(line);
+            self.events.push(event.with_context(|| format!("not an event: {}", line.escape_ascii()))?);
+            self.parsed_bytes += line.len();
+        }
+        Ok(())
+    }
+
+    /// All events that have been read.
+    pub(crate) fn events(&self) -> &[Event] {
+        &self.events
+    }
+
+    /// The events of one kind that have been read.
+    pub(crate) fn all(&self, kind: &str) -> Vec<&Event> {
+        self.events.iter().filter(|event| event.event == kind).collect()
+    }
+
+    /// Waits until there are at least `count` events of one kind.
+    pub(crate) fn wait_for(&mut self, count: usize, kind: &str) -> Result<()> {
+        until(&format!("{count} `{kind}` events"), || Ok(self.poll()?.all(kind).len() >= count))
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
+        Ok(kill_process(Pid::from_child(&self.process.0), signal)?)
+    }
+
+    /// Sends SIGTERM, and waits for the orderly exit.
+    pub(crate) fn terminate(&mut self) -> Result<()> {
+        self.wait_for(1, "ready")?;
+        self.signal(Signal::TERM)?;
+        self.exits_with(0)
+    }
+
+    /// Closes the input, and waits for the orderly exit.
+    pub(crate) fn finish(&mut self) -> Result<()> {
+        drop(self.process.0.stdin.take());
+        self.exits_with(0)
+    }
+
+    /// Waits for the exit, and reads the last events.
+    pub(crate) fn exits_with(&mut self, code: i32) -> Result<()> {
+        let what = format!("the exit of the program of {}", self.output.display());
+        until(&what, || Ok(self.process.0.try_wait()?.is_some()))?;
+        let status = self.process.0.wait()?;
+        ensure!(status.code() == Some(code), "{what} had {status} instead of the code {code}");
+        self.read()
+    }
+}
