@@ -22,6 +22,7 @@ mod helm;
 mod image;
 mod java_client;
 mod kills;
+mod libraries;
 mod listeners;
 mod local_disks;
 mod manifests;

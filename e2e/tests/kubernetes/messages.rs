@@ -21,7 +21,7 @@ const SOURCE: &str = "operator/src";
 const LINES_PER_STEP: usize = 40;
 
 /// The lines of each file, by path.
-type Files = BTreeMap<String, Vec<String>>;
+pub(crate) type Files = BTreeMap<String, Vec<String>>;
 
 #[test]
 #[ignore = "a minute: cargo xtask e2e --full"]
@@ -81,7 +81,7 @@ fn plain_stubs_deliver_every_line_in_order_while_brokers_are_deleted() -> Result
     ))
 }
 
-fn read_folder(folder: &str, files: &mut Files) -> Result<()> {
+pub(crate) fn read_folder(folder: &str, files: &mut Files) -> Result<()> {
     for entry in fs::read_dir(checkout(folder)).with_context(|| folder.to_owned())? {
         let entry = entry?;
         let path = format!("{folder}/{}", entry.file_name().display());
@@ -95,7 +95,7 @@ fn read_folder(folder: &str, files: &mut Files) -> Result<()> {
 }
 
 /// The publisher's input, `PATH<tab>NUMBER<tab>TEXT`, with the files taking turns so that every request has many keys.
-fn interleaved(files: &Files) -> Vec<String> {
+pub(crate) fn interleaved(files: &Files) -> Vec<String> {
     let mut lines = Vec::new();
     for (path, texts) in files {
         lines.extend(texts.iter().enumerate().map(|(number, text)| (number, path, text)));
