@@ -73,16 +73,12 @@ check_failover() {
 
 make_venv() {
     local requirements=examples/python/requirements.txt
-    cmp -s "$requirements" "$target/venv/installed.txt" && [[ -x $python ]] && return
-    python3 -m venv --clear "$target/venv"
-    "$python" -m pip install --quiet --disable-pip-version-check -r "$requirements"
-    cp "$requirements" "$target/venv/installed.txt"
-}
-
-make_python_stubs() {
-    make_venv
-    mkdir -p "$1"
-    "$python" -m grpc_tools.protoc -Iproto --python_out="$1" --pyi_out="$1" --grpc_python_out="$1" proto/tidemill/v1/*.proto
+    if ! cmp -s "$requirements" "$target/venv/installed.txt" || [[ ! -x $python ]]; then
+        python3 -m venv --clear "$target/venv"
+        "$python" -m pip install --quiet --disable-pip-version-check -r "$requirements"
+        cp "$requirements" "$target/venv/installed.txt"
+    fi
+    sdk/python/install.sh "$target/venv"
 }
 
 fetch_go_modules() {
@@ -117,17 +113,21 @@ run_rust_transfer() {
 }
 
 run_python() {
-    make_python_stubs "$dir/stubs"
+    make_venv
     start_cluster
     "$python" examples/python/roundtrip.py --server "$server"
     "$python" examples/python/group.py --server "$server" --expect 1000
     "$python" examples/python/group.py --server "$server" --expect 0
     "$python" examples/python/reflect.py --server "$server"
+    "$tidemill" --server "$server" topic create plain --partitions 1
+    local printed
+    printed=$(timeout 180 "$python" examples/python/plain_stubs.py "$server" plain reader one two)
+    [[ $(sort -u <<<"$printed") == $'one\ntwo' ]] || fail "plain_stubs.py did not consume its records: $printed"
     # Stopping seals the segments that files.py reads.
     stop_cluster
     "$python" examples/python/files.py "$dir/data" --expect "line 499 of partition 1"
-    PYTHONPATH=$dir/stubs check_failover "${python@Q} examples/python/publish.py" "${python@Q} examples/python/consume.py"
-    PYTHONPATH=$dir/stubs python3 examples/check/jobs.py "$tidemill" "$python" examples/python/worker.py
+    check_failover "${python@Q} examples/python/publish.py" "${python@Q} examples/python/consume.py"
+    python3 examples/check/jobs.py "$tidemill" "$python" examples/python/worker.py
 }
 
 run_go() {
@@ -146,19 +146,16 @@ run_java() {
     require mvn java
     # These programs are short-lived, so the optimizing compiler would only cost CPU.
     local options="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+    sdk/java/package.sh >/dev/null
+    # Classes of an earlier build may belong to another version of the library.
+    rm -rf "$build/java"
     MAVEN_OPTS="${MAVEN_OPTS:-$options}" mvn --quiet --batch-mode -f examples/java/pom.xml -Doutput.directory="$build/java" compile
     CLASSPATH="$build/java/classes:$build/java/lib/*" check_failover "java $options example.Publish" "java $options example.Consume"
 }
 
 run_node() {
     require npm node
-    local lock=examples/node/package-lock.json
-    if ! cmp -s "$lock" "$build/node/installed.json"; then
-        mkdir -p "$build/node"
-        cp examples/node/package.json "$lock" "$build/node/"
-        (cd "$build/node" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error)
-        cp "$lock" "$build/node/installed.json"
-    fi
+    sdk/typescript/package.sh "$build/node"
     NODE_PATH=$build/node/node_modules check_failover "node examples/node/publish.js" "node examples/node/consume.js"
 }
 
@@ -204,10 +201,13 @@ case ${1:-} in
         make_venv
         ;;
     mypy)
-        # A fixed folder keeps mypy's cache valid.
-        rm -rf "$build/mypy-stubs"
-        make_python_stubs "$build/mypy-stubs"
-        MYPYPATH=$build/mypy-stubs "$python" -m mypy --config-file examples/pyproject.toml --cache-dir "$build/mypy-cache" "${@:2}"
+        make_venv
+        # sdk/python/check.sh checks the library. The other files use its installed package, which has the stubs.
+        files=()
+        for file in "${@:2}"; do
+            [[ $file == sdk/python/* ]] || files+=("$file")
+        done
+        "$python" -m mypy --config-file examples/pyproject.toml --cache-dir "$build/mypy-cache" "${files[@]}"
         ;;
     vet)
         fetch_go_modules

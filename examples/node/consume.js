@@ -1,35 +1,23 @@
 // Prints a topic's records as key:value lines, as a member of a group.
-const { setTimeout: sleep } = require("node:timers/promises");
 const { promisify } = require("node:util");
-const { connect, retryable } = require("./connect");
-
-// begin
-async function consume(client, topic, group, handle) {
-  for (; ; await sleep(1000)) {
-    const stream = client.consume({ topics: [topic], group });
-    try {
-      for await (const { records, token } of stream) {
-        for (const record of records) await handle(record);
-        await promisify(client.commit).call(client, { token });
-      }
-    } catch (error) {
-      if (!retryable(error)) throw error;
-    } finally {
-      stream.cancel(); // Leave the group before joining it again.
-    }
-  }
-}
-// end
+const { connect } = require("tidemill");
 
 const write = promisify(process.stdout.write).bind(process.stdout);
 
-async function main(args) {
-  if (args.length !== 3) throw new Error("usage: consume.js SERVER TOPIC GROUP");
-  const [server, topic, group] = args;
-  await consume(connect(server), topic, group, ({ key, value }) => write(`${key ?? ""}:${value ?? ""}\n`));
+// begin
+async function consume(server, topic, group) {
+  const client = connect({ server });
+  // Closing lets the running handler finish, and commits.
+  for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => client.close());
+  await client.consume(topic, { group }, ({ key, value }) => write(`${key ?? ""}:${value ?? ""}\n`));
 }
+// end
 
-main(process.argv.slice(2)).catch((error) => {
+function fail(error) {
   console.error(error.message);
   process.exit(1);
-});
+}
+
+const args = process.argv.slice(2);
+if (args.length !== 3) fail(new Error("usage: consume.js SERVER TOPIC GROUP"));
+consume(...args).catch(fail);

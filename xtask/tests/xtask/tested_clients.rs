@@ -49,8 +49,8 @@ const PINS: &[(&str, &[(&str, &str)])] = &[
     ("broker/sqs/tests/node/package.json", &[("AWS SDK for JavaScript", "client-sqs")]),
     ("examples/python/requirements.txt", &[("grpcio (Python)", "grpcio==")]),
     ("examples/go/go.mod", &[("grpc-go", "google.golang.org/grpc ")]),
-    ("examples/java/pom.xml", &[("grpc-java", "<grpc.version>")]),
-    ("examples/node/package.json", &[("@grpc/grpc-js", "@grpc/grpc-js")]),
+    ("sdk/java/pom.xml", &[("grpc-java", "<grpc.version>")]),
+    ("sdk/typescript/package.json", &[("@grpc/grpc-js", "@grpc/grpc-js")]),
 ];
 
 /// The numbers and dots that first follow `prefix`.
