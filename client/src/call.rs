@@ -305,9 +305,12 @@ impl Client {
     }
 }
 
-/// Keeps the reason to tell at the deadline. A try that the deadline itself cut off says less than the one before it.
+/// Keeps the reason to tell at the deadline. A try that the deadline itself cut off says less than the one before it. A broker
+/// reports that shortly before the client's own deadline.
 fn note(last: &mut Option<ClientError>, error: ClientError, deadline: Instant) {
-    if last.is_none() || Instant::now() < deadline {
+    let timed_out = error.code == Some(ErrorCode::DeadlineExceeded);
+    let has_reason = last.as_ref().is_some_and(|e| e.code.is_some());
+    if last.is_none() || (Instant::now() < deadline && !(timed_out && has_reason)) {
         *last = Some(error);
     }
 }
@@ -323,6 +326,8 @@ mod tests {
         let mut last = None;
         note(&mut last, ClientError::new(ErrorCode::NotReady, "no route"), Instant::now());
         note(&mut last, ClientError::deadline("connect", None), Instant::now());
+        let later = Instant::now() + Duration::from_secs(3_600);
+        note(&mut last, ClientError::new(ErrorCode::DeadlineExceeded, "the broker gave up"), later);
         assert_eq!(last.unwrap().code, Some(ErrorCode::NotReady));
     }
 }

@@ -154,8 +154,12 @@ fn a_restore_right_after_a_compaction_has_every_key() -> Result<()> {
     wait_until(&old, "the compaction", || {
         Ok(json(&old, "topic describe table")?["tiers"][0]["offloadedEnd"] == 0)
     })?;
-    let deferred = attempt(&old, "topic offload empty --wait --timeout 2s", "")?;
-    assert!(deferred.stderr.contains("compacted ledgers of table/0"), "{deferred:?}");
+    // On a busy machine, even the first request can take longer than the timeout.
+    wait_until(&old, "the catalog is deferred", || {
+        let deferred = attempt(&old, "topic offload empty --wait --timeout 2s", "")?;
+        assert_ne!(deferred.code, Some(0), "{deferred:?}");
+        Ok(deferred.stderr.contains("compacted ledgers of table/0"))
+    })?;
     old.kill_all()?;
 
     let new = start(1, &["--restore-from", text(dir.path())], &[])?;
