@@ -251,7 +251,7 @@ impl Queues {
         messages: Vec<v1::OutgoingMessage>,
     ) -> BoxFuture<'a, Result<Vec<Result<v1::SendResult, ClientError>>, ClientError>> {
         Box::pin(async move {
-            let request = v1::SendRequest { queue: queue.to_owned(), messages };
+            let request = v1::SendRequest { queue: queue.to_owned(), messages, publisher: None };
             let response =
                 self.call("send to", queue, request, |mut stub, r| async move { stub.send(r).await }).await?;
             let result = |r: v1::SendResult| match &r.error {

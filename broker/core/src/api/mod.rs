@@ -20,6 +20,7 @@ mod mirrors;
 mod offload;
 pub mod policies;
 mod produce;
+mod publisher;
 mod queue;
 mod redrive;
 pub mod schema_import;
@@ -37,6 +38,6 @@ pub use tidemill_partition_log::OffsetSpec;
 pub use self::{
     admin::*, application_name::*, brokers::*, browse_queue::*, consumer::*, control::*, declare::*,
     fetch::*, group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*, mirror_source::*,
-    mirror_tools::*, mirrors::*, offload::*, produce::*, queue::*, redrive::*, share::*, statistics::*,
-    stream::*, transactions::*, users::*,
+    mirror_tools::*, mirrors::*, offload::*, produce::*, publisher::*, queue::*, redrive::*, share::*,
+    statistics::*, stream::*, transactions::*, users::*,
 };

@@ -137,6 +137,10 @@ impl Batch {
         self.parts.iter().map(|(_, range)| range.len()).sum()
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Record> {
+        self.parts.iter().flat_map(|(submission, range)| &submission.records[range.clone()])
+    }
+
     pub(super) fn encode(&self, producer: ProducerFields) -> Result<Bytes, BatchError> {
         self.encode_with(&BatchOptions { producer: Some(producer), ..BatchOptions::default() })
     }

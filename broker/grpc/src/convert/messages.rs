@@ -10,19 +10,23 @@ use tidemill_broker_core::{
 use tidemill_proto::v1;
 use tidemill_types::{ErrorCode, InvalidFilter, Offset, RecordFilter};
 use tonic::{Code, Status};
+use tonic_types::StatusExt;
 
 use super::{count, error, fetch, group_config, optional, record};
 
-/// Clients of this service do not decode error details, so the text includes the error code. Everything that a retry can cure
-/// is `UNAVAILABLE`, which stock retry policies look for.
-pub(crate) fn status(e: RequestError) -> Status {
+/// The status with which `Messages`, `Queues`, `Exchanges` and `Transactions` report an error.
+///
+/// Its text ends with the error code, for clients that do not decode the details. Everything that a retry can cure is
+/// `UNAVAILABLE`, which stock retry policies look for, and has a retry delay.
+#[must_use]
+pub fn status(e: RequestError) -> Status {
     let retryable = e.code().retryable();
     let status = with_code_in_text(e);
-    if retryable {
-        Status::with_details(Code::Unavailable, status.message(), status.details().to_vec().into())
-    } else {
-        status
+    if !retryable {
+        return status;
     }
+    // The details repeat the status code, and Go's library reports INTERNAL if the two differ.
+    Status::with_error_details(Code::Unavailable, status.message(), status.get_error_details())
 }
 
 /// Like [`status`], but the deadline that the caller set for a stream is not a failure to retry.
@@ -32,7 +36,12 @@ pub(crate) fn end_of_stream(e: RequestError) -> Status {
 
 fn with_code_in_text(e: RequestError) -> Status {
     let e = e.into_details();
-    error::status(ErrorDetails { message: format!("{} ({})", e.message, e.code), ..e }.into())
+    // An error that ended a stream of requests has been through here before.
+    let ending = format!(" ({})", e.code);
+    let message = format!("{}{ending}", e.message.strip_suffix(&ending).unwrap_or(&e.message));
+    // An error from another broker may have come without a delay.
+    let retry_after_ms = e.retry_after_ms.or_else(|| RequestError::new(e.code, "").details().retry_after_ms);
+    error::status(ErrorDetails { message, retry_after_ms, ..e }.into())
 }
 
 pub(crate) fn published(results: &[Published]) -> v1::PublishResponse {
@@ -42,23 +51,30 @@ pub(crate) fn published(results: &[Published]) -> v1::PublishResponse {
         error: p.offset.as_ref().err().map(error::item),
     };
     let failed = count(results.iter().filter(|p| p.offset.is_err()).count());
-    v1::PublishResponse { results: results.iter().map(result).collect(), failed, transaction: None }
+    v1::PublishResponse { results: results.iter().map(result).collect(), failed, ..Default::default() }
 }
 
 pub(crate) fn consume_request(r: v1::ConsumeRequest) -> Result<ConsumeRequest, RequestError> {
     Ok(ConsumeRequest {
         topics: r.topics,
+        pattern: optional(r.pattern),
         group: optional(r.group),
         start_at: r.start_at.as_ref().map(group_config::start_at).transpose()?,
         max_records: optional(r.max_records),
         max_uncommitted_bytes: optional(r.max_uncommitted_bytes),
+        max_uncommitted_records: optional(r.max_uncommitted_records),
         revoke_timeout: optional(Duration::from_millis(r.revoke_timeout_ms.into())),
         instance: optional(r.instance),
-        offsets: r.offsets.into_iter().map(|o| (o.topic, o.partition, Offset(o.offset))).collect(),
+        offsets: positions(r.offsets),
         isolation: fetch::isolation(r.isolation)?,
         report_failures: r.report_failures,
+        report_revocations: r.report_revocations,
         filter: r.filter.as_ref().map(filter).transpose()?.unwrap_or_default(),
     })
+}
+
+pub(crate) fn positions(given: Vec<v1::PartitionOffset>) -> Vec<(String, u32, Offset)> {
+    given.into_iter().map(|o| (o.topic, o.partition, Offset(o.offset))).collect()
 }
 
 fn filter(given: &v1::ConsumeFilter) -> Result<RecordFilter, RequestError> {
@@ -82,9 +98,13 @@ pub(crate) fn consumed(c: Consumed, filtered: bool) -> v1::ConsumeResponse {
     let recreated_topics = c.recreated.iter().map(ToString::to_string).collect();
     let mut response =
         v1::ConsumeResponse { token: c.token.into(), recreated_topics, filtered, ..Default::default() };
-    for (topic, partition, next) in c.positions {
-        response.positions.push(v1::PartitionOffset { topic, partition, offset: next.0 });
-    }
+    let position = |(topic, partition, next): (String, u32, Offset)| v1::PartitionOffset {
+        topic,
+        partition,
+        offset: next.0,
+    };
+    response.positions.extend(c.positions.into_iter().map(position));
+    response.revoked.extend(c.revoked.into_iter().map(position));
     for (topic, partition, why) in c.failures {
         response.failures.push(v1::ConsumeFailure { topic, partition, error: Some(error::item(&why)) });
     }
@@ -121,6 +141,22 @@ mod tests {
             assert_eq!(s.code() == Code::Unavailable, code.retryable(), "{code}");
             assert_eq!(s.message(), format!("why ({code})"));
             assert_eq!(tidemill_proto::convert::code_of(&s).unwrap().0, code);
+        }
+    }
+
+    #[test]
+    fn the_details_have_the_status_code_and_a_delay_for_every_retry() {
+        for &code in ErrorCode::ALL {
+            for render in [status, end_of_stream, error::status] {
+                let s = render(RequestError::new(code, "why"));
+                let details: tonic_types::Status = prost::Message::decode(s.details()).unwrap();
+                assert_eq!((Code::from(details.code), details.message.as_str()), (s.code(), s.message()));
+            }
+            let relayed =
+                ErrorDetails { retry_after_ms: None, ..RequestError::new(code, "why").into_details() };
+            let s = status(relayed.into());
+            assert_eq!(s.get_details_retry_info().is_some(), code.retryable(), "{code}");
+            assert_eq!(status(error::from_status(&s).unwrap()).message(), s.message());
         }
     }
 }

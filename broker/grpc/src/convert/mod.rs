@@ -16,11 +16,13 @@ pub(crate) mod mirror;
 pub(crate) mod offload;
 pub(crate) mod offsets;
 pub(crate) mod policy;
+pub(crate) mod publisher;
 pub(crate) mod queue;
 pub(crate) mod record;
 pub(crate) mod schemas;
 pub(crate) mod statistics;
 pub(crate) mod topic;
+mod trailers;
 pub(crate) mod transaction;
 
 /// Protobuf has no absent scalar here: the default value means "not set".

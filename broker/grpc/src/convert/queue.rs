@@ -113,7 +113,7 @@ pub(crate) fn sent(
         },
         Err(e) => v1::SendResult { offset: -1, error: Some(error::item(&e)), ..v1::SendResult::default() },
     };
-    Ok(v1::SendResponse { results: results.into_iter().map(result).collect(), failed })
+    Ok(v1::SendResponse { results: results.into_iter().map(result).collect(), failed, publisher: None })
 }
 
 pub(crate) fn receive_request(r: v1::ReceiveRequest) -> ReceiveRequest {

@@ -28,7 +28,7 @@ use crate::{
     context,
     convert::{
         messages::{self, status},
-        record, transaction,
+        publisher, record, transaction,
     },
 };
 
@@ -46,15 +46,8 @@ impl Messages for MessagesService {
         let mut ctx = context::of(&request)?;
         ctx.trace = context::trace(request.metadata());
         let r = request.into_inner();
-        if !r.idempotency_key.is_empty() && (r.atomic || r.transaction.is_some()) {
-            let why = "it cannot be combined with atomic or transaction";
-            return Err(status(RequestError::field(
-                ErrorCode::Unsupported,
-                "idempotency_key",
-                why,
-                "an empty value",
-            )));
-        }
+        check_one_retry_mechanism(&r).map_err(status)?;
+        let sequence = r.publisher.map(publisher::from_proto);
         let records = r.records.into_iter().map(record::from_proto).collect();
         let broker = self.0.get().map_err(status)?;
         if r.transaction.is_some() {
@@ -64,25 +57,60 @@ impl Messages for MessagesService {
             let open = transaction::from_proto(r.transaction).map_err(status)?;
             let (results, open) = broker
                 .messages()
-                .publish_in_transaction(&ctx, &r.topic, records, open)
+                .publish_in_transaction(&ctx, &r.topic, records, r.partition, open)
                 .await
                 .map_err(status)?;
             let transaction = Some(transaction::to_proto(open));
             return Ok(Response::new(v1::PublishResponse { transaction, ..messages::published(&results) }));
         }
         let results = if r.atomic {
-            broker.messages().publish_atomically(&ctx, &r.topic, records).await.map_err(status)?
+            broker
+                .messages()
+                .publish_atomically(&ctx, &r.topic, records, r.partition)
+                .await
+                .map_err(status)?
         } else if !r.idempotency_key.is_empty() {
             broker
                 .queues()
                 .sends()
-                .publish_once(&ctx, &r.topic, &r.idempotency_key, records)
+                .publish_once(&ctx, &r.topic, &r.idempotency_key, records, r.partition)
                 .await
                 .map_err(status)?
         } else {
-            broker.messages().publish(&ctx, &r.topic, records).await.map_err(status)?
+            broker
+                .messages()
+                .publish_to(&ctx, &r.topic, records, r.partition, sequence)
+                .await
+                .map_err(status)?
         };
-        Ok(Response::new(messages::published(&results)))
+        let mut response = messages::published(&results);
+        if sequence.is_some() {
+            let next = broker.messages().next_sequence(&ctx, &r.topic, sequence).await;
+            response.publisher = publisher::following(next);
+        }
+        Ok(Response::new(response))
+    }
+
+    async fn init_publisher(
+        &self,
+        request: Request<v1::InitPublisherRequest>,
+    ) -> Reply<v1::InitPublisherResponse> {
+        let broker = self.0.get().map_err(status)?;
+        let ctx = context::of(&request)?;
+        let r = request.into_inner();
+        let previous = r.previous.map(publisher::from_proto);
+        let next = match (r.topic.as_str(), r.queue.as_str()) {
+            (topic, "") => broker.messages().next_sequence(&ctx, topic, previous).await,
+            ("", queue) => broker.queues().sends().next_sequence(&ctx, queue, previous).await,
+            _ => Err(RequestError::field(
+                ErrorCode::InvalidArgument,
+                "queue",
+                "topic is set too",
+                "one of the two",
+            )),
+        };
+        let publisher = Some(publisher::to_proto(next.map_err(status)?));
+        Ok(Response::new(v1::InitPublisherResponse { publisher }))
     }
 
     type ConsumeStream = BoxStream<'static, Result<v1::ConsumeResponse, Status>>;
@@ -107,6 +135,32 @@ impl Messages for MessagesService {
             refused: refused.into_iter().map(messages::refused).collect(),
         }))
     }
+
+    async fn commit_progress(
+        &self,
+        request: Request<v1::CommitProgressRequest>,
+    ) -> Reply<v1::CommitResponse> {
+        let (broker, ctx) = (self.0.get().map_err(status)?, context::of(&request)?);
+        let v1::CommitProgressRequest { token, pending } = request.into_inner();
+        let pending = messages::positions(pending);
+        let refused = broker.messages().commit_progress(&ctx, &token, &pending).await.map_err(status)?;
+        Ok(Response::new(v1::CommitResponse {
+            refused: refused.into_iter().map(messages::refused).collect(),
+        }))
+    }
+}
+
+fn check_one_retry_mechanism(r: &v1::PublishRequest) -> Result<(), RequestError> {
+    let is_transactional = r.atomic || r.transaction.is_some();
+    let (field, others) = if !r.idempotency_key.is_empty() && (is_transactional || r.publisher.is_some()) {
+        ("idempotency_key", "atomic, transaction or publisher")
+    } else if r.publisher.is_some() && is_transactional {
+        ("publisher", "atomic or transaction")
+    } else {
+        return Ok(());
+    };
+    let why = format!("it cannot be combined with {others}");
+    Err(RequestError::field(ErrorCode::Unsupported, field, &why, "an empty value"))
 }
 
 /// The generated server, except that `Publish` requests may be larger.

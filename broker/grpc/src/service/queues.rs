@@ -9,7 +9,7 @@ use std::{
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
 use tidemill_broker_core::{
-    Broker, BrokerSlot, Patience, RequestContext, RequestError,
+    Broker, BrokerSlot, Patience, RequestContext, RequestError, UnsentLeases,
     api::{BrowseQueueRequest, QueueOptions, ReceiveRequest, Received, SettleRequest, Settlement},
 };
 use tidemill_proto::{
@@ -36,9 +36,10 @@ use crate::{
         count,
         error::broken_stream,
         messages::{end_of_stream, status},
-        optional,
+        optional, publisher,
         queue::{self, millis},
     },
+    unsent::Unsent,
 };
 
 const SEND: &str = "/tidemill.v1.Queues/Send";
@@ -89,16 +90,33 @@ fn error_text(mut text: String) -> Option<String> {
     optional(text)
 }
 
-/// Keeps the messages charged to the broker's memory until they have been sent.
-async fn respond(
-    broker: &Broker,
-    ctx: &RequestContext,
-    received: Received,
-    charges: &Charges,
-) -> Result<v1::ReceiveResponse, RequestError> {
-    let bytes = received.messages.iter().map(|m| m.body.len()).sum();
-    charges.add(broker.memory().reserve_response(ctx, bytes).await?);
-    Ok(queue::received(received))
+/// What the responses of one call hold until they have been sent.
+#[derive(Clone, Default)]
+struct Outbox {
+    charges: Charges,
+    unsent: Unsent,
+}
+
+impl Outbox {
+    /// Charges the messages to the broker's memory. Their leases are undone unless the response is sent.
+    async fn respond(
+        &self,
+        broker: &Broker,
+        ctx: &RequestContext,
+        (received, leases): (Received, UnsentLeases),
+    ) -> Result<v1::ReceiveResponse, RequestError> {
+        let bytes = received.messages.iter().map(|m| m.body.len()).sum();
+        self.charges.add(broker.memory().reserve_response(ctx, bytes).await?);
+        self.unsent.set(leases);
+        Ok(queue::received(received))
+    }
+
+    fn into_response<R>(self, body: R) -> Response<R> {
+        let mut response = Response::new(body);
+        response.extensions_mut().insert(self.charges);
+        response.extensions_mut().insert(self.unsent);
+        response
+    }
 }
 
 /// The state of one `ReceiveStream`.
@@ -112,7 +130,7 @@ struct Subscription {
     options: Arc<QueueOptions>,
     /// Whether the previous response was a last delivery, which a bad message in the next one must not spoil.
     pauses: bool,
-    charges: Charges,
+    outbox: Outbox,
 }
 
 impl Subscription {
@@ -133,7 +151,7 @@ impl Subscription {
             }
             let request =
                 ReceiveRequest { max_messages: self.credit.min(count(MAX_ITEMS)), ..self.request.clone() };
-            let received = self
+            let (received, leases) = self
                 .broker
                 .queues()
                 .consumers()
@@ -142,7 +160,7 @@ impl Subscription {
             if !received.messages.is_empty() {
                 self.credit = self.credit.saturating_sub(count(received.messages.len()));
                 self.pauses = received.messages.iter().any(|m| self.options.is_last_retry(m.deliveries));
-                return respond(&self.broker, &self.ctx, received, &self.charges).await.map(Some);
+                return self.outbox.respond(&self.broker, &self.ctx, (received, leases)).await.map(Some);
             }
             // A wait ends early near the deadline, and another one would return at once.
             if self.ctx.deadline.remaining().is_some_and(|left| left < Duration::from_secs(1)) {
@@ -172,7 +190,14 @@ impl Queues for QueuesService {
         ctx.trace = trace;
         let messages = r.messages.into_iter().enumerate().map(|(i, m)| queue::outgoing(i, m));
         let messages = messages.collect::<Result<_, _>>().map_err(status)?;
-        reply(broker.queues().sends().send_messages(&ctx, &r.queue, messages).await.and_then(queue::sent))
+        let sends = broker.queues().sends();
+        let sequence = r.publisher.map(publisher::from_proto);
+        let sent = sends.send_sequenced(&ctx, &r.queue, messages, sequence).await;
+        let mut response = sent.and_then(queue::sent).map_err(status)?;
+        if sequence.is_some() {
+            response.publisher = publisher::following(sends.next_sequence(&ctx, &r.queue, sequence).await);
+        }
+        Ok(Response::new(response))
     }
 
     async fn receive(&self, request: Request<v1::ReceiveRequest>) -> Reply<v1::ReceiveResponse> {
@@ -184,10 +209,9 @@ impl Queues for QueuesService {
             .receive_paced(&ctx, queue::receive_request(r), patience)
             .await
             .map_err(status)?;
-        let charges = Charges::default();
-        let mut response = reply(respond(broker, &ctx, received, &charges).await)?;
-        response.extensions_mut().insert(charges);
-        Ok(response)
+        let outbox = Outbox::default();
+        let response = outbox.respond(broker, &ctx, received).await.map_err(status)?;
+        Ok(outbox.into_response(response))
     }
 
     type ReceiveStreamStream = BoxStream<'static, Result<v1::ReceiveResponse, Status>>;
@@ -206,7 +230,7 @@ impl Queues for QueuesService {
             lease: first.lease_ms.map(millis),
             ..ReceiveRequest::default()
         };
-        let charges = Charges::default();
+        let outbox = Outbox::default();
         let (broker, credit) = (broker.clone(), first.credit);
         let subscription = Subscription {
             broker,
@@ -216,14 +240,12 @@ impl Queues for QueuesService {
             credit,
             options,
             pauses: false,
-            charges: charges.clone(),
+            outbox: outbox.clone(),
         };
         let responses = futures::stream::try_unfold(subscription, |mut subscription| async move {
             Ok(subscription.next().await.map_err(end_of_stream)?.map(|response| (response, subscription)))
         });
-        let mut response = Response::new(responses.boxed());
-        response.extensions_mut().insert(charges);
-        Ok(response)
+        Ok(outbox.into_response(responses.boxed()))
     }
 
     async fn acknowledge(&self, request: Request<v1::AcknowledgeRequest>) -> Reply<v1::SettleResponse> {

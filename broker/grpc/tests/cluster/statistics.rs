@@ -132,7 +132,7 @@ async fn a_worker_on_another_broker_is_listed_until_it_disconnects() {
     let mut worker = QueuesClient::new(channel);
     worker.create_queue(v1::CreateQueueRequest { name: "jobs".into(), ..Default::default() }).await.unwrap();
     let messages = vec![v1::OutgoingMessage { body: "x".into(), ..Default::default() }; 3];
-    worker.send(v1::SendRequest { queue: "jobs".into(), messages }).await.unwrap();
+    worker.send(v1::SendRequest { queue: "jobs".into(), messages, publisher: None }).await.unwrap();
     let request = v1::ReceiveRequest {
         queue: "jobs".into(),
         wait_ms: 60_000,

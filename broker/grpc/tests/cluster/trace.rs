@@ -91,7 +91,7 @@ async fn sent_and_routed_messages_get_the_context() {
     for (parent, dedup_id, is_duplicate) in [(PARENT, "", false), (PARENT, "d", false), (OTHER, "d", true)] {
         let message =
             v1::OutgoingMessage { body: "sent".into(), dedup_id: dedup_id.into(), ..Default::default() };
-        let send = v1::SendRequest { queue: "q".into(), messages: vec![message] };
+        let send = v1::SendRequest { queue: "q".into(), messages: vec![message], publisher: None };
         let sent = QueuesClient::new(b.channel()).send(traced(parent, send)).await.unwrap().into_inner();
         assert_eq!(sent.results[0].duplicate, is_duplicate);
     }

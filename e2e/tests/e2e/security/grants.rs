@@ -139,7 +139,9 @@ async fn a_queue_reaches_only_granted_topics() -> Result<()> {
         |queue: &str| v1::ReceiveRequest { queue: queue.into(), wait_ms: 20_000, ..Default::default() };
     for (near, far) in [(0, 1), (1, 0)] {
         let messages = vec![v1::OutgoingMessage { body: "job".into(), ..Default::default() }];
-        clients[near].send(with_token(&sender, v1::SendRequest { queue: "jobs".into(), messages })?).await?;
+        clients[near]
+            .send(with_token(&sender, v1::SendRequest { queue: "jobs".into(), messages, publisher: None })?)
+            .await?;
         let received = clients[near].receive(with_token(&worker, receive("jobs"))?).await?.into_inner();
         let receipts = vec![received.messages[0].receipt.clone()];
         let reject = v1::RejectRequest { queue: "jobs".into(), receipts, error: String::new() };
@@ -225,7 +227,11 @@ async fn no_description_or_denial_of_a_queue_names_another_topic() -> Result<()>
     assert_denied(groups.configure_group(with_token(&user, write_back)?).await, unnamed);
     let receive = v1::ReceiveRequest { queue: "mixed".into(), ..Default::default() };
     assert_denied(queues.receive(with_token(&user, receive)?).await, unnamed);
-    let send = v1::SendRequest { queue: "mixed".into(), messages: vec![v1::OutgoingMessage::default()] };
+    let send = v1::SendRequest {
+        queue: "mixed".into(),
+        messages: vec![v1::OutgoingMessage::default()],
+        publisher: None,
+    };
     assert_denied(queues.send(with_token(&user, send)?).await, unnamed);
     assert_denied(
         queues.purge_queue(with_token(&user, v1::PurgeQueueRequest { name: "mixed".into() })?).await,
@@ -279,5 +285,16 @@ async fn transactions_and_lists_keep_users_apart() -> Result<()> {
     let member = groups.describe_group(describe).await?.into_inner().members.remove(0);
     assert_eq!(member.subscription, subscription);
     assert_eq!(member.target.iter().map(|p| &p.topic).collect::<Vec<_>>(), ["orders"]);
+
+    // A stream that fetched from `secrets` would end with a denial.
+    let carol = secure.user("carol", &["read:topic:orders", "read:group:c*"]).await?;
+    for (i, broker) in brokers.iter().enumerate() {
+        for group in [String::new(), format!("c{i}")] {
+            let request = v1::ConsumeRequest { pattern: ".*".into(), group, ..Default::default() };
+            let mut messages = MessagesClient::new(broker.clone());
+            let mut stream = messages.consume(with_token(&carol, request)?).await?.into_inner();
+            assert_eq!(stream.message().await?.context("no records")?.records[0].topic, "orders");
+        }
+    }
     Ok(())
 }

@@ -62,10 +62,12 @@ impl Messages {
         ctx: &'a RequestContext,
         topic: &'a str,
         records: Vec<Record>,
+        partition: Option<u32>,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         Box::pin(async move {
+            let routing = super::Routing { partition, ..super::Routing::default() };
             let mut routed = self
-                .route_records(ctx, topic, records, None, LengthCheck::Needed, Provenance::Client)
+                .route_records(ctx, topic, records, routing, LengthCheck::Needed, Provenance::Client)
                 .await?;
             // The transaction is the broker's own.
             routed.ctx = routed.ctx.elevated();

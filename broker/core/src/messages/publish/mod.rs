@@ -1,7 +1,9 @@
 //! Publishing: validate the whole request, split it by partition, and queue each part for that partition's sender.
 
 mod atomic;
+mod duplicates;
 mod sender;
+mod sequenced;
 mod transactional;
 mod window;
 
@@ -22,7 +24,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{Published, Record},
+    api::{Published, Record, RequestSequence},
     error::RequestError,
     limits,
     memory::Charge,
@@ -33,6 +35,7 @@ use crate::{
 };
 
 pub(super) use self::atomic::AtomicProducers;
+pub(crate) use self::duplicates::fingerprint;
 
 /// Memory that a record or a header takes besides its bytes.
 const ITEM_OVERHEAD: usize = 192;
@@ -63,7 +66,27 @@ impl Messages {
         topic: &'a str,
         records: Vec<Record>,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
-        self.publish_as(ctx, topic, records, LengthCheck::Needed, Provenance::Client)
+        self.publish_to(ctx, topic, records, None, None)
+    }
+
+    /// Like [`Self::publish`]. With `partition`, all records go there. With `request`, a repetition writes nothing twice.
+    ///
+    /// # Errors
+    /// As [`Self::publish`]; `UNKNOWN_PARTITION`.
+    pub fn publish_to<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        topic: &'a str,
+        records: Vec<Record>,
+        partition: Option<u32>,
+        request: Option<RequestSequence>,
+    ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
+        match request {
+            Some(request) => {
+                self.publish_sequenced(ctx, topic, records, (request, partition), Provenance::Client)
+            }
+            None => self.publish_as(ctx, topic, records, partition, LengthCheck::Needed, Provenance::Client),
+        }
     }
 
     /// [`Self::publish`] for records whose broker headers this broker has written. It can leave out the length limits of the
@@ -75,7 +98,7 @@ impl Messages {
         records: Vec<Record>,
         check: LengthCheck,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
-        self.publish_as(ctx, topic, records, check, Provenance::Broker)
+        self.publish_as(ctx, topic, records, None, check, Provenance::Broker)
     }
 
     fn publish_as<'a>(
@@ -83,12 +106,14 @@ impl Messages {
         ctx: &'a RequestContext,
         topic: &'a str,
         records: Vec<Record>,
+        partition: Option<u32>,
         check: LengthCheck,
         provenance: Provenance,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         Box::pin(async move {
+            let routing = Routing { partition, ..Routing::default() };
             let Routed { ctx, topic, routes, parts, permits: _permits, routed_charge } =
-                self.route_records(ctx, topic, records, None, check, provenance).await?;
+                self.route_records(ctx, topic, records, routing, check, provenance).await?;
             let submitted = Submitted(parts);
             for (&index, submission) in &submitted.0 {
                 sender::submit(self, PartitionId { topic: topic.id, index }, submission.clone());
@@ -105,14 +130,28 @@ impl Messages {
         })
     }
 
-    /// Authorizes and validates a request, reserves its memory, and splits it by partition. Records without a key go to the
-    /// partition of `default_key`, or else to the next one in turn.
+    /// An existing topic that has `partition`, if one is named.
+    pub(crate) async fn topic_with(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        partition: Option<u32>,
+    ) -> Result<Topic, RequestError> {
+        let topic = self.metadata.existing_topic(ctx, "topic", name).await?;
+        let Some(index) = partition.filter(|index| *index >= topic.count.get()) else { return Ok(topic) };
+        self.metadata.refresh_metadata(ctx).await?;
+        let topic = self.metadata.topic(name)?;
+        topic.partition(index)?;
+        Ok(topic)
+    }
+
+    /// Authorizes and validates a request, reserves its memory, and splits it by partition.
     async fn route_records(
         &self,
         ctx: &RequestContext,
         topic: &str,
         mut records: Vec<Record>,
-        default_key: Option<&[u8]>,
+        routing: Routing<'_>,
         check: LengthCheck,
         provenance: Provenance,
     ) -> Result<Routed, RequestError> {
@@ -120,7 +159,10 @@ impl Messages {
         user_topic_name("topic", topic)?;
         RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
         let ctx = with_retry_deadline(ctx);
-        let topic = self.metadata.existing_topic(&ctx, "topic", topic).await?;
+        let mut topic = self.topic_with(&ctx, topic, routing.partition).await?;
+        if let Some(request) = routing.request {
+            topic = Box::pin(self.as_routed(&ctx, topic, request)).await?;
+        }
         trace::add_to_all(&ctx, &mut records, topic.max_batch);
         let memory = validate(&topic, &mut records, self.node.clock().realtime_ms())?;
         // The owner checks this too, but there the record would take the rest of its batch with it.
@@ -146,14 +188,15 @@ impl Messages {
                 )
             })?;
 
-        let keyless = match default_key {
+        let keyless = match routing.default_key {
             Some(key) => partition_for_key(key, topic.count),
             None => self.turn.fetch_add(1, Ordering::Relaxed) % topic.count,
         };
         let mut routes = Vec::with_capacity(records.len());
         let mut parts: BTreeMap<u32, Vec<Record>> = BTreeMap::new();
         for record in records {
-            let index = record.key.as_ref().map_or(keyless, |key| partition_for_key(key, topic.count));
+            let by_key = || record.key.as_ref().map_or(keyless, |key| partition_for_key(key, topic.count));
+            let index = routing.partition.unwrap_or_else(by_key);
             routes.push(index);
             parts.entry(index).or_default().push(record);
         }
@@ -180,6 +223,17 @@ async fn given_up(ctx: &RequestContext, routed_charge: Option<Charge>) {
     if let Some(give_up) = &ctx.give_up {
         give_up.cancelled().await;
     }
+}
+
+/// How a request's records are assigned to partitions.
+#[derive(Clone, Copy, Default)]
+struct Routing<'a> {
+    /// Takes all records, whatever their keys are.
+    partition: Option<u32>,
+    /// Stands in for the key of records without one. Otherwise they go to the next partition in turn.
+    default_key: Option<&'a [u8]>,
+    /// Fixes the number of partitions.
+    request: Option<RequestSequence>,
 }
 
 /// A valid request, split by partition.

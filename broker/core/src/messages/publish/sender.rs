@@ -27,10 +27,10 @@ use crate::{
 /// An idle sender ends after this time. Its successor needs a new producer id, which the partition remembers for a day.
 const IDLE: Duration = Duration::from_secs(600);
 /// Longer than an owner waits for memory or a takeover by default, so that its own error arrives.
-const ATTEMPT: Duration = Duration::from_secs(10);
+pub(super) const ATTEMPT: Duration = Duration::from_secs(10);
 /// The highest epoch that a producer id may use.
-const LAST_EPOCH: i16 = i16::MAX - 1;
-const RETRIES: RetryPolicy = RetryPolicy {
+pub(super) const LAST_EPOCH: i16 = i16::MAX - 1;
+pub(super) const RETRIES: RetryPolicy = RetryPolicy {
     // The owner has waited for space already.
     full_disks: FullDisks::StopUnlessInDoubt,
     doubt: Doubt::Unknown(|last| {
@@ -251,7 +251,7 @@ impl Sender {
 }
 
 /// The producer fields of the batch that follows `batch`.
-fn after(producer: ProducerFields, batch: &Batch) -> ProducerFields {
+pub(super) fn after(producer: ProducerFields, batch: &Batch) -> ProducerFields {
     let last_delta = i32::try_from(batch.records() - 1).unwrap_or(i32::MAX);
     ProducerFields { base_sequence: producer.next_sequence(last_delta), ..producer }
 }

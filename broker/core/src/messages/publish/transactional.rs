@@ -11,7 +11,7 @@ use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
 use tidemill_record::{BatchOptions, ProducerFields, Provenance};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
-use super::{Routed, results};
+use super::{Routed, Routing, results};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{Decision, EndTransaction, Flow, OpenTransaction, Published, Record},
@@ -44,19 +44,15 @@ impl Messages {
         ctx: &'a RequestContext,
         topic: &'a str,
         records: Vec<Record>,
+        partition: Option<u32>,
         mut transaction: OpenTransaction,
     ) -> BoxFuture<'a, Result<(Vec<Published>, OpenTransaction), RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Write, Resource::Transaction(transaction.id.as_str()))?;
+            let default_key = default_key(&transaction);
+            let routing = Routing { partition, default_key: Some(&default_key), request: None };
             let routed = self
-                .route_records(
-                    ctx,
-                    topic,
-                    records,
-                    Some(&default_key(&transaction)),
-                    LengthCheck::Needed,
-                    Provenance::Client,
-                )
+                .route_records(ctx, topic, records, routing, LengthCheck::Needed, Provenance::Client)
                 .await?;
             let cause = match write_all(self, routed, &mut transaction).await {
                 Ok(results) => return Ok((results, transaction)),

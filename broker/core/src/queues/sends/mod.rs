@@ -5,6 +5,7 @@ mod checks;
 pub(crate) mod copies;
 mod dedup;
 mod dropped;
+mod idempotent;
 mod length;
 mod moves;
 pub(crate) mod once;

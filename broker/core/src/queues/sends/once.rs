@@ -64,7 +64,8 @@ impl Sends {
             LengthCheck::Done => Vec::new(),
         };
         let placed =
-            Box::pin(self.append_admitted(ctx, topic, FIFO_WINDOW_MS, records, FromClient(false))).await;
+            Box::pin(self.append_admitted(ctx, (topic, None), FIFO_WINDOW_MS, records, FromClient(false)))
+                .await;
         let result = |(_, at): Placed| at.map(drop).map_err(as_shortage);
         Ok(placed.map_err(as_shortage)?.into_iter().map(result).collect())
     }

@@ -1,26 +1,26 @@
-//! Sending messages, and publishing with an idempotency key, through any broker.
+//! Sending messages through any broker.
 
 use std::collections::BTreeMap;
 
 use futures::future::{BoxFuture, join_all};
 use sha2::{Digest, Sha256};
 use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY};
-use tidemill_record::{HEADER_BYTES, Provenance, partition_for_key};
+use tidemill_record::{HEADER_BYTES, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::time::Instant;
 
 use super::{
     Sends,
     checks::{check_timing, marks_messages},
+    storage::check_repeatable,
 };
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
-    api::{OutgoingMessage, Published, Record, SentMessage},
+    access::{Permission, RequestContext},
+    api::{OutgoingMessage, Record, RequestSequence, SentMessage},
     error::{RequestError, quoted},
     limits,
     messages::publish,
     metadata::Topic,
-    names::user_topic_name,
     produce::trace,
     queues::{
         bounds::{bounded_ms, check_id},
@@ -34,7 +34,6 @@ use crate::{
         records::{encoded_size, signed},
     },
     routing::{Scoped, with_retry_deadline},
-    topic_settings::DEDUP_WINDOW,
 };
 
 /// One request to a partition's owner takes no further record after this many bytes.
@@ -151,12 +150,30 @@ impl Sends {
         queue: &'a str,
         messages: Vec<OutgoingMessage>,
     ) -> BoxFuture<'a, Result<Vec<Result<SentMessage, RequestError>>, RequestError>> {
+        self.send_sequenced(ctx, queue, messages, None)
+    }
+
+    /// Like [`Self::send_messages`]. With `sequence`, repeating the request stores nothing twice.
+    ///
+    /// # Errors
+    /// As [`Self::send_messages`]; `UNSUPPORTED` for a sequence on a temporary queue.
+    pub fn send_sequenced<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a str,
+        messages: Vec<OutgoingMessage>,
+        sequence: Option<RequestSequence>,
+    ) -> BoxFuture<'a, Result<Vec<Result<SentMessage, RequestError>>, RequestError>> {
         Box::pin(async move {
             ctx.require_queue(Permission::Write, queue)?;
             RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
             let queue = self.catalog.find_queue(ctx, queue).await?;
             authorize_sender(ctx, &queue)?;
-            let topic = self.catalog.append_topic(&queue)?;
+            let mut topic = self.catalog.append_topic(&queue)?;
+            if let Some(sequence) = sequence {
+                check_repeatable(&queue)?;
+                topic = Box::pin(self.messages.as_routed(ctx, topic, sequence)).await?;
+            }
             messages
                 .iter()
                 .enumerate()
@@ -170,9 +187,15 @@ impl Sends {
             if let Some(first) = has_id.iter().position(|has| *has) {
                 window_ms = Some(self.dedup_window((&queue, &topic), first)?);
                 // The others get a key too, so that the request can be retried as a whole.
-                let request = self.catalog.unique_id();
+                let request = match sequence {
+                    Some(s) => {
+                        format!("{} {} {}", s.producer, s.sequence, hex(&publish::fingerprint(&records)))
+                            .into_bytes()
+                    }
+                    None => self.catalog.unique_id().as_bytes().to_vec(),
+                };
                 for (i, record) in records.iter_mut().enumerate().filter(|(i, _)| !has_id[*i]) {
-                    record.headers.push(dedup_key(1, request.as_bytes(), &(i as u64).to_be_bytes()));
+                    record.headers.push(dedup_key(1, &request, &(i as u64).to_be_bytes()));
                 }
             }
             records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
@@ -183,7 +206,7 @@ impl Sends {
                     .await?;
             }
             trace::add_to_all(ctx, &mut records, max_message_bytes(&topic));
-            let placed = self.append_messages(ctx, (&queue, &topic), window_ms, records).await?;
+            let placed = self.append_messages(ctx, (&queue, &topic), window_ms, sequence, records).await?;
             let has_duplicates = placed.iter().any(|(_, result)| matches!(result, Ok((_, true))));
             let was_purged = has_duplicates && Box::pin(self.was_purged(ctx, &queue)).await;
             let sent = |((partition, result), has_id): (Placed, bool)| {
@@ -203,51 +226,22 @@ impl Sends {
         })
     }
 
-    /// [`Messages::publish`](crate::Messages::publish), except that repeating the request with the same `key` within the topic's deduplication window
-    /// writes nothing twice, and returns the original offsets.
+    /// The sequence of a producer's next request to a queue, or of its first one.
     ///
     /// # Errors
-    /// As [`Messages::publish`](crate::Messages::publish); `UNSUPPORTED` if the topic has no deduplication window.
-    pub fn publish_once<'a>(
+    /// `UNKNOWN_QUEUE`, `UNSUPPORTED` for a temporary queue, or as [`Messages::next_sequence`](crate::Messages::next_sequence).
+    pub fn next_sequence<'a>(
         &'a self,
         ctx: &'a RequestContext,
-        topic: &'a str,
-        key: &'a str,
-        mut records: Vec<Record>,
-    ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
+        queue: &'a str,
+        previous: Option<RequestSequence>,
+    ) -> BoxFuture<'a, Result<RequestSequence, RequestError>> {
         Box::pin(async move {
-            authorize(ctx, Permission::Write, Resource::Topic(topic))?;
-            user_topic_name("topic", topic)?;
-            check_id("idempotency_key", key)?;
-            RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
-            let topic = self.metadata.existing_topic(ctx, "topic", topic).await?;
-            let mut window_ms =
-                self.catalog.topic_window(&topic).or_else(|| self.catalog.longest_window(&topic));
-            if window_ms.is_none() {
-                self.metadata.refresh_metadata(ctx).await?;
-                window_ms = self.catalog.longest_window(&topic);
-            }
-            let window_ms = window_ms.ok_or_else(|| {
-                let (why, allowed) =
-                    ("the topic has no deduplication window", format!("a topic with {DEDUP_WINDOW}"));
-                RequestError::field(ErrorCode::Unsupported, "idempotency_key", why, &allowed)
-            })?;
-            for (i, record) in records.iter_mut().enumerate() {
-                record.headers.push(dedup_key(2, key.as_bytes(), &(i as u64).to_be_bytes()));
-            }
-            trace::add_to_all(ctx, &mut records, topic.max_batch);
-            publish::validate(&topic, &mut records, self.node.clock().realtime_ms())?;
-            self.writes.check_record_timing(&topic, &records, Provenance::Client)?;
-            if topic.schemas.is_some() {
-                self.writes
-                    .check_record_schemas(ctx, &topic, (Some("records"), &records), Instant::now())
-                    .await?;
-            }
-            let placed =
-                Box::pin(self.append_once(ctx, &topic, window_ms, records, FromClient(true))).await?;
-            let published =
-                |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
-            Ok(placed.into_iter().map(published).collect())
+            ctx.require_queue(Permission::Write, queue)?;
+            let queue = self.catalog.find_queue(ctx, queue).await?;
+            authorize_sender(ctx, &queue)?;
+            check_repeatable(&queue)?;
+            self.messages.sequence_for(ctx, &self.catalog.append_topic(&queue)?, previous).await
         })
     }
 
@@ -263,14 +257,15 @@ impl Sends {
     ) -> Result<Vec<Placed>, RequestError> {
         let ctx = &with_retry_deadline(ctx);
         let _permits = self.writes.admit_records(topic, &records, None, ctx.deadline).await?;
-        self.append_admitted(ctx, topic, window_ms, records, from_client).await
+        self.append_admitted(ctx, (topic, None), window_ms, records, from_client).await
     }
 
-    /// [`Self::append_once`] for records that the length limits of the topic's queues have admitted.
+    /// [`Self::append_once`] for records that the length limits of the topic's queues have admitted. With a partition, all
+    /// of them go there.
     pub(super) async fn append_admitted(
         &self,
         ctx: &RequestContext,
-        topic: &Topic,
+        (topic, partition): (&Topic, Option<u32>),
         window_ms: u64,
         records: Vec<Record>,
         from_client: FromClient,
@@ -278,7 +273,7 @@ impl Sends {
         let (mut routes, mut parts) = (Vec::new(), BTreeMap::<u32, Vec<Record>>::new());
         for record in records {
             let key = record.key.as_deref().or_else(|| record.headers.last()?.value.as_deref());
-            let index = partition_for_key(key.unwrap_or_default(), topic.count);
+            let index = partition.unwrap_or_else(|| partition_for_key(key.unwrap_or_default(), topic.count));
             routes.push(index);
             parts.entry(index).or_default().push(record);
         }

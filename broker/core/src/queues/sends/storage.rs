@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     access::RequestContext,
-    api::{OutgoingMessage, Published, Record},
+    api::{OutgoingMessage, Published, Record, RequestSequence},
     error::RequestError,
     metadata::Topic,
     produce::LengthCheck,
@@ -35,6 +35,17 @@ impl Sink {
     /// Whether it has no log. Its messages then end with it, and a repeated write is not recognized.
     pub(crate) fn is_temporary(&self) -> bool {
         self.in_memory().is_some()
+    }
+}
+
+/// Fails for a queue without a log, which cannot recognise a repeated request.
+pub(super) fn check_repeatable(queue: &Definition) -> Result<(), RequestError> {
+    match queue.storage {
+        Storage::Log => Ok(()),
+        Storage::Memory(_) => {
+            let why = "a temporary queue cannot recognise a repeated request";
+            Err(RequestError::field(ErrorCode::Unsupported, "publisher", why, "a Send without a publisher"))
+        }
     }
 }
 
@@ -86,6 +97,7 @@ impl Sends {
         ctx: &RequestContext,
         (queue, topic): (&Definition, &Topic),
         window_ms: Option<u64>,
+        sequence: Option<RequestSequence>,
         records: Vec<Record>,
     ) -> Result<Vec<Placed>, RequestError> {
         if let Storage::Memory(_) = queue.storage {
@@ -108,9 +120,14 @@ impl Sends {
                 let place = |p: Published| {
                     (p.partition, p.offset.and_then(|o| Ok((unsigned(o.ok_or_else(lost)?), false))))
                 };
-                let published =
-                    self.messages.publish_with(ctx, &topic.name, records, LengthCheck::Needed).await?;
-                published.into_iter().map(place).collect()
+                let name = &topic.name;
+                let publish = match sequence {
+                    Some(s) => {
+                        self.messages.publish_sequenced(ctx, name, records, (s, None), Provenance::Broker)
+                    }
+                    None => self.messages.publish_with(ctx, name, records, LengthCheck::Needed),
+                };
+                publish.await?.into_iter().map(place).collect()
             }
         };
         self.check_still_taken(queue, topic)?;

@@ -6,7 +6,10 @@ mod cuts;
 mod failover;
 mod filter;
 mod membership;
+mod pattern;
 mod publish;
+mod publisher;
+mod rebalance;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};

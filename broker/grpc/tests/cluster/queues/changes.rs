@@ -136,7 +136,8 @@ async fn a_message_that_could_never_be_delivered_is_refused() {
     }
     let headers = vec![Header { key: "tidemill-delay-ms".into(), value: Some("3600000".into()) }];
     let records = vec![Record { headers, ..Record::default() }];
-    let published = p.a.core.queues().sends().publish_once(&ctx(), "events", "key", records.clone()).await;
+    let published =
+        p.a.core.queues().sends().publish_once(&ctx(), "events", "key", records.clone(), None).await;
     assert_eq!(refusal(published), invalid("records[0]"));
     assert_eq!(refusal(p.a.core.messages().publish(&ctx(), "events", records).await), invalid("records[0]"));
     p.stop().await;

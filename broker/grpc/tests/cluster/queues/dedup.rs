@@ -38,7 +38,7 @@ async fn duplicates_are_suppressed_across_brokers_and_failovers() {
 
     let records = vec![Record { value: Some("v".into()), ..Record::default() }; 8];
     let published =
-        p.a.core.queues().sends().publish_once(&ctx(), "t", "key", records.clone()).await.unwrap();
+        p.a.core.queues().sends().publish_once(&ctx(), "t", "key", records.clone(), None).await.unwrap();
     assert!(published.iter().all(|r| r.offset.is_ok()));
 
     let p = p.crash(1).await;
@@ -46,11 +46,11 @@ async fn duplicates_are_suppressed_across_brokers_and_failovers() {
     assert_eq!(again.iter().map(|m| m.offset.0).collect::<Vec<_>>(), [0, 1, 2]);
     assert!(again[0].duplicate && !again[1].duplicate);
     assert_eq!(
-        p.b.core.queues().sends().publish_once(&ctx(), "t", "key", records.clone()).await.unwrap(),
+        p.b.core.queues().sends().publish_once(&ctx(), "t", "key", records.clone(), None).await.unwrap(),
         published
     );
     assert_ne!(
-        p.b.core.queues().sends().publish_once(&ctx(), "t", "other", records).await.unwrap(),
+        p.b.core.queues().sends().publish_once(&ctx(), "t", "other", records, None).await.unwrap(),
         published
     );
 

@@ -46,7 +46,7 @@ impl Pair {
         for (node, key) in [(&self.a, "first"), (&self.b, "second")] {
             let (ctx, records) = (ctx(), || vec![record.clone()]);
             node.core.messages().publish(&ctx, topic, records()).await.unwrap();
-            node.core.queues().sends().publish_once(&ctx, topic, key, records()).await.unwrap();
+            node.core.queues().sends().publish_once(&ctx, topic, key, records(), None).await.unwrap();
         }
         self.a.core.messages().publish_atomically(&ctx(), topic, vec![record.clone()]).await.unwrap();
         9
@@ -117,7 +117,12 @@ async fn copies_of_broker_headers_are_delivered_and_have_no_effect() {
     let again = p.a.send_all("jobs", vec![with_id("one")]).await.remove(0);
     assert_eq!((again.duplicate, again.offset), (true, first.offset));
     for node in [&p.a, &p.b] {
-        node.core.queues().sends().publish_once(&ctx(), "jobs", "first", vec![copy.clone()]).await.unwrap();
+        node.core
+            .queues()
+            .sends()
+            .publish_once(&ctx(), "jobs", "first", vec![copy.clone()], None)
+            .await
+            .unwrap();
     }
     assert_eq!(p.a.stats("jobs").await.available, 0);
 

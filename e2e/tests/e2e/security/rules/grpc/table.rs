@@ -110,6 +110,8 @@ fn records(fixture: &Fixture) -> Vec<Rule> {
     let latest = v1::ListOffsetsPartition { topic: "orders".into(), at, ..Default::default() };
     vec![
         rule("v1.Messages/Commit", &CONSUMER, Succeeds, &v1::CommitRequest { token: fixture.token.clone() }),
+        rule("v1.Messages/InitPublisher", &["write:topic:orders"], Succeeds, &v1::InitPublisherRequest { topic: "orders".into(), ..Default::default() }),
+        rule("v1.Messages/CommitProgress", &CONSUMER, Succeeds, &v1::CommitProgressRequest { token: fixture.token.clone(), pending: Vec::new() }),
         rule("v1.Messages/Publish", &["write:topic:orders"], Succeeds, &publish()),
         rule("v1.Messages/Consume", &["read:topic:orders", "read:group:readers"], Succeeds, &consume("readers")),
         rule("v1.Producer/Produce", &["write:topic:orders"], Succeeds, &v1::ProduceRequest { topic: "orders".into(), records: publish().records, ..Default::default() }),
@@ -170,7 +172,7 @@ fn queues() -> Vec<Rule> {
     vec![
         rule("v1.Queues/CreateQueue", &["manage:group:jobs", "manage:topic:jobs"], Succeeds, &v1::CreateQueueRequest { name: "jobs".into(), ..Default::default() }),
         rule("v1.Queues/AlterQueue", &["manage:group:jobs", "manage:topic:jobs"], Succeeds, &v1::AlterQueueRequest { name: "jobs".into(), settings: [("queue.lease.ms".into(), "60000".into())].into() }),
-        rule("v1.Queues/Send", &["describe:group:jobs", "write:topic:jobs"], Succeeds, &v1::SendRequest { queue: "jobs".into(), messages: vec![message; 3] }),
+        rule("v1.Queues/Send", &["describe:group:jobs", "write:topic:jobs"], Succeeds, &v1::SendRequest { queue: "jobs".into(), messages: vec![message; 3], publisher: None }),
         rule("v1.Queues/Receive", &["read:group:jobs", "read:topic:jobs"], Succeeds, &v1::ReceiveRequest { queue: "jobs".into(), ..Default::default() }),
         rule("v1.Queues/ReceiveStream", &["read:group:jobs", "read:topic:jobs"], Succeeds, &v1::ReceiveStreamRequest { queue: "jobs".into(), credit: 1, lease_ms: None }),
         rule("v1.Queues/Acknowledge", &["read:group:jobs", "read:topic:jobs"], Passes, &settle),

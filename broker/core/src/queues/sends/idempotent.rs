@@ -1,0 +1,78 @@
+//! Publishing with an idempotency key, on top of a topic's deduplication window.
+
+use futures::future::BoxFuture;
+use tidemill_record::Provenance;
+use tidemill_types::ErrorCode;
+use tokio::time::Instant;
+
+use super::{
+    Sends,
+    send::{Placed, dedup_key},
+};
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{Published, Record},
+    error::RequestError,
+    limits,
+    messages::publish,
+    names::user_topic_name,
+    produce::trace,
+    queues::{bounds::check_id, calls::wire::FromClient, records::signed},
+    routing::with_retry_deadline,
+    topic_settings::DEDUP_WINDOW,
+};
+
+impl Sends {
+    /// [`Messages::publish`](crate::Messages::publish), except that repeating the request with the same `key` and records within
+    /// the topic's deduplication window writes nothing twice, and returns the original offsets. With `partition`, all records
+    /// go there.
+    ///
+    /// # Errors
+    /// As [`Messages::publish`](crate::Messages::publish); `UNSUPPORTED` if the topic has no deduplication window.
+    pub fn publish_once<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a str,
+        key: &'a str,
+        mut records: Vec<Record>,
+        partition: Option<u32>,
+    ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Write, Resource::Topic(topic))?;
+            user_topic_name("topic", topic)?;
+            check_id("idempotency_key", key)?;
+            RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
+            let topic = self.messages.topic_with(ctx, topic, partition).await?;
+            let mut window_ms =
+                self.catalog.topic_window(&topic).or_else(|| self.catalog.longest_window(&topic));
+            if window_ms.is_none() {
+                self.metadata.refresh_metadata(ctx).await?;
+                window_ms = self.catalog.longest_window(&topic);
+            }
+            let window_ms = window_ms.ok_or_else(|| {
+                let why = "the topic has no deduplication window";
+                let allowed = format!("a topic with {DEDUP_WINDOW}, or a publisher instead");
+                RequestError::field(ErrorCode::Unsupported, "idempotency_key", why, &allowed)
+            })?;
+            // Without the fingerprint, other records under the same key would get the results of the first ones.
+            let request = [&publish::fingerprint(&records), key.as_bytes()].concat();
+            for (i, record) in records.iter_mut().enumerate() {
+                record.headers.push(dedup_key(2, &request, &(i as u64).to_be_bytes()));
+            }
+            trace::add_to_all(ctx, &mut records, topic.max_batch);
+            publish::validate(&topic, &mut records, self.node.clock().realtime_ms())?;
+            self.writes.check_record_timing(&topic, &records, Provenance::Client)?;
+            if topic.schemas.is_some() {
+                self.writes
+                    .check_record_schemas(ctx, &topic, (Some("records"), &records), Instant::now())
+                    .await?;
+            }
+            let ctx = &with_retry_deadline(ctx);
+            let _permits = self.writes.admit_records(&topic, &records, None, ctx.deadline).await?;
+            let append = self.append_admitted(ctx, (&topic, partition), window_ms, records, FromClient(true));
+            let published =
+                |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
+            Ok(Box::pin(append).await?.into_iter().map(published).collect())
+        })
+    }
+}
