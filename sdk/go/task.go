@@ -87,7 +87,8 @@ func (t *task) awaitTurn(stopping, leased context.Context, previous *task) bool 
 func (t *task) extend(ctx context.Context, lose context.CancelCauseFunc, renewed time.Time, leaseMs uint32) {
 	lease := time.Duration(leaseMs) * time.Millisecond
 	request := &pb.ExtendRequest{Queue: t.config.Queue, Receipts: []string{t.message.Receipt}, LeaseMs: &leaseMs}
-	for sleep(ctx, time.Until(renewed.Add(lease/3))) {
+	// A queue can have a lease of 0, which leaves nothing to extend.
+	for lease > 0 && sleep(ctx, time.Until(renewed.Add(lease/3))) {
 		held, cancel := context.WithDeadline(ctx, renewed.Add(lease))
 		renewed = time.Now()
 		err := useReceipt(held, t.client, "extend a lease", t.client.queues.Extend, request)
