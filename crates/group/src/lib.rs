@@ -39,4 +39,4 @@ pub use ops::{Enrolment, NO_TOPICS, NotCopied, Poll, PollAction, StreamId};
 pub use requests::{
     Commit, CommitDone, Declare, Heartbeat, Join, Leave, Release, Released, Reset, ResetOutcome,
 };
-pub use topics::{MAX_PARTITIONS, TopicEntry, Topics, scoped_pattern, unscoped_pattern};
+pub use topics::{MAX_PARTITIONS, TopicEntry, TopicPattern, Topics, scoped_pattern, unscoped_pattern};

@@ -166,6 +166,29 @@ fn is_in_scope(pattern: &str, topic: &str) -> bool {
         .is_none_or(|(_, scope)| scope.split(' ').any(covers) && !scope.split(' ').any(excludes))
 }
 
+/// The pattern of a subscription, for a consumer that finds its topics without a group.
+#[derive(Clone, Debug)]
+pub struct TopicPattern(Regex);
+
+impl TopicPattern {
+    /// Compiles a pattern that has no scope.
+    ///
+    /// # Errors
+    /// `Invalid` if a group would refuse the pattern, or read a part of it as a scope.
+    pub fn new(pattern: &str) -> Result<Self, GroupError> {
+        if unscoped_pattern(pattern) != pattern {
+            return Err(GroupError::invalid("pattern", "it contains a NUL character"));
+        }
+        compile(pattern).map(Self)
+    }
+
+    /// Whether the whole name matches. An internal topic never does.
+    #[must_use]
+    pub fn matches(&self, name: &TopicName) -> bool {
+        !name.is_internal() && self.0.is_match(name.as_str().as_bytes())
+    }
+}
+
 /// Compiled patterns of one pass.
 #[derive(Debug, Default)]
 pub(crate) struct Patterns(BTreeMap<String, Option<Regex>>);

@@ -35,8 +35,10 @@ pub struct OpenTransaction {
 /// Starts a stream of records.
 #[derive(Clone, Debug, Default)]
 pub struct ConsumeRequest {
-    /// Names of existing topics.
+    /// Names of existing topics. Empty with a pattern.
     pub topics: Vec<String>,
+    /// Reads every readable topic whose whole name matches this regular expression, including later ones.
+    pub pattern: Option<String>,
     /// `None` reads all partitions without commits.
     pub group: Option<String>,
     /// Where to start without a committed offset, unless the group configures it. `None` is the earliest record.
@@ -45,7 +47,9 @@ pub struct ConsumeRequest {
     pub max_records: Option<u32>,
     /// A group member pauses at this many uncommitted bytes; `None` selects the default.
     pub max_uncommitted_bytes: Option<u32>,
-    /// How long a revoked partition waits for a commit; `None` selects the default.
+    /// A group member pauses at this many uncommitted records; `None` follows its pace.
+    pub max_uncommitted_records: Option<u32>,
+    /// How long a revoked partition waits for the member's next commit; `None` selects the default.
     pub revoke_timeout: Option<Duration>,
     /// Makes the group member static.
     pub instance: Option<String>,
@@ -55,6 +59,8 @@ pub struct ConsumeRequest {
     pub isolation: Isolation,
     /// Whether to fill [`Consumed::failures`].
     pub report_failures: bool,
+    /// Whether to fill [`Consumed::revoked`].
+    pub report_revocations: bool,
     /// The records to deliver. With a group, a response may have only a token, which commits the skipped records.
     pub filter: RecordFilter,
 }
@@ -72,6 +78,8 @@ pub struct Consumed {
     pub failures: Vec<(String, u32, RequestError)>,
     /// With a filter and without a group: partitions that have advanced, as topic, partition and next offset.
     pub positions: Vec<(String, u32, Offset)>,
+    /// Partitions that the member is losing, as topic, partition and the offset after the last delivery.
+    pub revoked: Vec<(String, u32, Offset)>,
 }
 
 /// Consecutive records of one partition.

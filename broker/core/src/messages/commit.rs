@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, Offset};
 
-use super::{Messages, forward, token::Token};
+use super::{Messages, consume::MAX_PARTITIONS, forward, progress, token::Token};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::RefusedPartition,
@@ -23,10 +23,30 @@ impl Messages {
         ctx: &'a RequestContext,
         token: &'a [u8],
     ) -> BoxFuture<'a, Result<Vec<RefusedPartition>, RequestError>> {
+        self.commit_progress(ctx, token, &[])
+    }
+
+    /// Like [`Self::commit_token`], but stops before the `pending` records of the token's response, which are given as topic,
+    /// partition and first offset. A request that arrives after one with more progress changes nothing.
+    ///
+    /// # Errors
+    /// Also `INVALID_ARGUMENT` for a pending offset that is outside the response.
+    pub fn commit_progress<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        token: &'a [u8],
+        pending: &'a [(String, u32, Offset)],
+    ) -> BoxFuture<'a, Result<Vec<RefusedPartition>, RequestError>> {
         Box::pin(async move {
-            let token = Token::accept(token, self.node.cluster_id(), &ctx.principal)?;
+            let mut token = Token::accept(token, self.node.cluster_id(), &ctx.principal)?;
             authorize(ctx, Permission::Read, Resource::Group(token.group.as_str()))?;
+            RequestError::check_count("pending", pending.len(), 0, MAX_PARTITIONS)?;
             let ctx = with_retry_deadline(ctx);
+            if !pending.is_empty() {
+                let ids = token.offsets.iter().map(|(id, _)| *id).collect();
+                let named = forward::name_all(self, &ctx, ids).await?;
+                token = progress::narrow(token, &named, pending)?;
+            }
             let attempt = |_: bool| commit_once(self, &ctx, &token);
             let results = RetryPolicy::IDEMPOTENT.run(ctx.deadline, self.node.stopping(), attempt).await?;
             let refused = token.offsets.iter().zip(results).filter_map(|((id, _), error)| {

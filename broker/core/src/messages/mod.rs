@@ -5,6 +5,7 @@ mod commit;
 mod commit_transaction;
 mod consume;
 mod forward;
+mod progress;
 pub(crate) mod publish;
 pub(crate) mod submission;
 mod token;

@@ -1,4 +1,4 @@
-//! The commit token: a version byte, the postcard encoding of [`Token`], and a tag.
+//! The commit token: a version byte, the postcard encodings of [`Token`] and of its spans, and a tag.
 //!
 //! The tag is SHA-256 over the cluster id and the preceding bytes, cut to 16 bytes. It rejects tokens that were altered or
 //! come from another cluster. The cluster id is not secret, so the tag is no access control: a token is authorized like any
@@ -19,8 +19,10 @@ use crate::{
 const VERSION: u8 = 1;
 const TAG_BYTES: usize = 16;
 const PURPOSE: &str = "commit token";
-/// Enough for the 10 000 partitions of a stream at 24 bytes each.
-const MAX_BYTES: usize = 256 << 10;
+/// Enough for the 10 000 partitions of a stream at 34 bytes each.
+const MAX_BYTES: usize = 384 << 10;
+/// The distance between the numbers of two responses. Commits of a part of a response use the numbers in between.
+pub(super) const NUMBERS_PER_RESPONSE: u64 = 1 << 24;
 
 /// What a group member has delivered and not yet seen committed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,11 +31,15 @@ pub(super) struct Token {
     pub(super) member: String,
     /// The member's epoch. The coordinator refuses partitions that were assigned later, or revoked since.
     pub(super) epoch: u64,
-    /// Counts the stream's responses, so that an old token cannot undo a newer one.
+    /// Rises with the stream's responses, so that an old token cannot undo a newer one.
     pub(super) number: u64,
     pub(super) offsets: Vec<(PartitionId, Offset)>,
     /// The stream has given up a partition with uncommitted deliveries, so `offsets` does not cover all earlier responses.
     pub(super) incomplete: bool,
+    /// For each of `offsets`: how many offsets before it belong to this response. Earlier versions issue tokens without this, and
+    /// ignore it because it follows the fields that they know.
+    #[serde(skip)]
+    pub(super) spans: Option<Vec<u64>>,
 }
 
 impl Token {
@@ -75,7 +81,7 @@ impl Token {
     }
 
     fn encode(&self, cluster: ClusterId) -> Result<Bytes, RequestError> {
-        let mut bytes = postcard::to_extend(self, vec![VERSION])
+        let mut bytes = postcard::to_extend(&(self, &self.spans), vec![VERSION])
             .map_err(|e| RequestError::internal("encode a token", &e.to_string()))?;
         let tag = tag(cluster, &bytes);
         bytes.extend_from_slice(&tag);
@@ -96,9 +102,16 @@ impl Token {
             _ => return Err(invalid("it was altered or comes from another cluster")),
         };
         match body {
-            [VERSION, token @ ..] => postcard::from_bytes(token).map_err(|_| invalid("it is malformed")),
+            [VERSION, token @ ..] => Self::parse(token).ok_or_else(|| invalid("it is malformed")),
             _ => Err(invalid("this version of Tidemill does not know its format")),
         }
+    }
+
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let (token, rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
+        let spans: Option<Vec<u64>> = if rest.is_empty() { None } else { postcard::from_bytes(rest).ok()? };
+        let is_whole = spans.as_ref().is_none_or(|spans| spans.len() == token.offsets.len());
+        is_whole.then_some(Self { spans, ..token })
     }
 }
 
@@ -119,7 +132,16 @@ mod tests {
         let largest = (PartitionId { topic: TopicId(u64::MAX), index: 99_999 }, Offset(i64::MAX));
         let group = GroupName::new(&"g".repeat(249)).unwrap();
         let offsets = vec![largest; partitions];
-        Token { group, member: "m".repeat(249), epoch: 3, number: 4, offsets, incomplete: true }
+        let spans = Some(vec![u64::MAX; partitions]);
+        Token { group, member: "m".repeat(249), epoch: 3, number: 4, offsets, incomplete: true, spans }
+    }
+
+    #[test]
+    fn versions_with_and_without_spans_read_each_others_tokens() {
+        let old = Token { spans: None, ..token(2) };
+        assert_eq!(Token::parse(&postcard::to_stdvec(&old).unwrap()).as_ref(), Some(&old));
+        let new = token(2).encode(CLUSTER).unwrap();
+        assert_eq!(postcard::from_bytes::<Token>(&new[1..new.len() - TAG_BYTES]).unwrap(), old);
     }
 
     #[test]

@@ -25,6 +25,7 @@ pub(super) const LIMITS: &[(&str, &str, usize)] = &[
     ("/tidemill.v1.Producer/Produce", "records.headers", usize::MAX),
     ("/tidemill.v1.Messages/Publish", "records", MAX_RECORDS),
     ("/tidemill.v1.Messages/Publish", "records.headers", MAX_PUBLISH_HEADERS),
+    ("/tidemill.v1.Messages/CommitProgress", "pending", MAX_GROUP_PARTITIONS),
     ("/tidemill.v1.Queues/Send", "messages", MAX_QUEUE_MESSAGES),
     ("/tidemill.v1.Queues/Send", "messages.headers", MAX_SEND_HEADERS),
     ("/tidemill.v1.Queues/Acknowledge", "receipts", MAX_QUEUE_MESSAGES),

@@ -70,6 +70,7 @@ fn a_long_list_is_refused_within_a_memory_cap() {
         ),
         ("Queues/Send", message(&[2], 3), "messages.headers", "at most 100000"),
         ("Messages/Consume", message(&[], 8), "offsets", "at most 100000"),
+        ("Messages/CommitProgress", message(&[], 2), "pending", "at most 10000"),
         ("Consumer/FetchStream", message(&[1], 1), "fetch.partitions", "at most 10000"),
         ("Groups/CommitOffsets", message(&[], 4), "offsets", "at most 10000"),
     ] {

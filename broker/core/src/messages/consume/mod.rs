@@ -6,8 +6,10 @@ mod failures;
 mod fetch;
 mod member;
 mod options;
+mod pace;
 mod positions;
 mod reader;
+mod selection;
 mod start;
 
 use std::{sync::Arc, time::Duration};

@@ -1,49 +1,52 @@
 //! Validates a consume request and applies its defaults.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tidemill_group::{Join, Subscription};
-use tidemill_types::{
-    ErrorCode, Offset, PartitionId, RecordFilter, StartAt, TopicId, TopicName, user::ResourceKind,
-};
+use tidemill_group::Join;
+use tidemill_types::{ErrorCode, Offset, PartitionId, RecordFilter, StartAt, TopicId, user::ResourceKind};
+use tokio::time::Instant;
 
-use super::MAX_PARTITIONS;
+use super::{
+    MAX_PARTITIONS,
+    pace::Pace,
+    selection::{Selection, renamed},
+};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{ConsumeRequest, Isolation},
     error::{RequestError, quoted},
     limits,
     messages::Messages,
-    names::{group_name, user_topic_name},
+    names::group_name,
 };
 
-const MAX_TOPICS: usize = 1_000;
 const DEFAULT_RECORDS: u32 = 1_000;
 const DEFAULT_UNCOMMITTED_BYTES: u32 = 4 << 20;
 const MAX_UNCOMMITTED_BYTES: u32 = 1 << 30;
 const DEFAULT_REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REVOKE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time to confirm a revocation after the revoke timeout, before the coordinator removes the member.
-const CONFIRM_MARGIN: Duration = Duration::from_secs(20);
+/// A byte window up to this size holds so few records that it needs no pacing.
+const UNPACED_BYTES: usize = 4 << 10;
+/// The coordinator removes a member whose revocation takes this long, whatever it commits. The stream applies the revoke timeout
+/// itself, so this is the longest that the coordinator allows.
+const REBALANCE_MS: u32 = 3_600_000;
 /// The session of a dynamic member. It matters only if this broker dies together with the coordinator, or silently.
 const SESSION_MS: u32 = 6_000;
 
 pub(super) struct Options {
-    pub(super) topics: BTreeSet<TopicName>,
+    pub(super) selection: Selection,
     /// The partition count of each topic when the stream started.
     pub(super) initial: BTreeMap<TopicId, u32>,
     pub(super) start_at: StartAt,
     pub(super) isolation: Isolation,
     pub(super) report_failures: bool,
+    pub(super) report_revocations: bool,
     /// `None` delivers every record.
     pub(super) filter: Option<Arc<RecordFilter>>,
     pub(super) offsets: BTreeMap<PartitionId, Offset>,
     pub(super) max_records: usize,
     pub(super) max_uncommitted_bytes: usize,
+    max_uncommitted_records: Option<usize>,
     pub(super) revoke_timeout: Duration,
     /// `None` without a group.
     pub(super) join: Option<Join>,
@@ -55,7 +58,6 @@ impl Options {
         ctx: &RequestContext,
         r: ConsumeRequest,
     ) -> Result<Self, RequestError> {
-        RequestError::check_count("topics", r.topics.len(), 1, MAX_TOPICS)?;
         RequestError::check_count("offsets", r.offsets.len(), 0, MAX_PARTITIONS)?;
         let max_records =
             at_most("max_records", r.max_records.unwrap_or(DEFAULT_RECORDS), limits::MAX_RECORDS)?;
@@ -65,21 +67,18 @@ impl Options {
         let revoke_timeout = r.revoke_timeout.unwrap_or(DEFAULT_REVOKE_TIMEOUT);
         at_most("revoke_timeout_ms", millis(revoke_timeout), millis(MAX_REVOKE_TIMEOUT) as usize)?;
 
-        let (mut topics, mut initial, mut found) =
-            (BTreeSet::<TopicName>::new(), BTreeMap::new(), BTreeMap::new());
-        for (i, name) in r.topics.iter().enumerate() {
-            let field = format!("topics[{i}]");
-            authorize(ctx, Permission::Read, Resource::Topic(name))?;
-            topics.insert(user_topic_name(&field, name).map_err(|e| renamed(e, &field))?);
-            let topic = messages.metadata.existing_topic(ctx, &field, name).await?;
-            initial.insert(topic.id, topic.count.get());
-            found.insert(name.as_str(), topic);
-        }
-        check_partitions(initial.values().map(|count| *count as usize).sum())?;
+        let (selection, topics) = Selection::new(&messages.metadata, ctx, &r).await?;
+        let initial: BTreeMap<_, _> = topics.iter().map(|t| (t.id, t.count.get())).collect();
+        let found: BTreeMap<&str, _> = topics.iter().map(|t| (&*t.name, t)).collect();
+        selection.check_partitions(initial.values().map(|count| *count as usize).sum())?;
 
         let mut offsets = BTreeMap::new();
         for (i, (name, index, offset)) in r.offsets.iter().enumerate() {
             let field = |name: &str| format!("offsets[{i}].{name}");
+            // A stream that resumes may have a position in a topic that was deleted meanwhile.
+            if selection.matches_pattern(name) && !found.contains_key(name.as_str()) {
+                continue;
+            }
             let unlisted =
                 || RequestError::invalid(&field("topic"), quoted(name), "one of the request's topics");
             let topic = found.get(name.as_str()).ok_or_else(unlisted)?;
@@ -91,34 +90,44 @@ impl Options {
                 return Err(RequestError::invalid(&field("partition"), index, "each partition only once"));
             }
         }
-        let join = join(ctx, &r, &topics, revoke_timeout)?;
+        let join = join(ctx, &r, &selection)?;
         if join.is_none() && !r.filter.is_empty() {
             for topic in &topics {
-                ctx.audit_read(ResourceKind::Topic, topic.as_str());
+                ctx.audit_read(ResourceKind::Topic, &topic.name);
             }
         }
         let start_at = r.start_at.unwrap_or(StartAt::Earliest);
         Ok(Self {
-            topics,
+            selection,
             initial,
             start_at,
             isolation: r.isolation,
             report_failures: r.report_failures,
+            report_revocations: r.report_revocations && join.is_some(),
             filter: (!r.filter.is_empty()).then(|| Arc::new(r.filter)),
             offsets,
             max_records,
             max_uncommitted_bytes,
+            max_uncommitted_records: r.max_uncommitted_records.map(|records| records as usize),
             revoke_timeout,
             join,
         })
+    }
+
+    pub(super) fn pace(&self, now: Instant) -> Pace {
+        match self.max_uncommitted_records {
+            _ if self.join.is_none() => Pace::fixed(usize::MAX, now),
+            Some(records) => Pace::fixed(records, now),
+            None if self.max_uncommitted_bytes <= UNPACED_BYTES => Pace::fixed(usize::MAX, now),
+            None => Pace::adaptive(self.revoke_timeout, self.report_revocations, now),
+        }
     }
 }
 
 fn join(
     ctx: &RequestContext,
     r: &ConsumeRequest,
-    topics: &BTreeSet<TopicName>,
-    revoke_timeout: Duration,
+    selection: &Selection,
 ) -> Result<Option<Join>, RequestError> {
     let Some(group) = &r.group else {
         return match r.instance {
@@ -150,26 +159,10 @@ fn join(
         attempt: 0,
         instance: r.instance.clone(),
         client: ctx.remote.map_or_else(|| "Consume".to_owned(), |remote| format!("Consume from {remote}")),
-        subscription: Subscription { topics: topics.clone(), pattern: None },
+        subscription: selection.subscription(),
         session_ms: r.instance.is_none().then_some(SESSION_MS),
-        rebalance_ms: Some(millis(revoke_timeout + CONFIRM_MARGIN)),
+        rebalance_ms: Some(REBALANCE_MS),
     }))
-}
-
-/// Also applies while a stream runs, because topics can grow.
-pub(super) fn check_partitions(count: usize) -> Result<(), RequestError> {
-    if count <= MAX_PARTITIONS {
-        return Ok(());
-    }
-    let (why, allowed) =
-        (format!("they have {count} partitions"), format!("at most {MAX_PARTITIONS} in total"));
-    Err(RequestError::field(ErrorCode::InvalidArgument, "topics", &why, &allowed))
-}
-
-/// The same error for another field of the request.
-fn renamed(e: RequestError, field: &str) -> RequestError {
-    let allowed = e.violation().map(|(_, allowed)| allowed.to_owned()).unwrap_or_default();
-    e.with_field(field, &allowed)
 }
 
 fn at_most(field: &str, value: u32, max: usize) -> Result<usize, RequestError> {

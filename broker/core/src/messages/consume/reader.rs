@@ -8,18 +8,20 @@ use std::{
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_runtime::retry::{Backoff, Retry};
-use tidemill_types::{ErrorCode, Offset, PartitionId, TopicId};
+use tidemill_types::{ErrorCode, Offset, PartitionId, Revision, TopicId, user::ResourceKind};
 use tokio::{
     sync::{mpsc, oneshot, watch},
     time::{Instant, MissedTickBehavior, interval, sleep_until},
 };
 
 use super::{
+    MAX_PARTITIONS,
     chunk::{Chunk, Room, Stop},
     failures::Failures,
     fetch::{Fetched, Wanted, fetch},
     member::{Held, Membership},
-    options::{Options, check_partitions},
+    options::Options,
+    pace::Pace,
     positions::{Grant, Positions},
     start,
 };
@@ -29,7 +31,10 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     memory::Charge,
-    messages::{Messages, forward, token::Token},
+    messages::{
+        Messages, forward,
+        token::{NUMBERS_PER_RESPONSE, Token},
+    },
     routing::Target,
 };
 
@@ -44,7 +49,7 @@ const URGENT_COMMIT_POLL: Backoff = Backoff::new(Duration::from_millis(2), Durat
 const COMMIT_POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// A stream that only skips records sends a token, or else its positions, this often.
 const SKIP_REPORT: Duration = Duration::from_secs(1);
-/// Positions in one response. They take about as much room as the largest token.
+/// Positions or revocations in one response. They take about as much room as the largest token.
 const REPORTED_POSITIONS: usize = 1_000;
 /// A client that has not read a response for this long is disconnected.
 const STALL: Duration = Duration::from_secs(300);
@@ -65,12 +70,15 @@ pub(super) struct Reader {
     ctx: RequestContext,
     options: Arc<Options>,
     positions: Positions,
+    pace: Pace,
     membership: Membership,
     holding: watch::Sender<Held>,
     /// Without a group: the topics and partition counts that are being read.
     topics: BTreeMap<TopicId, u32>,
-    /// The topics that the client knows. Any other has replaced one of them.
-    known: BTreeSet<TopicId>,
+    /// The revision of the metadata that `topics` is from.
+    followed: Option<Revision>,
+    /// The topic that the client knows by each name.
+    known: BTreeMap<Arc<str>, TopicId>,
     started: Option<oneshot::Sender<()>>,
 
     demand: Option<Demand>,
@@ -78,7 +86,6 @@ pub(super) struct Reader {
     /// The memory of the latest response.
     sent: Vec<Arc<Charge>>,
     sent_at: Instant,
-    responses: u64,
     /// With a filter and without a group: the partitions that have advanced since their position was sent. They move to
     /// `reporting` whenever that is empty, so that each gets its turn.
     advanced: BTreeSet<PartitionId>,
@@ -106,10 +113,14 @@ impl Reader {
         holding: watch::Sender<Held>,
         started: oneshot::Sender<()>,
     ) -> Self {
+        let named = |id: &TopicId| Some((Arc::from(messages.metadata.topic_name_of(*id)?), *id));
+        let known = options.initial.keys().filter_map(named).collect();
         Self {
             messages,
             ctx,
-            known: options.initial.keys().copied().collect(),
+            known,
+            followed: None,
+            pace: options.pace(Instant::now()),
             options: Arc::new(options),
             positions: Positions::default(),
             membership: Membership::default(),
@@ -120,7 +131,6 @@ impl Reader {
             chunks: VecDeque::new(),
             sent: Vec::new(),
             sent_at: Instant::now(),
-            responses: 0,
             advanced: BTreeSet::new(),
             reporting: BTreeSet::new(),
             requests: FuturesUnordered::new(),
@@ -179,7 +189,7 @@ impl Reader {
             self.positions.assign(&[], &[], Instant::now());
         }
         if let Some(a) = &membership.assignment {
-            check_partitions(a.assigned.len() + a.revoking.len())?;
+            self.options.selection.check_partitions(a.assigned.len() + a.revoking.len())?;
             self.positions.assign(&a.assigned, &a.revoking, Instant::now() + self.options.revoke_timeout);
         }
         self.membership = membership;
@@ -192,6 +202,7 @@ impl Reader {
 
     fn on_tick(&mut self) -> Result<(), RequestError> {
         self.failed.clear();
+        self.pace.tick(self.positions.uncommitted_records(), Instant::now());
         if self.options.report_failures {
             self.note_missing_owners();
         }
@@ -260,10 +271,12 @@ impl Reader {
             Event::Committed(generation, offsets) => {
                 (self.polling, self.polled_at) = (false, Instant::now());
                 self.poll_delay = self.poll_backoff.next_delay();
-                for (id, offset) in offsets {
-                    if generation == self.membership.generation && self.positions.committed(id, offset) {
-                        self.hurry_commit_poll();
-                    }
+                let release_at = self.polled_at + self.options.revoke_timeout;
+                if generation == self.membership.generation
+                    && let Some(progress) = self.positions.committed(&offsets, release_at)
+                {
+                    self.pace.committed(progress, self.positions.uncommitted_records(), self.polled_at);
+                    self.hurry_commit_poll();
                 }
                 if self.positions.release(Instant::now()) {
                     self.report_held();
@@ -273,13 +286,20 @@ impl Reader {
         Ok(())
     }
 
-    /// Without a group, the stream reads every partition of the topics that have its names now.
+    /// Without a group, the stream reads every partition of the topics that it selects now.
     fn follow_topics(&mut self) -> Result<(), RequestError> {
-        let existing =
-            self.options.topics.iter().filter_map(|name| self.messages.metadata.topic(name.as_str()).ok());
-        let topics: BTreeMap<_, _> = existing.map(|t| (t.id, t.count.get())).collect();
+        if !self.options.selection.may_have_changed(&self.messages.metadata, &mut self.followed) {
+            return Ok(());
+        }
+        let existing = self.options.selection.topics(&self.messages.metadata, &self.ctx);
+        let topics: BTreeMap<_, _> = existing.iter().map(|t| (t.id, t.count.get())).collect();
         if topics != self.topics {
-            check_partitions(topics.values().map(|count| *count as usize).sum())?;
+            self.options.selection.check_partitions(topics.values().map(|count| *count as usize).sum())?;
+            let is_new =
+                |id: &TopicId| !self.topics.contains_key(id) && !self.options.initial.contains_key(id);
+            for topic in existing.iter().filter(|t| self.options.filter.is_some() && is_new(&t.id)) {
+                self.ctx.audit_read(ResourceKind::Topic, &topic.name);
+            }
             let partitions =
                 |(&topic, &count)| (0..count).map(move |index| (PartitionId { topic, index }, 0));
             // A deleted topic can be restored with its id, so its positions are kept until its name is reused or it is purged.
@@ -327,7 +347,9 @@ impl Reader {
     }
 
     fn wants_records(&self) -> bool {
-        self.demand.is_some() && self.positions.uncommitted_bytes() < self.options.max_uncommitted_bytes
+        self.demand.is_some()
+            && self.positions.uncommitted_bytes() < self.options.max_uncommitted_bytes
+            && self.positions.uncommitted_records() < self.pace.window()
     }
 
     /// Starts one fetch from each owner that has none running.
@@ -361,6 +383,7 @@ impl Reader {
 
     /// Answers the pending demand if there is anything to deliver.
     fn respond(&mut self) -> Result<(), RequestError> {
+        self.report_revocations()?;
         let commits_skipped = self.options.filter.is_some() && self.options.join.is_some();
         let is_search = self.options.filter.is_some() && self.options.join.is_none();
         let has_progress = !self.advanced.is_empty()
@@ -374,7 +397,9 @@ impl Reader {
         // Not the room that is left below the limit: that would cut ever smaller responses, each of which costs a commit.
         let window = self.options.max_uncommitted_bytes / 4;
         let bytes = if self.options.join.is_some() { RESPONSE_BYTES.min(window) } else { RESPONSE_BYTES };
-        let mut room = Room { records: self.options.max_records, bytes, is_empty: true };
+        let uncommitted = self.positions.uncommitted_records();
+        let records = self.options.max_records.min(self.pace.response_records(uncommitted));
+        let mut room = Room { records, bytes, is_empty: true };
         let mut response = Consumed::default();
         while let Some((mut chunk, charge)) = self.chunks.pop_front() {
             // The partition may have been revoked, or read through another owner, since the fetch.
@@ -392,11 +417,14 @@ impl Reader {
                 self.positions.advance(
                     chunk.id,
                     chunk.next,
+                    part.records.len(),
                     if self.options.join.is_some() { bytes } else { 0 },
                 );
             }
             if bytes > 0 {
-                response.recreated.extend(self.known.insert(chunk.id.topic).then(|| part.topic.clone()));
+                response
+                    .recreated
+                    .extend(self.is_recreated(&part.topic, chunk.id.topic).then(|| part.topic.clone()));
                 response.partitions.push(part);
                 self.sent.push(charge.clone());
             }
@@ -413,15 +441,61 @@ impl Reader {
             response.failures.push((topic, id.index, error));
         }
         self.report_positions(&mut response);
-        self.responses += 1;
         if commits_skipped {
             self.positions.deliver_skipped();
         }
+        if !room.is_empty {
+            self.pace.delivered(uncommitted, Instant::now());
+            if self.is_about_to_pause() {
+                self.hurry_commit_poll();
+            }
+        }
+        self.send(demand, response)
+    }
+
+    /// Revocations are sent even while the stream is paused. They have their own response, which precedes the records of a
+    /// partition that is assigned again.
+    fn report_revocations(&mut self) -> Result<(), RequestError> {
+        if !self.positions.has_revocations() {
+            return Ok(());
+        }
+        if !self.options.report_revocations {
+            self.positions.take_revocations(usize::MAX);
+            return Ok(());
+        }
+        // Without an assignment, the response would have no token.
+        let Some(demand) = self.demand.take_if(|_| self.membership.assignment.is_some()) else {
+            return Ok(());
+        };
+        let named = |(id, offset): (PartitionId, Offset)| {
+            Some((self.messages.metadata.topic_name_of(id.topic)?, id.index, offset))
+        };
+        let revoked: Vec<_> =
+            self.positions.take_revocations(REPORTED_POSITIONS).into_iter().filter_map(named).collect();
+        self.send(demand, Consumed { revoked, ..Consumed::default() })
+    }
+
+    /// Whether the client knows another topic by this name. It is told only once.
+    fn is_recreated(&mut self, name: &Arc<str>, id: TopicId) -> bool {
+        // A pattern can match any number of short-lived topics.
+        if self.known.len() > 2 * MAX_PARTITIONS {
+            self.known.retain(|_, id| self.messages.metadata.live_topic_name(*id).is_some());
+        }
+        self.known.insert(name.clone(), id).is_some_and(|known| known != id)
+    }
+
+    fn send(&mut self, demand: Demand, mut response: Consumed) -> Result<(), RequestError> {
         if let Some(a) = &self.membership.assignment {
-            let (group, member, offsets) =
-                (a.group.clone(), a.member.to_string(), self.positions.uncommitted());
-            let incomplete = self.positions.has_abandoned_deliveries();
-            let token = Token { group, member, epoch: a.epoch, number: self.responses, offsets, incomplete };
+            let (index, offsets, spans) = self.positions.issue_token();
+            let token = Token {
+                group: a.group.clone(),
+                member: a.member.to_string(),
+                epoch: a.epoch,
+                number: (index + 1).saturating_mul(NUMBERS_PER_RESPONSE),
+                offsets,
+                incomplete: self.positions.has_abandoned_deliveries(),
+                spans: Some(spans),
+            };
             response.token = token.issue(self.messages.node.cluster_id(), &self.ctx.principal)?;
         }
         self.sent_at = Instant::now();
@@ -439,9 +513,8 @@ impl Reader {
         {
             let topic = self.messages.metadata.live_topic_name(id.topic);
             if let (Some(topic), Some(next)) = (topic, self.positions.next(id)) {
-                if self.known.insert(id.topic) {
-                    response.recreated.push(Arc::from(topic.as_str()));
-                }
+                let name: Arc<str> = Arc::from(topic.as_str());
+                response.recreated.extend(self.is_recreated(&name, id.topic).then_some(name));
                 response.positions.push((topic, id.index, next));
             }
         }
@@ -452,12 +525,16 @@ impl Reader {
         self.poll_delay = self.poll_backoff.next_delay();
     }
 
+    fn is_about_to_pause(&self) -> bool {
+        2 * self.positions.uncommitted_bytes() >= self.options.max_uncommitted_bytes
+            || 2 * self.positions.uncommitted_records() >= self.pace.window()
+    }
+
     fn next_commit_poll(&self) -> Option<Instant> {
-        let bytes = self.positions.uncommitted_bytes();
-        if self.polling || (bytes == 0 && !self.positions.has_uncommitted()) {
+        if self.polling || !self.positions.has_uncommitted() {
             return None;
         }
-        let urgent = 2 * bytes >= self.options.max_uncommitted_bytes || self.positions.is_revoking();
+        let urgent = self.is_about_to_pause() || self.positions.is_revoking();
         Some(self.polled_at + if urgent { self.poll_delay } else { COMMIT_POLL })
     }
 

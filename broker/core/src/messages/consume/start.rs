@@ -67,6 +67,7 @@ pub(super) async fn find(
             number: 0,
             offsets,
             incomplete: false,
+            spans: None,
         };
         let errors = forward::commit(messages, &ctx, &token).await?;
         found.extend(
