@@ -1,4 +1,6 @@
+import { isIP } from "node:net";
 import { Channel, connectivityState, type ChannelCredentials, type ChannelInterface } from "@grpc/grpc-js";
+import { loadCredentials } from "./credentials.js";
 import type { Settings } from "./settings.js";
 
 /** grpc-js would wait forever for a server that accepts a connection and then stays silent. */
@@ -8,14 +10,14 @@ const MAX_MESSAGE_BYTES = 65 << 20;
 
 /** A gRPC channel to one of the servers, which moves on to the next one if that cannot be reached. */
 export class FailoverChannel implements ChannelInterface {
+  readonly credentials: ChannelCredentials;
   private opened = 0;
+  private serverName = "";
   private current: Channel;
   private connectTimer: NodeJS.Timeout | undefined;
 
-  constructor(
-    private readonly settings: Settings,
-    readonly credentials: ChannelCredentials,
-  ) {
+  constructor(private readonly settings: Settings) {
+    this.credentials = loadCredentials(settings, () => this.serverName);
     this.current = this.open();
   }
 
@@ -55,7 +57,9 @@ export class FailoverChannel implements ChannelInterface {
 
   private open(): Channel {
     const { servers, tlsServerName } = this.settings;
-    return new Channel(`dns:${servers[this.opened++ % servers.length] ?? ""}`, this.credentials, {
+    const server = servers[this.opened++ % servers.length] ?? "";
+    this.serverName = tlsServerName || server.replace(/^\[|\]?:\d+$/g, "");
+    return new Channel(`dns:${server}`, this.credentials, {
       "grpc.keepalive_time_ms": 10_000,
       "grpc.keepalive_timeout_ms": 10_000,
       "grpc.initial_reconnect_backoff_ms": 100,
@@ -68,7 +72,8 @@ export class FailoverChannel implements ChannelInterface {
       "grpc.service_config_disable_resolution": 1,
       "grpc.use_local_subchannel_pool": 1,
       "grpc-node.flow_control_window": 8 << 20,
-      ...(tlsServerName ? { "grpc.ssl_target_name_override": tlsServerName } : {}),
+      // TLS forbids an IP address as the indicated name. The certificate is still checked against the address.
+      "grpc.ssl_target_name_override": isIP(this.serverName) ? "tidemill.invalid" : this.serverName,
     });
   }
 }

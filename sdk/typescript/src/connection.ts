@@ -1,6 +1,5 @@
 import type { ChannelCredentials, ClientOptions, MethodDefinition } from "@grpc/grpc-js";
 import { FailoverChannel } from "./channel.js";
-import { loadCredentials } from "./credentials.js";
 import { TidemillError } from "./errors.js";
 import { MessagesClient } from "./gen/tidemill/v1/messages.js";
 import { QueuesClient } from "./gen/tidemill/v1/queues.js";
@@ -28,7 +27,7 @@ export class Connection {
   readonly queues: QueuesClient;
 
   constructor(readonly settings: Settings) {
-    this.channel = new FailoverChannel(settings, loadCredentials(settings));
+    this.channel = new FailoverChannel(settings);
     this.messages = this.stub(MessagesClient);
     this.queues = this.stub(QueuesClient);
   }

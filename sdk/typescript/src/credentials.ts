@@ -1,10 +1,14 @@
 import { readFileSync } from "node:fs";
+import { checkServerIdentity } from "node:tls";
 import { credentials, Metadata, type ChannelCredentials } from "@grpc/grpc-js";
 import { describe, invalid } from "./errors.js";
 import type { Settings } from "./settings.js";
 
-/** Loads the certificates and the token. It throws at once if one of them is unusable. */
-export function loadCredentials(settings: Settings): ChannelCredentials {
+/**
+ * Loads the certificates and the token, and throws at once if one of them is unusable.
+ * `serverName` returns the name or IP address that the server's certificate must have.
+ */
+export function loadCredentials(settings: Settings, serverName: () => string): ChannelCredentials {
   if (!settings.tls) return credentials.createInsecure();
   const { token, tokenFile, logger } = settings;
   const [ca, key, cert] = (["caFile", "keyFile", "certFile"] as const).map((name) =>
@@ -12,7 +16,9 @@ export function loadCredentials(settings: Settings): ChannelCredentials {
   );
   let tls: ChannelCredentials;
   try {
-    tls = credentials.createSsl(ca, key, cert);
+    tls = credentials.createSsl(ca, key, cert, {
+      checkServerIdentity: (_, peer) => checkServerIdentity(serverName(), peer),
+    });
   } catch (error) {
     throw invalid(`invalid caFile, certFile or keyFile: ${describe(error)}`);
   }
