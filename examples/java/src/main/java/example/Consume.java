@@ -1,47 +1,43 @@
 package example;
 
-import io.grpc.Context;
-import io.grpc.StatusRuntimeException;
-import java.util.function.Consumer;
-import tidemill.v1.CommitRequest;
-import tidemill.v1.ConsumeRequest;
-import tidemill.v1.ConsumedRecord;
-import tidemill.v1.MessagesGrpc;
-import tidemill.v1.MessagesGrpc.MessagesBlockingStub;
+import dev.tidemill.Client;
+import dev.tidemill.ConsumeOptions;
+import dev.tidemill.Received;
+import dev.tidemill.Settings;
+import java.io.IOException;
 
 /** Prints a topic's records as key:value lines, as a member of a group. */
 public final class Consume {
+  private Consume() {}
+
   // begin
-  static void consume(MessagesBlockingStub stub, ConsumeRequest request, Consumer<ConsumedRecord> handle)
-      throws Exception {
-    while (true) {
-      // Closing the context cancels the stream, which leaves the group.
-      try (var context = Context.current().withCancellation()) {
-        context.call(() -> stub.consume(request)).forEachRemaining(response -> {
-          response.getRecordsList().forEach(handle);
-          stub.commit(CommitRequest.newBuilder().setToken(response.getToken()).build());
-        });
-      } catch (StatusRuntimeException error) {
-        if (!Connect.retryable(error)) throw error;
-      }
-      Thread.sleep(1000);
-    }
+  static void consume(Client client, String topic, String group) throws InterruptedException {
+    // On SIGTERM or Ctrl-C, the client finishes the running handler and commits.
+    Runtime.getRuntime().addShutdownHook(new Thread(client::close));
+    var options = ConsumeOptions.topics(topic).group(group);
+    // A failed handler is retried by default, but a closed output does not come back.
+    options.onError((record, error, attempt) -> ConsumeOptions.Decision.STOP);
+    client.consume(options, Consume::print).await();
   }
+
   // end
 
-  static void print(ConsumedRecord record) {
-    System.out.print(record.getKey().toStringUtf8() + ":" + record.getValue().toStringUtf8() + "\n");
-    if (System.out.checkError()) throw new IllegalStateException("cannot write to standard output");
+  static void print(Received record) throws IOException {
+    var fields = record.proto();
+    System.out.print(
+        fields.getKey().toStringUtf8() + ":" + fields.getValue().toStringUtf8() + "\n");
+    if (System.out.checkError()) {
+      throw new IOException("cannot write to standard output");
+    }
   }
 
-  public static void main(String[] args) throws Exception {
-    if (args.length != 3) throw new IllegalArgumentException("usage: Consume SERVER TOPIC GROUP");
-    var channel = Connect.to(args[0]);
-    try {
-      var request = ConsumeRequest.newBuilder().addTopics(args[1]).setGroup(args[2]).build();
-      consume(MessagesGrpc.newBlockingStub(channel), request, Consume::print);
-    } finally {
-      channel.shutdownNow();
+  /** Takes the server, the topic and the group. */
+  public static void main(String[] args) throws InterruptedException {
+    if (args.length != 3) {
+      throw new IllegalArgumentException("usage: Consume SERVER TOPIC GROUP");
+    }
+    try (var client = Client.connect(new Settings().server(args[0]))) {
+      consume(client, args[1], args[2]);
     }
   }
 }

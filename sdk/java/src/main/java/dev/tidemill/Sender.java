@@ -44,7 +44,9 @@ final class Sender {
       if (publisherUsable.passed()) {
         publisher =
             Backoff.retry(
-                pause, deadline::passed, () -> destination.init(stubs, limit(deadline), publisher));
+                pause,
+                deadline::passed,
+                () -> destination.init(stubs, prepare(deadline), publisher));
       }
     } catch (TidemillException error) {
       batch.forEach(record -> record.fail(error));
@@ -86,9 +88,7 @@ final class Sender {
       List<Pending> batch, List<MessageLite> items, Deadline deadline) {
     Destination.Response response;
     try {
-      // A callback may have left this thread interrupted, which would cancel the request.
-      Thread.interrupted();
-      response = destination.write(stubs, limit(deadline), publisher, items);
+      response = destination.write(stubs, prepare(deadline), publisher, items);
     } catch (StatusRuntimeException failure) {
       var error = TidemillException.from(failure);
       batch.forEach(record -> record.attemptFailed(error));
@@ -121,7 +121,10 @@ final class Sender {
         .orElse(null);
   }
 
-  private static long limit(Deadline deadline) {
+  /** Prepares the thread for a request, and returns the request's timeout. */
+  private static long prepare(Deadline deadline) {
+    // A callback may have left this thread interrupted, which would cancel the request.
+    Thread.interrupted();
     return Math.min(Stubs.TIMEOUT_MS, Math.max(MIN_ATTEMPT_MS, deadline.remainingMillis()));
   }
 }

@@ -1,0 +1,128 @@
+package dev.tidemill;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import dev.tidemill.testing.TestCluster;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+@Timeout(300)
+class ClusterTest {
+  private static final String TRACE = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+
+  private static TestCluster cluster;
+  private static Client client;
+
+  @BeforeAll
+  static void start() throws IOException, InterruptedException {
+    cluster = TestCluster.start();
+    client = cluster.connect();
+  }
+
+  @AfterAll
+  static void stop() throws IOException {
+    if (cluster != null) {
+      client.close();
+      cluster.close();
+    }
+  }
+
+  private static Received first(String topic, String group) throws InterruptedException {
+    var records = new LinkedBlockingQueue<Received>();
+    Subscription consumer = client.consume(topic, group, records::add);
+    Received record = records.take();
+    consumer.close();
+    return record;
+  }
+
+  @Test
+  void anInvalidRecordDoesNotFailItsNeighbours() throws InterruptedException {
+    client.createTopic("compacted", 1, Map.of("cleanup.policy", "compact"));
+    var results = new ArrayList<CompletableFuture<Written>>();
+    for (int i = 0; i < 8; i++) {
+      results.add(client.publishAsync("compacted", Message.of("v").key(i == 5 ? null : "k" + i)));
+    }
+    client.flush();
+    var error = TidemillException.from(assertThrows(Exception.class, results.remove(5)::join));
+    assertEquals("KEY_REQUIRED", error.code());
+    assertFalse(error.outcomeUnknown());
+    for (int i = 0; i < results.size(); i++) {
+      assertEquals(i, results.get(i).getNow(null).offset());
+    }
+  }
+
+  @Test
+  void aStoppedConsumerCommitsUpToTheRecordThatFailed() throws InterruptedException {
+    client.createTopic("orders", 1);
+    List.of("a", "b", "bad", "c").forEach(v -> client.publishAsync("orders", Message.of(v)));
+    client.flush();
+    var thrown = new IOException("bad record");
+    var options =
+        ConsumeOptions.topics("orders")
+            .group("billing")
+            .onError(
+                (record, error, attempt) ->
+                    attempt < 2 ? ConsumeOptions.Decision.RETRY : ConsumeOptions.Decision.STOP);
+    Subscription consumer =
+        client.consume(
+            options,
+            record -> {
+              if (record.text().equals("bad")) {
+                throw thrown;
+              }
+            });
+    assertSame(thrown, assertThrows(CompletionException.class, consumer::await).getCause());
+    assertEquals("bad", first("orders", "billing").text());
+  }
+
+  @Test
+  void aFailedMessageKeepsItsPlaceInAFifoQueue() throws InterruptedException {
+    client.createQueue("steps", true, Map.of());
+    List.of("1", "2", "3").forEach(v -> client.sendAsync("steps", Message.of(v).key("k")));
+    client.flush();
+    var failed = new AtomicBoolean();
+    var handled = new LinkedBlockingQueue<String>();
+    Subscription worker =
+        client.work(
+            WorkOptions.queue("steps").concurrency(4).lease(Duration.ofMinutes(10)),
+            job -> {
+              if (!failed.getAndSet(true)) {
+                throw new Job.RetryAfter(Duration.ZERO, "not yet");
+              }
+              handled.add(job.text());
+            });
+    assertEquals("123", handled.take() + handled.take() + handled.take());
+    worker.close();
+  }
+
+  @Test
+  void aTransformationPassesTheTraceOn() throws InterruptedException {
+    client.createTopic("in", 1);
+    client.createTopic("out", 1);
+    client.publish("in", Message.of("x").traceparent(TRACE));
+    Subscription copier =
+        client.transform(
+            ConsumeOptions.topics("in").group("copier"),
+            "copier-0",
+            record -> List.of(new Transformation.Output("out", Message.of(record.text() + "!"))));
+    Received output = first("out", "reader");
+    copier.stop();
+    copier.await();
+    assertEquals("x!", output.text());
+    assertEquals(TRACE, output.traceparent());
+  }
+}
