@@ -17,4 +17,4 @@ rm -rf "$dir/package"
 mkdir -p "$dir/package"
 cp -r "$venv"/lib/python*/site-packages/tidemill "$dir/package/"
 "$venv/bin/python" -m mypy --cache-dir "$dir/mypy" "$dir/package/tidemill" conformance/program.py hatch_build.py
-"$venv/bin/python" -m unittest discover --start-directory tests
+timeout 600 "$venv/bin/python" -m unittest discover --start-directory tests

@@ -5,6 +5,7 @@ import logging
 import re
 import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import tidemill
@@ -54,6 +55,19 @@ class BlockingTest(unittest.TestCase):
         error = futures.pop(2).exception()
         self.assertEqual((error.code, error.retryable, error.outcome_unknown), ("KEY_REQUIRED", False, False))
         self.assertEqual([future.result().offset for future in futures], [0, 1, 2, 3])
+
+    def test_threads_share_a_client(self):
+        self.client.create_topic("shared")
+
+        def publish_in_turn(_thread):
+            return [self.client.publish("shared", b"value").offset for _ in range(10)]
+
+        with ThreadPoolExecutor(4) as threads:
+            offsets = [offset for own in threads.map(publish_in_turn, range(4)) for offset in own]
+        self.assertEqual(len(offsets), 40)
+        known = [offset for offset in offsets if offset != -1]
+        self.assertEqual(len(set(known)), len(known))
+        self.assertEqual(self.client.publish("shared", b"last").offset, 40)
 
     def test_an_interrupted_consumer_continues_at_the_unfinished_record(self):
         self.client.create_topic("interrupted")

@@ -123,9 +123,10 @@ class Outbox:
                 return False
             if (backlog := self._backlogs.get(target)) is None:
                 backlog = self._backlogs[target] = _Backlog(Lane(self._connection, target))
+            # The loop takes entries without the lock, so this one must be there before the lane starts.
+            backlog.entries.append(entry)
             if backlog.added == backlog.finished:
                 self._loop.call_soon_threadsafe(self._start, target, backlog)
-            backlog.entries.append(entry)
             backlog.added += 1
             self._held += size
         return True
