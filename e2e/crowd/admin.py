@@ -1,8 +1,9 @@
 """Creates and deletes resources over gRPC, whichever protocol their clients use."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
+from typing import Any
 
 import grpc
 from tidemill.v1.admin_pb2 import CreateTopicRequest, DeleteTopicRequest
@@ -82,7 +83,7 @@ class Admin:
         queues = self._queues.ListQueues(ListQueuesRequest(), timeout=TIMEOUT).queues
         groups = self._groups.ListGroups(ListGroupsRequest(), timeout=TIMEOUT).groups
         topics = self._control.ListTopics(ListTopicsRequest(limit=10_000), timeout=TIMEOUT).topics
-        kinds = [
+        kinds: list[tuple[Iterable[Any], Callable[[str], None]]] = [
             (exchanges, self.delete_exchange),
             (queues, self.delete_queue),
             (groups, self.delete_group),

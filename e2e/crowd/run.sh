@@ -7,11 +7,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 python=$target/venv/bin/python
-stubs=$target/crowd/stubs
 
 examples/run.sh venv
-mkdir -p "$stubs"
-"$python" -m grpc_tools.protoc -Iproto --python_out="$stubs" --grpc_python_out="$stubs" proto/tidemill/v1/*.proto
 
-PYTHONPATH=$PWD/e2e:$PWD/examples/check:$stubs PYTHONDONTWRITEBYTECODE=1 \
+PYTHONPATH=$PWD/e2e:$PWD/examples/check PYTHONDONTWRITEBYTECODE=1 \
     exec "$python" -u -m crowd --tidemill "${tidemill:-$target/debug/tidemill}" "$@"

@@ -1,47 +1,31 @@
 """Prints a topic's records as `key:value` lines, as a member of a group. Usage: consume.py SERVER TOPIC GROUP"""
 
 import sys
-import time
-from collections.abc import Callable
 
-import grpc
-from tidemill.v1.messages_pb2 import CommitRequest, ConsumedRecord, ConsumeRequest
-from tidemill.v1.messages_pb2_grpc import MessagesStub
-
-from connect import connect
+import tidemill
 
 
 # begin
-def consume(stub: MessagesStub, topic: str, group: str, handle: Callable[[ConsumedRecord], None]) -> None:
-    while True:
-        stream = stub.Consume(ConsumeRequest(topics=[topic], group=group))
-        try:
-            for response in stream:
-                for record in response.records:
-                    handle(record)
-                stub.Commit(CommitRequest(token=response.token))
-        except grpc.RpcError as error:
-            if error.code() != grpc.StatusCode.UNAVAILABLE:
-                raise
-            print("retrying:", error.details(), file=sys.stderr)
-        finally:
-            stream.cancel()  # Leave the group before joining it again.
-        time.sleep(1)
-    # end
-
-
-def print_record(record: ConsumedRecord) -> None:
-    sys.stdout.buffer.write(b"%s:%s\n" % (record.key, record.value))
+def print_record(record: tidemill.Record) -> None:
+    sys.stdout.buffer.write(b"%s:%s\n" % (record.key or b"", record.value or b""))
     sys.stdout.buffer.flush()
+
+
+def consume(server: str, topic: str, group: str) -> None:
+    with tidemill.connect(server) as client:
+        client.stop_on_signals()
+        client.consume(topic, group=group, handler=print_record)
+    # end
 
 
 def main() -> None:
     if len(sys.argv) != 4:
         raise SystemExit(__doc__)
-    server, topic, group = sys.argv[1:]
-    with connect(server) as channel:
-        consume(MessagesStub(channel), topic, group, print_record)
+    consume(*sys.argv[1:])
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except tidemill.Error as error:
+        raise SystemExit(f"error: {error}") from None

@@ -3,23 +3,16 @@
 import sys
 from functools import partial
 
-from tidemill.v1.common_pb2 import Header, Record
-from tidemill.v1.messages_pb2 import ConsumedRecord
-from tidemill.v1.messages_pb2_grpc import MessagesStub
-
-from connect import connect
-from consume import consume
-from publish import publish
+import tidemill
 
 
-def handle(stub: MessagesStub, record: ConsumedRecord) -> None:
+def handle(client: tidemill.Client, record: tidemill.Record) -> None:
     try:
-        number = float(record.value)
+        number = float(record.value or b"")
     except ValueError as error:
         origin = f"{record.topic}/{record.partition}@{record.offset}"
-        headers = [Header(key="origin", value=origin.encode()), Header(key="error", value=str(error).encode()[:1000])]
-        letter = Record(key=record.key, value=record.value, headers=[*record.headers, *headers])
-        publish(stub, f"{record.topic}-dead", [letter])
+        headers = [*record.headers, ("origin", origin.encode()), ("error", str(error).encode()[:1000])]
+        client.publish(f"{record.topic}-dead", record.value, key=record.key, headers=headers)
         print("skipped", origin, flush=True)
     else:
         print("processed", number, flush=True)
@@ -29,10 +22,13 @@ def main() -> None:
     if len(sys.argv) != 4:
         raise SystemExit(__doc__)
     server, topic, group = sys.argv[1:]
-    with connect(server) as channel:
-        stub = MessagesStub(channel)
-        consume(stub, topic, group, partial(handle, stub))
+    with tidemill.connect(server) as client:
+        client.stop_on_signals()
+        client.consume(topic, group=group, handler=partial(handle, client))
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except tidemill.Error as error:
+        raise SystemExit(f"error: {error}") from None

@@ -8,11 +8,7 @@ import sqlite3
 import sys
 from contextlib import closing
 
-from tidemill.v1.messages_pb2 import ConsumedRecord
-from tidemill.v1.messages_pb2_grpc import MessagesStub
-
-from connect import connect
-from consume import consume
+import tidemill
 
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS processed (id TEXT PRIMARY KEY);
@@ -20,8 +16,8 @@ CREATE TABLE IF NOT EXISTS balances (account TEXT PRIMARY KEY, cents INTEGER NOT
 """
 
 
-def apply_payment(db: sqlite3.Connection, record: ConsumedRecord) -> str:
-    account, payment = record.key.decode(), json.loads(record.value)
+def apply_payment(db: sqlite3.Connection, record: tidemill.Record) -> str:
+    account, payment = (record.key or b"").decode(), json.loads(record.value or b"")
     with db:  # One transaction stores both the id and the effect, or neither.
         if db.execute("INSERT OR IGNORE INTO processed VALUES (?)", [payment["id"]]).rowcount == 0:
             return f"skipped duplicate {payment['id']}"
@@ -35,10 +31,14 @@ def main() -> None:
     if len(sys.argv) != 4:
         raise SystemExit(__doc__)
     server, topic, group = sys.argv[1:]
-    with closing(sqlite3.connect("balances.db")) as db, connect(server) as channel:
+    with closing(sqlite3.connect("balances.db")) as db, tidemill.connect(server) as client:
         db.executescript(SCHEMA)
-        consume(MessagesStub(channel), topic, group, lambda record: print(apply_payment(db, record), flush=True))
+        client.stop_on_signals()
+        client.consume(topic, group=group, handler=lambda record: print(apply_payment(db, record), flush=True))
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except tidemill.Error as error:
+        raise SystemExit(f"error: {error}") from None

@@ -1,37 +1,14 @@
-"""Tests a Kafka client against a temporary Tidemill. `tidemill` must be on the PATH."""
+"""Tests the library and a Kafka client against a temporary Tidemill. `tidemill` must be on the PATH."""
 
-import re
-import subprocess
-import tempfile
-import time
+import threading
 import unittest
 import uuid
-from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
-from pathlib import Path
+from contextlib import ExitStack, closing
 
+import tidemill.testing
 from confluent_kafka import Consumer, Producer
 
 TIMEOUT_SECONDS = 120
-
-
-@contextmanager
-def tidemill() -> Iterator[str]:
-    """Run a cluster on free ports, and yield its Kafka address."""
-    with tempfile.TemporaryDirectory() as folder, Path(folder, "log").open("w") as log:
-        command = ["tidemill", "up", "--data-dir", f"{folder}/data", "--bookies", "1"]
-        command += ["--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--kafka", "127.0.0.1:0"]
-        command += ["--sqs", "off", "--amqp", "off", "--schema-registry", "off"]
-        with subprocess.Popen(command, stderr=log) as process:
-            try:
-                deadline = time.monotonic() + TIMEOUT_SECONDS
-                while not (ready := re.search(r"Kafka bootstrap server: (\S+)\n", Path(log.name).read_text())):
-                    if process.poll() is not None or time.monotonic() > deadline:
-                        raise RuntimeError(f"Tidemill did not start:\n{Path(log.name).read_text()}")
-                    time.sleep(0.1)
-                yield ready[1]
-            finally:
-                process.terminate()
 
 
 class OrdersTest(unittest.TestCase):
@@ -39,15 +16,31 @@ class OrdersTest(unittest.TestCase):
     def setUpClass(cls) -> None:
         stack = ExitStack()
         cls.addClassCleanup(stack.close)
-        cls.config = {"bootstrap.servers": stack.enter_context(tidemill())}
+        cls.cluster = stack.enter_context(tidemill.testing.cluster())
 
     def test_an_order_reaches_its_consumer(self) -> None:
-        name = f"orders-{uuid.uuid4().hex}"
-        producer = Producer(self.config)
+        name, received = f"orders-{uuid.uuid4().hex}", []
+        with self.cluster.connect() as client:
+            client.create_topic(name)
+            client.publish(name, b"book", key=b"alice")
+
+            def handle(record: tidemill.Record) -> None:
+                received.append((record.key, record.value))
+                client.stop()
+
+            timer = threading.Timer(TIMEOUT_SECONDS, client.stop)
+            timer.start()
+            self.addCleanup(timer.cancel)
+            client.consume(name, group=name, handler=handle)
+        self.assertEqual(received, [(b"alice", b"book")])
+
+    def test_an_order_reaches_its_kafka_consumer(self) -> None:
+        name, config = f"orders-{uuid.uuid4().hex}", {"bootstrap.servers": self.cluster.kafka}
+        producer = Producer(config)
         producer.produce(name, key="alice", value="book")
         self.assertEqual(producer.flush(TIMEOUT_SECONDS), 0)
 
-        with closing(Consumer(self.config | {"group.id": name, "auto.offset.reset": "earliest"})) as consumer:
+        with closing(Consumer(config | {"group.id": name, "auto.offset.reset": "earliest"})) as consumer:
             consumer.subscribe([name])
             record = consumer.poll(TIMEOUT_SECONDS)
         self.assertEqual((record.key(), record.value()), (b"alice", b"book"))

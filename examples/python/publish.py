@@ -1,63 +1,41 @@
 """Publishes `key:value` lines from standard input as they arrive. Usage: publish.py SERVER TOPIC"""
 
-import os
+import signal
 import sys
-import time
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Iterable
+from concurrent.futures import Future
 
-import grpc
-from tidemill.v1.common_pb2 import Record
-from tidemill.v1.messages_pb2 import PublishRequest
-from tidemill.v1.messages_pb2_grpc import MessagesStub
-
-from connect import connect
+import tidemill
 
 
 # begin
-def publish(stub: MessagesStub, topic: str, records: list[Record]) -> None:
-    deadline = time.monotonic() + 120
-    while True:
-        try:
-            request = PublishRequest(topic=topic, records=records)
-            response = stub.Publish(request, timeout=deadline - time.monotonic())
-            if not response.failed:
-                return
-            # Resend only the records that failed.
-            records = [records[i] for i, result in enumerate(response.results) if result.HasField("error")]
-        except grpc.RpcError as error:
-            if error.code() != grpc.StatusCode.UNAVAILABLE:
-                raise
-            print("retrying:", error.details(), file=sys.stderr)
-        time.sleep(1)
+def publish(client: tidemill.Client, topic: str, lines: Iterable[bytes]) -> None:
+    results: deque[Future[tidemill.Published]] = deque()
+    for line in lines:
+        key, separator, value = line.removesuffix(b"\n").partition(b":")
+        if not separator:
+            raise SystemExit(f"expected key:value, got {line!r}")
+        results.append(client.publish_async(topic, value, key=key))
+        while results and results[0].done():
+            results.popleft().result()  # Raises tidemill.Error if the record failed.
+    for result in results:
+        result.result()
     # end
-
-
-def parse(line: bytes) -> Record:
-    key, separator, value = line.partition(b":")
-    if not separator:
-        raise SystemExit(f"expected key:value, got {line!r}")
-    return Record(key=key, value=value)
-
-
-def batches() -> Iterator[list[bytes]]:
-    """Yield the lines that have arrived, up to 100 at a time, without waiting for more."""
-    rest = b""
-    while chunk := os.read(sys.stdin.fileno(), 1 << 20):
-        *lines, rest = (rest + chunk).split(b"\n")
-        yield from (lines[start : start + 100] for start in range(0, len(lines), 100))
-    if rest:
-        yield [rest]
 
 
 def main() -> None:
     if len(sys.argv) != 3:
         raise SystemExit(__doc__)
     server, topic = sys.argv[1:]
-    with connect(server) as channel:
-        stub = MessagesStub(channel)
-        for lines in batches():
-            publish(stub, topic, [parse(line) for line in lines])
+    # Ctrl-C ends the program at once, instead of waiting for records that are being retried.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    with tidemill.connect(server) as client:
+        publish(client, topic, sys.stdin.buffer)
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except tidemill.Error as error:
+        raise SystemExit(f"error: {error}") from None

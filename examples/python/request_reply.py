@@ -5,53 +5,62 @@ Usage: request_reply.py serve SERVER QUEUE
 """
 
 import sys
-import time
+import threading
 import uuid
 
-from tidemill.v1.common_pb2 import Header
-from tidemill.v1.queues_pb2 import AcknowledgeRequest, OutgoingMessage, ReceiveRequest, SendRequest
-from tidemill.v1.queues_pb2_grpc import QueuesStub
+import tidemill
 
-from connect import connect
-
-TIMEOUT_MS = 60_000
+TIMEOUT_SECONDS = 60
 
 
-def ask(stub: QueuesStub, queue: str, reply_queue: str, body: bytes) -> bytes:
-    correlation = Header(key="correlation-id", value=uuid.uuid4().hex.encode())
-    headers = [correlation, Header(key="reply-to", value=reply_queue.encode())]
-    deadline = time.monotonic() + TIMEOUT_MS / 1000
-    stub.Send(SendRequest(queue=queue, messages=[OutgoingMessage(body=body, headers=headers, ttl_ms=TIMEOUT_MS)]))
-    while (left_ms := int((deadline - time.monotonic()) * 1000)) > 0:
-        for reply in stub.Receive(ReceiveRequest(queue=reply_queue, wait_ms=left_ms)).messages:
-            stub.Acknowledge(AcknowledgeRequest(queue=reply_queue, receipts=[reply.receipt]))
-            # A reply with another id is late or repeated, so it is dropped.
-            if correlation in reply.headers:
-                return bytes(reply.body)
-    raise TimeoutError(f"no reply in {TIMEOUT_MS} ms")
+def ask(client: tidemill.Client, queue: str, reply_queue: str, body: bytes) -> bytes:
+    correlation, stop = uuid.uuid4().hex.encode(), tidemill.Stop()
+    replies: list[bytes] = []
+
+    def receive(reply: tidemill.Message) -> None:
+        # A reply with another id is late or repeated, so it is dropped.
+        if reply.header("correlation-id") == correlation:
+            replies.append(reply.body)
+            stop.set()
+
+    headers = {"correlation-id": correlation, "reply-to": reply_queue.encode()}
+    client.send(queue, body, headers=headers, ttl=TIMEOUT_SECONDS)
+    timer = threading.Timer(TIMEOUT_SECONDS, stop.set)
+    timer.start()
+    try:
+        client.work(reply_queue, handler=receive, stop=stop)
+    finally:
+        timer.cancel()
+    if not replies:
+        raise TimeoutError(f"no reply in {TIMEOUT_SECONDS} seconds")
+    return replies[0]
 
 
-def serve(stub: QueuesStub, queue: str) -> None:
-    while True:
-        for request in stub.Receive(ReceiveRequest(queue=queue, wait_ms=20_000)).messages:
-            headers = {header.key: header.value for header in request.headers}
-            correlation = Header(key="correlation-id", value=headers["correlation-id"])
-            reply = OutgoingMessage(body=request.body.upper(), headers=[correlation], ttl_ms=TIMEOUT_MS)
-            stub.Send(SendRequest(queue=headers["reply-to"].decode(), messages=[reply]))
-            stub.Acknowledge(AcknowledgeRequest(queue=queue, receipts=[request.receipt]))
+def serve(client: tidemill.Client, queue: str) -> None:
+    def respond(request: tidemill.Message) -> None:
+        if not (reply_queue := request.header("reply-to")):
+            raise tidemill.Reject("the request has no reply-to header")
+        headers = {"correlation-id": request.header("correlation-id")}
+        client.send(reply_queue.decode(), request.body.upper(), headers=headers, ttl=TIMEOUT_SECONDS)
+
+    client.work(queue, handler=respond, concurrency=8)
 
 
 def main() -> None:
     match sys.argv[1:]:
         case ["serve", server, queue]:
-            with connect(server) as channel:
-                serve(QueuesStub(channel), queue)
+            with tidemill.connect(server) as client:
+                client.stop_on_signals()
+                serve(client, queue)
         case ["ask", server, queue, reply_queue, text]:
-            with connect(server) as channel:
-                print(ask(QueuesStub(channel), queue, reply_queue, text.encode()).decode())
+            with tidemill.connect(server) as client:
+                print(ask(client, queue, reply_queue, text.encode()).decode())
         case _:
             raise SystemExit(__doc__)
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except tidemill.Error as error:
+        raise SystemExit(f"error: {error}") from None
