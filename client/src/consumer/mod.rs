@@ -175,22 +175,25 @@ impl Consumer {
     /// # Errors
     /// Nothing is assigned (`INVALID_ARGUMENT`).
     pub fn poll(&mut self, timeout: Duration) -> BoxFuture<'_, Result<Vec<Event>, ClientError>> {
-        self.poll_with(timeout, false)
+        Box::pin(async move { Ok(self.poll_with(timeout, false, usize::MAX).await?.0) })
     }
 
     /// [`Self::poll`]. With `returns_after_skip`, it returns early and empty once the filter has moved a position.
+    /// It reads at most `max_records`, and also returns how many it has read, including those that the filter drops.
     pub(crate) fn poll_with(
         &mut self,
         timeout: Duration,
         returns_after_skip: bool,
-    ) -> BoxFuture<'_, Result<Vec<Event>, ClientError>> {
+        max_records: usize,
+    ) -> BoxFuture<'_, Result<(Vec<Event>, usize), ClientError>> {
         Box::pin(async move {
             let until = Instant::now() + timeout;
             loop {
+                let mut room = max_records;
                 let (mut events, assigned) = {
                     let mut state = self.shared.state.lock();
                     let held = state.ready.len();
-                    let events = state.take();
+                    let events = state.take(&mut room);
                     if state.ready.len() < held {
                         // Room for the next fetch.
                         self.shared.changed.notify_one();
@@ -206,11 +209,11 @@ impl Consumer {
                 if !events.is_empty() {
                     events.retain_mut(|event| event.keep_matching(&self.filter));
                     if !events.is_empty() || returns_after_skip || Instant::now() >= until {
-                        return Ok(events);
+                        return Ok((events, max_records - room));
                     }
                 }
                 if timeout_at(until, self.shared.came.notified()).await.is_err() {
-                    return Ok(Vec::new());
+                    return Ok((Vec::new(), 0));
                 }
             }
         })

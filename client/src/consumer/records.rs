@@ -119,6 +119,13 @@ impl ConsumedRecords {
         self.rows.truncate(self.rows.partition_point(|r| r.offset < offset));
     }
 
+    /// Removes the first `count`, and returns them.
+    pub(super) fn take_first(&mut self, count: usize) -> Self {
+        let rows: Vec<Row> = self.rows.drain(..count.min(self.rows.len())).collect();
+        let headers = self.headers[..rows.last().map_or(0, |row| row.headers.1 as usize)].to_vec();
+        Self { data: self.data.clone(), headers, rows }
+    }
+
     /// Drops those that `filter` does not take.
     pub fn keep_matching(&mut self, filter: &RecordFilter) {
         if filter.is_empty() {
@@ -222,6 +229,9 @@ mod tests {
             let (mut read, error) = ConsumedRecords::read(opened, 10, 11);
             assert_eq!(error, None);
             assert!(read.clone().into_iter().eq(want.clone()), "{read:?}");
+            let mut rest = read.clone();
+            let first = rest.take_first(1);
+            assert!(first.len() == 1 && first.into_iter().chain(rest).eq(want.clone()));
             read.keep_below(13);
             assert_eq!(read, want.take(2).collect());
         }

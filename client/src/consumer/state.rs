@@ -7,7 +7,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Event, Start, TopicPartition, budget::Share};
+use super::{ConsumedBatch, Event, Start, TopicPartition, budget::Share};
 use crate::{ClientError, topology::TopicFacts};
 
 /// Fetches of one line that may be on their way or buffered.
@@ -192,22 +192,44 @@ impl State {
         }
     }
 
-    /// Everything for the caller that is not paused; moves the positions.
-    pub(super) fn take(&mut self) -> Vec<Event> {
+    /// Everything for the caller that is not paused, up to `room` records, which it counts down; moves the positions.
+    pub(super) fn take(&mut self, room: &mut usize) -> Vec<Event> {
         let mut out = Vec::new();
         let mut kept = VecDeque::new();
         for mut ready in std::mem::take(&mut self.ready) {
             let mut left = VecDeque::new();
-            for staged in ready.events.drain(..) {
+            while *room > 0
+                && let Some(mut staged) = ready.events.pop_front()
+            {
                 let Some(part) = self.current(&staged.source, staged.generation) else { continue };
                 if part.paused {
                     left.push_back(staged);
                     continue;
                 }
+                if let Some(Event::Batch(batch)) = &mut staged.event {
+                    if let Some(next) = batch.records.get(*room).map(|record| record.offset) {
+                        let records = batch.records.take_first(std::mem::take(room));
+                        let ConsumedBatch { append_time, high_watermark, .. } = *batch;
+                        let source = batch.source.clone();
+                        out.push(Event::Batch(ConsumedBatch {
+                            source,
+                            append_time,
+                            high_watermark,
+                            records,
+                        }));
+                        part.position = Some(next);
+                        ready.events.push_front(staged);
+                        break;
+                    }
+                    *room -= batch.records.len();
+                }
                 part.position = staged.position.or(part.position);
                 out.extend(staged.event);
             }
-            if left.is_empty() {
+            if !ready.events.is_empty() {
+                left.into_iter().rev().for_each(|paused| ready.events.push_front(paused));
+                kept.push_back(ready);
+            } else if left.is_empty() {
                 if let Some(n) = ready.line.as_ref().and_then(|b| self.buffered.get_mut(b)) {
                     *n = n.saturating_sub(1);
                 }

@@ -1,6 +1,6 @@
 //! Makes what is read follow what is assigned. Partitions that stay are not touched: nothing of them pauses.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use tidemill_proto::v1::{self, start_at::At};
 
@@ -35,6 +35,8 @@ impl GroupConsumer {
             }
         }
         let Some(a) = seen.current else { return Ok(events) };
+        let rebalance_timeout = Duration::from_millis(a.rebalance_timeout_ms.into());
+        self.poll_size.set_timeout(rebalance_timeout.min(self.config.max_poll_interval));
         let wanted: BTreeMap<TopicPartition, u64> =
             a.assigned.iter().filter(|p| !p.topic.is_empty()).map(|p| (source(p), p.topic_id)).collect();
         // Announced first, given up by the next poll: the caller may have records of it in its hands.

@@ -11,6 +11,7 @@ mod coordinator;
 mod follow;
 mod member;
 mod offsets;
+mod poll_size;
 mod recreated;
 mod transactional;
 
@@ -30,6 +31,7 @@ use tokio::{
 use self::{
     member::Member,
     offsets::{By, Done},
+    poll_size::PollSize,
 };
 use crate::{Client, ClientError, Consumer, Event, OffsetResult, Start, TopicPartition};
 
@@ -86,6 +88,7 @@ pub struct GroupConsumer {
     /// Commits that were sent so far, in all lives.
     numbers: u64,
     topics: KnownTopics,
+    poll_size: PollSize,
 }
 
 /// A commit that has ended: of which life of the member, what, and the verdicts.
@@ -141,6 +144,7 @@ impl Client {
             commit_at: Instant::now(),
             commits: JoinSet::new(),
             numbers: 0,
+            poll_size: PollSize::new(),
             topics,
             config,
         };
@@ -160,6 +164,8 @@ impl GroupConsumer {
     /// counts as processed by this call: with [`CommitMode::Auto`] it is committed when due, and before a partition is
     /// given up.
     ///
+    /// A poll returns at most 100 records at first, and then as many as the caller handles in a third of the rebalance timeout.
+    ///
     /// It has to be called at least every [`GroupConsumerConfig::max_poll_interval`], else the member leaves the group and
     /// its partitions go to others ([`GroupEvent::Lost`]).
     ///
@@ -168,6 +174,7 @@ impl GroupConsumer {
     pub fn poll(&mut self, timeout: Duration) -> BoxFuture<'_, Result<Vec<GroupEvent>, ClientError>> {
         Box::pin(async move {
             let until = Instant::now() + timeout;
+            let max_records = self.poll_size.start(Instant::now());
             self.member.polled();
             self.give_up().await;
             loop {
@@ -199,8 +206,9 @@ impl GroupConsumer {
                             tracing::debug!(group = self.config.group, %error, "cannot commit offsets; retrying");
                         }
                     }
-                    events = self.consumer.poll_with(left, true), if reading => {
-                        let events = events?;
+                    events = self.consumer.poll_with(left, true, max_records), if reading => {
+                        let (events, records) = events?;
+                        self.poll_size.finish(records, Instant::now());
                         if !events.is_empty() || Instant::now() >= until {
                             return Ok(events.into_iter().map(GroupEvent::Read).collect());
                         }

@@ -225,6 +225,20 @@ fn offsets(events: &[GroupEvent]) -> Vec<i64> {
     records.flatten().collect()
 }
 
+#[tokio::test]
+async fn a_backlog_comes_in_limited_polls_and_the_position_follows_them() {
+    let cluster = cluster(2).await;
+    super::consumer_tests::fill(&cluster, 0, 30);
+    with(&cluster, |g| g.committed.insert(0, 5));
+    let mut c = cluster.client().await.group_consumer(config()).await.unwrap();
+    let mut read = offsets(&poll_until(&mut c, "records", |_, e| !offsets(e).is_empty()).await);
+    assert!(read.len() <= 100, "{read:?}");
+    assert_eq!(c.position("t", 0), read.last().map(|last| last + 1));
+    read.extend(offsets(&poll_until(&mut c, "the rest", |c, _| c.position("t", 0) == Some(300)).await));
+    assert_eq!(read, Vec::from_iter(5..300));
+    c.leave().await;
+}
+
 /// A member that dies before its first commit: the next one begins where it began. At the end of that time it would miss what was
 /// written in between.
 #[tokio::test]
