@@ -59,7 +59,8 @@ public final class TidemillException extends RuntimeException {
     boolean transport = code.equals("NOT_READY") || code.equals("DEADLINE_EXCEEDED");
     error.setCode(code).setRetryable(transport || code.equals("OVERLOADED"));
     if (status.getCause() != null) {
-      error.setMessage(text + ": " + status.getCause());
+      // The transport's own description is vague, and its later lines list Netty's handlers.
+      error.setMessage(text.lines().findFirst().orElse("") + ": " + rootCause(status.getCause()));
     }
     return new TidemillException(error.build(), error.getRetryable(), failure);
   }
@@ -108,6 +109,10 @@ public final class TidemillException extends RuntimeException {
   private static String describe(Common.Error error) {
     String text = error.getMessage();
     return text.contains(error.getCode()) ? text : text + " (" + error.getCode() + ")";
+  }
+
+  private static Throwable rootCause(Throwable failure) {
+    return failure.getCause() == null ? failure : rootCause(failure.getCause());
   }
 
   private static void readDetails(Metadata trailers, Common.Error.Builder error)
