@@ -11,6 +11,7 @@ mod error;
 mod handle;
 mod lists;
 mod peers;
+mod plain;
 mod policy;
 mod relay;
 mod request_body;
@@ -20,7 +21,9 @@ mod server;
 mod service;
 mod throttle;
 mod typed;
+mod unsent;
 
+pub use convert::messages::status as application_status;
 pub use error::BrokerError;
 pub use handle::{BrokerHandle, start, start_with, start_with_fronts};
 pub use tidemill_broker_core::{

@@ -18,7 +18,7 @@ use tidemill_broker_core::{BrokerSlot, Deadline, RequestCharge, RequestError, li
 use tonic::{Status, body::Body};
 use tower::Service;
 
-use crate::{charged, context, convert::error::status, service::producer};
+use crate::{charged, context, service::producer, typed};
 
 /// The prefix of a gRPC message: a compression flag and the length.
 const PREFIX: usize = 5;
@@ -62,14 +62,15 @@ where
         if self.1.get_even_if_isolated().is_err() || request.headers().contains_key(context::FORWARDED) {
             return self.0.call(request).boxed();
         }
+        let render = typed::renderer(request.uri().path());
         let open = match self.2.keep_open("requests and streams", CALL_BYTES) {
             Ok(open) => open,
-            Err(error) => return std::future::ready(Ok(status(error).into_http())).boxed(),
+            Err(error) => return std::future::ready(Ok(render(error).into_http())).boxed(),
         };
         let held = Arc::new(Held::default());
         let request = request.map(|inner| {
             let (memory, held) = (self.2.clone(), Arc::downgrade(&held));
-            Body::new(ChargedBody { inner, memory, held, stage: Stage::Prefix([0; PREFIX], 0) })
+            Body::new(ChargedBody { inner, memory, held, render, stage: Stage::Prefix([0; PREFIX], 0) })
         });
         let finish = move |response: Result<S::Response, S::Error>| {
             drop(held);
@@ -93,6 +94,7 @@ struct ChargedBody {
     inner: Body,
     memory: Arc<SessionMemory>,
     held: Weak<Held>,
+    render: fn(RequestError) -> Status,
     stage: Stage,
 }
 
@@ -158,7 +160,7 @@ impl http_body::Body for ChargedBody {
                 let charge = ready!(charge.poll_unpin(cx));
                 let (data, missing) = (std::mem::take(data), *missing);
                 self.stage = Stage::Done;
-                let charge = charge.map_err(status)?;
+                let charge = charge.map_err(self.render)?;
                 if let Some(held) = self.held.upgrade() {
                     *held.lock() = Some(charge);
                 }

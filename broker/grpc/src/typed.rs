@@ -43,9 +43,10 @@ where
     }
 
     fn call(&mut self, request: Request<A>) -> Self::Future {
+        let render = renderer(request.uri().path());
         // A call that comes too late goes no further: not even its body is waited for.
         if request.extensions().get::<RequestContext>().is_some_and(|ctx| ctx.deadline.passed()) {
-            let late = status(RequestError::deadline_not_written()).into_http();
+            let late = render(RequestError::deadline_not_written()).into_http();
             return std::future::ready(Ok(late)).boxed();
         }
         if let Some(expected) = request.headers().get(CLUSTER_ID)
@@ -54,9 +55,8 @@ where
                 .get_even_if_isolated()
                 .and_then(|b| b.node().check_cluster(expected.to_str().unwrap_or_default()))
         {
-            return std::future::ready(Ok(status(error).into_http())).boxed();
+            return std::future::ready(Ok(render(error).into_http())).boxed();
         }
-        let render = renderer(request.uri().path());
         let answer = self.0.call(request);
         async move {
             let mut answer = answer.await?;
@@ -69,9 +69,11 @@ where
 
 /// The form of errors that the clients of the method at `path` expect.
 pub(crate) fn renderer(path: &str) -> fn(RequestError) -> Status {
-    let plain_clients = ["/tidemill.v1.Messages/", "/tidemill.v1.Queues/", "/tidemill.v1.Exchanges/"];
-    let is_messages = plain_clients.iter().any(|service| path.starts_with(service));
-    if is_messages { crate::convert::messages::status } else { status }
+    let service = path.strip_prefix("/tidemill.v1.").and_then(|rest| rest.split_once('/'));
+    match service {
+        Some(("Messages" | "Queues" | "Exchanges" | "Transactions", _)) => crate::application_status,
+        _ => status,
+    }
 }
 
 /// An error without a message has its status in the headers.

@@ -6,9 +6,12 @@ use tidemill_types::{Epoch, ErrorCode, Offset, Subcode};
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
-use super::optional;
+use super::{
+    optional,
+    trailers::{self, shorten},
+};
 
-/// The status of a failed request.
+/// The status of a failed request. Its texts are shortened if it would be too large for a client.
 pub(crate) fn status(error: RequestError) -> Status {
     let e = error.into_details();
     let mut metadata = e.extra;
@@ -18,9 +21,15 @@ pub(crate) fn status(error: RequestError) -> Status {
     put("expected_sequence", e.expected_sequence.map(|s| s.to_string()));
     put("log_start", e.log.map(|l| l.0.to_string()));
     put("log_end", e.log.map(|l| l.1.to_string()));
-    let details =
-        convert::Details { metadata, retry_after_ms: e.retry_after_ms.map(u64::from), field: e.field };
-    convert::status(e.code, &e.message, details)
+    trailers::fitting(|limit| {
+        let short = |(name, text): &(String, String)| (shorten(name, limit), shorten(text, limit));
+        let details = convert::Details {
+            metadata: metadata.iter().map(short).collect(),
+            retry_after_ms: e.retry_after_ms.map(u64::from),
+            field: e.field.as_ref().map(short),
+        };
+        convert::status(e.code, &shorten(&e.message, limit), details)
+    })
 }
 
 /// The inverse of [`status`]; `None` for a status that a broker did not create.
@@ -173,6 +182,25 @@ mod tests {
         }
         assert_eq!(from_item(item(&not_owner())), not_owner());
         assert_eq!(from_status(&Status::unavailable("connection refused")), None);
+    }
+
+    #[test]
+    fn long_texts_are_shortened_until_the_trailers_fit_into_8_kib() {
+        for unit in ["a", " ", "é", "🌊"] {
+            for count in [500, 1_500, 3_000, 100_000] {
+                let long = unit.repeat(count);
+                let mut details =
+                    RequestError::field(ErrorCode::Overloaded, &long, &long, &long).into_details();
+                details.extra.push(("current".to_owned(), long.clone()));
+                let error = RequestError::from(details).with_subcode(Subcode::QUEUE_FULL);
+                let s = crate::application_status(error);
+                assert!(trailers::size(&s).unwrap() <= 7 << 10, "{count} times {unit}");
+                assert!(s.message().starts_with(unit) && s.message().ends_with(" (OVERLOADED)"), "{s:?}");
+                assert!(from_status(&s).unwrap().has_subcode(Subcode::QUEUE_FULL));
+            }
+        }
+        let fitting = "word ".repeat(400);
+        assert_eq!(status(RequestError::new(ErrorCode::Internal, &fitting)).message(), fitting);
     }
 
     #[test]
