@@ -101,7 +101,7 @@ pub use policies::Policies;
 pub use produce::{PendingWrite, Writes};
 pub use queues::{
     Catalog, Consumers, GroupConfigs, QueueAdmin, QueueCalls, QueueChannel, QueueOwner, Queues, Sends,
-    ShareGroups, Streams, TemporaryQueues,
+    ShareGroups, Streams, TemporaryQueues, UnsentLeases,
 };
 pub use quorum::CurrentSession;
 pub use schemas::Schemas;

@@ -23,12 +23,12 @@ impl Charges {
     }
 }
 
-/// Ties the [`Charges`] of a response, if it has any, to the frames of its body.
+/// Ties the [`Charges`] and the unsent leases of a response, if it has any, to the frames of its body.
 pub(crate) fn attach(mut response: http::Response<Body>) -> http::Response<Body> {
-    match response.extensions_mut().remove::<Charges>() {
-        Some(pending) => response.map(|inner| Body::new(ChargedBody { inner, pending, current: None })),
-        None => response,
+    if let Some(pending) = response.extensions_mut().remove::<Charges>() {
+        response = response.map(|inner| Body::new(ChargedBody { inner, pending, current: None }));
     }
+    crate::unsent::attach(response)
 }
 
 /// Keeps `charge` until the response has ended.

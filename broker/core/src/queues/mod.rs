@@ -53,7 +53,7 @@ pub use self::{
     calls::QueueCalls,
     catalog::Catalog,
     configs::GroupConfigs,
-    consume::{Consumers, QueueChannel},
+    consume::{Consumers, QueueChannel, UnsentLeases},
     parts::Queues,
     sends::Sends,
     share::ShareGroups,

@@ -6,10 +6,10 @@ use super::{
     abandoned::discard_if_abandoned,
     calls::requests::{
         Account, AcquireShare, Admit, Append, Browse, CatchUp, CloseMove, CopyProgress, CopyStarts,
-        CountRefused, DeleteChosen, DeleteTemporary, Describe, Forget, GroupUsage, Inspect, LocalHandler,
-        Measure, Needed, OpenShare, OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put, QueueHandlers,
-        ReadSettled, ReadShare, Receive, Redrive, RedriveChosen, ReleaseShare, ResetShare, Settle,
-        SettleShare, StoreRecord, UpdateLink, WriteMove,
+        CountRefused, DeleteChosen, DeleteTemporary, Describe, Forget, GiveBack, GroupUsage, Inspect,
+        LocalHandler, Measure, Needed, OpenShare, OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put,
+        QueueHandlers, ReadSettled, ReadShare, Receive, Redrive, RedriveChosen, ReleaseShare, ResetShare,
+        Settle, SettleShare, StoreRecord, UpdateLink, WriteMove,
     },
     coordinator::maintain::PurgeScope,
     parts::Queues,
@@ -31,6 +31,16 @@ handle_requests! {
     Settle => |Settle { items, visibility_rules }| {
         let activity = queues.machines().activity(&queue, ctx.deadline).await?;
         queues.coordinator().settle(ctx, &activity, items, visibility_rules).await
+    }
+
+    GiveBack => |GiveBack(attempt)| {
+        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
+        let undone = activity.update(ctx.deadline, move |store, name, now| {
+            for partition in store.queue_mut(name).into_iter().flat_map(|state| state.partitions.values_mut()) {
+                partition.give_back_attempt(attempt, now);
+            }
+        });
+        undone.await
     }
 
     Describe => |_| {

@@ -82,8 +82,7 @@ impl PartitionQueue {
 
     /// Renews and returns the leases that an earlier request with the same attempt got.
     pub(crate) fn repeat(&mut self, request: GrantRequest, now: Now) -> Vec<Grant> {
-        let same = self.attempts.range((request.attempt, 0)..=(request.attempt, u64::MAX));
-        let offsets: Vec<u64> = same.map(|(_, offset)| *offset).filter(|o| !self.is_untimed(*o)).collect();
+        let offsets = self.leased_by(request.attempt);
         for &offset in &offsets {
             // This may be a late copy of the request, which must not cut an extension short.
             let deadline = now.mono.saturating_add(std::time::Duration::from_millis(request.lease_ms));
@@ -106,6 +105,18 @@ impl PartitionQueue {
                 now,
             );
         }
+    }
+
+    /// Undoes all leases of an attempt whose caller has delivered none of them, and will not repeat it.
+    pub fn give_back_attempt(&mut self, attempt: u64, now: Now) {
+        for offset in self.leased_by(attempt) {
+            self.record(Change::Released { offset, due_ms: None, refund: true, error: None }, now);
+        }
+    }
+
+    fn leased_by(&self, attempt: u64) -> Vec<u64> {
+        let same = self.attempts.range((attempt, 0)..=(attempt, u64::MAX));
+        same.map(|(_, offset)| *offset).filter(|o| !self.is_untimed(*o)).collect()
     }
 
     /// The first `max` messages in any state, without leasing them. Their tokens are 0.

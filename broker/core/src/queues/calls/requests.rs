@@ -178,6 +178,11 @@ declare_requests! {
     /// [`CopyStarts`], with the later offsets that the source's queue has settled.
     CopyProgress(progress: Vec<(PartitionId, u64, Runs)>) -> ()
     where tag = [25], response_tag = [0], target = Queue(queue), level = SETTLED_LEVEL, repeatable = true
+
+    /// Undoes the leases of a [`Receive`] that never reached its client. An older broker refuses it as malformed, and the leases
+    /// then run out.
+    GiveBack(attempt: u64) -> ()
+    where tag = [26], response_tag = [0], target = Queue(queue), level = 0, repeatable = true
 }
 
 declare_requests! {

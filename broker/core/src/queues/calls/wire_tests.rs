@@ -78,6 +78,7 @@ fn requests_for_messages_keep_their_bytes() {
     let settle = Settle { items: vec![(parsed(&[8, 5, 21, 6]), release)], visibility_rules: false };
     assert_eq!(operation(settle), [1, 1, 8, 5, 21, 6, 1, 1, 4, 1, 1, b'e', 1, 0]);
     assert_eq!(operation(Peek(5)), [7, 5]);
+    assert_eq!(operation(GiveBack(6)), [26, 6]);
     assert_eq!(operation(Put { id: 9, records: records() }), [&[11, 9], RECORDS].concat());
 
     let update = [3, 4, 1, 8, 5, 6, 21, 1, 7, 0, 2, 1, 10, 0, 1, 6, 8, 5, 21, 0, 1, 0];

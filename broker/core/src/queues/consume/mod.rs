@@ -15,6 +15,7 @@ mod link_task;
 mod receive;
 mod state;
 mod stream;
+mod unsent;
 
 use std::{
     collections::BTreeMap,
@@ -25,8 +26,8 @@ use parking_lot::Mutex;
 use tidemill_runtime::Opaque;
 use tidemill_types::{GroupName, SessionId};
 
-pub use self::channel::QueueChannel;
-use self::link::QueueLink;
+pub use self::{channel::QueueChannel, unsent::UnsentLeases};
+use self::{link::QueueLink, unsent::Undoer};
 use super::{calls::QueueCalls, catalog::Catalog};
 use crate::{messages::Messages, metadata::Metadata, node::Node};
 
@@ -40,6 +41,7 @@ pub struct Consumers {
     messages: Arc<Messages>,
     catalog: Arc<Catalog>,
     calls: Arc<QueueCalls>,
+    undoer: Arc<Undoer>,
     links: Opaque<Mutex<BTreeMap<LinkKey, Arc<QueueLink>>>>,
     /// The latest ID of a consumer or a link.
     last_id: AtomicU64,
@@ -57,6 +59,7 @@ impl Consumers {
     ) -> Self {
         Self {
             links: Opaque::new(Mutex::default()),
+            undoer: Arc::new(Undoer::new(node.clone(), calls.clone())),
             last_id: AtomicU64::new(0),
             last_update: AtomicU64::new(0),
             node,

@@ -7,7 +7,7 @@ use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, stable_has
 use tidemill_types::{ErrorCode, GroupName};
 use tokio::time::Instant;
 
-use super::Consumers;
+use super::{Consumers, UnsentLeases};
 use crate::{
     access::{Patience, Permission, ReadTurn, RequestContext, Resource, authorize},
     api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
@@ -23,7 +23,7 @@ use crate::{
         headers::MAX_ERROR_BYTES,
         receipt::{self, Receipts},
     },
-    routing::Scoped,
+    routing::{Scoped, leaves_doubt},
 };
 
 const MAX_PEEK: u32 = 1_000;
@@ -83,8 +83,8 @@ fn hand_over(
 
 impl Consumers {
     /// Leases messages, and waits for the first if the request allows that. It sees every message whose send had finished
-    /// before, unless the queue is still reading a large backlog of its topic. If the future is dropped, leases that have
-    /// not left the coordinator are undone.
+    /// before, unless the queue is still reading a large backlog of its topic. If the future is dropped, its leases are
+    /// undone. With an `attempt_id`, those that have left the coordinator are kept for the retry.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, also if the queue is deleted during the wait; an invalid request; or no coordinator responded in time.
@@ -93,6 +93,18 @@ impl Consumers {
         ctx: &'a RequestContext,
         request: ReceiveRequest,
     ) -> BoxFuture<'a, Result<Received, RequestError>> {
+        Box::pin(async move {
+            let (received, leases) = self.lease(ctx, request).await?;
+            leases.keep();
+            Ok(received)
+        })
+    }
+
+    fn lease<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: ReceiveRequest,
+    ) -> BoxFuture<'a, Result<(Received, UnsentLeases), RequestError>> {
         Box::pin(async move {
             ctx.require_queue(Permission::Read, &request.queue)?;
             for (field, value, max) in [
@@ -119,6 +131,7 @@ impl Consumers {
             };
             let left = ctx.deadline.remaining().map(|left| left.saturating_sub(WAIT_MARGIN.min(left / 4)));
             let until = Instant::now() + left.map_or(request.wait, |left| left.min(request.wait));
+            let is_repeatable = request.attempt_id.is_some();
             // One user's attempt must not find the leases of another's.
             let mut attempt_id = request.attempt_id.unwrap_or_else(|| self.catalog.unique_id());
             if ctx.principal.is_user() {
@@ -139,19 +152,29 @@ impl Consumers {
                 let wait_ms = millis(until.saturating_duration_since(Instant::now()));
                 Scoped(queue.name().clone(), Receive { wait_ms, ..receive })
             };
-            tokio::select! {
+            // The caller's retry with the same ID may already have delivered the leases.
+            let mut leases = if is_repeatable {
+                UnsentLeases::default()
+            } else {
+                self.undoer.guard(queue.name(), receive.attempt)
+            };
+            let response = tokio::select! {
                 biased;
-                response = self.calls.long_poll(&ctx, retry_until, Some(until), attempt) => {
-                    let mut received = response?;
-                    received.paused = received.messages.is_empty() && self.catalog.is_paused(queue.name());
-                    hand_over(&ctx, queue.name(), received)
-                }
+                response = self.calls.long_poll(&ctx, retry_until, Some(until), attempt) => response,
                 () = self.node.stopping().cancelled() => Err(RequestError::stopping()),
+            };
+            if !response.as_ref().map_or_else(leaves_doubt, |received| !received.messages.is_empty()) {
+                // There is nothing to undo.
+                std::mem::take(&mut leases).keep();
             }
+            let mut received = response?;
+            received.paused = received.messages.is_empty() && self.catalog.is_paused(queue.name());
+            Ok((hand_over(&ctx, queue.name(), received)?, leases))
         })
     }
 
     /// As [`Self::receive_messages`], but it first waits for the caller's quota of bytes out, and charges what it receives.
+    /// The caller [keeps](UnsentLeases::keep) the leases when it sends the messages.
     ///
     /// # Errors
     /// As [`Self::receive_messages`], or `QUOTA_EXCEEDED`.
@@ -160,7 +183,7 @@ impl Consumers {
         ctx: &'a RequestContext,
         mut request: ReceiveRequest,
         patience: Patience,
-    ) -> BoxFuture<'a, Result<Received, RequestError>> {
+    ) -> BoxFuture<'a, Result<(Received, UnsentLeases), RequestError>> {
         Box::pin(async move {
             let mut turn = ReadTurn::wait(ctx, patience).await?;
             request.max_bytes = match request.max_bytes {
@@ -168,9 +191,9 @@ impl Consumers {
                 valid @ 1..=MAX_BYTES => ctx.principal.read_limit(valid),
                 invalid => invalid,
             };
-            let received = turn.long_poll(self.receive_messages(ctx, request)).await?;
+            let (received, leases) = turn.long_poll(self.lease(ctx, request)).await?;
             ctx.principal.charge_read(received.messages.iter().map(|m| m.body.len()).sum());
-            Ok(received)
+            Ok((received, leases))
         })
     }
 

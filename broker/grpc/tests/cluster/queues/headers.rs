@@ -48,7 +48,7 @@ impl Pair {
             node.core.messages().publish(&ctx, topic, records()).await.unwrap();
             node.core.queues().sends().publish_once(&ctx, topic, key, records(), None).await.unwrap();
         }
-        self.a.core.messages().publish_atomically(&ctx(), topic, vec![record.clone()]).await.unwrap();
+        self.a.core.messages().publish_atomically(&ctx(), topic, vec![record.clone()], None).await.unwrap();
         9
     }
 }
