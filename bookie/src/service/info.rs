@@ -23,6 +23,7 @@ pub(super) fn get(core: &Core) -> GetInfoResponse {
     info.spare_headroom_bytes = space::spare_headroom_bytes(&engine);
     info.ledgers = engine.ledgers as u64;
     info.segments = engine.lanes.iter().map(|l| l.segments as u64).sum();
+    info.damaged_segments = stats.damaged_segments;
     info.payload_bytes = stats.payload_bytes;
     info.written_bytes = stats.bytes_written + stats.rewritten_bytes;
     info.entries = stats.entries;

@@ -13,7 +13,10 @@ use super::{Admin, ledgers::PAGE};
 use crate::{
     access::{Permission, RequestContext, Resource},
     api::BookieUsage,
+    deadline::Deadline,
     error::{RequestError, quoted},
+    metadata::Metadata,
+    ownership::Ownership,
 };
 
 /// Ledgers that are listed individually.
@@ -21,8 +24,25 @@ const EXAMPLES: usize = 100;
 /// How long a bookie may take to report its disk space.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Asks all live bookies about their disks concurrently. One that does not respond within a second is left out.
+pub(crate) async fn ask_for_disks(
+    metadata: &Metadata,
+    ownership: &Ownership,
+    deadline: Deadline,
+) -> Vec<(MemberId, DiskSpace)> {
+    let is_live_bookie = |m: &Member| m.role == MemberRole::Bookie && m.session.is_some();
+    let bookies: Vec<MemberId> =
+        metadata.mirror().table().members().filter(|m| is_live_bookie(m)).map(|m| m.id).collect();
+    let deadline = deadline.at_most(DISK_TIMEOUT);
+    let requests = bookies.into_iter().map(|id| async move {
+        let space = deadline.bound(ownership.logs().ledgers.disk_space(id)).await.ok().flatten()?;
+        Some((id, space))
+    });
+    join_all(requests).await.into_iter().flatten().collect()
+}
+
 impl Admin {
-    /// Requests the disk space of all live bookies concurrently. One that does not respond within a second is left out.
+    /// The disk space of the live bookies that respond within a second.
     ///
     /// # Errors
     /// The caller may not describe the cluster.
@@ -32,22 +52,7 @@ impl Admin {
     ) -> BoxFuture<'a, Result<Vec<(MemberId, DiskSpace)>, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
-            let is_live_bookie = |m: &Member| m.role == MemberRole::Bookie && m.session.is_some();
-            let bookies: Vec<MemberId> = self
-                .metadata
-                .mirror()
-                .table()
-                .members()
-                .filter(|m| is_live_bookie(m))
-                .map(|m| m.id)
-                .collect();
-            let deadline = ctx.deadline.at_most(DISK_TIMEOUT);
-            let requests = bookies.into_iter().map(|id| async move {
-                let space =
-                    deadline.bound(self.ownership.logs().ledgers.disk_space(id)).await.ok().flatten()?;
-                Some((id, space))
-            });
-            Ok(join_all(requests).await.into_iter().flatten().collect())
+            Ok(ask_for_disks(&self.metadata, &self.ownership, ctx.deadline).await)
         })
     }
 

@@ -1,6 +1,6 @@
 //! Inspecting and changing a cluster. Any broker serves these operations.
 
-mod bookies;
+pub(crate) mod bookies;
 mod delete_records;
 mod describe;
 mod force_close;

@@ -35,12 +35,13 @@ impl Diagnostics {
     ) -> BoxFuture<'a, Result<Vec<Problem>, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
-            let (mut problems, others, isolated) = tokio::join!(
+            let (mut problems, others, isolated, damaged) = tokio::join!(
                 self.own_problems(ctx),
                 self.problems_of_others(ctx),
-                self.isolated_brokers(ctx)
+                self.isolated_brokers(ctx),
+                self.damaged_bookies(ctx)
             );
-            for problem in others.into_iter().chain(isolated) {
+            for problem in others.into_iter().chain(isolated).chain(damaged) {
                 // Several brokers can report the same recovery point.
                 if !problems.contains(&problem) {
                     problems.push(problem);

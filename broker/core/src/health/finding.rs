@@ -23,6 +23,7 @@ pub(super) enum Subject {
     /// `None` for a queue that the caller may not describe.
     Queue(Option<GroupName>),
     Mirror(String),
+    Bookie(String),
 }
 
 /// A failure, without the names that a caller may not be allowed to see.
@@ -52,6 +53,7 @@ impl Finding {
             Subject::Queue(Some(ref name)) => format!("queue {}", without_secret(name.as_str())),
             Subject::Queue(None) => "a queue".to_owned(),
             Subject::Mirror(ref name) => format!("mirror {name}"),
+            Subject::Bookie(ref name) => format!("bookie {name}"),
             Subject::Topic(id) => {
                 topic_name(id).map_or_else(|| "a topic".to_owned(), |name| format!("topic {name}"))
             }

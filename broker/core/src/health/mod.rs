@@ -2,6 +2,7 @@
 //! cures few of these failures.
 
 mod check;
+mod damage;
 mod finding;
 mod known_bucket;
 mod local;

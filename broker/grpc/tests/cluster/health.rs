@@ -1,7 +1,11 @@
 //! Any broker names what keeps failing in the cluster.
 
+use std::{fs, os::unix::fs::FileExt};
+
+use tidemill_bookie::BookieConfig;
 use tidemill_broker::BrokerConfig;
 use tidemill_proto::v1;
+use tidemill_runtime::{Health, Metrics, Supervisor};
 use tidemill_types::{
     ErrorCode,
     meta::{ControlAnswer, ControlQuery},
@@ -59,5 +63,53 @@ async fn a_broker_without_the_clusters_bucket_is_reported_until_the_bucket_is_fo
     without.admin().forget_bucket(v1::ForgetBucketRequest {}).await.unwrap();
     healthy(&without).await;
     without.stop().await;
+    c.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bookie_with_a_segment_that_the_scrub_cannot_rebuild_is_named() {
+    const BLOCK: usize = 4096;
+    let (c, folder) = (Cluster::start(0).await, tempfile::tempdir().unwrap());
+    let start_bookie = async || {
+        let config = BookieConfig {
+            data_dirs: vec![folder.path().to_owned()],
+            listen: "127.0.0.1:0".parse().unwrap(),
+            name: "bookie-0".to_owned(),
+            meta: vec![c.meta_addr.clone()],
+            segment_bytes: 32 << 20,
+            scrub_interval_ms: 200,
+            ..BookieConfig::default()
+        };
+        let sup = Supervisor::new(Health::new());
+        let bookie = tidemill_bookie::start(config, &sup, &Metrics::new()).await.unwrap();
+        within("a bookie", sup.health().ready()).await;
+        (bookie, sup)
+    };
+    let (bookie, sup) = start_bookie().await;
+    let b = c.broker("broker-0").await;
+    b.create("orders", 1, &[("copies", "1"), ("ackQuorum", "1")]).await;
+    // A segment that is mostly live is not rewritten.
+    let records = ["x".repeat(512 << 10)];
+    eventually("a write", async || b.produce("orders", 0, &records).await.ok()).await;
+    // The restart seals the segment.
+    bookie.stop().await;
+    sup.stop().await;
+    let (bookie, sup) = start_bookie().await;
+    healthy(&b).await;
+
+    let files = fs::read_dir(folder.path()).unwrap().map(|file| file.unwrap().path());
+    let segment = files.filter(|path| path.extension().is_some_and(|e| e == "seg")).min().unwrap();
+    let (bytes, file) =
+        (fs::read(&segment).unwrap(), fs::File::options().write(true).open(&segment).unwrap());
+    // Without the frame of its first group, the directory before its footer cannot be rebuilt.
+    for at in [BLOCK, bytes.len() - 2 * BLOCK + 9] {
+        file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
+    }
+    let message = "bookie bookie-0 cannot rebuild the damaged metadata of 1 of its segments";
+    let expected = ("DataDamaged".to_owned(), message.to_owned());
+    eventually("the damage", async || problems(&b).await.contains(&expected).then_some(())).await;
+    b.kill().await;
+    bookie.stop().await;
+    sup.stop().await;
     c.stop().await;
 }

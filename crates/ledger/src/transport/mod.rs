@@ -75,7 +75,7 @@ pub struct ReadSpec {
 /// The answer about one entry; bytes are not checked yet.
 pub type ReadItem = (EntryId, ReadAnswer<Bytes>);
 
-/// The space on the file systems of a bookie's data directories.
+/// The space on the file systems of a bookie's data directories, and the damage found there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskSpace {
     /// Their size, which is above zero.
@@ -86,6 +86,8 @@ pub struct DiskSpace {
     pub has_headroom: bool,
     /// The part of its headroom that is not kept for commits and acknowledgements. An older bookie reports 0.
     pub spare_headroom_bytes: u64,
+    /// The segments whose metadata is damaged and not repaired. An older bookie reports 0.
+    pub damaged_segments: u64,
 }
 
 /// Why there is no stream. Always an unknown.

@@ -298,7 +298,10 @@ impl Transport for Network {
     fn disk_space(&self, target: Target) -> BoxFuture<'static, Option<DiskSpace>> {
         let has_headroom = self.bookie(&target).has_headroom.load(Ordering::SeqCst);
         let spare_headroom_bytes = self.bookie(&target).spare_headroom_bytes.load(Ordering::SeqCst);
-        async move { Some(DiskSpace { total_bytes: 1 << 30, free_bytes: 0, has_headroom, spare_headroom_bytes }) }.boxed()
+        let (total_bytes, free_bytes, damaged_segments) = (1 << 30, 0, 0);
+        let space =
+            DiskSpace { total_bytes, free_bytes, has_headroom, spare_headroom_bytes, damaged_segments };
+        async move { Some(space) }.boxed()
     }
 
     fn ranges(

@@ -155,6 +155,7 @@ fn reported_space(info: &GetInfoResponse, expected: &Identity) -> Option<DiskSpa
         free_bytes: info.free_bytes.min(info.total_bytes),
         has_headroom: info.has_headroom,
         spare_headroom_bytes: info.spare_headroom_bytes,
+        damaged_segments: info.damaged_segments,
     })
 }
 
