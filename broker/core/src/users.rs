@@ -69,6 +69,10 @@ pub struct Users {
 }
 
 impl Users {
+    /// The memory that it takes to build a page of [`Self::list_users`]. Only the quorum knows its size, so this is for a full
+    /// one: 4,000 users and grants of about 1 KiB each.
+    pub const PAGE_BYTES: usize = 4 << 20;
+
     pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, access: Arc<Access>) -> Self {
         Self { access, node, metadata }
     }

@@ -6,8 +6,8 @@ use tidemill_broker_core::{ResponseCharge, listener::Meter};
 use tidemill_kafka_wire::{
     ApiKey, Code, Reader, Request, RequestHeader, Wire, encode_response,
     messages::{
-        ApiRange, ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FinalizedFeature, MetadataRequest,
-        MetadataTopicRef, ProduceRequest, SupportedFeature,
+        ApiRange, ApiVersionsRequest, ApiVersionsResponse, ElectLeadersRequest, FetchRequest,
+        FinalizedFeature, MetadataRequest, MetadataTopicRef, ProduceRequest, SupportedFeature,
     },
 };
 
@@ -154,7 +154,7 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::DescribeTopicPartitions => run_list(call, body, topic_pages::describe, cluster_bytes),
         ApiKey::AlterPartitionReassignments => run(call, body, reassignments::alter),
         ApiKey::ListPartitionReassignments => run_list(call, body, reassignments::list, cluster_bytes),
-        ApiKey::ElectLeaders => run(call, body, elections::elect),
+        ApiKey::ElectLeaders => run_list(call, body, elections::elect, election_bytes),
         ApiKey::DescribeQuorum => run(call, body, quorum::describe),
         ApiKey::DescribeClientQuotas => run(call, body, quotas::describe),
         ApiKey::AlterClientQuotas => run(call, body, quotas::alter),
@@ -241,6 +241,16 @@ where
 
 fn cluster_bytes<R>(call: &Call, _: &R) -> usize {
     call.broker.metadata().listing_bytes()
+}
+
+fn election_bytes(call: &Call, request: &ElectLeadersRequest) -> usize {
+    match request.topics.as_deref() {
+        None => cluster_bytes(call, request),
+        Some([]) => 0,
+        Some(topics) => {
+            call.broker.metadata().description_bytes(topics.iter().map(|topic| topic.name.as_str()))
+        }
+    }
 }
 
 fn metadata_bytes(call: &Call, request: &MetadataRequest) -> usize {

@@ -10,16 +10,19 @@ fn object(SubjectVersion { key, id, .. }: &SubjectVersion) -> Value {
 }
 
 pub(crate) async fn purged(call: &Call<'_>) -> Result<Reply> {
+    let _building = call.schemas.reserve_list(call.ctx, "").await?;
     let all = call.schemas.purged(call.ctx).await?;
     Reply::list(call, all.iter().map(object)).await
 }
 
 pub(crate) async fn reverted(call: &Call<'_>) -> Result<Reply> {
+    let _building = call.schemas.reserve_list(call.ctx, "").await?;
     let all = call.schemas.reverted(call.ctx).await?;
     Reply::list(call, all.iter().map(object)).await
 }
 
 pub(crate) async fn uses(call: &Call<'_>) -> Result<Reply> {
+    let _building = call.schemas.reserve_uses(call.ctx, call.schema()?).await?;
     let all = call.schemas.stored_uses(call.ctx, call.schema()?).await?;
     Reply::list(call, all.iter().map(object)).await
 }

@@ -22,18 +22,21 @@ pub(crate) async fn text(call: &Call<'_>) -> Result<Reply> {
 }
 
 pub(crate) async fn subjects(call: &Call<'_>) -> Result<Reply> {
+    let _building = call.schemas.reserve_uses(call.ctx, call.schema()?).await?;
     let mut keys = call.schemas.versions_of(call.ctx, call.id()?, call.flag("deleted")?).await?;
     keys.dedup_by(|a, b| a.subject == b.subject);
     Reply::list(call, keys.into_iter().map(|key| json!(*key.subject))).await
 }
 
 pub(crate) async fn versions(call: &Call<'_>) -> Result<Reply> {
+    let _building = call.schemas.reserve_uses(call.ctx, call.schema()?).await?;
     let keys = call.schemas.versions_of(call.ctx, call.id()?, call.flag("deleted")?).await?;
     Reply::list(call, keys.into_iter().map(|key| json!({ "subject": *key.subject, "version": key.number })))
         .await
 }
 
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply> {
+    let _building = call.schemas.reserve_list(call.ctx, &call.subject_prefix()).await?;
     let mut all = call.schemas.list(call.ctx, &call.subject_prefix(), call.flag("deleted")?).await?;
     if call.flag("latestOnly")? {
         all = all

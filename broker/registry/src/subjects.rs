@@ -13,6 +13,7 @@ use crate::{
 };
 
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply> {
+    let _building = call.schemas.reserve_list(call.ctx, &call.subject_prefix()).await?;
     let (live, deleted) = call.live_and_deleted()?;
     let mut all = call.schemas.subjects(call.ctx, &call.subject_prefix()).await?;
     all.retain(|(_, is_deleted)| if *is_deleted { deleted } else { live });
@@ -48,6 +49,7 @@ pub(crate) async fn check(call: &Call<'_>) -> Result<Reply> {
 }
 
 pub(crate) async fn versions(call: &Call<'_>) -> Result<Reply> {
+    let _building = call.schemas.reserve_list(call.ctx, call.subject()).await?;
     let (live, deleted) = call.live_and_deleted()?;
     let mut all = call.schemas.versions(call.ctx, call.subject(), deleted).await?;
     all.retain(|version| live || version.state != VersionState::Live);
@@ -67,6 +69,7 @@ pub(crate) async fn text(call: &Call<'_>) -> Result<Reply> {
 }
 
 pub(crate) async fn referrers(call: &Call<'_>) -> Result<Reply> {
+    let _building = call.schemas.reserve_list(call.ctx, "").await?;
     let ids = call.schemas.referrers(call.ctx, call.subject(), call.version()?).await?;
     Reply::list(call, ids.into_iter().map(|id| id.0.into())).await
 }

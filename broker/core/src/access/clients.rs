@@ -107,6 +107,10 @@ impl Clients {
         self.open.lock().values().cloned().collect()
     }
 
+    pub(crate) fn total(&self) -> usize {
+        self.open.lock().len()
+    }
+
     pub(crate) fn count(&self, listener: ListenerName) -> usize {
         self.open.lock().values().filter(|client| client.listener == listener).count()
     }

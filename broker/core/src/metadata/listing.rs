@@ -10,6 +10,8 @@ use crate::{access::RequestContext, error::RequestError, memory::Charge};
 const OBJECT_BYTES: usize = 3 << 10;
 /// The same for a partition or a binding.
 const ITEM_BYTES: usize = 512;
+/// A text is copied when it is described, converted and encoded.
+const TEXT_COPIES: usize = 3;
 /// A list of groups or transactions takes less than one part in this many of their state.
 const STATE_PER_LISTED_BYTE: u64 = 4;
 /// Smaller lists never wait, so that clients find their partitions while large lists are being built.
@@ -38,6 +40,21 @@ impl Metadata {
         let table = self.mirror.table();
         let topics = names.filter_map(|name| table.topic_by_name(&TopicName::new(name).ok()?));
         topics.map(|topic| OBJECT_BYTES + topic.partitions as usize * ITEM_BYTES).sum()
+    }
+
+    /// The same for a list of bindings, which starts from all exchanges.
+    #[must_use]
+    pub fn binding_list_bytes(&self) -> usize {
+        let (exchanges, bindings) = self.mirror.table().routing().counts();
+        exchanges * OBJECT_BYTES + bindings * ITEM_BYTES
+    }
+
+    /// The same for the list of virtual hosts and their policies.
+    #[must_use]
+    pub fn policy_list_bytes(&self) -> usize {
+        let table = self.mirror.table();
+        let hosts = table.routing().virtual_hosts().iter();
+        hosts.map(|host| (1 + host.policies.len()) * OBJECT_BYTES + host.size() * TEXT_COPIES).sum()
     }
 
     /// Waits for the memory to build a list. The caller keeps it until the encoded response is charged, and holds no other such

@@ -3,17 +3,26 @@
 use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
 
-use super::{Result, Schemas, rules};
+use super::{Result, Schemas, read::uses, rules};
 use crate::{
     access::{RequestContext, Work},
     api::{
-        schemas::{Refusal, Registered, SubjectVersion, VersionKey, VersionState},
+        schemas::{Refusal, Registered, SubjectVersion, VersionKey, VersionState, WhichSchema},
         subjects::{Page, PageQuery, SubjectInfo},
     },
+    memory::Charge,
 };
 
 /// A page of versions ends with the schema that takes it above this size.
 const PAGE_BYTES: usize = 1 << 20;
+/// A version in a list while that is built, without its subject's name and its schema.
+const LISTED_VERSION_BYTES: usize = 256;
+/// The name is copied when the version is selected, converted and encoded.
+const NAME_COPIES: usize = 3;
+
+fn list_bytes<'a>(versions: impl Iterator<Item = &'a SubjectVersion>) -> usize {
+    versions.map(|version| LISTED_VERSION_BYTES + NAME_COPIES * version.key.subject.len()).sum()
+}
 
 pub(super) fn describe(table: &SchemaTable, subject: &str) -> Result<SubjectInfo> {
     let in_state = |state| table.versions(subject).filter(move |version| version.state == state);
@@ -57,6 +66,33 @@ fn scan(
 }
 
 impl Schemas {
+    /// Waits for the memory to build a list without pages from the versions of the subjects with a prefix. The caller keeps it
+    /// until the encoded response is charged.
+    ///
+    /// # Errors
+    /// `OVERLOADED` if there is no room before the deadline.
+    pub fn reserve_list<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        prefix: &str,
+    ) -> BoxFuture<'a, Result<Charge>> {
+        let bytes = list_bytes(self.replica.cached().versions_under(prefix));
+        Box::pin(async move { Ok(self.metadata.reserve_listing(ctx, bytes).await?) })
+    }
+
+    /// As [`Self::reserve_list`], for the versions that have a schema.
+    ///
+    /// # Errors
+    /// `OVERLOADED` if there is no room before the deadline.
+    pub fn reserve_uses<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        which: WhichSchema,
+    ) -> BoxFuture<'a, Result<Charge>> {
+        let bytes = list_bytes(uses(&self.replica.cached(), which));
+        Box::pin(async move { Ok(self.metadata.reserve_listing(ctx, bytes).await?) })
+    }
+
     /// A page of the subjects that the caller may see.
     ///
     /// # Errors

@@ -14,6 +14,9 @@ use crate::{
     error::RequestError,
 };
 
+/// A connection in a broker's report and as a row, with its address, user and name.
+const CONNECTION_BYTES: usize = 1 << 10;
+
 impl Row for ClientConnection {
     const COLUMNS: &'static [&'static str] = &["user", "protocol", "address", "broker", "age"];
     const SEARCHED: &'static [&'static str] = &["name"];
@@ -31,6 +34,13 @@ impl Row for ClientConnection {
 }
 
 impl Statistics {
+    /// An estimate of the memory that it takes to list connections or workers. It assumes that the other brokers have about as
+    /// many connections as this one.
+    #[must_use]
+    pub fn connection_list_bytes(&self) -> usize {
+        self.access.clients().total() * (1 + self.other_brokers().len()) * CONNECTION_BYTES
+    }
+
     /// The open connections of all listeners. A caller who may not describe users sees only its own.
     ///
     /// # Errors

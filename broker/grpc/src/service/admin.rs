@@ -1,15 +1,19 @@
 //! `Admin`: inspects and changes a cluster, through any broker.
 
-use tidemill_broker_core::{BrokerSlot, api::LedgerQuery};
+use tidemill_broker_core::{Broker, BrokerSlot, api::LedgerQuery};
 use tidemill_proto::v1::{self, admin_server::Admin};
 use tidemill_types::{BookieState, LedgerId, Offset};
 use tonic::Request;
 
-use super::dispatch::{Reply, call_admin, call_admin_list, call_diagnostic};
+use super::dispatch::{Reply, call_admin, call_admin_list, call_diagnostic, object_list_bytes};
 use crate::convert::{health, ledger, member, offload, optional, statistics, topic};
 
 /// The service.
 pub(crate) struct AdminService(pub(crate) BrokerSlot);
+
+fn connection_list_bytes(broker: &Broker) -> usize {
+    broker.statistics().connection_list_bytes()
+}
 
 #[tonic::async_trait]
 impl Admin for AdminService {
@@ -72,7 +76,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListTopicStatisticsRequest>,
     ) -> Reply<v1::ListTopicStatisticsResponse> {
-        call_admin_list(&self.0, request, |broker, ctx, r| async move {
+        call_admin_list(&self.0, request, object_list_bytes, |broker, ctx, r| async move {
             let query = statistics::query(r.query);
             broker.statistics().topics(&ctx, &query).await.map(statistics::topics)
         })
@@ -83,7 +87,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListGroupStatisticsRequest>,
     ) -> Reply<v1::ListGroupStatisticsResponse> {
-        call_admin_list(&self.0, request, |broker, ctx, r| async move {
+        call_admin_list(&self.0, request, object_list_bytes, |broker, ctx, r| async move {
             let (topic, query) = (optional(r.topic), statistics::query(r.query));
             broker.statistics().groups(&ctx, topic.as_deref(), &query).await.map(statistics::groups)
         })
@@ -94,7 +98,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListQueueStatisticsRequest>,
     ) -> Reply<v1::ListQueueStatisticsResponse> {
-        call_admin_list(&self.0, request, |broker, ctx, r| async move {
+        call_admin_list(&self.0, request, object_list_bytes, |broker, ctx, r| async move {
             let (topic, query) = (optional(r.topic), statistics::query(r.query));
             broker.statistics().queues(&ctx, topic.as_deref(), &query).await.map(statistics::queues)
         })
@@ -105,7 +109,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListConnectionsRequest>,
     ) -> Reply<v1::ListConnectionsResponse> {
-        call_admin(&self.0, request, |broker, ctx, r| async move {
+        call_admin_list(&self.0, request, connection_list_bytes, |broker, ctx, r| async move {
             let query = statistics::query(r.query);
             broker.statistics().connections(&ctx, &query).await.map(statistics::connections)
         })
@@ -116,7 +120,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ListWorkersRequest>,
     ) -> Reply<v1::ListConnectionsResponse> {
-        call_admin(&self.0, request, |broker, ctx, r| async move {
+        call_admin_list(&self.0, request, connection_list_bytes, |broker, ctx, r| async move {
             let query = statistics::query(r.query);
             broker.statistics().workers(&ctx, &r.queue, &query).await.map(statistics::connections)
         })

@@ -50,21 +50,22 @@ pub(super) async fn call_list<'a, Q, R: prost::Message, F: Future<Output = Resul
     .map_err(status)
 }
 
-/// Like [`call_admin`], for a list that grows with the cluster.
+/// The memory that it takes to build a list of topics, groups or queues.
+pub(super) fn object_list_bytes(broker: &Broker) -> usize {
+    broker.metadata().listing_bytes()
+}
+
+/// Like [`call_admin`], for a list that grows with the cluster. `bytes` estimates the memory that it takes to build.
 pub(super) async fn call_admin_list<'a, Q, R: prost::Message, F: Future<Output = Result<R, RequestError>>>(
     slot: &'a BrokerSlot,
     request: Request<Q>,
+    bytes: fn(&Broker) -> usize,
     handler: impl FnOnce(&'a Arc<Broker>, RequestContext, Q) -> F,
 ) -> Reply<R> {
     let (ctx, broker) = (context::of_admin(&request)?, slot.get().map_err(status)?);
-    listed(
-        broker,
-        &ctx,
-        broker.metadata().listing_bytes(),
-        handler(broker, ctx.clone(), request.into_inner()),
-    )
-    .await
-    .map_err(status)
+    listed(broker, &ctx, bytes(broker), handler(broker, ctx.clone(), request.into_inner()))
+        .await
+        .map_err(status)
 }
 
 /// Reserves `bytes` for building a list, and keeps the response charged until it is sent.

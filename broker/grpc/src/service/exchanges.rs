@@ -110,7 +110,9 @@ impl Exchanges for ExchangesService {
         let (core, ctx, r) = self.begin(request)?;
         let claimed_only = r.claimed_only;
         let query = exchange::query(r).map_err(status)?;
-        reply(core.list_bindings(&ctx, query).await.map(|page| exchange::binding_page(page, claimed_only)))
+        let broker = self.0.get().map_err(status)?;
+        let page = async { Ok(exchange::binding_page(core.list_bindings(&ctx, query).await?, claimed_only)) };
+        listed(broker, &ctx, broker.metadata().binding_list_bytes(), page).await.map_err(status)
     }
 
     async fn explain_route(
@@ -162,8 +164,10 @@ impl Exchanges for ExchangesService {
         &self,
         request: Request<v1::ListPoliciesRequest>,
     ) -> Reply<v1::ListPoliciesResponse> {
-        let (core, ctx) = (self.0.get().map_err(status)?.policies(), context::of_admin(&request)?);
-        reply(core.virtual_hosts(&ctx).await.map(|hosts| policy::list(core, &ctx, &hosts)))
+        let (broker, ctx) = (self.0.get().map_err(status)?, context::of_admin(&request)?);
+        let core = broker.policies();
+        let list = async { Ok(policy::list(core, &ctx, &core.virtual_hosts(&ctx).await?)) };
+        listed(broker, &ctx, broker.metadata().policy_list_bytes(), list).await.map_err(status)
     }
 
     async fn apply_policy(&self, request: Request<v1::ApplyPolicyRequest>) -> Reply<v1::RoutingResponse> {

@@ -3,7 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use tidemill_broker_core::{
-    BrokerSlot, RequestError,
+    Broker, BrokerSlot, RequestError,
     api::{CredentialAction, PasswordAction, Precondition, UserInfo, UserSpec},
 };
 use tidemill_proto::{
@@ -16,7 +16,7 @@ use tidemill_types::{
 };
 use tonic::{Request, Response};
 
-use super::dispatch::{Reply, call_admin};
+use super::dispatch::{Reply, call_admin, call_admin_list};
 use crate::{context, convert::optional};
 
 /// The service.
@@ -88,7 +88,8 @@ impl Users for UsersService {
     }
 
     async fn list_users(&self, request: Request<v1::ListUsersRequest>) -> Reply<v1::ListUsersResponse> {
-        call_admin(&self.0, request, |broker, ctx, r| async move {
+        let bytes = |_: &Broker| tidemill_broker_core::Users::PAGE_BYTES;
+        call_admin_list(&self.0, request, bytes, |broker, ctx, r| async move {
             let after = optional(r.after).map(UserName::try_from).transpose()?;
             let (users, more) = broker.users().list_users(&ctx, after).await?;
             Ok(v1::ListUsersResponse { users: users.into_iter().map(user).collect(), more })

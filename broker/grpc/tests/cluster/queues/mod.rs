@@ -3,6 +3,7 @@
 mod accounts;
 mod admin;
 mod bucket;
+mod cancelled;
 mod changes;
 mod consumers;
 mod declare;
@@ -15,6 +16,7 @@ mod inspect;
 mod leftovers;
 mod length;
 mod limits;
+mod listings;
 mod memory;
 mod mirrors;
 mod redrive;
