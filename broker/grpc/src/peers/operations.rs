@@ -1,9 +1,7 @@
-//! Requests to other brokers, over their gRPC services.
+//! The gRPC method and the conversions for each request of the core to another broker.
 
 use std::{
-    error::Error,
     pin::Pin,
-    sync::{Arc, OnceLock},
     task::{Context, Poll},
 };
 
@@ -18,100 +16,15 @@ use tidemill_broker_core::{
 };
 use tidemill_group::{Assignment, CommitDone, Leave};
 use tidemill_partition_log::ProduceOutcome;
-use tidemill_proto::queue_peer::{Payload, queue_peer_client::QueuePeerClient};
 use tidemill_proto::v1::{
     self, admin_client::AdminClient, consumer_client::ConsumerClient, groups_client::GroupsClient,
-    producer_client::ProducerClient, transaction_peers_client::TransactionPeersClient,
+    producer_client::ProducerClient,
 };
-use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId};
-use tonic::{
-    Request, Response, Status,
-    metadata::{AsciiMetadataValue, MetadataMap, MetadataValue},
-    transport::Channel,
-};
-use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
+use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
+use tonic::{Request, Response};
 
-use crate::{
-    context::{FORWARDED, PRINCIPAL},
-    convert::{error, fetch, forward, group, health, offload, topic},
-    relay::{RELAY_TO, RELAYED},
-    routes::{Channels, Route, Routes, unreachable},
-};
-
-/// The largest response of another broker, in bytes.
-const MAX_RESPONSE: usize = 64 << 20;
-/// The largest response to a recovery step. The snapshot of one queue is not split, and a recovery point has at most this size.
-const MAX_SNAPSHOT: usize = 2 << 30;
-
-/// Sends requests to other brokers, directly or through a relay.
-#[derive(Default)]
-pub(crate) struct GrpcPeers {
-    channels: Channels,
-    /// A probe must not wait behind records.
-    probe_channels: Channels,
-    routes: Routes,
-    cluster: OnceLock<AsciiMetadataValue>,
-}
-
-fn outcome_unknown(address: &str, why: &str) -> RequestError {
-    RequestError::new(ErrorCode::OutcomeUnknown, unreachable(address, why).to_string())
-}
-
-/// The other broker's own error, or a transport failure.
-fn failure(address: &str, status: &Status) -> RequestError {
-    error::from_status(status).unwrap_or_else(|| unreachable(address, status.message()))
-}
-
-/// After a transport failure the request may have arrived, so the status must not look like a refusal.
-fn in_doubt(address: &str, status: Status) -> Status {
-    if error::from_status(&status).is_some() {
-        return status;
-    }
-    let mut unknown = error::status(outcome_unknown(address, status.message()));
-    // The source tells it from an unknown outcome that the other broker has reported.
-    unknown.set_source(Arc::new(status));
-    unknown
-}
-
-/// Sends encoded bytes with the RPC that carries the requests of `service`.
-fn send_payload(
-    channel: Channel,
-    address: &str,
-    service: Service,
-    request: Request<Bytes>,
-) -> BoxFuture<'_, Result<Response<Bytes>, Status>> {
-    let admin = |channel, limit| AdminClient::new(channel).max_decoding_message_size(limit);
-    match service {
-        Service::Queues => Box::pin(async move {
-            let mut client = QueuePeerClient::new(channel).max_decoding_message_size(MAX_RESPONSE);
-            let response = client.call(request.map(|data| Payload { data })).await;
-            Ok(response.map_err(|status| in_doubt(address, status))?.map(|r| r.data))
-        }),
-        Service::Transactions => Box::pin(async move {
-            let mut client = TransactionPeersClient::new(channel).max_decoding_message_size(MAX_RESPONSE);
-            let response =
-                client.forward(request.map(|payload| v1::TransactionPeerMessage { payload })).await;
-            Ok(response.map_err(|status| in_doubt(address, status))?.map(|r| r.payload))
-        }),
-        Service::Mirrors => Box::pin(async move {
-            let request = request.map(|bytes| v1::MirrorPayload { payload: bytes.into() });
-            Ok(admin(channel, MAX_RESPONSE).run_mirror_request(request).await?.map(|r| r.payload.into()))
-        }),
-        Service::Recovery => Box::pin(async move {
-            let request = request.map(|bytes| v1::RecoveryStep { payload: bytes.into() });
-            Ok(admin(channel, MAX_SNAPSHOT).run_recovery_step(request).await?.map(|r| r.payload.into()))
-        }),
-        Service::Statistics => Box::pin(async move {
-            let request = request.map(|bytes| v1::StatisticsPayload { payload: bytes.into() });
-            match admin(channel, MAX_RESPONSE).collect_statistics(request).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Err(error::status(RequestError::new(ErrorCode::Unsupported, "it runs an older version")))
-                }
-                response => Ok(response?.map(|r| r.payload.into())),
-            }
-        }),
-    }
-}
+use super::{GrpcPeers, MAX_RESPONSE, failure, in_doubt, payload::send_payload};
+use crate::convert::{fetch, forward, group, health, offload, topic};
 
 /// The requests of a membership stream. The compiler cannot prove a future `Send` that passes tonic a bare `BoxStream`.
 struct Outgoing(BoxStream<'static, SubscribeRequest>);
@@ -121,88 +34,6 @@ impl Stream for Outgoing {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.0.poll_next_unpin(cx).map(|request| request.map(forward::subscribe_request))
-    }
-}
-
-impl GrpcPeers {
-    /// The metadata of a request for `address`, which marks it as forwarded.
-    fn metadata(
-        &self,
-        ctx: &RequestContext,
-        address: &str,
-        is_relayed: bool,
-    ) -> Result<MetadataMap, RequestError> {
-        let mut metadata = MetadataMap::new();
-        metadata.insert(FORWARDED, MetadataValue::from_static("1"));
-        metadata.insert(PRINCIPAL, ctx.principal().name().parse().map_err(|e| unreachable(address, e))?);
-        if let Some(cluster) = self.cluster.get() {
-            metadata.insert(tidemill_proto::CLUSTER_ID, cluster.clone());
-        }
-        if is_relayed {
-            metadata.insert(RELAY_TO, address.parse().map_err(|e| unreachable(address, e))?);
-        }
-        Ok(metadata)
-    }
-
-    /// Sends one unary request, marked as forwarded.
-    async fn call<Q, R, F: Future<Output = Result<Response<R>, Status>>>(
-        &self,
-        ctx: &RequestContext,
-        address: &str,
-        message: Q,
-        send: impl FnOnce(Channel, Request<Q>) -> F,
-    ) -> Result<R, RequestError> {
-        let Route { relay, abandoned } = self.routes.get(address);
-        let mut request = Request::new(message);
-        *request.metadata_mut() = self.metadata(ctx, address, relay.is_some())?;
-        let channel = self.channels.get(relay.as_deref().unwrap_or(address))?;
-        match abandoned.run_until_cancelled(ctx.deadline.bound(send(channel, request))).await {
-            Some(Ok(response)) => {
-                response.map(Response::into_inner).map_err(|status| self.failed(address, &status))
-            }
-            Some(Err(_)) => Err(RequestError::deadline_unknown()),
-            None => Err(outcome_unknown(address, "the connection was given up")),
-        }
-    }
-
-    fn failed(&self, address: &str, status: &Status) -> RequestError {
-        if status.source().is_some() || error::from_status(status).is_none() {
-            self.routes.note_failure(address);
-        }
-        let error = failure(address, status);
-        if error.code() != ErrorCode::WrongCluster {
-            return error;
-        }
-        self.channels.forget(address);
-        unreachable(address, error)
-    }
-
-    /// Sends a health check, which a broker serves in any state.
-    async fn send_probe(
-        &self,
-        ctx: &RequestContext,
-        address: &str,
-        relay: Option<&str>,
-    ) -> Result<Probe, RequestError> {
-        let mut request = Request::new(HealthCheckRequest::default());
-        *request.metadata_mut() = self.metadata(ctx, address, relay.is_some())?;
-        let first_hop = relay.unwrap_or(address);
-        let mut client = HealthClient::new(self.probe_channels.get(first_hop)?);
-        let Ok(response) = ctx.deadline.bound(client.check(request)).await else { return Ok(Probe::Late) };
-        match response {
-            Ok(response) if relay.is_none() || response.metadata().contains_key(RELAYED) => {
-                Ok(Probe::Reached)
-            }
-            Ok(_) => Ok(Probe::Inconclusive),
-            Err(status) => {
-                let refusal =
-                    error::from_status(&status).ok_or_else(|| unreachable(address, status.message()))?;
-                if refusal.code() == ErrorCode::WrongCluster {
-                    self.probe_channels.forget(first_hop);
-                }
-                Ok(Probe::Inconclusive)
-            }
-        }
     }
 }
 
