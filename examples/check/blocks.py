@@ -16,7 +16,7 @@ PROSE = {"text", "mermaid"}
 # The commands that a block may contain without being run.
 NOT_RUN = re.compile(
     r"(git clone|cd|export PATH=\S+|cargo (build|install|test|xtask)|(python3? -m )?pip install|python3 -m venv"
-    r"|(source|\.) \S+/activate|npm ci|examples/run\.sh|examples/\w+/generate\.sh)( |$)"
+    r"|(source|\.) \S+/activate|npm ci|examples/run\.sh)( |$)"
 )
 
 

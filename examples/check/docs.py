@@ -46,7 +46,7 @@ class Shell:
         wrapper.write_text(
             "#!/bin/sh\n"
             # A command that chooses its own Kafka address names all of its ports.
-            f'case "$*" in "up "*"--kafka "*) exec {shlex.quote(str(binary))} "$@";; esac\n'
+            f'case "$*" in "up "*--kafka[\\ =]*) exec {shlex.quote(str(binary))} "$@";; esac\n'
             # A second cluster on a page names its own ports.
             f'case "$*" in up*{self.second_http}*)\n'
             f'exec {shlex.quote(str(binary))} "$@" --sqs=off --kafka=off --amqp=off --schema-registry=off;; esac\n'
