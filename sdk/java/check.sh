@@ -21,8 +21,8 @@ java "${quick[@]}" -jar "$dir/tools/format.jar" --dry-run --set-exit-if-changed 
 java "${quick[@]}" -cp "$dir/tools/checkstyle/*" com.puppycrawl.tools.checkstyle.Main -c "$here/tools/checkstyle.xml" "${sources[@]}"
 
 # Checkstyle requires the comments. Doclint's "missing" group would also require a tag for every parameter and result.
-rm -rf "$dir/classes"
+rm -rf "$dir/test-classes"
 javac "${quick[@]/#/-J}" --release 17 -proc:none -encoding UTF-8 -Xlint:all -Xdoclint:all,-missing -Werror \
-    -cp "$lib/*:$dir/tools/junit.jar" -d "$dir/classes" "${sources[@]}"
-java "${quick[@]}" -cp "$dir/classes:$lib/*:$dir/tools/junit.jar" org.junit.platform.console.ConsoleLauncher execute \
-    --disable-banner --disable-ansi-colors --fail-if-no-tests --scan-classpath "$dir/classes"
+    -cp "$lib/*:$dir/tools/junit.jar" -d "$dir/test-classes" "${sources[@]}"
+java "${quick[@]}" -cp "$dir/test-classes:$lib/*:$dir/tools/junit.jar" org.junit.platform.console.ConsoleLauncher execute \
+    --disable-banner --disable-ansi-colors --fail-if-no-tests --scan-classpath "$dir/test-classes"
