@@ -22,6 +22,6 @@ pub use data::DataError;
 pub use error::SchemaError;
 pub use external::external_names;
 pub use finding::{Direction, Finding};
-pub use protobuf::is_built_in;
+pub use protobuf::{JsonMapping, is_built_in};
 pub use schema::{Format, Reference, Schema};
 pub use unframed::MAX_UNFRAMED_VERSIONS;

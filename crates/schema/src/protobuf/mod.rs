@@ -7,6 +7,7 @@ mod built_in;
 mod compare;
 mod field;
 mod link;
+mod mapping;
 mod memory;
 mod options;
 mod output;
@@ -25,6 +26,7 @@ use protox::prost_reflect::FileDescriptor;
 
 pub use built_in::is_built_in;
 pub(crate) use compare::compare;
+pub use mapping::JsonMapping;
 
 use self::link::Linked;
 use self::print::Style;

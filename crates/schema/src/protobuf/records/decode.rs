@@ -35,8 +35,9 @@ pub(super) fn to_json(
     message: &MessageType,
     payload: &[u8],
     defaults: Defaults,
+    is_limited: bool,
 ) -> Result<String> {
-    let mut printer = Printer { tables, defaults, json: String::new(), value_count: 0 };
+    let mut printer = Printer { tables, defaults, is_limited, json: String::new(), value_count: 0 };
     printer.message(message, &[payload], 0)?;
     Ok(printer.json)
 }
@@ -44,13 +45,17 @@ pub(super) fn to_json(
 struct Printer<'t> {
     tables: &'t Tables,
     defaults: Defaults,
+    /// Whether the limits on the total size and the number of values apply.
+    is_limited: bool,
     json: String,
     value_count: usize,
 }
 
 impl Printer<'_> {
     fn push(&mut self, text: &str) -> Result<()> {
-        check_output(self.json.len() + text.len())?;
+        if self.is_limited {
+            check_output(self.json.len() + text.len())?;
+        }
         self.json.push_str(text);
         Ok(())
     }
@@ -67,7 +72,7 @@ impl Printer<'_> {
 
     fn count(&mut self, values: usize) -> Result<()> {
         self.value_count += values;
-        if self.value_count > MAX_JSON_VALUES {
+        if self.is_limited && self.value_count > MAX_JSON_VALUES {
             return Err(DataError::new(format!("the record has more than {MAX_JSON_VALUES} values")));
         }
         Ok(())

@@ -64,7 +64,13 @@ impl<'a> Codec<'a> {
 
     pub(crate) fn decode(&self, payload: &[u8], defaults: Defaults) -> Result<String> {
         self.validate(payload)?;
-        decode::to_json(self.tables, self.message, payload, defaults)
+        decode::to_json(self.tables, self.message, payload, defaults, true)
+    }
+
+    /// Prints a payload that this program has encoded itself, so its size is limited already.
+    pub(crate) fn decode_own(&self, payload: &[u8]) -> Result<String> {
+        self.validate(payload)?;
+        decode::to_json(self.tables, self.message, payload, Defaults::Show, false)
     }
 
     pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {

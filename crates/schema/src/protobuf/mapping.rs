@@ -1,0 +1,43 @@
+//! The JSON mapping of messages whose descriptors are compiled into the program.
+
+use prost_types::FileDescriptorSet;
+use protox::prost_reflect::DescriptorPool;
+
+use super::records::{Codec, Tables};
+use crate::{DataError, Message, SchemaError};
+
+/// Converts the messages of a set of files to and from JSON.
+pub struct JsonMapping(Tables);
+
+impl JsonMapping {
+    /// The files must be trusted: the limits of a schema do not apply to them.
+    ///
+    /// # Errors
+    ///
+    /// If there is no file, or one lacks an import.
+    pub fn new(files: FileDescriptorSet) -> Result<Self, SchemaError> {
+        let pool = DescriptorPool::from_file_descriptor_set(files)
+            .map_err(|error| SchemaError::invalid(error.to_string()))?;
+        let file = pool.files().last().ok_or_else(|| SchemaError::invalid("the set has no file"))?;
+        Ok(Self(Tables::new(&file)))
+    }
+
+    /// Encodes the message with this full name.
+    ///
+    /// # Errors
+    ///
+    /// If `json` does not fit the message or exceeds the [limits](crate::limits) of a record.
+    pub fn encode(&self, message: &str, json: &str) -> Result<Vec<u8>, DataError> {
+        Codec::select(&self.0, &Message::Name(message))?.encode(json)
+    }
+
+    /// Prints the message with this full name as one line of JSON, with the fields that have their default value.
+    /// The payload must be trusted: the size of the result is not limited.
+    ///
+    /// # Errors
+    ///
+    /// If `payload` does not fit the message.
+    pub fn print(&self, message: &str, payload: &[u8]) -> Result<String, DataError> {
+        Codec::select(&self.0, &Message::Name(message))?.decode_own(payload)
+    }
+}
