@@ -1,13 +1,12 @@
 //! Keeps other sites away from the console: its content security policy, and the checks against DNS rebinding and forged requests.
 
-use std::net::IpAddr;
-
 use axum::{
     extract::{Request, State},
-    http::{HeaderMap, HeaderValue, Method, StatusCode, header, uri::Authority},
+    http::{HeaderMap, HeaderValue, Method, StatusCode, header},
     middleware::Next,
     response::{IntoResponse, Response},
 };
+use tidemill_broker_core::listener::http::is_loopback_host;
 
 /// A page of another site cannot send this header without a preflight request, which the console never allows.
 const ACTION_HEADER: &str = "tidemill-console";
@@ -38,7 +37,7 @@ pub(crate) async fn check(State(loopback): State<bool>, request: Request, next: 
 fn refusal(loopback: bool, method: &Method, headers: &HeaderMap) -> Option<&'static str> {
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let host = text(header::HOST.as_str()).unwrap_or_default();
-    if loopback && !is_loopback(host) {
+    if loopback && !is_loopback_host(host) {
         return Some(
             "the console listens on loopback, so the Host header must be localhost or a loopback address\n",
         );
@@ -54,12 +53,6 @@ fn refusal(loopback: bool, method: &Method, headers: &HeaderMap) -> Option<&'sta
     };
     (!same_origin || !headers.contains_key(ACTION_HEADER))
         .then_some("actions are accepted only from the console's own pages\n")
-}
-
-fn is_loopback(host: &str) -> bool {
-    let Ok(authority) = host.parse::<Authority>() else { return false };
-    let name = authority.host().trim_start_matches('[').trim_end_matches(']');
-    name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
 #[cfg(test)]

@@ -1,19 +1,18 @@
 //! The bodies of responses. The memory of a large one is reserved before it is built, and held until it is sent.
 
 use axum::body::Body;
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
     RequestError, ResponseCharge,
     api::schemas::{Registered, SchemaType, VersionState},
-    listener::Session,
+    listener::{
+        Session,
+        http::{UNCHARGED_BYTES, counted},
+    },
 };
 
 use crate::{call::Call, error::Result, submission::type_name};
-
-/// Smaller responses are not charged: they are less than the buffers of their connection.
-const UNCHARGED_BYTES: usize = 16 << 10;
 
 pub(crate) struct Reply {
     text: String,
@@ -99,11 +98,9 @@ impl Reply {
         })
     }
 
-    pub(crate) fn into_body(mut self, session: &Session) -> Body {
-        self.text.shrink_to_fit();
-        let bytes = self.text.len();
-        self.charge = (bytes > UNCHARGED_BYTES).then(|| session.memory().count_response(bytes));
-        Bytes::from_owner(self).into()
+    pub(crate) fn into_body(self, session: &Session) -> Body {
+        let Self { text, charge: _estimate } = self;
+        counted(session.memory(), text).into()
     }
 }
 

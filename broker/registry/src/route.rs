@@ -1,8 +1,9 @@
 //! The table of operations, and how a path selects one.
 
 use futures::future::{BoxFuture, ok};
-use percent_encoding::percent_decode_str;
 use serde_json::json;
+pub(crate) use tidemill_broker_core::listener::http::Parameters;
+use tidemill_broker_core::listener::http::{self, RouteError};
 
 use crate::{
     call::Call,
@@ -15,14 +16,10 @@ use crate::{
 
 type Handler = for<'a> fn(&'a Call<'a>) -> BoxFuture<'a, Result<Reply>>;
 
-/// The decoded segments of a path, by their names in the route.
-pub(crate) type Parameters = Vec<(&'static str, String)>;
-
 pub(crate) struct Route {
     /// The operation in metrics and the audit log.
     pub(crate) name: &'static str,
     method: &'static str,
-    /// A segment that starts with `:` is a parameter, and the last one is optional if it ends in `?`.
     path: &'static str,
     pub(crate) handler: Handler,
 }
@@ -33,33 +30,33 @@ const fn route(name: &'static str, method: &'static str, path: &'static str, han
 
 #[rustfmt::skip]
 pub(crate) const ROUTES: &[Route] = &[
-    route("GetSchema", "GET", "schemas/ids/:id", |c| Box::pin(schemas::get(c))),
-    route("GetSchema", "GET", "schemas/guids/:guid", |c| Box::pin(schemas::get(c))),
-    route("GetSchema", "GET", "schemas/ids/:id/schema", |c| Box::pin(schemas::text(c))),
-    route("ListSchemaUses", "GET", "schemas/ids/:id/subjects", |c| Box::pin(schemas::subjects(c))),
-    route("ListSchemaUses", "GET", "schemas/ids/:id/versions", |c| Box::pin(schemas::versions(c))),
-    route("ListSchemaUses", "GET", "schemas/guids/:guid/versions", |c| Box::pin(copies::uses(c))),
+    route("GetSchema", "GET", "schemas/ids/{id}", |c| Box::pin(schemas::get(c))),
+    route("GetSchema", "GET", "schemas/guids/{guid}", |c| Box::pin(schemas::get(c))),
+    route("GetSchema", "GET", "schemas/ids/{id}/schema", |c| Box::pin(schemas::text(c))),
+    route("ListSchemaUses", "GET", "schemas/ids/{id}/subjects", |c| Box::pin(schemas::subjects(c))),
+    route("ListSchemaUses", "GET", "schemas/ids/{id}/versions", |c| Box::pin(schemas::versions(c))),
+    route("ListSchemaUses", "GET", "schemas/guids/{guid}/versions", |c| Box::pin(copies::uses(c))),
     route("ListSchemas", "GET", "schemas/purged", |c| Box::pin(copies::purged(c))),
     route("ListSchemas", "GET", "schemas/reverted", |c| Box::pin(copies::reverted(c))),
     route("ListSchemas", "GET", "schemas", |c| Box::pin(schemas::list(c))),
-    route("EraseSchema", "DELETE", "schemas/ids/:id", |c| Box::pin(schemas::erase(c))),
+    route("EraseSchema", "DELETE", "schemas/ids/{id}", |c| Box::pin(schemas::erase(c))),
     route("ListSubjects", "GET", "subjects", |c| Box::pin(subjects::list(c))),
-    route("LookUpSchema", "POST", "subjects/:subject", |c| Box::pin(subjects::look_up(c))),
-    route("RegisterSchema", "POST", "subjects/:subject/versions", |c| Box::pin(subjects::register(c))),
-    route("ListVersions", "GET", "subjects/:subject/versions", |c| Box::pin(subjects::versions(c))),
-    route("GetVersion", "GET", "subjects/:subject/versions/:version", |c| Box::pin(subjects::version(c))),
-    route("GetVersion", "GET", "subjects/:subject/versions/:version/schema", |c| Box::pin(subjects::text(c))),
-    route("GetVersion", "GET", "subjects/:subject/metadata", |c| Box::pin(metadata::latest(c))),
-    route("ListReferrers", "GET", "subjects/:subject/versions/:version/referencedby", |c| Box::pin(subjects::referrers(c))),
-    route("DeleteSubject", "DELETE", "subjects/:subject", |c| Box::pin(subjects::delete(c))),
-    route("DeleteVersion", "DELETE", "subjects/:subject/versions/:version", |c| Box::pin(subjects::delete(c))),
-    route("CheckCompatibility", "POST", "compatibility/subjects/:subject/versions/:version?", |c| Box::pin(subjects::check(c))),
-    route("GetConfig", "GET", "config/:subject?", |c| Box::pin(settings::config(c))),
-    route("SetConfig", "PUT", "config/:subject?", |c| Box::pin(settings::set_config(c))),
-    route("SetConfig", "DELETE", "config/:subject?", |c| Box::pin(settings::delete_config(c))),
-    route("GetMode", "GET", "mode/:subject?", |c| Box::pin(settings::mode(c))),
-    route("SetMode", "PUT", "mode/:subject?", |c| Box::pin(settings::set_mode(c))),
-    route("SetMode", "DELETE", "mode/:subject?", |c| Box::pin(settings::delete_mode(c))),
+    route("LookUpSchema", "POST", "subjects/{subject}", |c| Box::pin(subjects::look_up(c))),
+    route("RegisterSchema", "POST", "subjects/{subject}/versions", |c| Box::pin(subjects::register(c))),
+    route("ListVersions", "GET", "subjects/{subject}/versions", |c| Box::pin(subjects::versions(c))),
+    route("GetVersion", "GET", "subjects/{subject}/versions/{version}", |c| Box::pin(subjects::version(c))),
+    route("GetVersion", "GET", "subjects/{subject}/versions/{version}/schema", |c| Box::pin(subjects::text(c))),
+    route("GetVersion", "GET", "subjects/{subject}/metadata", |c| Box::pin(metadata::latest(c))),
+    route("ListReferrers", "GET", "subjects/{subject}/versions/{version}/referencedby", |c| Box::pin(subjects::referrers(c))),
+    route("DeleteSubject", "DELETE", "subjects/{subject}", |c| Box::pin(subjects::delete(c))),
+    route("DeleteVersion", "DELETE", "subjects/{subject}/versions/{version}", |c| Box::pin(subjects::delete(c))),
+    route("CheckCompatibility", "POST", "compatibility/subjects/{subject}/versions/{version?}", |c| Box::pin(subjects::check(c))),
+    route("GetConfig", "GET", "config/{subject?}", |c| Box::pin(settings::config(c))),
+    route("SetConfig", "PUT", "config/{subject?}", |c| Box::pin(settings::set_config(c))),
+    route("SetConfig", "DELETE", "config/{subject?}", |c| Box::pin(settings::delete_config(c))),
+    route("GetMode", "GET", "mode/{subject?}", |c| Box::pin(settings::mode(c))),
+    route("SetMode", "PUT", "mode/{subject?}", |c| Box::pin(settings::set_mode(c))),
+    route("SetMode", "DELETE", "mode/{subject?}", |c| Box::pin(settings::delete_mode(c))),
     route("Describe", "GET", "", |_| Box::pin(ok(json!({}).into()))),
     route("Describe", "GET", "schemas/types", |_| Box::pin(ok(schemas::types()))),
     // Only the default context exists.
@@ -68,36 +65,12 @@ pub(crate) const ROUTES: &[Route] = &[
 
 impl Route {
     pub(crate) fn find(method: &str, path: &str) -> Result<(&'static Self, Parameters)> {
-        let mut error = ApiError::new(404, "the schema registry has no such path");
-        // The path is split before it is decoded, because a subject can contain slashes.
         let segments: Vec<&str> = path.trim_matches('/').splitn(8, '/').collect();
-        for route in ROUTES.iter().filter(|route| route.matches(&segments)) {
-            if route.method == method {
-                return Ok((route, route.parameters(&segments)?));
-            }
-            error = ApiError::new(405, "this path does not support the method");
-        }
-        Err(error)
-    }
-
-    fn matches(&self, segments: &[&str]) -> bool {
-        let mut parts = self.path.split('/');
-        segments
-            .iter()
-            .all(|segment| parts.next().is_some_and(|part| part.starts_with(':') || part == *segment))
-            && parts.all(|part| part.ends_with('?'))
-    }
-
-    fn parameters(&self, segments: &[&str]) -> Result<Parameters> {
-        let mut parameters = Vec::new();
-        for (part, segment) in self.path.split('/').zip(segments).filter(|(part, _)| part.starts_with(':')) {
-            let name = part.trim_matches([':', '?']);
-            let value = percent_decode_str(segment)
-                .decode_utf8()
-                .map_err(|_| ApiError::invalid(400, name, "UTF-8"))?;
-            parameters.push((name, value.into_owned()));
-        }
-        Ok(parameters)
+        http::find_route(ROUTES, method, &segments).map_err(|error| match error {
+            RouteError::NotFound => ApiError::new(404, "the schema registry has no such path"),
+            RouteError::MethodNotAllowed(_) => ApiError::new(405, "this path does not support the method"),
+            RouteError::InvalidParameter(name) => ApiError::invalid(400, name, "UTF-8"),
+        })
     }
 
     pub(crate) fn has_body(&self) -> bool {
@@ -106,5 +79,18 @@ impl Route {
 
     pub(crate) fn is_list(&self) -> bool {
         self.name.starts_with("List")
+    }
+}
+
+impl http::Route for Route {
+    /// An empty subject is then refused as an invalid one.
+    const ALLOWS_EMPTY_PARAMETERS: bool = true;
+
+    fn method(&self) -> &'static str {
+        self.method
+    }
+
+    fn paths(&self) -> &[&'static str] {
+        std::slice::from_ref(&self.path)
     }
 }

@@ -10,7 +10,11 @@ use axum::{
     http::{header, request::Parts},
 };
 use tidemill_broker_core::{
-    Credentials, Deadline, PendingSignature, RequestCharge, RequestError, SignedHead, listener::Request,
+    Credentials, Deadline, PendingSignature, RequestCharge, RequestError, SignedHead,
+    listener::{
+        Request,
+        http::{self, UNCHARGED_BYTES},
+    },
 };
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::ErrorCode;
@@ -18,7 +22,7 @@ use tidemill_types::ErrorCode;
 use crate::{
     body,
     error::{Kind, Result, SqsError},
-    service::UNCHARGED_BYTES,
+    limits::MAX_BODY_BYTES,
 };
 
 /// How long a body whose sender is not known yet waits for room. It leaves time to read it before the connection must have authenticated.
@@ -70,9 +74,9 @@ impl Intake<'_, '_> {
             self.verify(pending, &bytes).await?;
             return Ok((bytes, charge));
         }
-        let size = body::max_size(body)?;
+        let size = http::max_size(body, MAX_BODY_BYTES)?;
         let room = self.room_for(size).await?;
-        let bytes = body::collect(body).await?;
+        let bytes = http::collect(body, MAX_BODY_BYTES).await?;
         self.verify(pending, &bytes).await?;
         // A request that holds memory must not wait for a quota.
         self.request.await_turn(room.is_none()).await?;

@@ -12,8 +12,8 @@ use axum::{
 use bytes::Bytes;
 use prometheus_client::metrics::{counter::Counter, family::Family};
 use tidemill_broker_core::{
-    BrokerConfig, Deadline, Front, FrontContext, ResponseCharge,
-    listener::{self, Admitted, Operation, Session},
+    BrokerConfig, Deadline, Front, FrontContext,
+    listener::{self, Admitted, Operation, Session, http},
 };
 use tidemill_runtime::net::{self, tls::Peer};
 use uuid::Uuid;
@@ -22,7 +22,6 @@ use crate::{
     action::Action,
     actions::{self, Call},
     address::Endpoint,
-    body,
     error::{Kind, Result, SqsError},
     intake::Intake,
     protocol::Protocol,
@@ -33,8 +32,6 @@ use crate::{
 pub const DEFAULT_PORT: u16 = 9324;
 /// How long an action may take. It is above the longest poll, and below the 30 s after which the Java SDK gives up.
 const ACTION_TIMEOUT: Duration = Duration::from_secs(28);
-/// Smaller responses and unverified bodies are not charged: they are less than the buffers of their connection.
-pub(crate) const UNCHARGED_BYTES: usize = 16 << 10;
 
 struct Service {
     context: FrontContext,
@@ -76,7 +73,7 @@ async fn handle(
         Ok(bytes) => Body::from(bytes).into_response(),
         Err(error) => {
             pending.fail();
-            body::discard(body).await;
+            http::discard(body).await;
             let mut response = failure(protocol, action, &error, &id);
             // Otherwise a client could keep a connection without credentials, or reuse one that is about to time out.
             if error.kind.is_authentication() || !session.is_authenticated() {
@@ -145,11 +142,7 @@ impl Service {
             protocol.encode(action, &output, id)
         };
         meter.charge_response(text.len());
-        if text.len() <= UNCHARGED_BYTES {
-            return Ok(text.into());
-        }
-        let charge = session.memory().reserve_response(text.capacity()).await?;
-        Ok(Bytes::from_owner(Charged { text, _charge: charge }))
+        Ok(http::charged(session.memory(), text, None).await?)
     }
 }
 
@@ -158,23 +151,11 @@ fn check_head(head: &Parts) -> Result<()> {
         return Err(SqsError::new(Kind::InvalidAction, "The HTTP method must be POST or GET."));
     }
     // A Query request is an ordinary form, which any web page could make a browser send to a local broker.
-    if head.headers.get("sec-fetch-site").is_some_and(|site| site != "none" && site != "same-origin") {
+    if http::is_from_other_origin(&head.headers) {
         return Err(SqsError::new(
             Kind::AccessDenied,
             "Requests from web pages of other origins are not allowed.",
         ));
     }
     Ok(())
-}
-
-/// hyper drops a body's bytes once it has written them.
-struct Charged {
-    text: String,
-    _charge: ResponseCharge,
-}
-
-impl AsRef<[u8]> for Charged {
-    fn as_ref(&self) -> &[u8] {
-        self.text.as_bytes()
-    }
 }

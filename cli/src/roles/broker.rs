@@ -29,6 +29,7 @@ impl Role for Broker {
     const KEYS: &'static [(&'static str, &'static str)] = &[
         ("listen", "Listen address of the gRPC server"),
         ("advertise", "Address that clients connect to [default: the listen address]"),
+        ("cors-origins", "Origins whose web pages may use plain HTTP on the gRPC port, comma-separated"),
         ("sqs-listen", "Listen address of the SQS API [default: disabled]"),
         ("sqs-optional", "Start without the SQS API if its address is in use, instead of failing"),
         ("sqs-public-url", "Scheme and host of SQS queue URLs [default: the Host header of each request]"),

@@ -55,7 +55,7 @@ fn value_name(name: &str, default: &Value) -> &'static str {
         (Some(Unit::Bytes), _) => "SIZE",
         (None, _) if name == "listen" || name.ends_with("-listen") => "IP:PORT",
         (None, "advertise" | "kafka-advertise" | "kafka-external-advertise" | "meta") => "HOST:PORT",
-        (None, "sqs-public-url" | "auth-kubernetes-url" | "auth-oidc-issuers") => "URL",
+        (None, "cors-origins" | "sqs-public-url" | "auth-kubernetes-url" | "auth-oidc-issuers") => "URL",
         (None, "auth-kubernetes-dir") => "DIR",
         _ if name.ends_with("-file") => "FILE",
         _ if name.starts_with("data-dir") => "DIR",

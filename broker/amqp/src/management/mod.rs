@@ -1,6 +1,6 @@
 //! RabbitMQ's management API, which `docs/guides/rabbitmq-management.md` describes.
 //!
-//! `server` and `service` handle HTTP and credentials. Each kind of object has a module with its routes, listed in [`ROUTES`].
+//! The core's listener handles HTTP and credentials. Each kind of object has a module with its routes, listed in [`ROUTES`].
 
 mod bindings;
 mod body;

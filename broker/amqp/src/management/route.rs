@@ -2,9 +2,12 @@
 
 use axum::http::{Method, StatusCode};
 use futures::future::BoxFuture;
-use percent_encoding::percent_decode_str;
 use tidemill_amqp_wire::MAX_SHORT_STRING;
-use tidemill_broker_core::quoted;
+pub(super) use tidemill_broker_core::listener::http::Parameters;
+use tidemill_broker_core::{
+    listener::http::{self, RouteError},
+    quoted,
+};
 
 use super::{
     Call, ROUTES,
@@ -20,8 +23,6 @@ const MAX_OBJECT_BYTES: usize = 256 << 10;
 
 /// Runs an operation. The core checks the caller's grants, and writes the audit log.
 pub(super) type Handler = for<'a> fn(Call<'a>, Input) -> BoxFuture<'a, Result<Reply>>;
-/// The placeholders of a path, with their decoded values.
-pub(super) type Parameters = Vec<(&'static str, String)>;
 
 /// An operation of the API.
 #[derive(Clone, Copy)]
@@ -79,22 +80,35 @@ impl Route {
     /// Returns the first route that matches.
     pub(super) fn find(method: &Method, path: &str) -> Result<(&'static Self, Parameters)> {
         let method = if method == Method::HEAD { "GET" } else { method.as_str() };
-        let (segments, mut allowed) = (segments(path), Vec::new());
-        for route in Self::all() {
-            match route.paths.iter().find(|pattern| matches(pattern, &segments)) {
-                Some(pattern) if route.method == method => {
-                    return Ok((route, parameters(pattern, &segments)?));
-                }
-                Some(_) if !allowed.contains(&route.method) => allowed.push(route.method),
-                _ => {}
+        http::find_route(Self::all(), method, &segments(path)).map_err(|error| match error {
+            RouteError::NotFound => {
+                let guide = "the guide \"RabbitMQ's management API\" lists the paths";
+                ApiError::not_found(format!("{} is not served: {guide}", quoted(path)))
             }
-        }
-        if allowed.is_empty() {
-            let guide = "the guide \"RabbitMQ's management API\" lists the paths";
-            return Err(ApiError::not_found(format!("{} is not served: {guide}", quoted(path))));
-        }
-        let reason = format!("the method for this path must be {}", allowed.join(" or "));
-        Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, reason))
+            RouteError::MethodNotAllowed(allowed) => {
+                let reason = format!("the method for this path must be {}", allowed.join(" or "));
+                ApiError::new(StatusCode::METHOD_NOT_ALLOWED, reason)
+            }
+            RouteError::InvalidParameter(name) => {
+                let max = <Self as http::Route>::max_parameter_bytes(name);
+                ApiError::bad_request(format!("the {name} in the path must be at most {max} bytes of UTF-8"))
+            }
+        })
+    }
+}
+
+impl http::Route for Route {
+    fn method(&self) -> &'static str {
+        self.method
+    }
+
+    fn paths(&self) -> &[&'static str] {
+        self.paths
+    }
+
+    fn max_parameter_bytes(name: &str) -> usize {
+        // That one holds an escaped binding key and a hash.
+        if name == "properties_key" { 4 * MAX_SHORT_STRING } else { MAX_SHORT_STRING }
     }
 }
 
@@ -104,27 +118,6 @@ fn segments(path: &str) -> Vec<&str> {
     // Some clients do not escape the virtual host "/".
     let root = rest.starts_with('/').then_some("/");
     [resource].into_iter().chain(root).chain(rest.trim_start_matches('/').split_terminator('/')).collect()
-}
-
-fn matches(pattern: &str, segments: &[&str]) -> bool {
-    let fits = |(part, segment): (&str, &&str)| {
-        if part.starts_with('{') { !segment.is_empty() } else { part == *segment }
-    };
-    pattern.split('/').count() == segments.len() && pattern.split('/').zip(segments).all(fits)
-}
-
-fn parameters(pattern: &'static str, segments: &[&str]) -> Result<Parameters> {
-    let mut parameters = Vec::new();
-    for (part, segment) in pattern.split('/').zip(segments) {
-        let Some(name) = part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) else { continue };
-        // That one holds an escaped binding key and a hash.
-        let max = if name == "properties_key" { 4 * MAX_SHORT_STRING } else { MAX_SHORT_STRING };
-        let value = percent_decode_str(segment).decode_utf8().ok().filter(|value| value.len() <= max);
-        let invalid =
-            || ApiError::bad_request(format!("the {name} in the path must be at most {max} bytes of UTF-8"));
-        parameters.push((name, value.ok_or_else(invalid)?.into_owned()));
-    }
-    Ok(parameters)
 }
 
 #[cfg(test)]

@@ -46,6 +46,8 @@ pub struct BrokerConfig {
     pub listen: SocketAddr,
     /// The `host:port` that clients use to reach this broker. Defaults to the listen address.
     pub advertise: Option<String>,
+    /// The origins, such as `https://app.example.com`, whose web pages may use plain HTTP on the gRPC port.
+    pub cors_origins: Vec<String>,
     /// Address on which the SQS listener serves, if any.
     pub sqs_listen: Option<SocketAddr>,
     /// Start without the SQS listener if its address cannot be bound.
@@ -194,6 +196,7 @@ impl Default for BrokerConfig {
             listen: SocketAddr::from(([127, 0, 0, 1], defaults::PORT_GRPC)),
             console: ConsoleMode::default(),
             advertise: None,
+            cors_origins: Vec::new(),
             sqs_listen: None,
             sqs_optional: false,
             sqs_public_url: None,
@@ -296,6 +299,12 @@ impl BrokerConfig {
         if let Some(text) = self.sqs_public_url.as_deref().filter(|text| !is_base_url(text)) {
             return refuse(
                 "sqs-public-url",
+                format!("{text:?} is not http://HOST[:PORT] or https://HOST[:PORT]"),
+            );
+        }
+        if let Some(text) = self.cors_origins.iter().find(|text| !is_base_url(text)) {
+            return refuse(
+                "cors-origins",
                 format!("{text:?} is not http://HOST[:PORT] or https://HOST[:PORT]"),
             );
         }

@@ -1,4 +1,4 @@
-//! The headers that the fronts with a REST API treat alike.
+//! Authenticates a request to a REST API by its headers.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderMap, header};
@@ -6,14 +6,6 @@ use tidemill_types::ErrorCode;
 
 use super::Request;
 use crate::{access::Credentials, error::RequestError};
-
-/// Whether a page has made a browser send this request. A port without pages refuses those, because a browser sends a form
-/// with credentials that it remembers.
-/// Browsers send no `Origin` with a `GET`, and `Sec-Fetch-Site` is `none` only for an address that the user has entered.
-#[must_use]
-pub fn is_from_web_page(headers: &HeaderMap) -> bool {
-    headers.contains_key(header::ORIGIN) || headers.get("sec-fetch-site").is_some_and(|site| site != "none")
-}
 
 impl Request<'_> {
     /// Authenticates with Basic credentials, a bearer token, or else the connection's certificate.

@@ -14,6 +14,7 @@ mod accept;
 mod closing;
 mod expiry;
 mod headers;
+pub mod http;
 mod memory;
 mod messages;
 mod meter;
@@ -28,7 +29,6 @@ mod window;
 
 pub use self::{
     accept::Listener,
-    headers::is_from_web_page,
     memory::SessionMemory,
     messages::MessageMeter,
     meter::Meter,
