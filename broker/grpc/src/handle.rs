@@ -3,7 +3,9 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use futures::future::BoxFuture;
-use tidemill_broker_core::{BrokerConfig, Front, FrontContext, Fronts, Lifecycle, StopTokens};
+use tidemill_broker_core::{
+    BrokerConfig, Front, FrontContext, Fronts, Lifecycle, StopTokens, listener::http::Origins,
+};
 use tidemill_runtime::{Clock, Metrics, Supervisor, SystemClock, net};
 
 use crate::{error::BrokerError, peers::GrpcPeers, schema_parser::Parser, server};
@@ -77,11 +79,12 @@ pub fn start_with_fronts<'a>(
         let listener = net::bind("broker", config.listen).await?;
         let addr = listener.local_addr();
         let (name, tasks) = (config.name.clone(), supervisor.child());
+        let origins = Origins::new(&config);
         let lifecycle =
             Lifecycle::new(config, addr, clock, Arc::new(GrpcPeers::default()), &Parser, tasks.clone())?;
         let tokens = lifecycle.tokens();
         let context = FrontContext::new(&name, lifecycle.slot(), tokens.clone(), metrics.clone());
-        let server = server::start(&context, listener, &tasks).await?;
+        let server = server::start(&context, listener, origins, &tasks).await?;
         let fronts = Fronts::start(server, fronts, &context, &tasks);
         // Under the caller's supervisor, which waits for it.
         supervisor.spawn("broker", lifecycle.start(fronts, metrics));

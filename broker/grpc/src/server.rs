@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use futures::{FutureExt, future::BoxFuture};
-use tidemill_broker_core::{FrontContext, Frontend, listener::Listener};
+use tidemill_broker_core::{
+    FrontContext, Frontend,
+    listener::{Listener, http::Origins},
+};
 use tidemill_proto::{
     DESCRIPTORS,
     direct::{Answering, Receiving},
@@ -32,6 +35,7 @@ use crate::{
     charged,
     error::BrokerError,
     lists::Shapes,
+    plain::{self, Plain},
     policy,
     relay::Relaying,
     request_body::ChargedRequests,
@@ -115,6 +119,7 @@ impl Frontend for Server {
 pub(crate) async fn start(
     context: &FrontContext,
     socket: net::Listener,
+    origins: Origins,
     tasks: &Supervisor,
 ) -> Result<Server, BrokerError> {
     let slot = context.slot.clone();
@@ -211,13 +216,13 @@ pub(crate) async fn start(
     let policy = policy::policy().map_err(|e| BrokerError::Reflection(e.to_string()))?;
     let shapes = Arc::new(Shapes::load().map_err(|e| BrokerError::Reflection(e.to_string()))?);
     let relay_channels = Arc::default();
+    let origins = Arc::new(origins);
     let serve = Listener::new(policy, context).serve(socket, policy::TRANSPORT, move |session, socket| {
         let charged = ChargedRequests(services.clone(), slot.clone(), session.memory().clone());
         let relaying =
             Relaying { services: charged, slot: slot.clone(), channels: Arc::clone(&relay_channels) };
-        let draining = session.draining().clone();
-        net::serve_client(socket, Authenticated(relaying, session, shapes.clone()), MAX_STREAMS, draining)
-            .boxed()
+        let plain = Plain { session: session.clone(), slot: slot.clone(), origins: origins.clone() };
+        plain::serve(socket, Authenticated(relaying, session, shapes.clone()), plain, MAX_STREAMS).boxed()
     });
     let closed = server.closed.clone().drop_guard();
     tasks.spawn_until_stop("broker server", async move {

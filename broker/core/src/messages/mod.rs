@@ -7,6 +7,7 @@ mod consume;
 mod forward;
 mod progress;
 pub(crate) mod publish;
+mod start_offsets;
 pub(crate) mod submission;
 mod token;
 

@@ -11,11 +11,12 @@ use std::{
 use futures::{FutureExt, future::BoxFuture};
 use http::{HeaderMap, Request, Response, header::AUTHORIZATION, request::Parts};
 use tidemill_broker_core::{
-    Credentials, RequestError,
-    listener::{self, Admitted, Operation, Session},
+    Credentials, RequestContext, RequestError,
+    listener::{self, Admitted, MessageMeter, Operation, Session},
 };
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::ErrorCode;
+use tokio::sync::mpsc;
 use tonic::{Status, body::Body};
 use tower::{Service, ServiceExt};
 
@@ -33,6 +34,17 @@ const MAX_OPERATION: usize = 100;
 
 /// Turns an error into the status that a method's clients expect.
 type Render = fn(RequestError) -> Status;
+
+/// An extension of a request whose body is produced only once the request is admitted.
+#[derive(Clone)]
+pub(crate) struct OnAdmission(pub(crate) mpsc::Sender<Admission>);
+
+/// What the producer of such a body gets.
+pub(crate) struct Admission {
+    pub(crate) ctx: RequestContext,
+    /// `None` for a caller without quotas.
+    pub(crate) meter: Option<MessageMeter>,
+}
 
 /// The wrapped services, for one connection.
 #[derive(Clone)]
@@ -91,6 +103,11 @@ where
         Ok(admitted) => admitted,
         Err(error) => return Ok(render(error).into_http()),
     };
+    if let Some(OnAdmission(producer)) = head.extensions.remove() {
+        let meter = meter.is_active().then(|| pending.message_meter(&meter, ctx.deadline));
+        // A producer that is gone has failed the body.
+        drop(producer.try_send(Admission { ctx: ctx.clone(), meter }));
+    }
     let charged = meter.is_active().then(ChargedBytes::default);
     if let Some(charged) = charged.clone() {
         body = Body::new(ThrottledRequest::new(

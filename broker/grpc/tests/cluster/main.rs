@@ -19,6 +19,7 @@ mod memory;
 mod messages;
 mod mirrors;
 mod placement;
+mod plain;
 mod queues;
 mod raw;
 mod reading;

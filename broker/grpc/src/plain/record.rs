@@ -1,0 +1,56 @@
+//! The short form of writing: the body is one record or message, and the query has the rest.
+
+use axum::body::Body;
+use prost::Message;
+use tidemill_broker_core::{RequestError, listener::SessionMemory};
+use tidemill_proto::v1;
+
+use super::{body::read, query::Query};
+
+/// Encodes the request for `Messages.Publish`.
+pub(super) async fn publish(
+    memory: &SessionMemory,
+    topic: &str,
+    query: &str,
+    body: &mut Body,
+) -> Result<Vec<u8>, RequestError> {
+    let query = Query::parse(query, &["key", "header", "partition", "timestamp_ms", "idempotency_key"])?;
+    let (value, _charge) = read(memory, body).await?;
+    let record = v1::Record {
+        key: query.bytes("key"),
+        value: Some(value.into()),
+        headers: query.headers()?,
+        timestamp_ms: query.number("timestamp_ms")?.unwrap_or_default(),
+        ..v1::Record::default()
+    };
+    let request = v1::PublishRequest {
+        topic: topic.to_owned(),
+        records: vec![record],
+        partition: query.number("partition")?,
+        idempotency_key: query.text("idempotency_key")?.unwrap_or_default(),
+        ..v1::PublishRequest::default()
+    };
+    Ok(request.encode_to_vec())
+}
+
+/// Encodes the request for `Queues.Send`.
+pub(super) async fn send(
+    memory: &SessionMemory,
+    queue: &str,
+    query: &str,
+    body: &mut Body,
+) -> Result<Vec<u8>, RequestError> {
+    let query = Query::parse(query, &["key", "header", "delay_ms", "ttl_ms", "priority", "dedup_id"])?;
+    let (body, _charge) = read(memory, body).await?;
+    let message = v1::OutgoingMessage {
+        body: body.into(),
+        key: query.bytes("key"),
+        headers: query.headers()?,
+        delay_ms: query.number("delay_ms")?,
+        ttl_ms: query.number("ttl_ms")?.unwrap_or_default(),
+        priority: query.number("priority")?.unwrap_or_default(),
+        dedup_id: query.text("dedup_id")?.unwrap_or_default(),
+    };
+    let request = v1::SendRequest { queue: queue.to_owned(), messages: vec![message], publisher: None };
+    Ok(request.encode_to_vec())
+}
