@@ -10,6 +10,7 @@ use tokio::{sync::watch, task::JoinHandle, time::sleep};
 
 use super::{
     case::{Case, LOST_BOOKIE, Trigger},
+    flood::{self, Flood},
     load::Load,
     members::Members,
 };
@@ -26,8 +27,8 @@ use crate::{
 
 const STEADY: Topic =
     Topic { name: "steady", partitions: 12, producers: 2, keys: 0, kept_bytes: 0, padding: 24 << 10 };
-const BURST: Topic = Topic { name: "burst", partitions: 1, producers: 14, padding: 40 << 10, ..STEADY };
-/// What each producer of [`BURST`] sends. Together that exceeds the credit that a broker grants to its streams.
+const BURST: Topic = Topic { name: "burst", partitions: 1, producers: 8, padding: 40 << 10, ..STEADY };
+/// What each producer of [`BURST`] sends.
 const BURST_BYTES: u64 = 1_300 << 10;
 const REPLICAS: u64 = 3;
 /// The cluster recovers within this time, plus [`MAX_FACTOR`] times what one link takes for the bytes that it needs.
@@ -52,6 +53,7 @@ pub(super) struct Clients {
 struct Work {
     steady: Load,
     burst: Load,
+    flood: Option<Flood>,
     replay: Option<JoinHandle<Result<Views>>>,
 }
 
@@ -79,7 +81,7 @@ impl Clients {
         let (ends, known_ends) = watch::channel(None);
         let tail = read(load::client(&brokers).await?, known_ends);
         let (steady, burst) = (Load::new(STEADY, &self.trace), Load::new(BURST, &self.trace));
-        let mut work = Work { steady, burst, replay: None };
+        let mut work = Work { steady, burst, flood: None, replay: None };
         work.steady.start_bulk(&client, self.case.backlog_bytes);
         work.steady.join().await?;
         work.steady.start_steady(&client);
@@ -102,6 +104,9 @@ impl Clients {
         self.network.limit(None);
         work.steady.finish().await?;
         work.burst.finish().await?;
+        if let Some(flood) = work.flood {
+            flood.finish(&client).await?;
+        }
         ends.send_replace(Some(load::offsets(&client, &STEADY, At::Latest).await?));
         let live = tail.await?.context("the consumer at the tail")?;
         settle::history(&client, &STEADY, &work.steady.written, live, &self.trace).await?;
@@ -131,6 +136,7 @@ impl Clients {
             for _ in 0..BURST.producers {
                 work.burst.start_bulk(&load::client(brokers).await?, BURST_BYTES);
             }
+            work.flood = Some(Flood::start(&load::client(brokers).await?, &brokers[0]).await?);
         }
         Ok(())
     }
@@ -138,8 +144,11 @@ impl Clients {
     /// Waits until the throughput is back and the background work is done. Returns what is missing if that takes too long.
     async fn await_recovery(&self, client: &Client, work: &Work) -> Result<Option<String>> {
         let since = crate::now() + self.case.lasts;
-        let burst_bytes =
-            if self.case.trigger == Trigger::Burst { u64::from(BURST.producers) * BURST_BYTES } else { 0 };
+        let burst_bytes = if self.case.trigger == Trigger::Burst {
+            u64::from(BURST.producers) * BURST_BYTES + flood::BYTES
+        } else {
+            0
+        };
         let needed = self.case.passes() * work.steady.bytes() + REPLICAS * burst_bytes;
         let limit = RECOVERY + Duration::from_secs(MAX_FACTOR * needed / self.case.rate);
         // A lost bookie is found only by its id.
@@ -184,7 +193,9 @@ impl Clients {
 
     fn traffic(&self, work: &Work) -> Traffic {
         Traffic {
-            produced: work.steady.bytes() + work.burst.bytes(),
+            produced: work.steady.bytes()
+                + work.burst.bytes()
+                + work.flood.as_ref().map_or(0, |_| flood::BYTES),
             to_bookies: self.network.moved("broker", "bookie"),
             from_bookies: self.network.moved("bookie", "broker") + self.network.moved("bookie", "bookie"),
         }

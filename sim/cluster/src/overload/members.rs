@@ -3,7 +3,7 @@
 use crate::hosts::{Host, Role};
 
 /// The pools that hold work in progress. A full cache is normal.
-const WORK_POOLS: [&str; 4] = ["stream_credit", "writes", "requests", "catch_up"];
+const WORK_POOLS: [&str; 5] = ["publishing", "stream_credit", "writes", "requests", "catch_up"];
 
 /// All hosts of the cluster.
 pub(super) struct Members(pub(super) Vec<Host>);

@@ -3,6 +3,7 @@
 mod case;
 mod clients;
 pub(crate) mod config;
+mod flood;
 mod load;
 mod members;
 
