@@ -20,12 +20,12 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use futures::future::BoxFuture;
-use http::{HeaderValue, Method, Request, Response, header, request::Parts};
+use http::{HeaderValue, Method, Request, Response, Version, header, request::Parts};
 use tidemill_broker_core::{
     BrokerSlot,
     listener::{
         Operation, Session,
-        http::{Origins, finish},
+        http::{Origins, discard, finish},
     },
 };
 
@@ -54,6 +54,11 @@ impl Plain {
             headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
             if let Ok(Some(origin)) = origin {
                 cors::allow(headers, origin);
+            }
+            if head.version == Version::HTTP_2 && !self.session.is_authenticated() {
+                // Dropping the body would reset the stream, and curl would report that instead of the response. The limits
+                // on a connection without credentials end this task.
+                tokio::spawn(discard(std::mem::take(&mut body)));
             }
             finish(&self.session, head.version, body, headers).await;
             response
