@@ -9,6 +9,7 @@ use crate::generated::root;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 const CHART: &[&str] = &["\nversion: ", "\nappVersion: \""];
+const JAVA_LIBRARY: &[&str] = &["<artifactId>tidemill</artifactId>\n  <version>"];
 const VERSION_LABEL: &str = "app.kubernetes.io/version: \"";
 const CHART_LABEL: &str = "helm.sh/chart: tidemill-operator-";
 
@@ -24,7 +25,17 @@ const FOLLOWERS: &[(&str, &[&str])] = &[
         "e2e/tests/kubernetes/golden/tidemill-operator.yaml",
         &[VERSION_LABEL, CHART_LABEL, "image: tidemill:", "DEFAULT_VERSION\n              value: \""],
     ),
+    ("examples/java/pom.xml", &["<artifactId>tidemill</artifactId>\n      <version>"]),
     ("examples/production/cluster.yaml", &["\n  version: "]),
+    ("sdk/go/doc.go", &["const Version = \""]),
+    ("sdk/java/README.md", JAVA_LIBRARY),
+    ("sdk/java/pom.xml", JAVA_LIBRARY),
+    ("sdk/python/pyproject.toml", &["\nversion = \""]),
+    (
+        "sdk/typescript/package-lock.json",
+        &["\"tidemill\",\n  \"version\": \"", "\"tidemill\",\n      \"version\": \""],
+    ),
+    ("sdk/typescript/package.json", &["\"version\": \""]),
 ];
 
 /// Returns `text` with `version` after every occurrence of `prefix`, in place of the version that is there.

@@ -12,10 +12,12 @@ use crate::generated::{self, root};
 
 const FOLDER: &str = "tidemill/v1";
 /// The methods that the page begins with.
-const FOR_APPLICATIONS: [&str; 13] = [
+const FOR_APPLICATIONS: [&str; 15] = [
     "Messages.Publish",
+    "Messages.InitPublisher",
     "Messages.Consume",
     "Messages.Commit",
+    "Messages.CommitProgress",
     "Queues.Send",
     "Queues.Receive",
     "Queues.Acknowledge",
