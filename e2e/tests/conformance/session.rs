@@ -183,6 +183,9 @@ pub(crate) fn each<T: Send>(
 
 /// Runs a scenario for all languages at once on a new small cluster.
 pub(crate) fn on_small_cluster(scenario: fn(&Session) -> Result<()>) -> Result<()> {
-    let cluster = Cluster::start(small())?;
+    let mut options = small();
+    // A starved broker that lost its session would end the streams, and records could rightly be handled again.
+    options.set.push("meta.session-ttl-ms=60000".to_owned());
+    let cluster = Cluster::start(options)?;
     each(&Session::all(&cluster.server())?, scenario).map(drop)
 }
