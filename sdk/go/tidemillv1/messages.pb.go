@@ -387,8 +387,8 @@ type ConsumeRequest struct {
 	// With a group: the stream pauses while this many delivered bytes are uncommitted, so a consumer must commit to keep receiving.
 	// Each record counts as its key, value and headers plus 64 bytes. Up to 1 GiB. 0 means 4 MiB.
 	MaxUncommittedBytes uint32 `protobuf:"varint,5,opt,name=max_uncommitted_bytes,json=maxUncommittedBytes,proto3" json:"max_uncommitted_bytes,omitempty"`
-	// With a group: how long a rebalance waits for this consumer to commit the records it received from a partition before the
-	// partition moves anyway. Up to 600 000 ms. 0 means 10 000 ms.
+	// With a group: how long a rebalance waits for this consumer's next commit before a partition moves anyway, and its
+	// uncommitted records are repeated. Up to 600 000 ms. 0 means 10 000 ms.
 	RevokeTimeoutMs uint32 `protobuf:"varint,6,opt,name=revoke_timeout_ms,json=revokeTimeoutMs,proto3" json:"revoke_timeout_ms,omitempty"`
 	// With a group: a stable name, such as a StatefulSet pod's, that makes this a static member. When its stream breaks, its
 	// partitions wait for it for the group's session timeout. A new stream with the same name replaces the old one, which ends with
@@ -410,8 +410,8 @@ type ConsumeRequest struct {
 	Pattern string `protobuf:"bytes,12,opt,name=pattern,proto3" json:"pattern,omitempty"`
 	// With a group: fill `revoked` in the responses. A response may then have neither records nor gaps.
 	ReportRevocations bool `protobuf:"varint,13,opt,name=report_revocations,json=reportRevocations,proto3" json:"report_revocations,omitempty"`
-	// With a group: the stream pauses while this many delivered records are uncommitted. 0: the limit follows the consumer's pace,
-	// so that it holds a few seconds of work.
+	// With a group: the stream pauses while this many delivered records are uncommitted, and a response has at most a quarter of
+	// them. 0: the limit follows the consumer's pace, so that it holds a few seconds of work.
 	MaxUncommittedRecords uint32 `protobuf:"varint,14,opt,name=max_uncommitted_records,json=maxUncommittedRecords,proto3" json:"max_uncommitted_records,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
@@ -704,7 +704,7 @@ type ConsumeResponse struct {
 	// are in this response or an earlier one. While no record matches, a response with only these comes once a second.
 	Positions []*PartitionOffset `protobuf:"bytes,7,rep,name=positions,proto3" json:"positions,omitempty"`
 	// With `report_revocations`: partitions that are moving to another member, each with the offset after its last delivered record.
-	// The stream sends nothing more of them. They move as soon as those records are committed.
+	// The stream sends nothing more of them. They move once the responses whose tokens cover them are committed.
 	Revoked       []*PartitionOffset `protobuf:"bytes,8,rep,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1072,7 +1072,8 @@ type CommitProgressRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The unchanged token of the ConsumeResponse that is being processed. All earlier responses must be processed completely.
 	Token []byte `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// For each partition with unprocessed records in that response: the offset of the first of them. At most 10 000.
+	// For each partition with unprocessed records in that response: the offset of the first of them, which must be within the
+	// response. At most 10 000.
 	Pending       []*PartitionOffset `protobuf:"bytes,2,rep,name=pending,proto3" json:"pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -56,7 +56,8 @@ type QueuesClient interface {
 	Send(ctx context.Context, in *SendRequest, opts ...grpc.CallOption) (*SendResponse, error)
 	// Leases messages, and can wait for the first. No other worker receives a message while its lease lasts.
 	Receive(ctx context.Context, in *ReceiveRequest, opts ...grpc.CallOption) (*ReceiveResponse, error)
-	// Leases messages as they become available, up to the credit that the client has granted.
+	// Leases messages as they become available, up to the credit that the client has granted. If this call or Receive is cancelled,
+	// messages that were not sent become available at once, and their delivery does not count.
 	ReceiveStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ReceiveStreamRequest, ReceiveResponse], error)
 	// Removes messages from the queue. Acknowledging a message again succeeds.
 	Acknowledge(ctx context.Context, in *AcknowledgeRequest, opts ...grpc.CallOption) (*SettleResponse, error)
@@ -319,7 +320,8 @@ type QueuesServer interface {
 	Send(context.Context, *SendRequest) (*SendResponse, error)
 	// Leases messages, and can wait for the first. No other worker receives a message while its lease lasts.
 	Receive(context.Context, *ReceiveRequest) (*ReceiveResponse, error)
-	// Leases messages as they become available, up to the credit that the client has granted.
+	// Leases messages as they become available, up to the credit that the client has granted. If this call or Receive is cancelled,
+	// messages that were not sent become available at once, and their delivery does not count.
 	ReceiveStream(grpc.BidiStreamingServer[ReceiveStreamRequest, ReceiveResponse]) error
 	// Removes messages from the queue. Acknowledging a message again succeeds.
 	Acknowledge(context.Context, *AcknowledgeRequest) (*SettleResponse, error)
