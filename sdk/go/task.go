@@ -51,8 +51,8 @@ func (t *task) run(stopping context.Context, previous *task, leaseMs uint32) {
 		delivery := Delivery{m.Id, m.Key, m.Body, decodeHeaders(m.Headers), m.Deliveries, m.Priority, time.UnixMilli(m.SentMs), m.DeadLetter}
 		failure = t.client.protect(func() error { return t.handler(leased, delivery) })
 	}
-	// Finished work is acknowledged even after its lease seems lost, because that may still spare a repetition.
-	if leased.Err() == nil || started && failure == nil {
+	// A handler that returns after it was cancelled may not have done its work.
+	if leased.Err() == nil {
 		end(nil)
 		ctx, cancel := context.WithTimeout(detached, settleTimeout)
 		defer cancel()

@@ -178,12 +178,15 @@ final class Worker implements Runnable {
     } catch (Exception | Error thrown) {
       failure = thrown;
     }
+    boolean cancelled;
     synchronized (signal) {
+      cancelled = lease.job.cancelled();
       lease.handler = null;
       // A pending interrupt would cancel the next request.
       Thread.interrupted();
     }
-    boolean acknowledged = keeper.settle(lease, failure);
+    // A handler that returns after it was cancelled may not have done its work.
+    boolean acknowledged = !cancelled && keeper.settle(lease, failure);
     if (failure != null) {
       onError.accept(lease.job, failure);
     }
