@@ -5,6 +5,9 @@ import { Lease, Reject, RetryLater } from "./lease.js";
 import { traced, type QueueMessage } from "./records.js";
 import { Backoff, Condition, isAborted, onAbort } from "./waiting.js";
 
+/** Messages that are in transit when a stream is cancelled stay leased, so a stop waits this long for them. */
+const DRAIN_MS = 500;
+
 /**
  * Handles one message, which is acknowledged when the handler returns or its promise resolves. If it throws, the
  * message is delivered again after the queue's backoff; see also {@link RetryLater} and {@link Reject}.
@@ -71,11 +74,27 @@ export class Worker {
       stream.on("error", resolve);
       stream.on("end", () => resolve(new TidemillError("NOT_READY", "the stream ended", { retryable: true })));
     });
-    stream.on("data", (response: ReceiveResponse) => this.accept(response));
-    stream.write({ queue, leaseMs, credit: Math.max(this.concurrency - this.held, 0) });
-    this.grantCredit = (credit) => stream.write({ queue: "", credit });
-    const forget = onAbort(this.stop, () => stream.cancel());
+    let unusedCredit = Math.max(this.concurrency - this.held, 0);
+    const cancelIfDrained = (): void => {
+      if (this.stop.aborted && unusedCredit <= 0) stream.cancel();
+    };
+    stream.on("data", (response: ReceiveResponse) => {
+      unusedCredit -= response.messages.length;
+      this.accept(response);
+      cancelIfDrained();
+    });
+    stream.write({ queue, leaseMs, credit: unusedCredit });
+    this.grantCredit = (credit) => {
+      unusedCredit += credit;
+      stream.write({ queue: "", credit });
+    };
+    let drainTimer: NodeJS.Timeout | undefined;
+    const forget = onAbort(this.stop, () => {
+      drainTimer = setTimeout(() => stream.cancel(), DRAIN_MS);
+      cancelIfDrained();
+    });
     const error = await ended;
+    clearTimeout(drainTimer);
     forget();
     this.grantCredit = undefined;
     stream.cancel();
