@@ -90,6 +90,9 @@ func convert(err error) *Error {
 			e.Retryable, e.RetryAfter = true, detail.RetryDelay.AsDuration()
 		}
 	}
+	if s.Code() == codes.Unimplemented && e.Message == "" {
+		e.Message = "the broker does not know this method; this library needs brokers of version 0.4.0 or later"
+	}
 	switch {
 	case e.Code != "":
 		e.Retryable = e.Retryable || s.Code() == codes.Unavailable

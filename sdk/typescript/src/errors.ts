@@ -61,6 +61,8 @@ const PLAIN_STATUSES: Partial<Record<status, string>> = {
   [status.UNAUTHENTICATED]: "UNAUTHENTICATED",
 };
 
+const OLD_BROKER = "the broker does not know this method; this library needs brokers of version 0.4.0 or later";
+
 function fromStatus(cause: ServiceError): TidemillError {
   const { info, retry } = readDetails(cause);
   if (info?.domain === "tidemill") {
@@ -72,6 +74,7 @@ function fromStatus(cause: ServiceError): TidemillError {
   let code = PLAIN_STATUSES[cause.code];
   if (cause.details.startsWith("Request message serialization failure")) code = "INVALID_ARGUMENT";
   if (cause.code === status.RESOURCE_EXHAUSTED && cause.details.includes("larger than")) code = "MESSAGE_TOO_LARGE";
+  if (code === "UNSUPPORTED" && !cause.details) return new TidemillError(code, OLD_BROKER, { cause });
   if (code) return new TidemillError(code, cause.details, { cause });
   code = cause.code === status.DEADLINE_EXCEEDED ? "DEADLINE_EXCEEDED" : "NOT_READY";
   return new TidemillError(code, cause.details, { retryable: true, transport: true, cause });

@@ -12,6 +12,7 @@ _IN_DOUBT = {"OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "
 # gRPC reports a broken connection or a reset stream with any of these statuses.
 _TRANSPORT = {"UNAVAILABLE", "CANCELLED", "UNKNOWN", "INTERNAL", "ABORTED", "RESOURCE_EXHAUSTED"}
 _RENAMED = {"UNIMPLEMENTED": "UNSUPPORTED", "OUT_OF_RANGE": "MESSAGE_TOO_LARGE"}
+_OLD_BROKER = "the broker does not know this method; this library needs brokers of version 0.4.0 or later"
 
 
 class Error(Exception):
@@ -72,6 +73,8 @@ class Error(Exception):
             error = Error(code, text, retryable=True, status=status)
             error.outcome_unknown = error._transport = True
             return error
+        if status is grpc.StatusCode.UNIMPLEMENTED and not failure.details():
+            text = _OLD_BROKER
         return Error(_RENAMED.get(status.name, status.name), text, status=status)
 
     @staticmethod

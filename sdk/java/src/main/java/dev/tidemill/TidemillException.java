@@ -20,6 +20,8 @@ public final class TidemillException extends RuntimeException {
       Metadata.Key.of("grpc-status-details-bin", Metadata.BINARY_BYTE_MARSHALLER);
   private static final Set<String> DOUBTFUL_CODES =
       Set.of("OUTCOME_UNKNOWN", "DEADLINE_EXCEEDED", "AUTHENTICATION_EXPIRED", "INTERNAL");
+  private static final String OLD_BROKER =
+      "the broker does not know this method; this library needs brokers of version 0.4.0 or later";
 
   private final Common.Error error;
   private final boolean outcomeUnknown;
@@ -58,7 +60,9 @@ public final class TidemillException extends RuntimeException {
     String code = codeWithoutDetails(status.getCode(), text);
     boolean transport = code.equals("NOT_READY") || code.equals("DEADLINE_EXCEEDED");
     error.setCode(code).setRetryable(transport || code.equals("OVERLOADED"));
-    if (status.getCause() != null) {
+    if (code.equals("UNSUPPORTED") && status.getDescription() == null) {
+      error.setMessage(OLD_BROKER);
+    } else if (status.getCause() != null) {
       // The transport's own description is vague, and its later lines list Netty's handlers.
       error.setMessage(text.lines().findFirst().orElse("") + ": " + rootCause(status.getCause()));
     }
