@@ -26,9 +26,9 @@ fn interleave(mut client: Client) {
     for _ in 0..6 * MIB / piece.len() {
         client.write(|out| channels.clone().for_each(|channel| out.frame(&body_frame(channel, &piece))));
     }
-    for _ in channels {
-        assert_eq!(client.next(), "basic.ack");
-    }
+    // On a slow machine, the wait for memory is long enough to be announced.
+    let replies = std::iter::repeat_with(|| client.next()).filter(|reply| !reply.ends_with("blocked"));
+    assert_eq!(replies.take(channels.len()).collect::<Vec<_>>(), ["basic.ack"; 6]);
 }
 
 #[test]
