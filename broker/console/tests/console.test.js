@@ -326,7 +326,7 @@ test("pages go back from the newest record of any partition, and forward again",
   const values = () => page.locator("summary > code").allTextContents();
   const down = (from, length) => Array.from({ length }, (_, i) => `old-${from - i}.`);
   await page.goto(`${cluster.url}topics/paged`);
-  await see("old-99.");
+  await page.locator("summary > code").first().waitFor();
   // A slow broker ends a page early, so the test goes by the records and not by the size of a page.
   async function walk(button, end) {
     const pages = [await values()];
