@@ -1,6 +1,7 @@
 //! Creates, changes, lists and deletes users. A change reads the record, computes the new one, and stores it if the version is
 //! still the same.
 
+mod built_in;
 mod edit;
 mod rabbitmq;
 
@@ -18,6 +19,7 @@ use tidemill_types::{
     },
 };
 
+use self::built_in::Intent;
 use crate::{
     access::{Access, Permission, RequestContext, Resource, ScramExchange, authorize},
     api::{AppliedUser, CredentialAction, PasswordAction, Precondition, UserInfo, UserSpec},
@@ -90,7 +92,7 @@ impl Users {
         precondition: Precondition<'a>,
     ) -> BoxFuture<'a, Result<AppliedUser, RequestError>> {
         Box::pin(async move {
-            self.admit_user_change(ctx, &spec.name)?;
+            authorize(ctx, Permission::Alter, Resource::User(spec.name.as_str()))?;
             if matches!(password, PasswordAction::Set(_)) {
                 self.metadata.check_level(ctx, "chosen passwords", Password::LEVEL).await?;
             }
@@ -141,7 +143,9 @@ impl Users {
                     claim: spec.claim.clone(),
                 })
             };
-            let (before, after) = self.change_user(ctx, &spec.name, change).await?;
+            let creates = precondition == Precondition::Absent || spec.claim.is_some();
+            let intent = if creates { Intent::Create } else { Intent::Change };
+            let (before, after) = self.change_user(ctx, &spec.name, intent, change).await?;
             Ok(AppliedUser {
                 created: before.is_none(),
                 changed: before.as_ref() != Some(&after),
@@ -162,9 +166,9 @@ impl Users {
         owner: Option<&'a str>,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            self.admit_user_change(ctx, name)?;
+            authorize(ctx, Permission::Alter, Resource::User(name.as_str()))?;
             for _ in 0..ATTEMPTS {
-                let user = self.stored_user(ctx, name).await?.ok_or_else(|| unknown_user(name))?;
+                let user = self.stored_user(ctx, name).await?.ok_or_else(|| self.not_stored(name))?;
                 check_owner(&user, owner)?;
                 if self
                     .store_user(ctx, ControlAction::DeleteUser { name: user.name, version: user.version })
@@ -188,10 +192,8 @@ impl Users {
     ) -> BoxFuture<'a, Result<UserInfo, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::User(name.as_str()))?;
-            if let Some(built_in) = self.access.built_in_user().filter(|user| user.name == *name) {
-                return Ok(built_in.clone().into());
-            }
-            self.stored_user(ctx, name).await?.map(UserInfo::from).ok_or_else(|| unknown_user(name))
+            let user = self.stored_user(ctx, name).await?.or_else(|| self.built_in(name).cloned());
+            user.map(UserInfo::from).ok_or_else(|| unknown_user(name))
         })
     }
 
@@ -231,33 +233,17 @@ impl Users {
         }
     }
 
-    fn admit_user_change(&self, ctx: &RequestContext, name: &UserName) -> Result<(), RequestError> {
-        self.admit_user_edit(ctx, Permission::Alter, name)
-    }
-
-    fn admit_user_edit(
-        &self,
-        ctx: &RequestContext,
-        permission: Permission,
-        name: &UserName,
-    ) -> Result<(), RequestError> {
-        authorize(ctx, permission, Resource::User(name.as_str()))?;
-        if self.access.built_in_user().is_some_and(|user| user.name == *name) {
-            let why = format!("user \"{name}\" is built in: the broker's auth-admin-token-file defines it");
-            return Err(RequestError::new(ErrorCode::UserClaimed, why));
-        }
-        Ok(())
-    }
-
     /// Returns the user before and after the change.
     async fn change_user(
         &self,
         ctx: &RequestContext,
         name: &UserName,
+        intent: Intent,
         change: impl Fn(Option<&UserRecord>) -> Result<UserRecord, RequestError>,
     ) -> Result<(Option<UserRecord>, UserRecord), RequestError> {
         for _ in 0..ATTEMPTS {
             let before = self.stored_user(ctx, name).await?;
+            self.check_built_in_name(ctx, name, before.as_ref(), intent).await?;
             let after = change(before.as_ref())?;
             after.check()?;
             if after.needed_level() > USERS_LEVEL {
@@ -373,14 +359,6 @@ mod tests {
             users.edit_grants(ctx, &spec.name, None, &Vec::<Grant>::clear).await.unwrap_err().code(),
             users.delete_user(ctx, &spec.name, None).await.unwrap_err().code(),
         ]
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_built_in_administrator_can_be_described_but_not_changed() {
-        let (users, ctx, admin) = (users(), system(), spec("admin"));
-        let described = users.describe_user(&ctx, &admin.name).await.unwrap();
-        assert_eq!(described.spec.grants, [Grant::cluster(Permission::Manage)]);
-        assert_eq!(change_errors(&users, &ctx, &admin).await, [ErrorCode::UserClaimed; 3]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -13,6 +13,8 @@ use crate::convert::error::status;
 pub(crate) const FORWARDED: &str = "tidemill-asked";
 /// Metadata on a request from another broker: the name of the principal that it has authenticated.
 pub(crate) const PRINCIPAL: &str = "tidemill-principal";
+/// Takes precedence over [`PRINCIPAL`], which keeps the name that brokers of an earlier version understand.
+pub(crate) const QUALIFIED_PRINCIPAL: &str = "tidemill-qualified-principal";
 /// Metadata with a Kubernetes operator's epoch, in decimal.
 const OPERATOR_EPOCH: &str = "tidemill-operator-epoch";
 /// The broker responds this much before the caller's deadline, so that the caller still learns the outcome.

@@ -95,7 +95,7 @@ impl Verifier<'_> {
         (authzid, credentials): (&str, Credentials<'_>),
     ) -> Result<Principal, RequestError> {
         let principal = self.access.authenticate(self.ctx, self.peer, credentials).await?;
-        if authzid.is_empty() || authzid == principal.name() {
+        if authzid.is_empty() || authzid == principal.login_name() {
             return Ok(principal);
         }
         Err(self.refuse("the authorization id must be empty or the user's name"))

@@ -95,13 +95,23 @@ pub(crate) fn scram_keys(hash: ScramHash, iterations: NonZeroU32, password: &str
     salted_scram_keys(hash, iterations.get(), salt, &salted)
 }
 
+/// The keys of `password` with the salt and the iterations of `other`. `None` if that has no iterations.
+#[must_use]
+pub fn scram_keys_like(hash: ScramHash, other: &ScramKeys, password: &str) -> Option<ScramKeys> {
+    Some(scram_keys(hash, other.iterations.try_into().ok()?, password, &other.salt))
+}
+
+pub(crate) fn algorithms(hash: ScramHash) -> (hmac::Algorithm, &'static digest::Algorithm) {
+    match hash {
+        ScramHash::Sha256 => (hmac::HMAC_SHA256, &digest::SHA256),
+        ScramHash::Sha512 => (hmac::HMAC_SHA512, &digest::SHA512),
+    }
+}
+
 /// What to store of a password that a client has already salted and hashed (`SaltedPassword` in RFC 5802).
 #[must_use]
 pub fn salted_scram_keys(hash: ScramHash, iterations: u32, salt: &[u8], salted: &[u8]) -> ScramKeys {
-    let (signing, hashing) = match hash {
-        ScramHash::Sha256 => (hmac::HMAC_SHA256, &digest::SHA256),
-        ScramHash::Sha512 => (hmac::HMAC_SHA512, &digest::SHA512),
-    };
+    let (signing, hashing) = algorithms(hash);
     let key = hmac::Key::new(signing, salted);
     let client_key = hmac::sign(&key, b"Client Key");
     ScramKeys {

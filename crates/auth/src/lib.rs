@@ -10,6 +10,7 @@ pub mod password;
 pub mod rabbitmq;
 pub mod scram;
 pub mod scram_client;
+mod scram_proof;
 pub mod sigv4;
 
 /// Why credentials were not accepted. The text never contains a secret.

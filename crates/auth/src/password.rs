@@ -10,10 +10,8 @@ use crate::{
 };
 
 fn matches(hash: ScramHash, keys: &ScramKeys, password: &str) -> bool {
-    keys.iterations.try_into().is_ok_and(|iterations| {
-        let derived = credential::scram_keys(hash, iterations, password, &keys.salt);
-        credential::equal(&derived.stored_key, &keys.stored_key)
-    })
+    credential::scram_keys_like(hash, keys, password)
+        .is_some_and(|derived| credential::equal(&derived.stored_key, &keys.stored_key))
 }
 
 /// Whether `password` is a chosen password of the user. It takes milliseconds of CPU time.
@@ -115,6 +113,70 @@ mod tests {
         both.remove_chosen();
         assert_eq!((id(&both), both.token()), (None, token.token()));
         assert_eq!(both.scram(ScramHash::Sha512), token.scram(ScramHash::Sha512));
+    }
+
+    /// One request of Kafka's admin API. Tools choose a new salt each time.
+    fn alter(credentials: &mut UserCredentials, hash: ScramHash, password: Option<&str>) {
+        let salt = credential::random::<16>().unwrap();
+        let keys = password.map(|text| credential::scram_keys(hash, SCRAM_ITERATIONS, text, &salt));
+        credentials.change_scram(vec![(hash, keys)]);
+    }
+
+    fn mechanisms(credentials: &UserCredentials, password: &str) -> Vec<ScramHash> {
+        let accepts =
+            |hash: &ScramHash| credentials.scram(*hash).is_some_and(|k| matches(*hash, k, password));
+        ScramHash::ALL.into_iter().filter(accepts).collect()
+    }
+
+    #[test]
+    fn a_change_or_deletion_of_one_mechanism_ends_the_old_secret_for_all() {
+        let token = credential::derive_with_passwords("old").unwrap();
+        let mut separate = UserCredentials::None;
+        for hash in ScramHash::ALL {
+            alter(&mut separate, hash, Some("old"));
+        }
+        for before in [with(UserCredentials::None, "old"), separate, token] {
+            assert_eq!(mechanisms(&before, "old"), ScramHash::ALL);
+            for hash in ScramHash::ALL {
+                let mut changed = before.clone();
+                alter(&mut changed, hash, Some("new"));
+                assert!(mechanisms(&changed, "old").is_empty() && changed.token().is_none());
+                assert_eq!(mechanisms(&changed, "new"), [hash]);
+                assert!(!changed.includes(&before), "open connections end");
+                let mut deleted = before.clone();
+                alter(&mut deleted, hash, None);
+                assert_eq!(deleted, UserCredentials::None);
+            }
+        }
+    }
+
+    #[test]
+    fn two_requests_change_both_mechanisms_and_leave_a_separate_token() {
+        let token = credential::derive_with_passwords("token").unwrap();
+        let mut credentials = with(token.clone(), "old");
+        for (password, order) in [("new", ScramHash::ALL), ("next", [ScramHash::Sha512, ScramHash::Sha256])] {
+            for hash in order {
+                alter(&mut credentials, hash, Some(password));
+            }
+            assert_eq!(mechanisms(&credentials, password), ScramHash::ALL);
+            assert_eq!(credentials.token(), token.token());
+        }
+        let before = credentials.clone();
+        credentials.change_scram(vec![(ScramHash::Sha256, before.scram(ScramHash::Sha256).cloned())]);
+        assert_eq!(credentials, before, "a request that is sent again changes nothing");
+    }
+
+    #[test]
+    fn a_deletion_ends_an_imported_hash() {
+        use tidemill_types::user::{
+            Secret,
+            rabbitmq::{ImportedPassword, RabbitHash, RabbitHashing},
+        };
+        let mut credentials = credential::derive_with_passwords("token").unwrap();
+        let hash = RabbitHash { function: RabbitHashing::Md5, salt: [0; 4], digest: Secret(vec![0; 16]) };
+        credentials.set_imported(ImportedPassword { hash, scram_salt: [1; 24] });
+        alter(&mut credentials, ScramHash::Sha512, None);
+        assert_eq!((credentials.imported(), credentials.token()), (None, None));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use rsasl::{
 };
 use tidemill_types::user::{ScramHash, ScramKeys};
 
+pub use crate::scram_proof::Proof;
 use crate::{AuthError, credential};
 
 static MECHANISMS: &[Mechanism] = &[SCRAM_SHA256, SCRAM_SHA512];
@@ -27,6 +28,8 @@ pub struct ClientFirst<'a> {
 pub struct Exchange {
     session: Session<Proven>,
     client_nonce: String,
+    /// The messages so far, as the proof signs them.
+    transcript: Vec<u8>,
 }
 
 struct Proven;
@@ -120,11 +123,18 @@ impl<'a> ClientFirst<'a> {
         session
             .step(Some(self.message), &mut challenge)
             .map_err(|_| rejected("invalid SCRAM nonce: expected printable ASCII"))?;
-        Ok((Exchange { session, client_nonce: self.nonce.to_owned() }, challenge))
+        let transcript = [format!("n={},r={},", self.user, self.nonce).as_bytes(), &challenge].concat();
+        Ok((Exchange { session, client_nonce: self.nonce.to_owned(), transcript }, challenge))
     }
 }
 
 impl Exchange {
+    /// The proof in the client's final message, to check it against another password with the same salt.
+    #[must_use]
+    pub fn proof(&self, message: &[u8]) -> Option<Proof> {
+        Proof::parse(&self.transcript, message)
+    }
+
     /// Checks the client's final message. Returns the server's own proof, or `None` if the password is wrong.
     ///
     /// # Errors
@@ -158,9 +168,13 @@ mod tests {
         let mut client = SASLClient::new(config).start_suggested(&[mechanism(hash).mechanism]).unwrap();
         let (mut first, mut last) = (Vec::new(), Vec::new());
         client.step(None, &mut first).unwrap();
-        let (exchange, challenge) = ClientFirst::parse(&first).unwrap().challenge(hash, keys).unwrap();
+        let (exchange, challenge) =
+            ClientFirst::parse(&first).unwrap().challenge(hash, keys.clone()).unwrap();
         client.step(Some(&challenge), &mut last).unwrap();
-        let Some(signature) = exchange.finish(&last).unwrap() else { return false };
+        let own = exchange.proof(&last).unwrap().verify(hash, &keys);
+        let signature = exchange.finish(&last).unwrap();
+        assert_eq!(own, signature, "a proof is checked as the library checks it");
+        let Some(signature) = signature else { return false };
         client.step(Some(&signature), &mut Vec::new()).unwrap().is_finished()
     }
 

@@ -221,7 +221,7 @@ impl Handshake<'_> {
         let ctx = request.admit(0, Deadline::NONE).await?.ctx;
         Ok(given
             .filter(|_| session.is_open())
-            .map_or_else(|| ctx.principal().name().to_owned(), |given| given.user))
+            .map_or_else(|| ctx.principal().login_name().to_owned(), |given| given.user))
     }
 
     async fn enter(&mut self, vhost: &VirtualHost, user: &str) -> Result<(), Exception> {

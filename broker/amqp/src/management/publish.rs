@@ -54,7 +54,7 @@ fn take_payload(input: &mut Input) -> Result<Bytes> {
 }
 
 fn check(call: Call<'_>, properties: &Properties) -> Result<()> {
-    let user = call.ctx.principal().name();
+    let user = call.ctx.principal().login_name();
     // On an open listener, a client can log in under any name.
     if !call.session.is_open() && properties.user_id.as_ref().is_some_and(|claimed| claimed != user) {
         return Err(ApiError::invalid("user_id", &format!("the authenticated user '{user}'")));

@@ -4,7 +4,10 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, SystemTime},
 };
 
@@ -19,6 +22,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    administrator::{STORED_ADMIN, allows_stored_admin, stored_name},
     audit::Auditor,
     metrics::AccessMetrics,
     principal::{Caller, Kind, Method, Principal},
@@ -36,6 +40,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// One user on this broker.
 pub(super) struct Account {
     pub(super) name: UserName,
+    pub(super) is_built_in: bool,
+    /// Whether it is a stored user with the name of this broker's built-in administrator.
+    is_stored_admin: bool,
     /// The user, and its [`user_id`].
     record: RwLock<(Arc<UserRecord>, Arc<str>)>,
     /// Shared by all authentications since the user last lost any access.
@@ -57,14 +64,20 @@ fn with_id(user: UserRecord) -> (Arc<UserRecord>, Arc<str>) {
 }
 
 impl Account {
-    fn new(record: UserRecord, metrics: &AccessMetrics) -> Arc<Self> {
-        Arc::new(Self {
+    fn new(record: UserRecord, metrics: &AccessMetrics) -> Self {
+        Self {
             name: record.name.clone(),
+            is_built_in: false,
+            is_stored_admin: false,
             record: RwLock::new(with_id(record)),
             revoked: Mutex::default(),
             usage: Usage::new(metrics),
             auditor: Auditor::new(metrics),
-        })
+        }
+    }
+
+    pub(super) fn principal_name(&self) -> &str {
+        if self.is_stored_admin { STORED_ADMIN } else { self.name.as_str() }
     }
 
     pub(super) fn record(&self) -> Arc<UserRecord> {
@@ -100,7 +113,10 @@ impl Account {
 /// How to find a user.
 #[derive(Clone, Copy)]
 pub(super) enum Key<'a> {
+    /// The stored user with this name.
     Name(&'a str),
+    /// The built-in administrator, if it has this name.
+    BuiltIn(&'a str),
     TokenDigest(&'a [u8; 32]),
     Identity(&'a Identity),
     /// The first of these that a user has.
@@ -135,8 +151,11 @@ struct Table {
 }
 
 pub(super) struct Accounts {
-    /// The user of the administrator's token file. It hides a stored user of its name.
+    /// The user of the administrator's token file.
     pub(super) built_in: Option<UserRecord>,
+    built_in_account: Option<Arc<Account>>,
+    /// Whether the copy leaves out a stored user with its name, because the feature level is too low.
+    hides_stored_admin: AtomicBool,
     metrics: AccessMetrics,
     table: RwLock<Table>,
     pub(super) quorum: OnceLock<MetaClient>,
@@ -146,8 +165,11 @@ pub(super) struct Accounts {
 
 impl Accounts {
     pub(super) fn new(built_in: Option<UserRecord>, metrics: AccessMetrics) -> Self {
+        let account = |user| Arc::new(Account { is_built_in: true, ..Account::new(user, &metrics) });
         let accounts = Self {
+            built_in_account: built_in.clone().map(account),
             built_in,
+            hides_stored_admin: AtomicBool::new(false),
             metrics,
             table: RwLock::default(),
             quorum: OnceLock::new(),
@@ -186,7 +208,7 @@ impl Accounts {
 
     /// The user with this name and ID.
     pub(super) fn find_same(&self, name: &str, id: &str) -> Option<Found> {
-        let account = self.table.read().by_name.get(name)?.clone();
+        let account = self.table.read().by_name.get(stored_name(name))?.clone();
         let revoked = account.revoked.lock().clone();
         let (record, current) = account.record_with_id();
         (*current == *id).then_some(Found { record, account, revoked })
@@ -196,6 +218,7 @@ impl Accounts {
         let table = self.table.read();
         let account = match key {
             Key::Name(name) => table.by_name.get(name),
+            Key::BuiltIn(name) => self.built_in_account.as_ref().filter(|user| user.name.as_str() == name),
             Key::TokenDigest(digest) => table.by_digest.get(digest),
             Key::Identity(identity) => table.by_identity.get(identity),
             Key::FirstIdentity(all) => all.iter().find_map(|identity| table.by_identity.get(identity)),
@@ -226,7 +249,9 @@ impl Accounts {
             .quorum
             .get()
             .ok_or_else(|| RequestError::not_ready("it is waiting for the metadata quorum"))?;
-        let known = self.table.read().version;
+        let is_level_reached = || allows_stored_admin(quorum, Deadline::within(READ_TIMEOUT));
+        let is_outdated = self.hides_stored_admin.load(Ordering::Relaxed) && is_level_reached().await?;
+        let known = self.version().filter(|_| !is_outdated);
         let (mut users, mut first_version) = (Vec::<UserRecord>::new(), None);
         loop {
             let after = users.last().map(|user| user.name.clone());
@@ -243,10 +268,18 @@ impl Accounts {
             }
             users.extend(page.users);
             if !page.more {
+                let hides =
+                    users.iter().any(|user| self.is_stored_admin(user)) && !is_level_reached().await?;
+                users.retain(|user| !(hides && self.is_stored_admin(user)));
+                self.hides_stored_admin.store(hides, Ordering::Relaxed);
                 self.replace(first_version, users);
                 return Ok(());
             }
         }
+    }
+
+    fn is_stored_admin(&self, stored: &UserRecord) -> bool {
+        self.built_in.as_ref().is_some_and(|built_in| built_in.name == stored.name)
     }
 
     pub(super) fn replace(&self, version: Option<u64>, mut users: Vec<UserRecord>) {
@@ -257,10 +290,6 @@ impl Accounts {
                 user.inherit(&everyone);
             }
         }
-        if let Some(built_in) = &self.built_in {
-            users.retain(|user| user.name != built_in.name);
-            users.push(built_in.clone());
-        }
         let mut table = self.table.write();
         let mut old = std::mem::replace(&mut *table, Table { version, ..Table::default() }).by_name;
         for user in users {
@@ -269,12 +298,20 @@ impl Accounts {
                     account.update(user);
                     account
                 }
-                None => Account::new(user, &self.metrics),
+                None => Arc::new(Account {
+                    is_stored_admin: self.is_stored_admin(&user),
+                    ..Account::new(user, &self.metrics)
+                }),
             };
             let user = account.record();
             table.by_digest.extend(user.credential.token().map(|c| (c.digest.0, account.clone())));
             table.by_identity.extend(user.identities.iter().map(|i| (i.clone(), account.clone())));
             table.by_name.insert(user.name.clone(), account);
+        }
+        if let Some(account) = &self.built_in_account {
+            table
+                .by_digest
+                .extend(account.record().credential.token().map(|c| (c.digest.0, account.clone())));
         }
         old.values().for_each(|deleted| deleted.revoke());
     }

@@ -15,6 +15,7 @@ use tidemill_types::{
 use super::{
     ListenerName, RequestContext,
     accounts::{Accounts, Key},
+    administrator::{AdministratorKeys, stored_name},
     audit::Auditor,
     clients::Clients,
     config,
@@ -52,6 +53,7 @@ pub struct Access {
     pub(super) mode: AuthMode,
     internal_tls: Mode,
     pub(super) accounts: Accounts,
+    pub(super) administrator_keys: Option<AdministratorKeys>,
     verifier: Verifier,
     anonymous: Principal,
     broker: Principal,
@@ -90,10 +92,12 @@ impl Access {
             let name = format!("system:{name}");
             Principal(Kind::Trusted(Arc::new(Trusted { name, method, manages_users, auditor })))
         };
+        let (administrator, token) = config::administrator(config)?.unzip();
         Ok(Self {
             mode,
             internal_tls,
-            accounts: Accounts::new(config::administrator(config)?, metrics.clone()),
+            accounts: Accounts::new(administrator, metrics.clone()),
+            administrator_keys: token.map(AdministratorKeys::new),
             verifier: config::verifier(config)?,
             anonymous: trusted(ANONYMOUS, Method::None, mode == AuthMode::Off),
             broker: trusted(Role::Broker.as_str(), Method::Role, true),
@@ -171,10 +175,13 @@ impl Access {
             {
                 return Ok(known.clone());
             }
+            if let Some(administrator) = self.accounts.cached(Key::BuiltIn(name)) {
+                return Ok(administrator.principal(Method::Forwarded, None));
+            }
             let gone = || RequestError::new(ErrorCode::AuthenticationExpired, "the user no longer exists");
             Ok(self
                 .accounts
-                .find(Key::Name(name))
+                .find(Key::Name(stored_name(name)))
                 .await?
                 .ok_or_else(gone)?
                 .principal(Method::Forwarded, None))

@@ -8,12 +8,10 @@ use tidemill_auth::{
 };
 use tidemill_types::user::{Grant, Permission, Quotas, Secret, UserName, UserRecord};
 
-use super::metrics::AccessMetrics;
+use super::{administrator::ADMINISTRATOR, metrics::AccessMetrics};
 use crate::config::{BrokerConfig, ConfigError};
 
-/// The name of the user that `auth-admin-token-file` defines.
-const ADMINISTRATOR: &str = "admin";
-/// The allowed length of its token.
+/// The allowed length of the built-in administrator's token.
 const TOKEN_BYTES: std::ops::RangeInclusive<usize> = 32..=256;
 
 impl BrokerConfig {
@@ -26,12 +24,14 @@ impl BrokerConfig {
     }
 }
 
-/// The built-in administrator, if the configuration has one.
-pub(super) fn administrator(config: &BrokerConfig) -> Result<Option<UserRecord>, ConfigError> {
+/// The built-in administrator and its token, if the configuration has one.
+pub(super) fn administrator(
+    config: &BrokerConfig,
+) -> Result<Option<(UserRecord, Secret<String>)>, ConfigError> {
     let Some(path) = &config.auth_admin_token_file else { return Ok(None) };
     let refuse = |why: String| ConfigError { key: "auth-admin-token-file", why };
     let token = read_token(Path::new(path)).map_err(|why| refuse(format!("{path:?}: {why}")))?;
-    Ok(Some(UserRecord {
+    let record = UserRecord {
         name: UserName::new(ADMINISTRATOR).map_err(|e| refuse(e.to_string()))?,
         version: 0,
         identities: Vec::new(),
@@ -40,7 +40,8 @@ pub(super) fn administrator(config: &BrokerConfig) -> Result<Option<UserRecord>,
         credential: credential::derive_with_passwords(&token).map_err(|e| refuse(e.to_string()))?,
         signing_key: Secret(credential::mac(token.as_bytes(), b"signing key")),
         claim: None,
-    }))
+    };
+    Ok(Some((record, Secret(token))))
 }
 
 fn read_token(path: &Path) -> Result<String, String> {

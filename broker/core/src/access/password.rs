@@ -66,13 +66,19 @@ impl Access {
         name: &str,
         given: &str,
     ) -> Result<Option<Found>, RequestError> {
-        let Some(user) = self.accounts.cached(Key::Name(name)) else { return Ok(None) };
-        let stored = &user.record.credential;
         // Nobody can guess a token, so it needs no limit.
-        if stored.token().is_some_and(|token| credential::equal(&token.digest.0, &credential::digest(given)))
-        {
+        let digest = credential::digest(given);
+        let has_token = |user: &Found| {
+            user.record.credential.token().is_some_and(|token| credential::equal(&token.digest.0, &digest))
+        };
+        if let Some(administrator) = self.accounts.cached(Key::BuiltIn(name)).filter(has_token) {
+            return Ok(Some(administrator));
+        }
+        let Some(user) = self.accounts.cached(Key::Name(name)) else { return Ok(None) };
+        if has_token(&user) {
             return Ok(Some(user));
         }
+        let stored = &user.record.credential;
         if stored.chosen().next().is_none() && stored.imported().is_none() {
             return Ok(None);
         }

@@ -146,14 +146,14 @@ impl Principal {
         }
     }
 
-    /// Its name, which another broker passes to [`super::Access::forwarded`].
+    /// Its name, which no other principal on this broker has. Another broker passes it to [`super::Access::forwarded`].
     #[must_use]
     pub fn name(&self) -> &str {
         match &self.0 {
             Kind::Unauthenticated => "system:unauthenticated",
             Kind::System => SYSTEM,
             Kind::Trusted(trusted) => &trusted.name,
-            Kind::User(caller) => caller.account.name.as_str(),
+            Kind::User(caller) => caller.account.principal_name(),
         }
     }
 
@@ -170,7 +170,7 @@ impl Principal {
                 (caller.method, user.grants.clone(), user.quotas, caller.expires)
             }
         };
-        Profile { name: self.name().to_owned(), method, grants, quotas, expires }
+        Profile { name: self.login_name().to_owned(), method, grants, quotas, expires }
     }
 
     /// Resolves with `AUTHENTICATION_EXPIRED` when the credentials expire or the user loses any access. A front then ends the

@@ -1,7 +1,7 @@
 //! Authenticates users by SCRAM. An unknown user looks like a wrong password.
 
 use futures::future::BoxFuture;
-use tidemill_auth::scram::{self, ClientFirst, Exchange};
+use tidemill_auth::scram::{self, ClientFirst, Exchange, Proof};
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::{ClusterId, user::ScramHash};
 use tokio::time::Instant;
@@ -16,8 +16,11 @@ use crate::error::RequestError;
 /// A SCRAM exchange that waits for the client's proof.
 pub struct ScramExchange {
     exchange: Exchange,
+    hash: ScramHash,
     /// `None` if no user of that name has a password for this mechanism.
     user: Option<Found>,
+    /// The built-in administrator, if `user` is the stored user with its name.
+    administrator: Option<Found>,
 }
 
 impl Access {
@@ -34,12 +37,16 @@ impl Access {
             Self::client(peer)?;
         }
         let (first, accounts) = (ClientFirst::parse(message)?, &self.accounts);
-        let mut user = accounts.find(Key::Name(first.user)).await?;
-        // An unknown name has waited for the quorum. A known one waits as long, and gets the salt of a token that is brand new.
-        if user.is_some() && accounts.refresh().await.is_ok() {
-            user = accounts.find(Key::Name(first.user)).await?;
+        // A known name waits for the quorum as long as an unknown one, and gets the salt of a password that is brand new.
+        let refreshed = accounts.refresh().await;
+        let stored = accounts.cached(Key::Name(first.user));
+        let mut administrator = accounts.cached(Key::BuiltIn(first.user));
+        if stored.is_none() && administrator.is_none() {
+            refreshed?;
         }
-        let user = user.filter(|user| user.record.credential.scram(hash).is_some());
+        let user = stored
+            .filter(|user| user.record.credential.scram(hash).is_some())
+            .or_else(|| administrator.take());
         let keys =
             match (user.as_ref().and_then(|user| user.record.credential.scram(hash)), &accounts.built_in) {
                 (Some(keys), _) => keys.clone(),
@@ -48,7 +55,21 @@ impl Access {
                 (None, None) => scram::decoy(hash, cluster.0.as_bytes(), first.user)?,
             };
         let (exchange, challenge) = first.challenge(hash, keys)?;
-        Ok((ScramExchange { exchange, user }, challenge))
+        Ok((ScramExchange { exchange, hash, user, administrator }, challenge))
+    }
+
+    /// The server's last message, if a proof for the salt of `stored` was made with the built-in administrator's token.
+    async fn administrator_signature(
+        &self,
+        hash: ScramHash,
+        stored: Option<&Found>,
+        proof: Option<Proof>,
+    ) -> Result<Option<Vec<u8>>, RequestError> {
+        let stored = stored.and_then(|user| user.record.credential.scram(hash));
+        let (Some(stored), Some(proof), Some(keys)) = (stored, proof, &self.administrator_keys) else {
+            return Ok(None);
+        };
+        Ok(keys.like(hash, stored).await?.and_then(|keys| proof.verify(hash, &keys)))
     }
 }
 
@@ -64,7 +85,15 @@ impl ScramExchange {
         message: &'a [u8],
     ) -> BoxFuture<'a, Result<(Principal, Vec<u8>), RequestError>> {
         Box::pin(async move {
-            let (began, signature) = (Instant::now(), self.exchange.finish(message)?);
+            let began = Instant::now();
+            let proof = self.administrator.as_ref().and_then(|_| self.exchange.proof(message));
+            let signature = self.exchange.finish(message)?;
+            if let Some(administrator) = self.administrator.filter(|_| signature.is_none())
+                && let Some(signature) =
+                    access.administrator_signature(self.hash, self.user.as_ref(), proof).await?
+            {
+                return Ok((administrator.principal(Method::Scram, None), signature));
+            }
             if let Some(user) =
                 self.user.as_ref().filter(|user| user.record.credential.chosen().next().is_some())
             {

@@ -61,7 +61,10 @@ impl Access {
         Self::client(peer).map_err(failed)?;
         let signature =
             Signature::parse(head, SystemTime::now()).map_err(|e| self.refuse_signature(ctx, e))?;
-        let found = self.accounts.find(Key::Name(signature.access_key)).await.map_err(failed)?;
+        let found = match self.accounts.cached(Key::BuiltIn(signature.access_key)) {
+            None => self.accounts.find(Key::Name(signature.access_key)).await.map_err(failed)?,
+            administrator => administrator,
+        };
         let found = found.filter(|found| found.record.credential.token().is_some());
         let found = found.ok_or_else(|| self.refuse_signature(ctx, unknown_key()))?;
         Ok(PendingSignature { signature, found })
@@ -84,14 +87,17 @@ impl Access {
                 signature.verify(&credential.sqs_secret_key.0, body)
             };
             let mut result = verify(&found);
-            // The key may be newer than this broker's copy of the user.
-            if result.is_err()
-                && Box::pin(self.accounts.refresh()).await.is_ok()
-                && let Ok(Some(current)) = self.accounts.find(Key::Name(signature.access_key)).await
-                && current.record.credential != found.record.credential
-            {
-                result = verify(&current);
-                found = current;
+            // The key may belong to the stored user with the administrator's name, or be newer than this broker's copy.
+            for refreshes in [false, true] {
+                if result.is_ok() || (refreshes && Box::pin(self.accounts.refresh()).await.is_err()) {
+                    break;
+                }
+                if let Some(current) = self.accounts.cached(Key::Name(signature.access_key))
+                    && current.record.credential != found.record.credential
+                {
+                    result = verify(&current);
+                    found = current;
+                }
             }
             result.map_err(|refusal| self.refuse_signature(ctx, refusal))?;
             Ok(found.principal(Method::SigV4, None))

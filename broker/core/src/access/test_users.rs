@@ -47,6 +47,7 @@ async fn principal(
         signing_key: Secret([1; 32]),
         claim: None,
     };
-    let accounts = Accounts::new(Some(record), AccessMetrics::default());
+    let accounts = Accounts::new(None, AccessMetrics::default());
+    accounts.replace(Some(1), vec![record]);
     accounts.find(Key::Name("app")).await.unwrap().unwrap().principal(method, expires)
 }

@@ -44,7 +44,7 @@ impl Tenants {
         Box::pin(async move {
             let (all, mut own) = (self.all(), Vec::new());
             for status in all.iter() {
-                if !(ctx.principal.is_user() && status.tenant.has_user(ctx.principal.name())) {
+                if !(ctx.principal.is_user() && status.tenant.has_user(ctx.principal.login_name())) {
                     continue;
                 }
                 match status.tenant.limits.queues {

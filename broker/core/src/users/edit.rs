@@ -12,7 +12,7 @@ use tidemill_types::{
     user::{Grant, Identity, Quotas, ScramHash, ScramKeys, Secret, UserCredentials, UserName, UserRecord},
 };
 
-use super::{Users, check_owner, sorted, unknown_user};
+use super::{Intent, Users, check_owner, sorted, unknown_user};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{SaltedPassword, UserInfo, UserPasswords, UserSpec},
@@ -91,7 +91,8 @@ impl Users {
         })
     }
 
-    /// Sets a user's passwords for some SCRAM mechanisms atomically. `None` removes one.
+    /// Sets a user's passwords for some SCRAM mechanisms atomically. `None` removes one. The password or token that such a
+    /// mechanism had ends for every mechanism, as [`UserCredentials::change_scram`] describes.
     ///
     /// # Errors
     /// `UNKNOWN_USER` if there is no such password to remove; `USER_CLAIMED`, `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`.
@@ -103,14 +104,16 @@ impl Users {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let edit = |user: &mut UserRecord| -> Result<(), RequestError> {
+                let mut changes = Vec::new();
                 for (hash, password) in passwords {
                     let keys = password.as_ref().map(|password| scram_keys(*hash, password)).transpose()?;
                     if keys.is_none() && user.credential.scram(*hash).is_none() {
                         let why = format!("user \"{name}\" has no password for this mechanism");
                         return Err(RequestError::new(ErrorCode::UnknownUser, why));
                     }
-                    user.credential.set_scram(*hash, keys);
+                    changes.push((*hash, keys));
                 }
+                user.credential.change_scram(changes);
                 Ok(())
             };
             self.edit_user(ctx, Permission::Alter, name, None, &edit).await.map(drop)
@@ -182,7 +185,20 @@ impl Users {
         identity: Option<&Identity>,
         edit: &(dyn Fn(&mut UserRecord) -> Result<(), RequestError> + Sync),
     ) -> Result<Option<UserRecord>, RequestError> {
-        self.admit_user_edit(ctx, permission, name)?;
+        self.edit_or_create(ctx, permission, name, identity, Intent::Change, edit).await
+    }
+
+    /// As [`Self::edit_user`]. With [`Intent::Create`], the new user may have the built-in administrator's name.
+    pub(super) async fn edit_or_create(
+        &self,
+        ctx: &RequestContext,
+        permission: Permission,
+        name: &UserName,
+        identity: Option<&Identity>,
+        intent: Intent,
+        edit: &(dyn Fn(&mut UserRecord) -> Result<(), RequestError> + Sync),
+    ) -> Result<Option<UserRecord>, RequestError> {
+        authorize(ctx, permission, Resource::User(name.as_str()))?;
         let empty = UserRecord {
             name: name.clone(),
             version: 0,
@@ -199,7 +215,7 @@ impl Users {
             edit(&mut user)?;
             if user == empty { Err(unknown_user(name)) } else { Ok(user) }
         };
-        match self.change_user(ctx, name, change).await {
+        match self.change_user(ctx, name, intent, change).await {
             Ok((before, _)) => Ok(before),
             Err(e) if e.code() == ErrorCode::UnknownUser && edit(&mut empty.clone()).is_ok() => Ok(None),
             Err(e) => Err(e),

@@ -1,4 +1,4 @@
-//! Stores users, tags and permissions in RabbitMQ's form. Grants, tokens, identities and quotas stay as they are.
+//! Stores users, tags and permissions in RabbitMQ's form. Grants, identities and quotas stay as they are.
 
 use futures::future::BoxFuture;
 use tidemill_auth::{password, rabbitmq};
@@ -7,7 +7,7 @@ use tidemill_types::{
     user::{UserName, UserRecord, rabbitmq::RabbitAccess},
 };
 
-use super::{Users, unknown_user};
+use super::{Intent, Users, unknown_user};
 use crate::{
     access::{Permission, RequestContext},
     api::{RabbitPassword, RabbitUser},
@@ -19,11 +19,16 @@ fn is_stored(user: &UserRecord) -> bool {
 }
 
 fn set_password(user: &mut UserRecord, new: &RabbitPassword) -> Result<(), RequestError> {
+    let had_password = password::id(&user.credential).is_some();
     match new {
         RabbitPassword::Keep => {}
         RabbitPassword::Remove => user.credential.remove_chosen(),
         RabbitPassword::Plain(text) => password::set(&mut user.credential, text)?,
         RabbitPassword::Hash(hash) => rabbitmq::set(user, hash),
+    }
+    // Until now the token was the user's password, so this change must end it.
+    if !had_password && password::id(&user.credential).is_some() {
+        user.credential.remove_token();
     }
     Ok(())
 }
@@ -52,7 +57,8 @@ impl Users {
                 let why = format!("user \"{}\" exists {difference}, and an import changes no user", new.name);
                 Err(RequestError::new(ErrorCode::UserExists, why))
             };
-            Ok(self.edit_user(ctx, Permission::Alter, &new.name, None, &edit).await?.is_none())
+            let before = self.edit_or_create(ctx, Permission::Alter, &new.name, None, Intent::Create, &edit);
+            Ok(before.await?.is_none())
         })
     }
 

@@ -22,7 +22,7 @@ use tower::{Service, ServiceExt};
 
 use self::expiring::Expiring;
 use crate::{
-    context::{self, FORWARDED, PRINCIPAL},
+    context::{self, FORWARDED, PRINCIPAL, QUALIFIED_PRINCIPAL},
     lists::{Inspection, Shapes},
     throttle::{ChargedBytes, ThrottledRequest, ThrottledResponse},
 };
@@ -141,7 +141,8 @@ where
 
 async fn admit(pending: &mut listener::Request<'_>, head: &mut Parts) -> Result<Admitted, RequestError> {
     let session = pending.session();
-    let user = head.headers.get(PRINCIPAL).map(|name| name.to_str().unwrap_or_default());
+    let user = head.headers.get(QUALIFIED_PRINCIPAL).or_else(|| head.headers.get(PRINCIPAL));
+    let user = user.map(|name| name.to_str().unwrap_or_default());
     let is_broker = pending.trust_broker(head.headers.contains_key(FORWARDED), user).await?;
     let is_known = session.is_open() || (is_broker && user.is_some());
     if !is_broker {

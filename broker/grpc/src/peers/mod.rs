@@ -18,7 +18,7 @@ use tonic::{
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use crate::{
-    context::{FORWARDED, PRINCIPAL},
+    context::{FORWARDED, PRINCIPAL, QUALIFIED_PRINCIPAL},
     convert::error,
     relay::{RELAY_TO, RELAYED},
     routes::{Channels, Route, Routes, unreachable},
@@ -68,6 +68,9 @@ impl GrpcPeers {
         let mut metadata = MetadataMap::new();
         metadata.insert(FORWARDED, MetadataValue::from_static("1"));
         metadata.insert(PRINCIPAL, ctx.principal().name().parse().map_err(|e| unreachable(address, e))?);
+        if let Some(name) = ctx.principal().qualified_name() {
+            metadata.insert(QUALIFIED_PRINCIPAL, MetadataValue::from_static(name));
+        }
         if let Some(cluster) = self.cluster.get() {
             metadata.insert(tidemill_proto::CLUSTER_ID, cluster.clone());
         }

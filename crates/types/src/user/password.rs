@@ -1,5 +1,7 @@
 //! A password that somebody has chosen, unlike a generated token.
 
+use std::collections::BTreeMap;
+
 use super::{InvalidUser, ScramHash, ScramKeys, Secret, UserCredentials};
 use crate::text;
 
@@ -53,7 +55,51 @@ impl UserCredentials {
     /// The keys of the chosen passwords. Keys with the token's salt were derived from the token.
     pub fn chosen(&self) -> impl Iterator<Item = (ScramHash, &ScramKeys)> {
         let all = ScramHash::ALL.into_iter().filter_map(|hash| Some((hash, self.scram(hash)?)));
-        all.filter(|(_, keys)| self.token().is_none_or(|token| token.scram.0.salt != keys.salt))
+        all.filter(|(_, keys)| !self.is_from_token(keys))
+    }
+
+    fn is_from_token(&self, keys: &ScramKeys) -> bool {
+        self.token().is_some_and(|token| token.scram.0.salt == keys.salt)
+    }
+
+    /// Sets the keys of some mechanisms, or deletes them with `None`, and ends the secrets that they had for every mechanism.
+    ///
+    /// Keys do not show whether another mechanism has the same password, so it is assumed to. Keys for a mechanism that had
+    /// none end nothing but an imported hash, because that is how tools set the second mechanism.
+    pub fn change_scram(&mut self, changes: Vec<(ScramHash, Option<ScramKeys>)>) {
+        let replaced: Vec<&ScramKeys> = changes
+            .iter()
+            .filter_map(|(hash, new)| self.scram(*hash).filter(|old| Some(*old) != new.as_ref()))
+            .collect();
+        let ends_token = replaced.iter().any(|old| self.is_from_token(old));
+        if replaced.iter().any(|old| !self.is_from_token(old)) {
+            let chosen: Vec<ScramHash> = self.chosen().map(|(hash, _)| hash).collect();
+            for hash in chosen {
+                self.set_scram(hash, None);
+            }
+        }
+        if ends_token {
+            self.remove_token();
+        }
+        if let Self::RabbitMq { imported, .. } = self {
+            *imported = None;
+        }
+        for (hash, keys) in changes {
+            self.set_scram(hash, keys);
+        }
+    }
+
+    /// Removes the token, with its SCRAM keys and its SQS secret key. Chosen passwords stay.
+    pub fn remove_token(&mut self) {
+        let chosen: BTreeMap<_, _> = self.chosen().map(|(hash, keys)| (hash, Secret(keys.clone()))).collect();
+        match self {
+            Self::RabbitMq { token, scram, .. } => {
+                *token = None;
+                *scram = chosen;
+            }
+            _ if chosen.is_empty() => *self = Self::None,
+            _ => *self = Self::Passwords { token: None, scram: chosen },
+        }
     }
 
     /// Removes the chosen passwords. A token is the password for SCRAM-SHA-512 again; no other keys are stored with it.

@@ -1,10 +1,13 @@
 //! Limits the rate of failed logins with chosen passwords, and the CPU time that they take.
 //!
-//! - The attempts of one source, a user at an address, take turns. A failure delays the next turn, whether or not that one has
-//!   the right password, because a quick success would let a client guess without waiting for its failures.
-//! - Results are remembered. A right password is hashed once, and a repeated wrong one takes neither CPU time nor a turn.
+//! - A source, which is a user at an address, has a budget of wrong guesses. Once that is spent, its attempts wait whether or not
+//!   they have the right password, because a quick success would let a client guess without waiting for its failures.
+//! - A SCRAM proof does not show that a wrong password is repeated. Frequent failures are therefore refused late, which keeps
+//!   clients with an outdated password within the budget.
+//! - Results are remembered. A right password is hashed once, and a repeated wrong one takes neither CPU time nor a guess.
 //! - One password is hashed at a time. Sources that have failed recently share a small part of that time.
 
+mod guesses;
 #[cfg(test)]
 mod tests;
 
@@ -20,12 +23,13 @@ use tidemill_runtime::work;
 use tidemill_types::user::{MAX_USERS, UserName};
 use tokio::{
     sync::Mutex as FairMutex,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
+use self::guesses::{CREDIT, Guesses};
 use crate::error::RequestError;
 
-/// Time between two failures of a source, and between two hashes for all sources that have failed recently.
+/// Time between two hashes for all sources that have failed recently. Wrong proofs that are closer together are frequent.
 const FAILURE_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a failure counts as recent.
 const RECENT: Duration = Duration::from_secs(60);
@@ -33,22 +37,31 @@ const RECENT: Duration = Duration::from_secs(60);
 pub(super) const REFUSAL_DELAY: Duration = Duration::from_secs(1);
 /// The longest wait for a result. It is half of the time that a connection has to authenticate.
 const MAX_WAIT: Duration = Duration::from_secs(5);
-/// Sources that are told apart. Further ones share their turns.
+/// Sources that are told apart. Further ones share one budget.
 const MAX_SOURCES: usize = 4_096;
 
 /// A client's address, and the user that it claims to be.
 pub(super) type Source = (Option<IpAddr>, UserName);
 /// Identifies a password together with the keys that it is compared with.
 type Fingerprint = [u8; 32];
-/// The queue of a source.
-type Turns = Arc<FairMutex<History>>;
 
-#[derive(Clone, Copy, Default)]
+/// The recent attempts of one source.
+#[derive(Default)]
 struct History {
-    /// The last turn that did not succeed.
-    missed: Option<Instant>,
-    /// The last hash that did not succeed. A login that only timed out in the queue keeps its priority when it is retried.
-    wasted_hash: Option<Instant>,
+    guesses: Guesses,
+    /// The last wrong SCRAM proof.
+    wrong_proof: Mutex<Option<Instant>>,
+    /// The last hash that did not succeed. It is locked while the source waits for a hash. A login that only timed out in the
+    /// queue keeps its priority when it is retried.
+    wasted_hash: FairMutex<Option<Instant>>,
+}
+
+impl History {
+    fn has_failed_recently(&mut self) -> bool {
+        !self.guesses.debt().is_zero()
+            || is_recent(*self.wrong_proof.get_mut())
+            || is_recent(*self.wasted_hash.get_mut())
+    }
 }
 
 #[derive(Default)]
@@ -71,8 +84,8 @@ impl Fingerprints {
 /// The recent logins of one broker.
 #[derive(Default)]
 pub(super) struct Logins {
-    sources: Mutex<HashMap<Source, Turns>>,
-    other_sources: Turns,
+    sources: Mutex<HashMap<Source, Arc<History>>>,
+    other_sources: Arc<History>,
     right: Fingerprints,
     wrong: Fingerprints,
     /// Held while a password is hashed.
@@ -103,22 +116,28 @@ impl Logins {
         fingerprint: Fingerprint,
         verify: impl FnOnce() -> bool + Send + 'static,
     ) -> Result<bool, RequestError> {
-        let turns = self.turns(source);
+        if self.wrong.contains(&fingerprint) {
+            return Ok(false);
+        }
+        let history = self.history(source);
         let check = async {
-            let mut history = turns.lock().await;
-            if self.wrong.contains(&fingerprint) {
-                return Ok(false);
-            }
-            pause_after(history.missed).await;
-            if self.right.contains(&fingerprint) {
-                return Ok(true);
+            let turn = history.guesses.turn().await;
+            if let Some(is_right) = self.known(&fingerprint) {
+                return Ok(is_right);
             }
             // An attempt that is abandoned keeps what it has been charged so far.
-            let earlier = *history;
-            history.missed = Some(Instant::now());
-            let is_right = self.hash(fingerprint, &mut history.wasted_hash, verify).await?;
+            history.guesses.charge();
+            drop(turn);
+            let mut wasted = history.wasted_hash.lock().await;
+            if let Some(is_right) = self.known(&fingerprint) {
+                history.guesses.refund();
+                return Ok(is_right);
+            }
+            let earlier = *wasted;
+            let is_right = self.hash(fingerprint, &mut wasted, verify).await?;
             if is_right {
-                *history = earlier;
+                history.guesses.refund();
+                *wasted = earlier;
             }
             Ok(is_right)
         };
@@ -127,17 +146,16 @@ impl Logins {
 
     /// Waits until the client may learn whether its SCRAM proof was right.
     pub(super) async fn pace_proof(&self, source: Source, is_right: bool) -> Result<(), RequestError> {
-        let (began, turns) = (Instant::now(), self.turns(source));
-        let mut history = timeout(MAX_WAIT, turns.lock()).await.map_err(|_| busy())?;
-        let is_at_limit = history.missed.is_some_and(|at| at.elapsed() < FAILURE_INTERVAL);
-        pause_after(history.missed).await;
-        if !is_right {
-            history.missed = Some(Instant::now());
-            drop(history);
-            // A proof does not show that a wrong password is repeated. Slowing such clients leaves turns for the others.
-            if is_at_limit {
-                sleep_until(began + MAX_WAIT).await;
-            }
+        let history = self.history(source);
+        let turn = timeout(MAX_WAIT, history.guesses.turn()).await.map_err(|_| busy())?;
+        if is_right {
+            return Ok(());
+        }
+        history.guesses.charge();
+        drop(turn);
+        let previous = history.wrong_proof.lock().replace(Instant::now());
+        if previous.is_some_and(|at| at.elapsed() < FAILURE_INTERVAL) {
+            sleep(CREDIT).await;
         }
         Ok(())
     }
@@ -172,11 +190,10 @@ impl Logins {
         (is_right || self.wrong.contains(fingerprint)).then_some(is_right)
     }
 
-    fn turns(&self, source: Source) -> Turns {
+    fn history(&self, source: Source) -> Arc<History> {
         let mut sources = self.sources.lock();
         if sources.len() >= MAX_SOURCES && !sources.contains_key(&source) {
-            sources
-                .retain(|_, turns| Arc::get_mut(turns).is_none_or(|idle| is_recent(idle.get_mut().missed)));
+            sources.retain(|_, history| Arc::get_mut(history).is_none_or(History::has_failed_recently));
             if sources.len() >= MAX_SOURCES {
                 return self.other_sources.clone();
             }

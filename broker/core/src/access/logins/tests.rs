@@ -5,10 +5,11 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use futures::future::join_all;
+use futures::{FutureExt, future::join_all};
 use tidemill_types::ErrorCode;
+use tokio::task::unconstrained;
 
-use super::*;
+use super::{guesses::GUESS_COST, *};
 
 const RIGHT: u8 = 0;
 
@@ -55,7 +56,8 @@ async fn hundreds_of_clients_share_one_hash_and_no_pause() {
 async fn a_repeated_wrong_password_counts_once_against_its_own_address() {
     let counted = Counted::default();
     assert_eq!(join_all((0..500).map(|_| counted.check(1, 7))).await, [Ok(false); 500]);
-    assert_eq!((counted.wait(1).await, counted.hashes()), (FAILURE_INTERVAL, 2));
+    assert_eq!((counted.wait(1).await, counted.hashes()), (Duration::ZERO, 2));
+    assert_eq!(counted.logins.history(source(1)).guesses.debt(), GUESS_COST);
 }
 
 #[tokio::test(start_paused = true)]
@@ -69,15 +71,71 @@ async fn failing_addresses_share_one_rate_and_do_not_delay_another() {
     assert!(counted.wait(1).await <= FAILURE_INTERVAL);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_right_proof_waits_only_for_the_failures_of_its_own_source() {
-    let (logins, began) = (Logins::default(), Instant::now());
-    let prove = async |(address, is_right)| {
-        logins.pace_proof(source(address), is_right).await.unwrap();
-        began.elapsed()
+/// How often the right password has to wait while `clients` retry a wrong one as soon as they are refused.
+async fn delayed_logins(clients: usize, uses_scram: bool) -> usize {
+    let counted = Counted::default();
+    counted.wait(1).await;
+    let retry = async || {
+        loop {
+            let began = Instant::now();
+            if uses_scram {
+                _ = counted.logins.pace_proof(source(1), false).await;
+            } else {
+                _ = counted.check(1, 7).await;
+            }
+            sleep_until(began + REFUSAL_DELAY).await;
+        }
     };
-    let waits = join_all([(1, false), (1, false), (1, true), (2, true)].map(prove)).await;
-    assert_eq!(waits, [Duration::ZERO, MAX_WAIT, 2 * FAILURE_INTERVAL, Duration::ZERO]);
+    let log_in = async {
+        let mut delayed = 0;
+        for _ in 0..100 {
+            sleep(Duration::from_millis(333)).await;
+            let proof = counted.logins.pace_proof(source(1), true).now_or_never();
+            let plain = counted.check(1, RIGHT).now_or_never();
+            delayed += usize::from(!matches!((proof, plain), (Some(Ok(())), Some(Ok(true)))));
+        }
+        delayed
+    };
+    tokio::select! {
+        _ = join_all((0..clients).map(|_| retry())) => unreachable!(),
+        delayed = unconstrained(log_in) => delayed,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn clients_with_an_outdated_password_delay_no_right_login() {
+    for (clients, uses_scram) in [(150, true), (450, true), (1_000, false)] {
+        assert_eq!(delayed_logins(clients, uses_scram).await, 0, "{clients} clients");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_does_not_wait_for_refusals_gets_only_its_budget() {
+    let burst = usize::try_from(CREDIT.as_millis() / GUESS_COST.as_millis()).unwrap();
+    for uses_scram in [true, false] {
+        let counted = Counted::default();
+        counted.wait(1).await;
+        let _no_hashing = counted.logins.hashing.lock().await;
+        // A client learns that a guess is wrong if the right password would have been accepted at once in its place.
+        let guess_until_limited = || {
+            let is_answered = || counted.logins.pace_proof(source(1), true).now_or_never().is_some();
+            let mut guesses = 0;
+            while guesses < 10_000 && is_answered() {
+                guesses += 1;
+                if uses_scram {
+                    _ = counted.logins.pace_proof(source(1), false).now_or_never();
+                } else {
+                    _ = counted.check(1, 7).now_or_never();
+                }
+            }
+            guesses
+        };
+        assert_eq!(unconstrained(async { guess_until_limited() }).await, burst + 1);
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(unconstrained(async { guess_until_limited() }).await, 100);
+        assert!(counted.check(1, RIGHT).now_or_never().is_none(), "a quick success would answer a guess");
+        assert_eq!(counted.wait(2).await, Duration::ZERO);
+    }
 }
 
 #[tokio::test(start_paused = true)]
