@@ -72,7 +72,9 @@ pub use access::{
     Access, Credentials, ListenerName, Method, Patience, Pause, Principal, Profile, RequestContext,
     ScramExchange, Work,
 };
-pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead, next_connection};
+pub use access::{
+    PendingSignature, STORED_ADMIN_LEVEL, SignatureError, SignatureFault, SignedHead, next_connection,
+};
 pub use admin::Admin;
 pub use broker::{Broker, BrokerSlot};
 pub use bucket::{Offload, recovery::Recovery};
@@ -98,7 +100,7 @@ pub use mirrors::{MirrorJob, Mirrors, SourceTools, setting_differences};
 pub use node::Node;
 pub use peers::{Forwarded, Peers, Probe, Service};
 pub use policies::Policies;
-pub use produce::{PendingWrite, Writes};
+pub use produce::{PendingWrite, WriteGroup, Writes};
 pub use queues::{
     Catalog, Consumers, GroupConfigs, QueueAdmin, QueueCalls, QueueChannel, QueueOwner, Queues, Sends,
     ShareGroups, Streams, TemporaryQueues, UnsentLeases,

@@ -129,11 +129,30 @@ def test_an_import_never_widens_access_and_equals_its_manifests(source, target, 
     assert users(target) == imported
 
 
+def test_an_import_verifies_its_passwords_at_the_source(source, target, tmp_path):
+    file = tmp_path / "passwords"
+    file.write_text(source.passwords.read_text().replace("office's", "a typo") + "plain=not a SCRAM user\n")
+    command = ["mirror", "import", f"--from={source.sasl}", *login_flags(source), f"--passwords={file}"]
+    with pytest.raises(CheckError, match="blocker: PasswordRejected: office"):
+        target.cli(*command)
+    assert not users(target)
+
+    def verdicts(*flags):
+        results = target.cli_json(*command, "--skip-unsupported", *flags)
+        return {user["name"]: user["password"] for user in results if user["password"]}
+
+    assert set(verdicts("--no-verify-passwords", "--dry-run").values()) == {"unverified"}
+    assert verdicts() == {"App_1": "verified", "office": "rejected", "plain": "unverified"}
+    assert target.cli_json("user", "describe", "office")["passwordId"] is None
+
+
 def test_strimzis_users_keep_their_passwords_and_denials(target, tmp_path):
-    (tmp_path / "passwords").write_text("admin=the built-in user is skipped")
+    (tmp_path / "passwords").write_text("admin=from Kafka")
     target.user("reports", "--allow=describe:cluster")
     results = target.cli_json("mirror", "import", "-f", str(STRIMZI), f"--passwords={tmp_path}/passwords")
-    assert [user["result"] for user in results] == ["created", "updated"]
+    assert [user["result"] for user in results] == ["created", "created", "updated"]
+    assert [user["password"] for user in results] == ["unverified", None, "unverified"]
+    assert write_error(as_user(target.kafka, "admin", "from Kafka"), "shop-orders") == DENIED
     assert "describe:cluster" in users(target)["reports"][0]
     for topic, error in [("shop-orders", None), ("shop_Cards", DENIED)]:
         target.create(topic)

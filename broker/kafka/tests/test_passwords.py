@@ -9,9 +9,15 @@ from contextlib import closing
 
 import pytest
 from cluster import CheckError, free_addresses
-from confluent_kafka import KafkaError
-from confluent_kafka.admin import ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import (
+    ScramCredentialInfo,
+    ScramMechanism,
+    UserScramCredentialDeletion,
+    UserScramCredentialUpsertion,
+)
 from helpers import WAIT, credentials, start
+from secured_kafka import as_user, write_error
 from test_protocol import METADATA, SASL_HANDSHAKE, Connection, string
 from test_security import ALL_TOPICS, SASL_AUTHENTICATE, SASL_AUTHENTICATION_FAILED, first_error, round_trip
 
@@ -75,6 +81,50 @@ def test_a_password_of_the_admin_api_works_for_plain_and_the_management_api(clus
     cluster.admin.alter_user_scram_credentials([upsertion])[name].result()
     assert log_in(cluster, name, PASSWORD)
     assert management_status(cluster, "Basic " + base64.b64encode(f"{name}:{PASSWORD}".encode()).decode()) == 200
+
+
+def set_scram(cluster, name, mechanism, password):
+    upsertion = UserScramCredentialUpsertion(name, ScramCredentialInfo(mechanism, 4_096), password.encode())
+    cluster.admin.alter_user_scram_credentials([upsertion])[name].result()
+
+
+def mechanisms(cluster, name):
+    described = cluster.admin.describe_user_scram_credentials([name])[name].result()
+    return [info.mechanism for info in described.scram_credential_infos]
+
+
+def test_the_admin_api_ends_the_old_secret_for_every_mechanism(cluster, name):
+    sha256, sha512 = ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512
+    old = cluster.user(name)
+    for new in ["first", "second"]:
+        connection = log_in(cluster, name, old)
+        set_scram(cluster, name, sha512, new)
+        assert connection.is_closed()
+        assert not log_in(cluster, name, old)
+        assert mechanisms(cluster, name) == [sha512]
+        set_scram(cluster, name, sha256, new)
+        assert mechanisms(cluster, name) == [sha256, sha512]
+        old = new
+    cluster.admin.alter_user_scram_credentials([UserScramCredentialDeletion(name, sha512)])[name].result()
+    described = cluster.cli_json("user", "describe", name)
+    assert (described["passwordId"], described["credentialId"]) == (None, None)
+
+
+def test_a_stored_admin_has_only_its_own_grants(cluster, name, tmp_path):
+    cluster.create(name)
+    (tmp_path / "password").write_text(PASSWORD)
+    flags = ["admin", f"--password-file={tmp_path / 'password'}"]
+    with pytest.raises(CheckError, match="is built in"):
+        cluster.cli("user", "alter", *flags)
+    with pytest.raises(KafkaException, match="is built in"):
+        set_scram(cluster, "admin", ScramMechanism.SCRAM_SHA_512, PASSWORD)
+    cluster.cli("user", "create", *flags, f"--allow=describe:topic:{name}")
+    for secret, error in [(PASSWORD, "TOPIC_AUTHORIZATION_FAILED"), (cluster.token, None)]:
+        assert write_error(as_user(cluster.kafka, "admin", secret), name) == error
+    cluster.cli("user", "delete", "admin")
+    assert cluster.cli_json("user", "describe", "admin")["grants"] == ["manage:cluster"]
+    with pytest.raises(CheckError, match="is built in"):
+        cluster.cli("user", "delete", "admin")
 
 
 def test_without_tls_nothing_else_is_accepted(cluster):

@@ -20,7 +20,10 @@ use tidemill_meta_client::{MetaClient, MetaClientConfig, MetaError};
 use tidemill_metadata::State;
 use tidemill_offload::Location;
 use tidemill_runtime::{Health, Supervisor};
-use tidemill_types::{ClusterId, ErrorCode, Replication, restore::ImportScope};
+use tidemill_types::{
+    ClusterId, ErrorCode, Replication,
+    restore::{ImportScope, REVOKED_ACCESS_RETURNS},
+};
 
 use crate::{
     backup_folder::{self, FolderArgs},
@@ -51,7 +54,7 @@ pub enum MetadataCommand {
         #[arg(long, value_delimiter = ',', value_name = "HOST:PORT[,HOST:PORT]")]
         meta: Vec<String>,
     },
-    /// Rebuild a lost quorum from a backup, while all bookies and brokers are stopped. Changes after the backup are lost.
+    /// Rebuild a lost quorum from a backup, while all bookies and brokers are stopped. Changes after the backup are lost, including revocations of passwords, tokens and grants.
     Restore {
         /// A file from `admin metadata export`, `-` for standard input, a folder from `admin metadata backup`, or the cluster's
         /// --offload URL. The newest backup in a folder or bucket is used.
@@ -104,6 +107,7 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
                     return Err(CliError::new(RESTORE, why, ErrorCode::WrongCluster));
                 }
                 let summary = summary(&state);
+                warn_of_revoked_access(&state);
                 sure.ask(&format!("this restores {summary}; all bookies and brokers must be stopped"))?;
                 let needed = bookies_needed(&state).copies;
                 restore(&quorum(meta.clone()), &meta, state).await?;
@@ -173,6 +177,13 @@ pub(crate) fn bookies_needed(state: &State) -> Replication {
     let highest =
         |of: fn(&Replication) -> u8| state.topics().map(|t| of(&t.config.replication)).max().unwrap_or(0);
     Replication { copies: highest(|r| r.copies), ack_quorum: highest(|r| r.ack_quorum) }
+}
+
+/// Warns that a backup with users brings back their credentials and grants.
+pub fn warn_of_revoked_access(state: &State) {
+    if state.user_count() > 0 {
+        output::note(&format!("warning: {REVOKED_ACCESS_RETURNS}"));
+    }
 }
 
 /// Warns if the topics of a restore into `tidemill up` need more bookies than it runs.

@@ -32,6 +32,7 @@ pub(crate) async fn quorum(
         let state = metadata::load(backup, &bucket.store).await?;
         let summary = metadata::summary(&state);
         metadata::warn_of_too_few_bookies(&state, plan.bookies.len());
+        metadata::warn_of_revoked_access(&state);
         let restored = metadata::restore(&patient, &addresses, state).await;
         let cluster = restored.map_err(|e| {
             e.help(

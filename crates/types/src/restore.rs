@@ -8,6 +8,9 @@ use crate::{GroupName, LedgerId, Offset, PartitionId};
 pub const RESTORE_LEVEL: u32 = 9;
 /// The largest piece of an imported snapshot, bytes.
 pub const IMPORT_PIECE_LEN: usize = 1 << 20;
+/// What every restore of users must say, because nothing records the revocations after a backup.
+pub const REVOKED_ACCESS_RETURNS: &str = "passwords, tokens, SQS keys, grants and users that were revoked after the backup \
+    work again; before clients connect, repeat those changes with `tidemill user alter`, `rotate` or `delete`";
 
 /// What the quorum remembers about restores. It is empty in a cluster that was never restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

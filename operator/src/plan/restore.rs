@@ -65,7 +65,9 @@ pub(super) fn plan(
         let ignored =
             "the request was ignored, because the quorum has its data; a later restore needs a new id";
         draft.conditions.push(if has_begun {
-            ConditionChange::new(CONDITION, true, "Restored", "the quorum has its metadata again")
+            let restored = "the quorum has its metadata again; credentials and grants that were revoked after the \
+                            backup work again until their User is reconciled, so revoke those of other users again";
+            ConditionChange::new(CONDITION, true, "Restored", restored)
         } else {
             ConditionChange::new(CONDITION, false, "QuorumNotLost", ignored)
         });

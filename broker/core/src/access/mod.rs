@@ -38,14 +38,8 @@ pub(crate) use self::authorize::{
     PUBLISH_TRANSACTIONS, Permission, Resource, authorize, authorize_or_manage, authorize_producer, deny,
     may_describe, permits, require_broker, require_caller,
 };
-pub(crate) use self::{
-    administrator::STORED_ADMIN_LEVEL,
-    clients::{Client, ClientReport, Receiving},
-    owner::{Need, Stop},
-    quota::{ConnectionPermit, Quota},
-    read_turn::ReadTurn,
-};
 pub use self::{
+    administrator::STORED_ADMIN_LEVEL,
     authenticate::{Access, Credentials},
     context::{ListenerName, RequestContext, next_connection},
     pacing::{Patience, Pause},
@@ -55,3 +49,9 @@ pub use self::{
     work::Work,
 };
 pub(crate) use self::{binding::BINDING_BYTES, principal::CLOCK_CHECK, producers::KnownProducers};
+pub(crate) use self::{
+    clients::{Client, ClientReport, Receiving},
+    owner::{Need, Stop},
+    quota::{ConnectionPermit, Quota},
+    read_turn::ReadTurn,
+};

@@ -9,7 +9,7 @@ use tidemill_partition_log::tier::restore::{PlanError, RestorePlan};
 use tidemill_types::{
     meta::{Answer, MAX_BATCH, Query},
     recovery::RECOVERY_LEVEL,
-    restore::{GroupOffsets, ImportScope, RestoreCommand},
+    restore::{GroupOffsets, ImportScope, REVOKED_ACCESS_RETURNS, RestoreCommand},
 };
 
 use super::{open::OpenError, recovery::Recovery};
@@ -58,6 +58,9 @@ pub(super) async fn run(
         tracing::warn!(
             "the bucket has no recovery point, so the restored topics and groups may not be consistent"
         );
+    }
+    if plan.state.user_count() > 0 {
+        tracing::warn!("{REVOKED_ACCESS_RETURNS}");
     }
     for what in &plan.left_out {
         tracing::info!(what, "left out of the restore");

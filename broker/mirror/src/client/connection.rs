@@ -9,7 +9,7 @@ use tidemill_kafka_wire::{
     messages::ApiVersionsRequest,
 };
 use tidemill_runtime::{
-    net::{host_port, tls::Rejection},
+    net::{Dialer, host_port, tls::Rejection},
     world::BoxIo,
 };
 use tidemill_types::Endpoint;
@@ -52,6 +52,21 @@ impl Connection {
     /// Connects, agrees on versions and logs in. It reads the source's files again.
     pub(super) async fn open(source: &Source, endpoint: &Endpoint) -> Result<Self, SourceError> {
         let (dialer, secret) = login::prepare(source).await?;
+        let mut connection = Self::connect(source, &dialer, endpoint).await?;
+        if let Some(secret) = secret {
+            let start = Instant::now();
+            let lifetime = login::log_in(&mut connection, source, secret).await?;
+            connection.expires = lifetime.and_then(|lifetime| start.checked_add(lifetime / 5 * 4));
+        }
+        Ok(connection)
+    }
+
+    /// Connects and agrees on versions.
+    pub(super) async fn connect(
+        source: &Source,
+        dialer: &Dialer,
+        endpoint: &Endpoint,
+    ) -> Result<Self, SourceError> {
         let dialled = within(CONNECT_TIMEOUT, dialer.stream(&endpoint.host, endpoint.port)).await;
         let mut connection = Self {
             io: dialled.map_err(|e| SourceError::Connect {
@@ -73,11 +88,6 @@ impl Connection {
         }
         connection.versions = Versions(offered.apis);
         connection.versions.check_age()?;
-        if let Some(secret) = secret {
-            let start = Instant::now();
-            let lifetime = login::log_in(&mut connection, source, secret).await?;
-            connection.expires = lifetime.and_then(|lifetime| start.checked_add(lifetime / 5 * 4));
-        }
         Ok(connection)
     }
 

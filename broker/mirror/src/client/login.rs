@@ -31,6 +31,12 @@ pub(super) struct Secret {
     extensions: BTreeMap<String, String>,
 }
 
+impl Secret {
+    pub(super) fn password(mechanism: SaslMechanism, user: &str, password: &str) -> Self {
+        Self { mechanism, user: user.to_owned(), text: password.to_owned(), extensions: BTreeMap::new() }
+    }
+}
+
 /// Reads the source's files again, and renews its token if that is due.
 pub(super) async fn prepare(source: &Source) -> Result<(Dialer, Option<Secret>), SourceError> {
     let config = source.config.clone();
@@ -87,7 +93,12 @@ pub(super) async fn log_in(
     source: &Source,
     secret: Secret,
 ) -> Result<Option<Duration>, SourceError> {
-    let Secret { mechanism, user, text, extensions } = secret;
+    choose(connection, secret.mechanism).await?;
+    authenticate(connection, source, secret).await
+}
+
+/// Fails with [`SourceError::Login`] if the listener does not offer the mechanism.
+pub(super) async fn choose(connection: &mut Connection, mechanism: SaslMechanism) -> Result<(), SourceError> {
     let name =
         if mechanism == SaslMechanism::AwsMskIam { SaslMechanism::OauthBearer } else { mechanism }.name();
     if connection.version(ApiKey::SaslHandshake, i16::MAX).is_err() {
@@ -98,6 +109,16 @@ pub(super) async fn log_in(
         let offered = abridged(&handshake.mechanisms.join(", "));
         return Err(SourceError::Login(format!("it does not accept {name}, only [{offered}]")));
     }
+    Ok(())
+}
+
+/// The rest of [`log_in`], after [`choose`].
+pub(super) async fn authenticate(
+    connection: &mut Connection,
+    source: &Source,
+    secret: Secret,
+) -> Result<Option<Duration>, SourceError> {
+    let Secret { mechanism, user, text, extensions } = secret;
     let last = match mechanism {
         SaslMechanism::ScramSha256 => scram(connection, ScramHash::Sha256, &user, &text).await?,
         SaslMechanism::ScramSha512 => scram(connection, ScramHash::Sha512, &user, &text).await?,

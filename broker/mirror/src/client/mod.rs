@@ -5,6 +5,7 @@ mod connection;
 mod error;
 mod login;
 mod offsets;
+mod password;
 mod pool;
 mod versions;
 
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use tidemill_auth::login::TokenCache;
 use tidemill_broker_core::{Memory, SourceConfig};
 
+pub use self::password::PasswordCheck;
 pub(crate) use self::{
     configs::{TopicConfigs, read_configs},
     connection::Connection,

@@ -73,6 +73,18 @@ impl Pool {
         self.state.lock().brokers.keys().copied().collect()
     }
 
+    /// Tries a user's password at the broker that last returned metadata.
+    pub(crate) async fn check_password(
+        &self,
+        user: &str,
+        password: &tidemill_types::user::Password,
+    ) -> Result<super::PasswordCheck, SourceError> {
+        let seed = self.state.lock().seed.as_ref().map(|(connection, _)| connection.endpoint().clone());
+        let endpoint = seed.or_else(|| self.source.config.bootstrap_endpoints().into_iter().next());
+        let endpoint = endpoint.ok_or_else(|| SourceError::NotConfigured(self.source.config.name.clone()))?;
+        super::password::check(&self.source, &endpoint, user, password).await
+    }
+
     /// The number of the latest connection.
     pub(crate) fn opened(&self) -> u64 {
         self.state.lock().opened

@@ -9,8 +9,9 @@ use tidemill_kafka_wire::{
         DescribedQuotas, NewAcl,
     },
 };
+use tidemill_types::user::Password;
 
-use super::{Survey, SurveyError, accepted};
+use super::{PasswordCheck, Survey, SurveyError, accepted};
 use crate::client::SourceError;
 
 /// Who may do what at a source.
@@ -59,6 +60,18 @@ impl Survey {
                 password_users: outcome(self.password_users().await)?,
             })
         })
+    }
+
+    /// Logs in as a user, and disconnects. The password itself is sent only where the source's own may be.
+    ///
+    /// # Errors
+    /// The source did not respond.
+    pub fn check_password<'a>(
+        &'a self,
+        user: &'a str,
+        password: &'a Password,
+    ) -> BoxFuture<'a, Result<PasswordCheck, SurveyError>> {
+        Box::pin(async move { Ok(self.pool.check_password(user, password).await?) })
     }
 
     async fn acls(&self) -> Result<Vec<NewAcl>, SourceError> {

@@ -23,6 +23,7 @@ pub use self::{
     access::{Access, Unread},
     records::{Depth, RecordSummary},
 };
+pub use crate::client::PasswordCheck;
 use crate::{
     client::{Pool, Source, SourceError},
     lead::{absences::UnknownTopics, groups, offsets::Wanted, topics},

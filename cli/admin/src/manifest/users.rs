@@ -19,7 +19,7 @@ use super::{
     read::{Manifest, Object},
     topics::Done,
 };
-use crate::user::show;
+use crate::user::{ADMIN, show};
 
 /// Users that are applied at once.
 const AT_ONCE: usize = 16;
@@ -117,6 +117,9 @@ fn users_of(manifests: &[Manifest]) -> Vec<(&Manifest, &Desired)> {
 async fn stored(users: &Users, desired: &Desired) -> Result<Option<v1::User>, ClientError> {
     match users.describe(&desired.user.name).await {
         Err(e) if e.code == Some(ErrorCode::UnknownUser) => Ok(None),
+        Ok(user) if user.name == ADMIN && user.claim.is_none() => {
+            Ok(users.list().await?.into_iter().find(|stored| stored.name == ADMIN))
+        }
         found => found.map(Some),
     }
 }

@@ -17,6 +17,9 @@ use super::job::Report;
 use crate::confirm;
 
 const READY: &str = "Ready";
+const ACCESS_STAYS: &str = "warning: a revert copies no users, passwords or ACLs, so any that were changed or revoked here \
+                            are still as before at the source; repeat those changes there (`tidemill user list` shows \
+                            the users here)";
 const UNFINISHED: &str = "repeat the command once nothing is in its way: it continues without duplicates. Until then, do not \
                           use the source. To abandon the revert, run `tidemill topic alter TOPIC --config read.only=false` \
                           for each topic";
@@ -78,6 +81,9 @@ pub(super) async fn run(client: &Client, args: RevertArgs, quiet: bool) -> Resul
     let request =
         v1::RevertMirrorRequest { name: name.clone(), topics, source, dry_run: dry_run || asks, wait_ms };
     let mut report = follow(client, request.clone(), &[], quiet).await?;
+    if report.outcome == "Reverted" || (report.outcome == READY && (asks || !quiet)) {
+        output::note(ACCESS_STAYS);
+    }
     if asks && report.outcome == READY {
         topics_table(&report).lines().for_each(output::note);
         let consequence = "this makes these topics read-only, and writes their records and the groups' positions to the source";

@@ -125,6 +125,10 @@ pub enum AuthCommand {
     },
 }
 
+/// Brokers with an `auth-admin-token-file` define a user with this name. They describe it, unless a stored user has the name too,
+/// but never list it.
+pub(crate) const ADMIN: &str = "admin";
+
 /// Runs `tidemill user`.
 pub fn run(global: &Global, command: UserCommand) -> Result<(), CliError> {
     let password = match &command {
@@ -217,6 +221,12 @@ async fn execute(
             let user = apply(user, removals.credential(), Some(before)).await?.user.unwrap_or_default();
             if loses_grant {
                 Box::pin(routes::warn_of_stopped(&client, &name)).await;
+            }
+            if (password.is_some() || remove_password) && !user.credential_id.is_empty() {
+                output::note(&format!(
+                    "warning: user {name} can still log in with its token, also in place of a password, and with its SQS \
+                     secret key; repeat the command with --remove-token to revoke them"
+                ));
             }
             removals.still_allowed(&user).iter().for_each(|warning| output::note(warning));
             show::one(&user, output)

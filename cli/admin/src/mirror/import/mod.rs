@@ -6,12 +6,14 @@ pub(super) mod plan;
 mod store;
 mod strimzi;
 mod strimzi_topic;
+mod verify;
 
 use std::{collections::BTreeMap, path::PathBuf};
 
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_auth::login::RegistryLogin;
+use tidemill_broker_core::STORED_ADMIN_LEVEL;
 use tidemill_cli_common::{
     connect,
     error::{CliError, Exit},
@@ -19,6 +21,7 @@ use tidemill_cli_common::{
     output,
     table::{self, Output, Row},
 };
+use tidemill_client::{Client, v1};
 use tidemill_kafka_wire::acl::Principal;
 use tidemill_mirror::survey::Survey;
 use tidemill_types::{
@@ -26,12 +29,12 @@ use tidemill_types::{
     user::{Password, UserName},
 };
 
-use self::{plan::SourceUsers, strimzi::Strimzi};
+use self::{plan::SourceUsers, strimzi::Strimzi, verify::Verifier};
 use super::{
     findings::{Findings, Severity, unreadable_source},
     source::SourceArgs,
 };
-use crate::{manifest, schema};
+use crate::{manifest, schema, user::ADMIN};
 
 const WHAT: &str = "mirror import";
 
@@ -44,10 +47,13 @@ pub struct ImportArgs {
     /// A file with a line NAME=PASSWORD for each user, or - for standard input. Kafka does not reveal passwords. [default: none]
     #[arg(long, value_name = "FILE")]
     passwords: Option<PathBuf>,
+    /// Do not log in at the source to verify the passwords.
+    #[arg(long, requires = "passwords")]
+    no_verify_passwords: bool,
     /// Print User and Topic manifests for the Cluster with this name, and change nothing. [default: none]
     #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["passwords", "dry_run", "output"])]
     manifests: Option<String>,
-    /// Continue without the ACLs, users, topics and schemas that cannot be expressed. Nobody gains access by that.
+    /// Continue without the ACLs, users, topics and schemas that cannot be expressed, and without wrong passwords. Nobody gains access by that.
     #[arg(long)]
     skip_unsupported: bool,
     /// Show the users without storing them.
@@ -86,16 +92,17 @@ async fn read_source(
     source: &SourceArgs,
     known: Vec<String>,
     findings: &mut Findings,
-) -> Result<SourceUsers, CliError> {
+) -> Result<(SourceUsers, Verifier), CliError> {
     if !source.is_set() {
         return Err(CliError::usage(WHAT, "expected --from, --source or -f"));
     }
     let survey = Survey::open(source.config()?).await.map_err(|e| unreadable_source(&e))?;
     let mut access = survey.access().await.map_err(|e| unreadable_source(&e))?;
+    let scram_users = access.password_users.clone().ok();
     if let Ok(names) = &mut access.password_users {
         names.extend(known);
     }
-    Ok(plan::users(&access, findings))
+    Ok((plan::users(&access, findings), Verifier { survey, scram_users }))
 }
 
 /// Prints the findings, and fails if they rule the import out.
@@ -119,6 +126,21 @@ fn registry(args: &ImportArgs) -> Result<Option<RegistryLogin>, CliError> {
     if args.source.is_set() { Ok(args.source.config()?.schema_registry) } else { Ok(None) }
 }
 
+/// Whether the cluster has a built-in administrator, and cannot yet store another user with its name.
+async fn reserves_admin(client: &Client, stored: &[v1::User]) -> Result<bool, CliError> {
+    let level = client.control().get_feature_level(v1::GetFeatureLevelRequest::default()).await;
+    if level.map_err(|e| connect::failed(&e))?.level >= STORED_ADMIN_LEVEL
+        || stored.iter().any(|user| user.name == ADMIN)
+    {
+        return Ok(false);
+    }
+    match client.users().describe(ADMIN).await {
+        Ok(_) => Ok(true),
+        Err(error) if error.code == Some(ErrorCode::UnknownUser) => Ok(false),
+        Err(error) => Err(connect::failed(&error)),
+    }
+}
+
 async fn import(
     global: &Global,
     args: &ImportArgs,
@@ -128,21 +150,12 @@ async fn import(
     let client = connect::open(global).await?;
     let api = client.users();
     let stored = api.list().await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))?;
-    // A built-in user is not listed, and cannot be changed.
-    if users.contains_key(plan::ADMIN) && stored.iter().all(|user| user.name != plan::ADMIN) {
-        match api.describe(plan::ADMIN).await {
-            Ok(_) => {
-                users.remove(plan::ADMIN);
-                findings.add(
-                    Severity::Warning,
-                    "UserSkipped",
-                    plan::ADMIN,
-                    "it is built in, and stays as it is",
-                );
-            }
-            Err(error) if error.code == Some(ErrorCode::UnknownUser) => {}
-            Err(error) => return Err(connect::failed(&error)),
-        }
+    if users.contains_key(ADMIN) && reserves_admin(&client, &stored).await? {
+        users.remove(ADMIN);
+        findings.0.retain(|finding| finding.subject != ADMIN);
+        let message =
+            format!("the name is the built-in administrator's until feature level {STORED_ADMIN_LEVEL}");
+        findings.add(Severity::Warning, "UserSkipped", ADMIN, &message);
     }
     let mut changes = store::changes(&users, &stored, &mut findings).map_err(|conflicts| {
         CliError::new(WHAT, "nothing was imported:", ErrorCode::WrongState).list(&conflicts)
@@ -177,21 +190,25 @@ async fn import(
     }
     let rows = changes.iter().map(|change| {
         let (name, grants, result) = (&change.desired.name, &change.desired.grants, change.result());
+        let password = change.verdict.map(verify::Verdict::as_str);
         Row {
             name: name.clone(),
-            columns: vec![name.clone(), result.to_owned()],
+            columns: vec![name.clone(), result.to_owned(), password.unwrap_or("-").to_owned()],
             wide: vec![grants.join(" ")],
-            json: json!({"name": name, "result": result, "grants": grants}),
+            json: json!({"name": name, "result": result, "grants": grants, "password": password}),
         }
     });
-    table::print(args.output, &["USER", "RESULT"], &["GRANTS"], rows.collect())
+    table::print(args.output, &["USER", "RESULT", "PASSWORD"], &["GRANTS"], rows.collect())
 }
 
 async fn execute(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
     let (passwords, mut findings) = (read_passwords(args)?, Findings::default());
+    let mut verifier = None;
     let (mut users, topics) = if args.file.is_empty() {
         let known = passwords.keys().map(ToString::to_string).collect();
-        (read_source(&args.source, known, &mut findings).await?, Vec::new())
+        let (users, source) = read_source(&args.source, known, &mut findings).await?;
+        verifier = Some(source);
+        (users, Vec::new())
     } else {
         read_files(&args.file, &mut findings)?
     };
@@ -216,6 +233,13 @@ async fn execute(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
             let message = "it is in the password file and gets no ACL of its own; check its spelling";
             findings.add(Severity::Warning, "UserWithoutAcls", user.principal.name.as_str(), message);
         }
+    }
+    match verifier {
+        Some(_) if args.no_verify_passwords => {
+            verify::skip(&mut users, Severity::Note, "of --no-verify-passwords", &mut findings);
+        }
+        Some(verifier) => verifier.verify(&mut users, &mut findings).await?,
+        None => verify::skip(&mut users, Severity::Note, "an import from files has no source", &mut findings),
     }
     if !topics.is_empty() {
         let message = "only users are stored; a mirror creates the topics, and --manifests prints them";

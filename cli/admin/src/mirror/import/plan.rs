@@ -9,17 +9,19 @@ use tidemill_kafka_wire::{
 use tidemill_mirror::survey::{Access, Unread};
 use tidemill_types::user::{Grant, Password, Quotas, UserName};
 
-use crate::mirror::findings::{
-    Findings,
-    Severity::{self, Blocker, Warning},
+use super::verify::Verdict;
+use crate::{
+    mirror::findings::{
+        Findings,
+        Severity::{self, Blocker, Note, Warning},
+    },
+    user::ADMIN,
 };
 
 pub(super) const PRODUCED: &str = "producer_byte_rate";
 pub(super) const CONSUMED: &str = "consumer_byte_rate";
 /// Kafka's principal for clients that do not authenticate.
 const ANONYMOUS: &str = "ANONYMOUS";
-/// Brokers with an `auth-admin-token-file` define this user themselves.
-pub(super) const ADMIN: &str = "admin";
 
 /// A user as the source has it.
 #[derive(Clone, Debug)]
@@ -28,6 +30,7 @@ pub(crate) struct SourceUser {
     pub(super) grants: Vec<Grant>,
     pub(super) quotas: Quotas,
     pub(super) password: Option<Password>,
+    pub(super) verdict: Option<Verdict>,
     /// The name and the key of the Secret with its password.
     pub(super) secret: Option<(String, String)>,
 }
@@ -47,6 +50,7 @@ pub(super) fn user_of(users: &mut SourceUsers, principal: Principal) -> &mut Sou
         grants: Vec::new(),
         quotas: Quotas::default(),
         password: None,
+        verdict: None,
         secret: None,
     })
 }
@@ -109,9 +113,8 @@ pub(in crate::mirror) fn users(access: &Access, findings: &mut Findings) -> Sour
         findings.add(Warning, "AnonymousUser", ANONYMOUS, message);
     }
     if users.contains_key(ADMIN) {
-        let message =
-            "`tidemill up --secure` and auth-admin-token-file reserve this name; with those, use another";
-        findings.add(Warning, "ReservedUser", ADMIN, message);
+        let message = "it is a separate user from the built-in administrator, and has only its own grants";
+        findings.add(Note, "ReservedUser", ADMIN, message);
     }
     if matches!(access.acls, Err(Unread::Disabled)) && !users.is_empty() {
         let message = "the source lets every user do everything; here they need grants";

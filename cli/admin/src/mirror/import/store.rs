@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::{connect::failed, error::CliError, output};
 use tidemill_client::{Users, v1};
 use tidemill_types::user::{EVERYONE, Grant, MAX_GRANTS, MAX_USERS, Password};
 
-use super::plan::{SourceUser, SourceUsers, with_rates};
+use super::{
+    plan::{SourceUser, SourceUsers, with_rates},
+    verify::Verdict,
+};
 use crate::mirror::findings::{Findings, Severity::Warning};
 
 /// What the import does to one user.
@@ -16,6 +19,7 @@ pub(super) struct Change {
     /// The stored grants, with only the denials added.
     narrowed: Vec<String>,
     password: Option<Password>,
+    pub(super) verdict: Option<Verdict>,
     is_modified: bool,
 }
 
@@ -59,7 +63,13 @@ impl Change {
             let message = "it has no password yet; repeat the import with --passwords";
             findings.add(Warning, "PasswordNeeded", &name, message);
         }
-        Ok(Self { stored: stored.cloned(), desired, narrowed, password: user.password.clone(), is_modified })
+        if user.password.is_some() && !desired.credential_id.is_empty() {
+            let message = "its token and SQS secret key stay valid; `tidemill user alter NAME --remove-token \
+                           --password-file FILE` revokes them";
+            findings.add(Warning, "TokenKept", &name, message);
+        }
+        let password = user.password.clone();
+        Ok(Self { stored: stored.cloned(), desired, narrowed, password, verdict: user.verdict, is_modified })
     }
 
     /// Before it is stored, this does not know whether the password changes.
@@ -131,6 +141,13 @@ pub(super) async fn apply(users: &Users, changes: &mut [Change]) -> Result<(), C
         let stored =
             put(users, change.desired.clone(), change.stored.clone(), change.password.as_ref()).await?;
         change.is_modified = stored.changed;
+        let earlier = &change.desired.password_id;
+        if !earlier.is_empty() && stored.user.is_some_and(|user| user.password_id != *earlier) {
+            output::note(&format!(
+                "warning: PasswordReplaced: {}: the imported password replaces the one that it had here",
+                change.desired.name
+            ));
+        }
     }
     if let Some((desired, expected)) = last {
         put(users, desired, expected, None).await?;
