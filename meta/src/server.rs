@@ -66,7 +66,10 @@ pub(crate) async fn build(
         .max_concurrent_streams(MAX_STREAMS)
         .tcp_nodelay(true)
         .http2_keepalive_interval(Some(defaults::KEEP_ALIVE))
-        .http2_keepalive_timeout(Some(defaults::KEEP_ALIVE))
+        // Sessions decide when a member has failed. Closing a slow member's connection would only make it repeat its requests.
+        .http2_keepalive_timeout(Some(defaults::CLIENT_KEEP_ALIVE))
+        // A client may cancel many requests at once. The default of 20 would close its connection, or that of Raft's replication.
+        .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize))
         .add_service(health)
         .add_service(reflection)
         .add_service(meta)

@@ -7,6 +7,7 @@ use tidemill_proto::{
     meta::{LeaderHint, meta_client::MetaClient as Stub},
 };
 use tidemill_types::ErrorCode;
+use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status, metadata::MetadataValue, transport::Channel};
 
 use crate::{
@@ -64,8 +65,9 @@ impl<'a> Attempt<'a> {
         F: Future<Output = Result<Response<R>, Status>>,
     {
         let (quorum, address) = (self.quorum, self.route.address.as_str());
+        let generation = quorum.generation(address);
         let stub = quorum.stub(address).await.map_err(|e| {
-            quorum.failed(address);
+            quorum.avoid(address);
             Failure::NotSent(e.to_string())
         })?;
         let mut request = Request::new(message);
@@ -73,24 +75,30 @@ impl<'a> Attempt<'a> {
             request.metadata_mut().insert(FORWARD, MetadataValue::from_static("1"));
         }
         let no_response = |why: &str| {
-            quorum.failed(address);
+            quorum.failed_on(address, generation);
             Failure::NoResponse(format!("{address}: {why}"))
         };
+        let sent = Instant::now();
         let result = tokio::select! {
             biased;
             result = Box::pin(rpc(stub, request)) => result,
-            _ = tokio::time::timeout(limit, quorum.falls_silent(address)) => return Err(no_response("the request timed out")),
+            () = quorum.falls_silent(address) => return Err(no_response("the request timed out")),
+            // The member is alive, so the other requests keep their connection.
+            () = sleep(limit) => {
+                quorum.avoid(address);
+                return Err(Failure::NoResponse(format!("{address}: the request timed out")));
+            }
         };
         match result {
             Ok(response) => {
-                quorum.responded(address);
+                quorum.responded(address, sent);
                 let leader = response.metadata().get(LEADER).and_then(|leader| leader.to_str().ok());
                 self.forwarded_to = leader.map(str::to_owned);
                 Ok(response.into_inner())
             }
             Err(status) => {
                 let (code, _) = code_of(&status).ok_or_else(|| no_response(status.message()))?;
-                quorum.responded(address);
+                quorum.responded(address, sent);
                 quorum.declined(address);
                 Err(Failure::Error(code, format!("{address}: {}", status.message())))
             }

@@ -16,9 +16,10 @@ pub struct MetaClientConfig {
     pub dialer: tidemill_runtime::net::Dialer,
     /// Boot time and wall time for the validity of sessions.
     pub clock: Arc<dyn Clock>,
-    /// How long a member may show no sign of life before a request to it is tried elsewhere.
+    /// How long a member may show no sign of life before a request to it is tried elsewhere. It grows up to four times while the member's
+    /// responses are slow.
     pub attempt_timeout: Duration,
-    /// All tries of one call together. A command that a live member is working on may take ten times as long.
+    /// All tries of one call together. A request that a live member is working on may take ten times as long.
     pub give_up_after: Duration,
     /// Between two renewals of a session.
     pub session_renewal: Duration,
@@ -43,5 +44,10 @@ impl MetaClientConfig {
             open_session_wait: defaults::SESSION_TTL * 5,
             time_settle: defaults::TIME_SETTLE,
         }
+    }
+
+    /// How long a request may take while its member is alive. A retry would add to the member's load, and be no faster.
+    pub(crate) fn slow_request_limit(&self) -> Duration {
+        self.give_up_after.saturating_mul(10)
     }
 }

@@ -19,6 +19,7 @@ mod config;
 mod control;
 mod error;
 pub mod forwarding;
+mod link;
 mod operate;
 mod propose;
 mod quorum;

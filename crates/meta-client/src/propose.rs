@@ -17,9 +17,6 @@ use crate::{
 
 /// Hints that are followed without a pause; two members that name each other must not spin.
 const FREE_HINTS: u32 = 3;
-/// A command that a live member is working on may take this many times the call's usual limit. A retry would append it to the log again,
-/// and be no faster.
-const SLOW_COMMAND: u32 = 10;
 
 /// What one try brought.
 enum Try {
@@ -93,7 +90,7 @@ async fn one_try(inner: &Inner, request: Bytes) -> Try {
         Err(why) => return Try::NotSent(why),
     };
     let message = ProposeRequest { cluster: inner.cluster_bytes(), request };
-    let limit = inner.config.give_up_after.saturating_mul(SLOW_COMMAND);
+    let limit = inner.config.slow_request_limit();
     let answer = match attempt.send(message, limit, |mut stub, r| async move { stub.propose(r).await }).await
     {
         Ok(answer) => answer,

@@ -2,13 +2,17 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use parking_lot::Mutex;
 use tidemill_proto::meta::{LeaderHint, StatusRequest, meta_client::MetaClient as Stub};
 use tidemill_runtime::net;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
-use crate::routes::{Route, Routes};
+use crate::{
+    link::{Connection, Link, SLOW_FACTOR},
+    routes::{Route, Routes},
+};
 
 /// Largest message from the quorum: a piece of a view, an answer.
 const MAX_MESSAGE: usize = 64 << 20;
@@ -30,13 +34,6 @@ pub(crate) struct Quorum {
 struct State {
     routes: Routes,
     links: BTreeMap<String, Link>,
-}
-
-#[derive(Debug, Default)]
-struct Link {
-    channel: Option<Channel>,
-    responded: Option<Instant>,
-    probing: bool,
 }
 
 impl State {
@@ -118,19 +115,32 @@ impl Quorum {
 
     /// No answer from this member: its connection is given up, and it is avoided until it responds.
     pub(crate) fn failed(&self, address: &str) {
+        self.failed_on(address, self.generation(address));
+    }
+
+    /// Like [`Self::failed`], but a connection that was opened after `generation` is kept.
+    pub(crate) fn failed_on(&self, address: &str, generation: u64) {
         let mut state = self.state.lock();
-        state.link(address).channel = None;
+        state.link(address).close(generation);
         state.routes.failed(address);
     }
 
-    /// The member responded, with whatever result.
-    pub(crate) fn responded(&self, address: &str) {
+    /// Identifies the connection that [`Self::stub`] uses now.
+    pub(crate) fn generation(&self, address: &str) -> u64 {
+        self.state.lock().link(address).generation
+    }
+
+    /// The member responded, with whatever result, to a request that was `sent` then.
+    pub(crate) fn responded(&self, address: &str, sent: Instant) {
         let mut state = self.state.lock();
-        state.link(address).responded = Some(Instant::now());
+        let link = state.link(address);
+        link.responded = Some(Instant::now());
+        link.measure(sent.elapsed());
         state.routes.responded(address);
     }
 
-    /// Returns when the member has responded to nothing for the timeout, not even to a probe.
+    /// Returns when the member has responded to nothing for the timeout, not even to a probe. A member whose responses have been slow
+    /// gets longer.
     pub(crate) async fn falls_silent(&self, address: &str) {
         // Counting checks instead of time keeps a pause of this process from looking like the member's silence.
         let mut silent_checks = 0;
@@ -139,7 +149,8 @@ impl Quorum {
                 self.probe(address.to_owned());
             }
             let since = Instant::now();
-            sleep(self.timeout / CHECKS).await;
+            let limit = self.state.lock().link(address).silence_limit(self.timeout);
+            sleep(limit / CHECKS).await;
             let responded = self.state.lock().link(address).responded >= Some(since);
             silent_checks = if responded { 0 } else { silent_checks + 1 };
         }
@@ -147,46 +158,79 @@ impl Quorum {
 
     /// Asks the member for its status in the background. All waiting requests share one probe.
     fn probe(&self, address: String) {
-        if std::mem::replace(&mut self.state.lock().link(&address).probing, true) {
-            return;
-        }
+        let generation = {
+            let mut state = self.state.lock();
+            let link = state.link(&address);
+            if std::mem::replace(&mut link.probing, true) {
+                return;
+            }
+            link.generation
+        };
         let quorum = self.clone();
         tokio::spawn(async move {
+            let sent = Instant::now();
             let responded = match quorum.stub(&address).await {
                 Ok(mut stub) => {
-                    matches!(timeout(quorum.timeout, stub.status(StatusRequest {})).await, Ok(Ok(_)))
+                    matches!(
+                        timeout(quorum.longest_silence(), stub.status(StatusRequest {})).await,
+                        Ok(Ok(_))
+                    )
                 }
                 Err(_) => false,
             };
             if responded {
-                quorum.responded(&address);
+                quorum.responded(&address, sent);
             } else {
                 sleep(PROBE_PAUSE).await;
             }
-            quorum.state.lock().link(&address).probing = false;
+            let mut state = quorum.state.lock();
+            let link = state.link(&address);
+            if link.generation == generation {
+                link.probing = false;
+            }
         });
+    }
+
+    fn longest_silence(&self) -> Duration {
+        self.timeout.saturating_mul(SLOW_FACTOR)
     }
 
     /// A connected stub.
     pub(crate) async fn stub(&self, address: &str) -> Result<Stub<Channel>, NotConnected> {
-        let known = self.state.lock().link(address).channel.clone();
-        let channel = match known {
-            Some(c) => c,
-            None => self.connect(address).await?,
+        let connection = {
+            let mut state = self.state.lock();
+            let link = state.link(address);
+            let generation = link.generation;
+            link.connection.get_or_insert_with(|| self.open(address.to_owned(), generation)).clone()
         };
+        let channel = connection.await.map_err(|why| NotConnected { address: address.to_owned(), why })?;
         Ok(Stub::new(channel).max_decoding_message_size(MAX_MESSAGE).max_encoding_message_size(MAX_MESSAGE))
     }
 
-    async fn connect(&self, address: &str) -> Result<Channel, NotConnected> {
-        let fail = |why: String| NotConnected { address: address.to_owned(), why };
-        let endpoint = net::endpoint(address).map_err(|e| fail(e.to_string()))?.connect_timeout(self.timeout);
+    /// Connects in a task, so that the attempt ends even if every request that waits for it is cancelled.
+    fn open(&self, address: String, generation: u64) -> Connection {
+        let quorum = self.clone();
+        let task = tokio::spawn(async move {
+            let connected = quorum.connect(&address).await;
+            let mut state = quorum.state.lock();
+            let link = state.link(&address);
+            if connected.is_err() && link.generation == generation {
+                link.connection = None;
+            }
+            connected
+        });
+        task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string()))).boxed().shared()
+    }
+
+    async fn connect(&self, address: &str) -> Result<Channel, String> {
+        let endpoint = net::endpoint(address).map_err(|e| e.to_string())?;
+        // Requests notice a silent member themselves. An earlier end of the connection would cancel those of a slow one.
+        let endpoint = endpoint.connect_timeout(self.timeout).keep_alive_timeout(self.longest_silence());
         // Connecting here, not lazily: a connection that cannot be made proves that nothing was sent.
-        let channel = timeout(self.timeout, self.dialer.connect(&endpoint))
+        timeout(self.timeout, self.dialer.connect(&endpoint))
             .await
-            .map_err(|_| fail("the connection attempt timed out".to_owned()))?
-            .map_err(|e| fail(root_cause(&e)))?;
-        self.state.lock().link(address).channel = Some(channel.clone());
-        Ok(channel)
+            .map_err(|_| "the connection attempt timed out".to_owned())?
+            .map_err(|e| root_cause(&e))
     }
 }
 

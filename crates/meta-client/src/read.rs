@@ -1,7 +1,5 @@
 //! Linearizable reads: every try is a new read, so a retry is always safe.
 
-use std::time::Duration;
-
 use tidemill_proto::meta::{ReadRequest, read_response::Outcome};
 use tidemill_types::{
     ErrorCode, Revision,
@@ -41,8 +39,7 @@ pub(crate) async fn read(inner: &Inner, query: &Query) -> Result<(Answer, Progre
     let mut backoff = BACKOFF.start_for(inner.config.give_up_after);
     let mut free_hints = FREE_HINTS;
     loop {
-        let left = backoff.left().unwrap_or(Duration::ZERO);
-        let why = match one_try(inner, bytes.clone(), left).await {
+        let why = match one_try(inner, bytes.clone()).await {
             Try::Done(answer, progress) => return Ok((answer, progress)),
             Try::Elsewhere { news: true } if free_hints > 0 => {
                 free_hints -= 1;
@@ -58,13 +55,14 @@ pub(crate) async fn read(inner: &Inner, query: &Query) -> Result<(Answer, Progre
     }
 }
 
-async fn one_try(inner: &Inner, query: Vec<u8>, timeout: Duration) -> Try {
+async fn one_try(inner: &Inner, query: Vec<u8>) -> Try {
     let mut attempt = match Attempt::new(&inner.quorum) {
         Ok(attempt) => attempt,
         Err(why) => return Try::Again(why),
     };
     let message = ReadRequest { cluster: inner.cluster_bytes(), query };
-    let answer = match attempt.send(message, timeout, |mut stub, r| async move { stub.read(r).await }).await {
+    let limit = inner.config.slow_request_limit();
+    let answer = match attempt.send(message, limit, |mut stub, r| async move { stub.read(r).await }).await {
         Ok(answer) => answer,
         Err(Failure::Error(ErrorCode::WrongCluster, why)) => {
             return Try::Refused(MetaError::WrongCluster { known: inner.cluster.get().copied(), why });

@@ -16,6 +16,7 @@ use std::sync::{
 
 use tidemill_partition_log::LogContext;
 use tidemill_runtime::Opaque;
+use tokio::sync::Semaphore;
 
 use self::table::OwnedTable;
 use crate::{deadline::Deadline, memory::Charge, metadata::Metadata, node::Node};
@@ -29,6 +30,8 @@ pub(crate) struct Ownership {
     degraded: Arc<AtomicU32>,
     can_write: AtomicBool,
     size_memos: sizes::SizeMemos,
+    /// Limits the reads of partitions that are being opened.
+    metadata_reads: Semaphore,
     /// The memory of the logs, without their records.
     memory: parking_lot::Mutex<Charge>,
 }
@@ -42,6 +45,7 @@ impl Ownership {
             can_write: AtomicBool::new(true),
             memory: node.pools().objects.empty(None).into(),
             size_memos: sizes::SizeMemos::default(),
+            metadata_reads: Semaphore::new(open::MAX_READS),
             node,
             metadata,
         }

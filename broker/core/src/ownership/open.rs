@@ -4,12 +4,16 @@ use std::{sync::Arc, time::Duration};
 
 use tidemill_meta_client::Session;
 use tidemill_partition_log::{LogState, PartitionLog};
+use tidemill_runtime::retry::Backoff;
 use tidemill_types::{Epoch, Owner, PartitionId, TopicConfig, meta::PartitionView};
 use tokio::time::Instant;
 
 use super::Ownership;
 
-const RETRY_DELAY: Duration = Duration::from_millis(100);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
+/// The most partitions whose metadata a broker reads at once. When many brokers open partitions together, their renewals wait behind
+/// these reads in the quorum.
+pub(super) const MAX_READS: usize = 32;
 
 /// Reads the partition's records after the `Acquire` and takes its log over. Returns when it serves, however slow that is,
 /// or when an attempt has failed: a partition whose bookies are down must not keep the others from being opened.
@@ -49,12 +53,14 @@ async fn ready(ownership: Arc<Ownership>, log: Arc<PartitionLog>, since: Instant
 
 /// A linearizable read, again and again: this task is ended with the session.
 async fn read(ownership: &Ownership, id: PartitionId) -> Option<PartitionView> {
+    let _slot = ownership.metadata_reads.acquire().await.ok()?;
+    let mut backoff = BACKOFF.start();
     loop {
         match ownership.logs.meta.partition(id).await {
             Ok(view) => return view,
             Err(error) => {
                 tracing::warn!(partition = %id, %error, "cannot read the partition's metadata; retrying");
-                tokio::time::sleep(RETRY_DELAY).await;
+                backoff.pause().await;
             }
         }
     }

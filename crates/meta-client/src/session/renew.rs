@@ -63,10 +63,11 @@ pub(super) async fn keep(client: Arc<Opaque<Inner>>, session: Session) {
     }
 }
 
-/// Returns the first result. If a member takes longer than the renewal interval, the next one is tried as well. The late attempt
-/// continues, because on a slow leader it is still the first to finish.
+/// Returns the first result. If a member takes longer than the renewal interval and than a quarter of the session's lifetime, the next
+/// one is tried as well. The late attempt continues, because on a slow leader it is still the first to finish.
 async fn renew(client: &Inner, session: &Session) -> Renewed {
-    let patience = client.config.attempt_timeout.min(client.config.session_renewal);
+    let ttl = session.inner.validity.lock().ttl();
+    let patience = client.config.attempt_timeout.min(client.config.session_renewal).max(ttl / 4);
     let mut running = FuturesUnordered::new();
     let mut latest = String::new();
     for _ in 0..MAX_ATTEMPTS {

@@ -26,6 +26,11 @@ impl Validity {
         }
     }
 
+    /// The session's lifetime, or zero before the first renewal.
+    pub(super) fn ttl(&self) -> Duration {
+        self.ttl
+    }
+
     /// Never valid again.
     pub(super) fn revoke(&mut self) {
         self.revoked = true;

@@ -56,6 +56,11 @@ impl MetaMirror {
         self.inner.table.read()
     }
 
+    /// As [`Self::table`], for code whose caller may hold the table already. It does not let a waiting change go first.
+    pub fn table_recursive(&self) -> RwLockReadGuard<'_, MetaTable> {
+        self.inner.table.read_recursive()
+    }
+
     /// Revision of the table; `None` before the first view came.
     #[must_use]
     pub fn revision(&self) -> Option<Revision> {

@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use futures::StreamExt;
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_metadata::{State, codec};
 use tidemill_proto::{
@@ -49,6 +50,8 @@ pub(crate) struct Inner {
     pub(crate) leader: Option<LeaderHint>,
     /// Proposals as they came.
     pub(crate) proposals: Vec<Sent>,
+    /// Connections that were accepted.
+    pub(crate) connections: usize,
     events: Vec<Watched>,
     /// From-revisions of the watches that were opened.
     pub(crate) watches: Vec<u64>,
@@ -215,9 +218,10 @@ pub(crate) async fn serve() -> (Member, SocketAddr) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let service = MetaServer::new(member.clone());
-    tokio::spawn(
-        Server::builder().add_service(service).serve_with_incoming(TcpListenerStream::new(listener)),
-    );
+    let counted = member.clone();
+    let connections =
+        TcpListenerStream::new(listener).inspect(move |_| counted.inner.lock().unwrap().connections += 1);
+    tokio::spawn(Server::builder().add_service(service).serve_with_incoming(connections));
     (member, addr)
 }
 

@@ -94,3 +94,20 @@ async fn without_a_session_nothing_is_sent() {
     assert_eq!(e, MetaError::SessionExpired);
     assert!(member.inner.lock().unwrap().proposals.is_empty());
 }
+
+#[tokio::test]
+async fn requests_that_start_or_fail_together_share_one_connection() {
+    let (member, addr) = serve().await;
+    let patient = MetaClientConfig { attempt_timeout: Duration::from_mins(1), ..config(&[addr.to_string()]) };
+    let client = connect(patient);
+    futures::future::try_join_all((0..200).map(|_| client.progress())).await.unwrap();
+    assert_eq!(member.inner.lock().unwrap().connections, 1);
+
+    let session = client.open_session(broker(1), Arc::new(Default::default)).await.unwrap();
+    member.inner.lock().unwrap().faults.extend(std::iter::repeat_n(Fault::LoseAnswer, 20));
+    let create = |index| session.create_topic(name(&format!("t{index}")), 1, TopicConfig::default());
+    futures::future::try_join_all((0..20).map(create)).await.unwrap();
+    // A retry can overtake a first attempt and take its fault, which costs the new connection too.
+    let connections = member.inner.lock().unwrap().connections;
+    assert!((2..10).contains(&connections), "{connections}");
+}
