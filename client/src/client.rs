@@ -47,29 +47,7 @@ impl Client {
         security: Security,
     ) -> BoxFuture<'static, Result<Self, ClientError>> {
         Box::pin(async move {
-            if config.servers.is_empty() || config.servers.len() > 1_000 {
-                return Err(ClientError::new(
-                    ErrorCode::InvalidArgument,
-                    format!(
-                        "connect: invalid number of servers {}: expected 1 to 1000",
-                        config.servers.len()
-                    ),
-                ));
-            }
-            let pool = Pool::new(config.clone(), security.load(&config.servers)?);
-            for server in &config.servers {
-                pool.channel(server)?;
-            }
-            let topology = Topology::new(&config.servers);
-            let client = Self {
-                inner: Arc::new(Opaque::new(Inner {
-                    config,
-                    pool,
-                    topology,
-                    coordinators: crate::group::Coordinators::default(),
-                })),
-                isolation: Isolation::default(),
-            };
+            let client = Self::new(config, security)?;
             let described = client.describe_raw("connect", vec![NO_TOPIC.to_owned()]).await;
             let described = described.map_err(|mut error| {
                 if error.message.ends_with("listener requires TLS") {
@@ -80,6 +58,42 @@ impl Client {
             client.inner.pool.pin_cluster(&described.cluster);
             Ok(client)
         })
+    }
+
+    fn new(config: ClientConfig, security: Security) -> Result<Self, ClientError> {
+        if config.servers.is_empty() || config.servers.len() > 1_000 {
+            return Err(ClientError::new(
+                ErrorCode::InvalidArgument,
+                format!("connect: invalid number of servers {}: expected 1 to 1000", config.servers.len()),
+            ));
+        }
+        let pool = Pool::new(config.clone(), security.load(&config.servers)?);
+        for server in &config.servers {
+            pool.channel(server)?;
+        }
+        let topology = Topology::new(&config.servers);
+        Ok(Self {
+            inner: Arc::new(Opaque::new(Inner {
+                config,
+                pool,
+                topology,
+                coordinators: crate::group::Coordinators::default(),
+            })),
+            isolation: Isolation::default(),
+        })
+    }
+
+    /// Like [`Self::open_connection`], for each of the configured servers. It also reaches brokers that are not ready, to which
+    /// [`Self::connect_with`] cannot connect.
+    ///
+    /// # Errors
+    /// An address that does not parse, or a file that cannot be used.
+    pub fn open_connections(
+        config: &ClientConfig,
+        security: Security,
+    ) -> Result<Vec<Connection>, ClientError> {
+        let client = Self::new(config.clone(), security)?;
+        config.servers.iter().map(|server| client.open_connection(server)).collect()
     }
 
     /// A new connection to one broker, for the generated stubs in [`v1`]. It connects on first use, and does not retry or route.

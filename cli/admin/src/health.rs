@@ -10,11 +10,12 @@ use tidemill_cli_common::{
     global::Global,
     table::{self, Output},
 };
-use tidemill_client::{Client, ErrorCode, v1};
+use tidemill_client::{Client, Connection, ErrorCode, v1};
 use tidemill_types::text::escape;
 
 /// The reason of the problems that make no request fail yet.
 const REDUCED_REDUNDANCY: &str = "ReducedRedundancy";
+const ISOLATED: &str = "BrokerIsolated";
 /// How long the status may take after a broker has reported that the quorum does not respond. It covers an election.
 const STATUS_GRACE: Duration = Duration::from_secs(3);
 /// An isolated broker first waits 2.5 seconds for the quorum and the other brokers.
@@ -83,17 +84,35 @@ async fn isolated_brokers(
     let requests = absent.filter(|broker| !known.iter().any(|problem| says_isolated(problem, broker))).map(
         |broker| async move {
             // A broker that has stopped does not respond, which is no problem.
-            let mut admin = v1::admin_client::AdminClient::new(client.open_connection(&broker.address).ok()?);
-            let request = admin.describe_health(v1::DescribeHealthRequest {});
-            let health = tokio::time::timeout(ISOLATED_TIMEOUT, request).await.ok()?.ok()?;
-            health.into_inner().problems.into_iter().find(|problem| says_isolated(problem, broker))
+            let health = ask_directly(client.open_connection(&broker.address).ok()?).await?;
+            health.problems.into_iter().find(|problem| says_isolated(problem, broker))
         },
     );
     futures::future::join_all(requests.take(MAX_ABSENT)).await.into_iter().flatten().collect()
 }
 
+/// The report of one broker, or `None` if it does not respond.
+async fn ask_directly(connection: Connection) -> Option<v1::DescribeHealthResponse> {
+    let mut admin = v1::admin_client::AdminClient::new(connection);
+    let request = admin.describe_health(v1::DescribeHealthRequest {});
+    Some(tokio::time::timeout(ISOLATED_TIMEOUT, request).await.ok()?.ok()?.into_inner())
+}
+
+/// An isolated broker refuses clients, but still reports why.
+async fn check_servers(global: &Global) -> Result<v1::DescribeHealthResponse, CliError> {
+    let refusal = match connect::open(global).await {
+        Ok(client) => return check(&client).await,
+        Err(refusal) => refusal,
+    };
+    let Ok(connections) = connect::open_each(global) else { return Err(refusal) };
+    let reports = futures::future::join_all(connections.into_iter().map(ask_directly)).await;
+    let is_isolated =
+        |report: &v1::DescribeHealthResponse| report.problems.iter().any(|p| p.reason == ISOLATED);
+    reports.into_iter().flatten().find(is_isolated).ok_or(refusal)
+}
+
 fn says_isolated(problem: &v1::HealthProblem, broker: &v1::Member) -> bool {
-    problem.reason == "BrokerIsolated" && problem.message.starts_with(&format!("broker {} ", broker.name))
+    problem.reason == ISOLATED && problem.message.starts_with(&format!("broker {} ", broker.name))
 }
 
 fn problem(reason: &str, message: String) -> v1::HealthProblem {
@@ -161,8 +180,8 @@ fn under_replicated(status: &v1::ClusterStatusResponse) -> u64 {
 }
 
 pub(super) fn health(global: &Global, form: Output) -> Result<(), CliError> {
-    connect::run(global, |client| async move {
-        let v1::DescribeHealthResponse { problems, warnings } = check(&client).await?;
+    connect::run_without_client(global, async move {
+        let v1::DescribeHealthResponse { problems, warnings } = check_servers(global).await?;
         let verdict = if problems.is_empty() { "healthy" } else { "unhealthy" };
         let line =
             |prefix, p: &v1::HealthProblem| format!("  {prefix}{}: {}\n", p.reason, escape(&p.message));

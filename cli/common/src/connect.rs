@@ -3,7 +3,7 @@
 use std::future::Future;
 
 use futures::future::{BoxFuture, LocalBoxFuture};
-use tidemill_client::{Client, ClientConfig, ClientError};
+use tidemill_client::{Client, ClientConfig, ClientError, Connection};
 use tidemill_types::{ErrorCode, Subcode};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -139,11 +139,7 @@ where
 /// A client of its own, which has talked to a broker.
 pub fn open(global: &Global) -> BoxFuture<'_, Result<Client, CliError>> {
     Box::pin(async move {
-        let config = ClientConfig {
-            timeout: global.timeout,
-            connect_to: global.connect_to.clone(),
-            ..ClientConfig::new(global.server.clone())
-        };
+        let config = config(global);
         let security = crate::security::of(global)?;
         let connected = tokio::select! {
             connected = Client::connect_with(config.clone(), security) => connected,
@@ -151,6 +147,19 @@ pub fn open(global: &Global) -> BoxFuture<'_, Result<Client, CliError>> {
         };
         connected.map_err(|e| connect_failed(&e))
     })
+}
+
+/// A connection to each server, which need not be ready.
+pub fn open_each(global: &Global) -> Result<Vec<Connection>, CliError> {
+    Client::open_connections(&config(global), crate::security::of(global)?).map_err(|e| connect_failed(&e))
+}
+
+fn config(global: &Global) -> ClientConfig {
+    ClientConfig {
+        timeout: global.timeout,
+        connect_to: global.connect_to.clone(),
+        ..ClientConfig::new(global.server.clone())
+    }
 }
 
 fn connect_failed(e: &ClientError) -> CliError {
