@@ -1,17 +1,21 @@
 //! What can be asked for.
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::{Parser, ValueEnum};
 
-use crate::{large::Size, page::Section};
+use crate::{
+    large::Size,
+    page::Section,
+    variant::{Change, Variant},
+};
 
 /// Flags that choose other work than that of the performance page.
-const NOT_FOR_THE_PAGE: [&str; 13] = [
-    "baseline",
+const NOT_FOR_THE_PAGE: [&str; 10] = [
     "peers",
-    "only",
-    "skip",
     "profile",
     "scaling",
     "queues",
@@ -48,7 +52,9 @@ pub(crate) struct Args {
     /// Measure every figure of docs/performance.md, and write its tables to page.md. It takes over two hours.
     #[arg(long, conflicts_with_all = NOT_FOR_THE_PAGE)]
     page: bool,
-    /// Like --page, but only these sections, separated by commas.
+    /// Like --page, but only these sections, separated by commas. In `defaults`, --only and --skip choose among `live`, `wide`,
+    /// `full speed`, `zstd and transactions` and `large batches`, and --skip can leave out `Consume`, `during writes` and `disk bytes`.
+    /// In `network`, they choose among `low rate` and `full speed`, and --skip can leave out `replays`.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "NAME", conflicts_with_all = NOT_FOR_THE_PAGE)]
     pub(crate) section: Vec<Section>,
     /// Like --page, but skip the sections that already succeeded with the same build, machine and timing.
@@ -57,13 +63,24 @@ pub(crate) struct Args {
     /// Measure only this section and save it. The benchmark passes this to itself in a new network namespace.
     #[arg(long, value_enum, hide = true)]
     pub(crate) isolated: Option<Section>,
-    /// Compare --binary with this other tidemill binary. --only and --skip choose among `live`, `wide`, `full speed`, `large batches`,
-    /// `1 KiB batches` and `256 KiB batches`.
+    /// Compare --binary with this other tidemill binary. With --page or --section, it takes part in the main loads of `defaults`,
+    /// `network` and `paced`. Otherwise --only and --skip choose among the loads of `defaults`, `1 KiB batches` and `256 KiB batches`.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["peers", "profile", "scaling", "queues", "amqp", "transactions", "kafka_tools", "security", "mirror"])]
     pub(crate) baseline: Option<PathBuf>,
+    /// In the sections `defaults` and `network`: also measure --binary with these changes, which have the form of --set. May be given
+    /// several times, each for a column of its own.
+    #[arg(long, value_name = "CHANGES", requires = "section")]
+    pub(crate) variant: Vec<Variant>,
+    /// In the sections `defaults` and `network`: change every Tidemill cluster. Give topic.KEY=VALUE, bookie.KEY=VALUE, broker.KEY=VALUE,
+    /// or bookies=FILE to run the bookies and the metadata node from another binary, separated by commas.
+    #[arg(long, value_name = "CHANGES", value_delimiter = ',', requires = "section")]
+    pub(crate) set: Vec<Change>,
+    /// In the sections `defaults` and `network`: leave out Kafka.
+    #[arg(long, requires = "section")]
+    pub(crate) no_kafka: bool,
     /// Records of a replay with default settings. They are written at 10,000 a second, and twice as many at full speed. Otherwise 3 million,
     /// with --quick 50,000.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(50_000..=100_000_000))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..=100_000_000))]
     replay_records: Option<u64>,
     /// Systems to compare with, separated by commas; none: Tidemill alone.
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -73,7 +90,7 @@ pub(crate) struct Args {
     pub(crate) quick: bool,
     /// Rounds over all systems. Otherwise three, with --quick two.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=20))]
-    rounds: Option<u8>,
+    pub(crate) rounds: Option<u8>,
     /// Measured time of each piece of work; a third as much comes first as a warm-up. Otherwise 12 seconds, with --page 5, and with --quick 6.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: Option<u64>,
@@ -186,6 +203,15 @@ impl Args {
     pub(crate) fn wants(&self, name: &str) -> bool {
         let named = |texts: &[String]| texts.iter().any(|text| name.contains(text.as_str()));
         (self.only.is_empty() || named(&self.only)) && !named(&self.skip)
+    }
+
+    /// The arguments for one of several Tidemill clusters, with folders of its own.
+    pub(crate) fn for_build(&self, folder: &str, binary: &Path) -> Self {
+        let mut own = self.clone();
+        own.data.push(folder);
+        own.out.push(folder);
+        binary.clone_into(&mut own.binary);
+        own
     }
 
     pub(crate) fn cap_bytes(&self) -> u64 {

@@ -1,5 +1,4 @@
-//! Side-by-side benchmarks: the same work on Tidemill and on peer systems, in turn, on one machine, in one run, with
-//! the limits of the machine beside them. `cargo xtask bench` builds and starts it.
+//! Side-by-side benchmarks of Tidemill and peer systems, on one machine and in one run. `cargo xtask bench` builds and starts them.
 //!
 //! Each system runs with three copies on loopback. A round goes once through all systems; each gets an empty
 //! directory, does every piece of work, and its directory is removed. Rounds are repeated and medians shown, so that a
@@ -10,6 +9,7 @@
 mod amqp;
 mod args;
 mod busy;
+mod cores;
 mod files;
 mod job;
 mod kafka_tools;
@@ -31,6 +31,7 @@ mod stages;
 mod system;
 mod transactions;
 mod turn;
+mod variant;
 mod work;
 
 use std::process::ExitCode;
@@ -40,8 +41,8 @@ use clap::Parser;
 fn main() -> ExitCode {
     let args = args::Args::parse();
     let result = match args.baseline.as_deref() {
+        _ if args.is_page() => page::run(&args),
         Some(baseline) => page::builds::run(&args, baseline),
-        None if args.is_page() => page::run(&args),
         None if args.profile => profile::run(&args),
         None if args.scaling => scaling::run(&args),
         None if args.large_cluster => large::run(&args),

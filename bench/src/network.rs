@@ -131,9 +131,39 @@ impl<const N: usize> Network<N> {
         Ok(Duration::from_secs_f64(median(seconds).context("no round trip")?))
     }
 
-    /// The CPU time that delaying packets has taken so far.
-    pub(crate) fn cpu_seconds(&self) -> f64 {
-        process::cpu(self.relay.0.id())
+    /// What delaying packets has taken so far.
+    pub(crate) fn relay_work(&self) -> anyhow::Result<RelayWork> {
+        let pid = self.relay.0.id();
+        let file = format!("/proc/{pid}/schedstat");
+        let schedstat = fs::read_to_string(&file).with_context(|| format!("cannot read {file}"))?;
+        let waiting_ns: f64 =
+            schedstat.split(' ').nth(1).with_context(|| format!("cannot parse {file}"))?.parse()?;
+        Ok(RelayWork {
+            cpu_seconds: process::cpu(pid),
+            waiting_seconds: waiting_ns / 1e9,
+            // It forwards each packet with one write.
+            packets: process::field(&format!("/proc/{pid}/io"), "syscw:"),
+        })
+    }
+}
+
+/// The totals of the process that delays the packets.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RelayWork {
+    pub(crate) cpu_seconds: f64,
+    /// The time in which it had work, but no core.
+    pub(crate) waiting_seconds: f64,
+    /// A packet has up to 64 KiB.
+    pub(crate) packets: f64,
+}
+
+impl RelayWork {
+    pub(crate) fn since(self, before: Self) -> Self {
+        Self {
+            cpu_seconds: self.cpu_seconds - before.cpu_seconds,
+            waiting_seconds: self.waiting_seconds - before.waiting_seconds,
+            packets: self.packets - before.packets,
+        }
     }
 }
 

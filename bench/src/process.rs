@@ -145,7 +145,8 @@ pub(crate) fn cpu(pid: u32) -> f64 {
     as_f64(ticks) / USER_HZ
 }
 
-fn field(file: &str, name: &str) -> f64 {
+/// The number after `name` in a file of `/proc`, or 0.
+pub(crate) fn field(file: &str, name: &str) -> f64 {
     let text = fs::read_to_string(file).unwrap_or_default();
     let line = text.lines().find_map(|l| l.strip_prefix(name));
     line.and_then(|l| l.split_whitespace().next()?.parse().ok()).unwrap_or(0.0)

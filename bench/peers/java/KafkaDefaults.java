@@ -10,9 +10,11 @@ import java.util.concurrent.CompletionService;
 import java.util.concurrent.ExecutorCompletionService;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -37,7 +39,13 @@ final class KafkaDefaults {
     private final Settings settings;
     private final BooleanSupplier stopped;
     private final int partitions;
+    /** How long each producer's transactions last, or 0 for none. */
+    private final long transactionNanos;
     private volatile boolean ended;
+    /** When the replay that runs during the writes began and ended. */
+    private volatile long replayBegin = Long.MAX_VALUE, replayEnd = Long.MAX_VALUE;
+
+    private record Totals(long records, double seconds, double serverCpuSeconds) {}
 
     KafkaDefaults(String address, String topic, Settings settings, BooleanSupplier stopped) {
         this.address = address;
@@ -45,21 +53,28 @@ final class KafkaDefaults {
         this.settings = settings;
         this.stopped = () -> ended || stopped.getAsBoolean();
         partitions = settings.size("partitions", 1);
+        transactionNanos = settings.number("transactionMs", 0) * 1_000_000;
     }
 
-    /** Each of {@code producers} sends {@code limit} records at {@code rate}, and each of {@code groups} reads all of them. */
+    /**
+     * Each of {@code producers} sends {@code limit} records at {@code rate}, and each of {@code groups} reads all of them. With
+     * {@code replay}, see {@link #measureReplayDuringWrites}.
+     */
     String write() throws Exception {
         List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
         List<KafkaConsumer<byte[], byte[]>> consumers = new ArrayList<>();
         ExecutorService threads = Executors.newCachedThreadPool();
         try {
             for (int i = 0; i < settings.size("producers", 1); i++) {
-                producers.add(new KafkaProducer<>(properties(), new ByteArraySerializer(), new ByteArraySerializer()));
+                producers.add(producer());
                 producers.get(i).partitionsFor(topic);
+                if (transactionNanos > 0) producers.get(i).initTransactions();
             }
             for (int i = 0; i < settings.size("groups", 0); i++) consumers.add(consumer("group.id", "group-" + UUID.randomUUID()));
             for (var consumer : consumers) join(consumer);
-            return measureWrite(producers, consumers, new ExecutorCompletionService<>(threads));
+            CompletionService<Void> tasks = new ExecutorCompletionService<>(threads);
+            String replayed = settings.text("replay", null);
+            return replayed == null ? measureWrite(producers, consumers, tasks) : measureReplayDuringWrites(replayed, producers, consumers, tasks);
         } finally {
             ended = true;
             producers.forEach(producer -> producer.close(Duration.ZERO));
@@ -73,27 +88,91 @@ final class KafkaDefaults {
             List<KafkaProducer<byte[], byte[]>> producers, List<KafkaConsumer<byte[], byte[]>> consumers, CompletionService<Void> tasks)
             throws Exception {
         long records = settings.number("limit", 1) * producers.size();
-        List<Sender> senders = new ArrayList<>();
-        for (var producer : producers) {
-            senders.add(new Sender((value, done) -> {
-                byte[] key = KEYS[ThreadLocalRandom.current().nextInt(KEYS.length)];
-                producer.send(new ProducerRecord<>(topic, key, value), (where, failure) -> done.accept(failure));
-            }, settings));
-        }
+        List<Writer> writers = producers.stream().map(Writer::new).toList();
+        List<Sender> senders = writers.stream().map(writer -> new Sender(writer, settings)).toList();
         Latencies received = new Latencies();
         long measured = senders.get(0).measured, begin = System.nanoTime();
         received.begin(measured);
         double cpu = serverCpuSeconds();
         for (var consumer : consumers) tasks.submit(() -> follow(consumer, records, measured, received));
-        for (Sender sender : senders) {
+        for (int i = 0; i < senders.size(); i++) {
+            Sender sender = senders.get(i);
+            Writer writer = writers.get(i);
             tasks.submit(() -> {
                 sender.run(stopped);
                 sender.requireAll();
+                writer.commit();
                 return null;
             });
         }
         for (int i = 0; i < consumers.size() + senders.size(); i++) tasks.take().get();
-        return report(records, begin, cpu, consumers.isEmpty() ? senders.get(0).acks : received);
+        Latencies shown = consumers.isEmpty() ? senders.get(0).acks : received;
+        return report(finished(records, begin, cpu), shown, new Latencies());
+    }
+
+    /**
+     * Writes for the warm-up and {@code beforeMs} more, then replays the topic {@code replayed}, and stops writing when that has ended.
+     * Reports the replay, with the latencies of the acknowledgements of the records that were due during it and before it.
+     */
+    private String measureReplayDuringWrites(
+            String replayed, List<KafkaProducer<byte[], byte[]>> producers, List<KafkaConsumer<byte[], byte[]>> consumers,
+            CompletionService<Void> tasks) throws Exception {
+        Latencies before = new Latencies(), during = new Latencies();
+        long measured = System.nanoTime() + settings.number("warmupMs", 0) * 1_000_000;
+        for (var consumer : consumers) tasks.submit(() -> follow(consumer, Long.MAX_VALUE, Long.MAX_VALUE, new Latencies()));
+        List<Future<Void>> sending = new ArrayList<>();
+        for (var producer : producers) {
+            Writer writer = new Writer(producer);
+            Sender sender = new Sender((value, done) -> writer.write(value, failure -> {
+                long due = ByteBuffer.wrap(value).getLong();
+                if (due >= measured && due < replayEnd) (due < replayBegin ? before : during).record(due, System.nanoTime());
+                done.accept(failure);
+            }), settings);
+            sending.add(tasks.submit(() -> {
+                sender.run(() -> replayEnd != Long.MAX_VALUE || stopped.getAsBoolean());
+                sender.requireNoFailure();
+                return null;
+            }));
+        }
+        Thread.sleep(settings.number("warmupMs", 0) + settings.number("beforeMs", 0));
+        Totals replay = replay(replayed);
+        Future<Void> early = tasks.poll();
+        replayEnd = System.nanoTime();
+        if (early != null) {
+            early.get();
+            throw new Exception("the writes ended before the replay");
+        }
+        for (Future<Void> sender : sending) sender.get();
+        return report(replay, during, before);
+    }
+
+    /** Sends records with random keys, in transactions if the settings ask for them. */
+    private final class Writer implements Sender.Writer {
+        private final KafkaProducer<byte[], byte[]> producer;
+        private boolean inTransaction;
+        private long transactionBegin;
+
+        Writer(KafkaProducer<byte[], byte[]> producer) {
+            this.producer = producer;
+        }
+
+        @Override
+        public void write(byte[] value, Consumer<Throwable> done) {
+            if (inTransaction && System.nanoTime() - transactionBegin > transactionNanos) commit();
+            if (transactionNanos > 0 && !inTransaction) {
+                producer.beginTransaction();
+                inTransaction = true;
+                transactionBegin = System.nanoTime();
+            }
+            byte[] key = KEYS[ThreadLocalRandom.current().nextInt(KEYS.length)];
+            producer.send(new ProducerRecord<>(topic, key, value), (where, failure) -> done.accept(failure));
+        }
+
+        /** Commits the open transaction, if there is one. */
+        void commit() {
+            if (inTransaction) producer.commitTransaction();
+            inTransaction = false;
+        }
     }
 
     /** Returns when the consumer has all partitions and is at their end. */
@@ -118,36 +197,56 @@ final class KafkaDefaults {
         return null;
     }
 
-    /** Reads the whole topic. Fails unless every offset arrives once and in order, and exactly {@code records} have a key and their size. */
+    /** Reads the whole topic {@code passes} times. */
     String replay() throws Exception {
-        long expected = settings.number("records", 1);
-        int bytes = settings.size("bytes", 200);
-        try (var consumer = settings.size("kernelBuffer", 0) == 0 ? consumer() : consumer("receive.buffer.bytes", "-1")) {
-            List<TopicPartition> all = IntStream.range(0, partitions).mapToObj(n -> new TopicPartition(topic, n)).toList();
+        return report(replay(topic), new Latencies(), new Latencies());
+    }
+
+    private Totals replay(String replayed) throws Exception {
+        List<String> changes = new ArrayList<>();
+        if (settings.size("kernelBuffer", 0) != 0) changes.addAll(List.of("receive.buffer.bytes", "-1"));
+        if (transactionNanos > 0) changes.addAll(List.of("isolation.level", "read_committed"));
+        try (var consumer = consumer(changes.toArray(String[]::new))) {
+            List<TopicPartition> all = IntStream.range(0, partitions).mapToObj(n -> new TopicPartition(replayed, n)).toList();
             Map<TopicPartition, Long> ends = consumer.endOffsets(all);
             consumer.assign(all);
-            all.forEach(partition -> consumer.seek(partition, 0));
-            long[] next = new long[partitions];
-            long stored = ends.values().stream().mapToLong(Long::longValue).sum(), read = 0, keyed = 0;
+            long stored = ends.values().stream().mapToLong(Long::longValue).sum(), records = 0;
             double cpu = serverCpuSeconds();
-            long begin = System.nanoTime();
-            for (long progress = begin; read < stored; ) {
-                requireProgress(progress, "the replay read " + read + " of " + stored + " records");
-                var polled = consumer.poll(POLL);
-                if (!polled.isEmpty()) progress = System.nanoTime();
-                for (ConsumerRecord<byte[], byte[]> record : polled) {
-                    long offset = next[record.partition()]++;
-                    if (record.offset() != offset) {
-                        throw new Exception("partition %d returned offset %d instead of %d".formatted(record.partition(), record.offset(), offset));
-                    }
-                    // Creating the topic wrote one record without a key to each partition.
-                    if (record.key() != null && record.value().length == bytes) keyed++;
-                    read++;
-                }
+            long begin = replayBegin = System.nanoTime();
+            for (int pass = 0; pass < settings.size("passes", 1); pass++) {
+                all.forEach(partition -> consumer.seek(partition, 0));
+                records += readOnce(consumer, stored);
             }
-            if (keyed != expected) throw new Exception("the replay read %d records, but %d were written".formatted(keyed, expected));
-            return report(keyed, begin, cpu, new Latencies());
+            return finished(records, begin, cpu);
         }
+    }
+
+    /**
+     * Fails unless every offset arrives once and in order, and exactly {@code records} have a key and their size. The markers of
+     * transactions take offsets too, so with those the offsets only have to rise.
+     */
+    private long readOnce(KafkaConsumer<byte[], byte[]> consumer, long stored) throws Exception {
+        long expected = settings.number("records", 1), read = 0, keyed = 0;
+        int bytes = settings.size("bytes", 200);
+        boolean hasMarkers = transactionNanos > 0;
+        long[] next = new long[partitions];
+        for (long progress = System.nanoTime(); hasMarkers ? keyed < expected : read < stored; ) {
+            requireProgress(progress, "the replay read " + read + " of " + stored + " offsets");
+            var polled = consumer.poll(POLL);
+            if (!polled.isEmpty()) progress = System.nanoTime();
+            for (ConsumerRecord<byte[], byte[]> record : polled) {
+                long offset = next[record.partition()];
+                if (hasMarkers ? record.offset() < offset : record.offset() != offset) {
+                    throw new Exception("partition %d returned offset %d instead of %d".formatted(record.partition(), record.offset(), offset));
+                }
+                next[record.partition()] = record.offset() + 1;
+                // Creating the topic wrote one record without a key to each partition.
+                if (record.key() != null && record.value().length == bytes) keyed++;
+                read++;
+            }
+        }
+        if (keyed != expected) throw new Exception("the replay read %d records, but %d were written".formatted(keyed, expected));
+        return keyed;
     }
 
     private void requireProgress(long since, String state) throws Exception {
@@ -159,6 +258,13 @@ final class KafkaDefaults {
         Properties properties = new Properties();
         properties.put("bootstrap.servers", address);
         return properties;
+    }
+
+    private KafkaProducer<byte[], byte[]> producer() {
+        Properties properties = properties();
+        properties.put("compression.type", settings.text("compression", "none"));
+        if (transactionNanos > 0) properties.put("transactional.id", "writer-" + UUID.randomUUID());
+        return new KafkaProducer<>(properties, new ByteArraySerializer(), new ByteArraySerializer());
     }
 
     private KafkaConsumer<byte[], byte[]> consumer(String... namesAndValues) {
@@ -177,9 +283,12 @@ final class KafkaDefaults {
         return nanos / 1e9;
     }
 
-    private String report(long records, long begin, double cpuBefore, Latencies latencies) {
-        double seconds = (System.nanoTime() - begin) / 1e9;
-        return String.format("{\"records\":%d,\"seconds\":%.6f,\"serverCpuSeconds\":%.3f,\"latencyUs\":%s}",
-                records, seconds, serverCpuSeconds() - cpuBefore, latencies.latencyJson());
+    private Totals finished(long records, long begin, double cpuBefore) {
+        return new Totals(records, (System.nanoTime() - begin) / 1e9, serverCpuSeconds() - cpuBefore);
+    }
+
+    private static String report(Totals totals, Latencies latencies, Latencies before) {
+        return String.format("{\"records\":%d,\"seconds\":%.6f,\"serverCpuSeconds\":%.3f,\"latencyUs\":%s,\"latencyBeforeUs\":%s}",
+                totals.records(), totals.seconds(), totals.serverCpuSeconds(), latencies.latencyJson(), before.latencyJson());
     }
 }

@@ -97,9 +97,14 @@ final class Sender {
         lastAck = System.nanoTime();
     }
 
+    /** Throws unless every record was acknowledged at its first attempt. */
+    void requireNoFailure() throws Exception {
+        if (firstFailure != null) throw new Exception("a send failed", firstFailure);
+    }
+
     /** Throws unless {@code limit} records were acknowledged, each at its first attempt. */
     void requireAll() throws Exception {
-        if (firstFailure != null) throw new Exception("a send failed", firstFailure);
+        requireNoFailure();
         long limit = settings.number("limit", 0);
         if (acked.get() != limit) throw new Exception("only %d of %d records were sent in time".formatted(acked.get(), limit));
     }

@@ -19,6 +19,10 @@ final class Settings {
         return value == null ? otherwise : Long.parseLong(value);
     }
 
+    String text(String name, String otherwise) {
+        return values.getOrDefault(name, otherwise);
+    }
+
     /** A list that is separated by commas. */
     long[] numbers(String name) {
         return Arrays.stream(values.get(name).split(",")).mapToLong(Long::parseLong).toArray();

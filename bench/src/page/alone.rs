@@ -26,8 +26,6 @@ use crate::{
 
 pub(super) const MESSAGES: &str = "`tidemill bench messages` sends records of 1 KiB to one of three brokers, for about half the usual time. \
     A broker that does not own the partition forwards the request. Empty calls and single records have the same client and 64 callers.";
-pub(super) const PACED: &str = "`tidemill bench produce --rate 1000000` against one broker, for twice the usual time and without a warm-up. \
-    The highest value of a range is that of the worst run.";
 pub(super) const PARTITIONS: &str = "The Rust client writes 50,000 records/s with 400,000 keys to 20,000 partitions on two brokers. \
     The first writes also open a ledger for each partition. The later ones are measured for twice the usual time.";
 pub(super) const OFFLOAD: &str = "`tidemill bench offload` uploads one partition with 6 million records of 100 bytes to MinIO, and \
@@ -80,25 +78,6 @@ pub(super) fn messages(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
             Ok(vec![("records/s", of("1000 records per request")?)]),
         )?;
         sheet.add("Rust client, routing by itself", OURS, Ok(vec![("records/s", of("routing client")?)]))?;
-    }
-    Ok(())
-}
-
-pub(super) fn paced(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
-    let ours = Tidemill::new(args)?;
-    let arguments = format!("produce --json --rate=1000000 --duration={}s", 2 * args.time().as_secs());
-    for _ in 0..args.rounds() {
-        let running = ours.start(Owners::Usual)?;
-        files::synced(&args.data)?;
-        limits::settle(&args.data)?;
-        let printed = bench(&ours, &running, &arguments)?.printed()?;
-        let latency = printed.latency_us.context("no latencies")?;
-        let figures = vec![
-            ("records/s", as_f64(printed.records) / printed.seconds),
-            ("p50 ms", latency.p50 / 1e3),
-            ("p99 ms", latency.p99 / 1e3),
-        ];
-        sheet.add("1,000,000 records/s of 100 B", OURS, Ok(figures))?;
     }
     Ok(())
 }

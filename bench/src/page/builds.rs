@@ -5,8 +5,7 @@ use std::{fs, path::Path};
 use anyhow::ensure;
 
 use super::{
-    defaults,
-    keyed::{self, Contender},
+    BASELINE, OURS, defaults,
     logs::{self, Case},
     setup,
     sheet::Sheet,
@@ -14,11 +13,9 @@ use super::{
 use crate::{
     args::Args,
     files,
-    system::{KafkaListener, Layout, Members, System, Tidemill},
+    system::{KafkaListener, System, Tidemill},
     work::Reading,
 };
-
-const NAMES: [&str; 2] = ["Binary", "Baseline"];
 
 /// Loads on 8 partitions, by the names that `--only` and `--skip` match.
 const CASES: [(&str, &[Case]); 2] = [
@@ -28,17 +25,13 @@ const CASES: [(&str, &[Case]); 2] = [
 
 /// Prints a table for each client and writes them to `baseline.md`.
 pub(crate) fn run(args: &Args, baseline: &Path) -> anyhow::Result<()> {
-    let sides = [side(args, "binary", &args.binary), side(args, "baseline", baseline)];
-    let turns: Vec<_> = defaults::TURNS.into_iter().filter(|(name, _)| args.wants(name)).collect();
+    let has_turns = defaults::TURNS.iter().any(|turn| args.wants(turn.name));
     let cases: Vec<_> = CASES.into_iter().filter(|(name, _)| args.wants(name)).map(|(_, c)| c).collect();
     let names =
-        defaults::TURNS.map(|(name, _)| name).join(", ") + ", " + &CASES.map(|(name, _)| name).join(", ");
-    ensure!(!turns.is_empty() || !cases.is_empty(), "--only and --skip select none of: {names}");
+        defaults::TURNS.map(|turn| turn.name).join(", ") + ", " + &CASES.map(|(name, _)| name).join(", ");
+    ensure!(has_turns || !cases.is_empty(), "--only and --skip select none of: {names}");
 
-    let mut text = String::new();
-    for (name, side) in NAMES.iter().zip(&sides) {
-        text += &format!("{name}: `{}`\n\n{}\n\n", side.binary.display(), setup(side)?);
-    }
+    let mut text = format!("{}\n\n", setup(args)?);
     fs::create_dir_all(&args.out)?;
     let mut failures = 0;
     let mut table = |title: &str, measure: &dyn Fn(&mut Sheet) -> anyhow::Result<()>| {
@@ -52,15 +45,15 @@ pub(crate) fn run(args: &Args, baseline: &Path) -> anyhow::Result<()> {
         files::removed(&args.data)
     };
     let on_8_partitions = |sheet: &mut Sheet, first: &dyn System, second: &dyn System| {
-        logs::compare(args, sheet, &[(NAMES[0], first), (NAMES[1], second)], &cases)
+        logs::compare(args, sheet, &[(OURS, first), (BASELINE, second)], &cases)
     };
-    let [first, second] = &sides;
-    if !turns.is_empty() {
+    let first = &args.for_build("binary", &args.binary);
+    let second = &args.for_build("baseline", baseline);
+    if has_turns {
+        let mut without_kafka = args.clone();
+        without_kafka.no_kafka = true;
         table("Kafka's Java client with default settings", &|sheet| {
-            let (first, second) =
-                (Members::new(first, Layout::LOOPBACK)?, Members::new(second, Layout::LOOPBACK)?);
-            let contenders = [Contender::Tidemill(NAMES[0], &first), Contender::Tidemill(NAMES[1], &second)];
-            keyed::compare(args, sheet, contenders, &turns)
+            defaults::measure(&without_kafka, sheet)
         })?;
     }
     if !cases.is_empty() {
@@ -74,13 +67,4 @@ pub(crate) fn run(args: &Args, baseline: &Path) -> anyhow::Result<()> {
     print!("\n{text}");
     ensure!(failures == 0, "{failures} loads failed");
     Ok(())
-}
-
-/// The arguments for one binary, with folders of its own.
-fn side(args: &Args, folder: &str, binary: &Path) -> Args {
-    let mut own = args.clone();
-    own.data.push(folder);
-    own.out.push(folder);
-    binary.clone_into(&mut own.binary);
-    own
 }

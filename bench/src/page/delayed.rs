@@ -1,27 +1,30 @@
 //! The sections with a delay between hosts. They run in a network namespace of their own.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 
 use super::{
     OURS, alone,
-    keyed::{self, Column, Contender, Write},
+    keyed::{Column, Write},
     sheet::Sheet,
+    turns::{self, Turn},
 };
 use crate::{
     args::Args,
+    cores::CoreTime,
     network::Network,
     outcome::as_f64,
     queues,
-    system::{self, Layout, Members, Tidemill},
+    system::{Layout, Members, Tidemill},
 };
 
 pub(super) const NETWORK: &str = "Loads of the first section, with 1 ms of delay in each direction between hosts. The client and every \
     server have a network namespace of their own. A process delays each IP packet, on the cores that the servers use; it limits no \
     bandwidth and drops nothing. At 200 records/s, one producer writes to 10 partitions, and its latency includes the default linger of \
     5 ms. The consumer's default receive buffer of 64 KiB limits what a round trip carries, so the second replay lets the kernel size it. \
-    Both replays start before sorting has finished.";
+    Both replays start before sorting has finished. The relay has one thread, so it limits the rate if it is runnable, which includes \
+    waiting for a core, nearly all the time. If the cores are saturated instead, its CPU is taken from the client and the servers.";
 pub(super) const ROUND_TRIPS: &str = "Only the bookies are on other hosts, with a round trip of 100 ms. Each figure is a latency divided \
     by the measured round trip. The queue gets 20 messages/s from the Rust client, and its latency is the median from send to delivery. \
     `Publish` has 64 callers that each send one record to its owner, and its latency is the mean.";
@@ -32,9 +35,7 @@ const CALLERS: f64 = 64.0;
 pub(super) fn network(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
     let network = Network::<7>::new(args, Duration::from_millis(1))?;
     let [meta, bookies @ .., first, second, third] = network.others;
-    let brokers = [first, second, third];
-    let (ours, kafka) =
-        (Members::new(args, Layout { meta, bookies, brokers })?, system::kafka_on(args, brokers)?);
+    let layout = Layout { meta, bookies, brokers: [first, second, third] };
 
     let slow = |column: &mut Column<'_>, sheet: &mut Sheet| {
         let round_trip_ms = network.round_trip()?.as_secs_f64() * 1e3;
@@ -43,17 +44,38 @@ pub(super) fn network(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
         sheet.add("Acknowledgement at 200 records/s", column.name, measured.latency())
     };
     let full_speed = |column: &mut Column<'_>, sheet: &mut Sheet| {
-        let (write, before) = (Write::full_speed(args.replay_records()), network.cpu_seconds());
-        let measured = column.write(write)?;
+        let write = Write::full_speed(args.replay_records());
+        column.create(write)?;
+        let relay_before = network.relay_work()?;
+        let cores_before = CoreTime::now()?;
+        let begin = Instant::now();
+        let measured = column.send(write, "")?;
+        let seconds = begin.elapsed().as_secs_f64();
+        let cores = CoreTime::now()?.since(cores_before);
+        let relay = network.relay_work()?.since(relay_before);
+        let records = as_f64(measured.records);
         let mut figures = measured.rate_and_cpu();
-        figures.push(("CPU of the delay", (network.cpu_seconds() - before) / as_f64(measured.records) * 1e6));
+        figures.extend([
+            ("CPU of the relay", relay.cpu_seconds / records * 1e6),
+            ("relayed packets per 1,000 records", relay.packets / records * 1e3),
+            ("relayed packets/s", relay.packets / seconds),
+            ("relay running, % of the time", relay.cpu_seconds / seconds * 100.0),
+            ("relay runnable, % of the time", (relay.cpu_seconds + relay.waiting_seconds) / seconds * 100.0),
+            ("all cores, % busy", cores.percent(cores.busy + cores.stolen)),
+        ]);
         sheet.add("Full speed", column.name, Ok(figures))?;
+        if !column.takes_part_in("full speed: replays") {
+            return Ok(());
+        }
         column.empty_caches()?;
         sheet.add("Replay", column.name, column.replay(write, ""))?;
         sheet.add("Replay with the kernel's buffer size", column.name, column.replay(write, "kernelBuffer=1"))
     };
-    let contenders = [Contender::Tidemill(OURS, &ours), Contender::Kafka(kafka.as_ref())];
-    keyed::compare(args, sheet, contenders, &[("low rate", &slow), ("full speed", &full_speed)])
+    let all = [
+        Turn { name: "low rate", compares_builds: false, run: &slow },
+        Turn { name: "full speed", compares_builds: true, run: &full_speed },
+    ];
+    turns::compare(args, sheet, layout, &all)
 }
 
 pub(super) fn round_trips(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {

@@ -1,11 +1,15 @@
 //! Loads with keyed records and Kafka's Java client at its defaults (`peers/java/KafkaDefaults.java`), on one running system.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use serde::Deserialize;
+use tokio::runtime::Runtime;
 
-use super::sheet::{Figures, Sheet};
+use super::{
+    OURS, consume,
+    sheet::{CPU, Figures, RATE},
+};
 use crate::{
     args::Args,
     files, limits,
@@ -17,6 +21,9 @@ use crate::{
 const RECORD_BYTES: u64 = 200;
 /// A load that is slower than this many records per second times out.
 const SLOWEST_RATE: u64 = 5_000;
+/// A smaller topic is read several times where that changes nothing, so that its replay lasts long enough to be measured.
+const REPLAYED_RECORDS: u64 = 3_000_000;
+const MAX_PASSES: u64 = 4;
 
 /// A load on a new topic.
 #[derive(Clone, Copy)]
@@ -29,11 +36,13 @@ pub(super) struct Write {
     /// Records per second of all producers together, or 0 for full speed.
     pub(super) rate: u64,
     pub(super) records: u64,
+    /// Further settings of the client, for the writes and for their replay.
+    pub(super) settings: &'static str,
 }
 
 impl Write {
     pub(super) fn live(records: u64) -> Self {
-        Self { topic: "live", partitions: 100, producers: 4, groups: 2, rate: 10_000, records }
+        Self { topic: "live", partitions: 100, producers: 4, groups: 2, rate: 10_000, records, settings: "" }
     }
 
     pub(super) fn full_speed(records: u64) -> Self {
@@ -42,12 +51,24 @@ impl Write {
 
     /// One producer with 200 records/s.
     pub(super) fn slow(partitions: u32, groups: u32, time: Duration) -> Self {
-        Self { topic: "slow", partitions, producers: 1, groups, rate: 200, records: 200 * time.as_secs() }
+        Self {
+            topic: "slow",
+            partitions,
+            producers: 1,
+            groups,
+            rate: 200,
+            ..Self::live(200 * time.as_secs())
+        }
     }
 
     /// The records that are sent: each producer sends the same number.
     fn total(self) -> u64 {
         self.records.next_multiple_of(self.producers)
+    }
+
+    /// How often a replay of sorted data reads the topic.
+    pub(super) fn passes(self) -> u64 {
+        (REPLAYED_RECORDS / self.total()).clamp(1, MAX_PASSES)
     }
 
     /// Bytes of the values on all replicas.
@@ -70,25 +91,20 @@ pub(super) struct Measured {
     server_cpu_seconds: f64,
     /// Until a group has a record; without groups, until its acknowledgement.
     latency_us: Option<Latency>,
+    /// Of the acknowledgements before a replay that ran during writes.
+    latency_before_us: Option<Latency>,
 }
 
 impl Measured {
     pub(super) fn rate_and_cpu(&self) -> Figures {
         let records = as_f64(self.records);
-        vec![("records/s", records / self.seconds), ("server CPU", self.server_cpu_seconds / records * 1e6)]
+        vec![(RATE, records / self.seconds), (CPU, self.server_cpu_seconds / records * 1e6)]
     }
 
     pub(super) fn latency(&self) -> anyhow::Result<Figures> {
         let latency = self.latency_us.context("no latencies")?;
         Ok(vec![("p50 ms", latency.p50 / 1e3), ("p99 ms", latency.p99 / 1e3)])
     }
-}
-
-/// A system that is compared.
-#[derive(Clone, Copy)]
-pub(super) enum Contender<'a> {
-    Tidemill(&'a str, &'a Members),
-    Kafka(&'a dyn System),
 }
 
 /// A running system and its warm client.
@@ -99,45 +115,29 @@ pub(super) struct Column<'a> {
     /// `None` for Kafka.
     pub(super) tidemill: Option<&'a Members>,
     pub(super) running: Running,
-}
-
-/// Loads that share a topic. It adds their rows to the sheet.
-pub(super) type Turn<'a> = &'a dyn Fn(&mut Column<'_>, &mut Sheet) -> anyhow::Result<()>;
-
-/// Starts each system once, and lets them take turns. A system is emptied after its turn, so that its background work cannot slow the next.
-pub(super) fn compare(
-    args: &Args,
-    sheet: &mut Sheet,
-    contenders: [Contender<'_>; 2],
-    turns: &[(&str, Turn<'_>)],
-) -> anyhow::Result<()> {
-    let mut columns = Vec::new();
-    for contender in contenders {
-        columns.push(Column::start(args, contender)?);
-    }
-    for (name, turn) in (0..args.rounds()).flat_map(|_| turns) {
-        for column in &mut columns {
-            if let Err(error) = turn(column, sheet) {
-                sheet.add(name, column.name, Err(error))?;
-            }
-            column.system.clear(&mut column.running)?;
-        }
-    }
-    Ok(())
+    /// When the last load stopped writing.
+    pub(super) written_at: Instant,
 }
 
 impl<'a> Column<'a> {
-    fn start(args: &'a Args, contender: Contender<'a>) -> anyhow::Result<Self> {
-        let (name, system, tidemill): (_, &dyn System, _) = match contender {
-            Contender::Tidemill(name, members) => (name, members, Some(members)),
-            Contender::Kafka(system) => ("Kafka", system, None),
-        };
+    pub(super) fn start(
+        args: &'a Args,
+        name: &'a str,
+        system: &'a dyn System,
+        tidemill: Option<&'a Members>,
+    ) -> anyhow::Result<Self> {
         println!("  starting {name}");
-        system.fetch()?;
         let running = system.start(Owners::Three).with_context(|| format!("cannot start {name}"))?;
-        let mut column = Self { args, name, system, tidemill, running };
+        let mut column = Self { args, name, system, tidemill, running, written_at: Instant::now() };
         column.warm_up().with_context(|| format!("cannot warm up {name}"))?;
         Ok(column)
+    }
+
+    /// Whether it runs a load that is not among the main ones. On the page, the baseline and the variants do so only with `--only`.
+    pub(super) fn takes_part_in(&self, load: &str) -> bool {
+        let is_other_build = self.tidemill.is_some() && self.name != OURS;
+        let saves_time = self.args.is_page() && self.args.only.is_empty();
+        self.args.wants(load) && !(is_other_build && saves_time)
     }
 
     /// Lets the JVMs compile the code for small requests, for full batches and for replays. Only the client needs it against Tidemill.
@@ -154,26 +154,40 @@ impl<'a> Column<'a> {
 
     /// Creates the topic, and runs the load.
     pub(super) fn write(&mut self, write: Write) -> anyhow::Result<Measured> {
-        let Write { topic, partitions, producers, groups, rate, .. } = write;
+        self.create(write)?;
+        self.send(write, "")
+    }
+
+    /// Creates the topic, and waits until the disk is quiet.
+    pub(super) fn create(&mut self, write: Write) -> anyhow::Result<()> {
         // Twice what the values take, for a sorted copy, and as much again for the padding of small batches.
         let room = as_f64(files::room(&self.args.data, self.args.cap_bytes()));
         ensure!(room > 4.0 * write.payload_bytes(), "the disk is nearly full, or --cap was reached");
-        let create = format!("{topic} create partitions={partitions}");
+        let create = format!("{} create partitions={}", write.topic, write.partitions);
         self.running.call(&create, Duration::ZERO)?.finish(|| false).context("cannot create the topic")?;
+        self.tidemill.map_or(Ok(()), |members| members.configure_topic(write.topic))?;
         files::synced(&self.args.data)?;
-        if rate > 0 {
+        if write.rate > 0 {
             limits::settle(&self.args.data)?;
         }
+        Ok(())
+    }
+
+    /// Runs the load on a topic that exists. `settings` are further ones for the client.
+    pub(super) fn send(&mut self, write: Write, settings: &str) -> anyhow::Result<Measured> {
+        let Write { producers, groups, rate, .. } = write;
         // The first fifth, and at most 3 s, does not count for latency.
         let warmup = Duration::from_millis((write.records * 200).checked_div(rate).unwrap_or(0).min(3_000));
         let settings = format!(
-            "producers={producers} groups={groups} rate={} limit={} warmupMs={} ms={}",
+            "producers={producers} groups={groups} rate={} limit={} warmupMs={} ms={} {settings}",
             rate / producers,
             write.total() / producers,
             warmup.as_millis(),
             write.time_limit().as_millis()
         );
-        self.call("keyed", write, &settings)
+        let measured = self.call("keyed", write, &settings);
+        self.written_at = Instant::now();
+        measured
     }
 
     /// Restarts Tidemill's brokers, so that a replay has to read from the bookies.
@@ -194,6 +208,38 @@ impl<'a> Column<'a> {
         Ok([measured.rate_and_cpu(), vec![("seconds", measured.seconds)], state].concat())
     }
 
+    /// Replays what `write` wrote while live traffic goes to another topic. That fills the brokers' caches, so no replay can follow.
+    pub(super) fn replay_during_writes(&mut self, write: Write) -> anyhow::Result<Figures> {
+        // The writers stop when the replay ends, and at the latest after a minute more than the topic took to write.
+        let live = Write { topic: "during", ..Write::live(write.records + 600_000) };
+        self.create(live)?;
+        let settings = format!(
+            "replay={} records={} passes={} beforeMs={}",
+            write.topic,
+            write.total(),
+            write.passes().div_ceil(2),
+            self.args.time().as_millis()
+        );
+        let measured = self.send(live, &settings)?;
+        let p99_ms = |latency: Option<Latency>| latency.map(|us| us.p99 / 1e3).context("no latencies");
+        Ok(vec![
+            (RATE, as_f64(measured.records) / measured.seconds),
+            ("writers' p99 ms during it", p99_ms(measured.latency_us)?),
+            ("writers' p99 ms before it", p99_ms(measured.latency_before_us)?),
+        ])
+    }
+
+    /// Reads everything that `write` wrote through `Consume`, at the broker with this address.
+    pub(super) fn consume(&self, address: &str, write: Write) -> anyhow::Result<Figures> {
+        let cpu = || process::cost(&self.running.servers).cpu_seconds;
+        let records = write.total();
+        let before = cpu();
+        let seconds = Runtime::new()?.block_on(Box::pin(consume::replay(address, write.topic, records)))?;
+        let server_cpu_seconds = cpu() - before;
+        Ok(Measured { records, seconds, server_cpu_seconds, latency_us: None, latency_before_us: None }
+            .rate_and_cpu())
+    }
+
     fn read(&mut self, write: Write, settings: &str) -> anyhow::Result<Measured> {
         self.call("replay", write, &format!("records={} {settings}", write.total()))
     }
@@ -201,7 +247,7 @@ impl<'a> Column<'a> {
     /// Returns when the system has no more disk writes to do.
     pub(super) fn finish_background_work(&mut self, small_batches: bool) -> anyhow::Result<()> {
         if let Some(members) = self.tidemill {
-            members.wait_for_sorting(&mut self.running, small_batches)?;
+            members.wait_for_sorting(&mut self.running, self.written_at, small_batches)?;
         }
         files::synced(&self.args.data)
     }
@@ -219,7 +265,7 @@ impl<'a> Column<'a> {
             write.topic,
             write.partitions,
             servers.join(","),
-            settings.trim()
+            [write.settings, settings.trim()].join(" ").trim()
         );
         let done = self.running.call(&line, write.time_limit())?.finish(|| false);
         self.running.servers.iter_mut().try_for_each(Server::check)?;

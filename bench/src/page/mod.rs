@@ -2,31 +2,31 @@
 
 mod alone;
 pub(crate) mod builds;
+mod consume;
 mod defaults;
 mod delayed;
 mod idle;
 mod keyed;
 mod logs;
+mod paced;
 mod queues;
 mod sheet;
+mod turns;
 
-use std::{fs, path::Path, time::Instant};
+use std::{fs, path::Path, process::Command, time::Instant};
 
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
-use self::sheet::Sheet;
+use self::sheet::{BASELINE, KAFKA, OURS, Sheet};
 use crate::{
     args::Args,
     files,
     network::{self, Host},
     process,
     report::Results,
-    system::{self, System, Tidemill},
+    system,
 };
-
-/// The column of Tidemill's figures.
-const OURS: &str = "Tidemill";
 
 /// A table of the page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -75,7 +75,7 @@ impl Section {
             Self::Queues => ("queues", queues::METHOD, queues::measure),
             Self::Messages => ("messages", alone::MESSAGES, alone::messages),
             Self::RoundTrips => ("round-trips", delayed::ROUND_TRIPS, delayed::round_trips),
-            Self::Paced => ("paced", alone::PACED, alone::paced),
+            Self::Paced => ("paced", paced::METHOD, paced::measure),
             Self::Idle => ("idle", idle::METHOD, idle::measure),
             Self::Partitions => ("partitions", alone::PARTITIONS, alone::partitions),
             Self::Offload => ("offload", alone::OFFLOAD, alone::offload),
@@ -117,6 +117,11 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         return section.measure(args, &setup).save(&dir, section.parts().0);
     }
     let sections = if args.section.is_empty() { Section::value_variants() } else { args.section.as_slice() };
+    ensure!(
+        selection(args).is_none()
+            || sections.iter().all(|s| matches!(s, Section::Defaults | Section::Network)),
+        "--only, --skip, --variant, --set and --no-kafka apply only to the sections defaults and network"
+    );
     let mut failed = Vec::new();
     for section in sections {
         let name = section.parts().0;
@@ -149,25 +154,43 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The options that change what a section measures, if any are given.
+fn selection(args: &Args) -> Option<String> {
+    let Args { only, skip, set, variant, no_kafka, .. } = args;
+    let variants: Vec<&str> = variant.iter().map(|variant| variant.name.as_str()).collect();
+    let is_whole = only.is_empty() && skip.is_empty() && set.is_empty() && variants.is_empty() && !no_kafka;
+    (!is_whole).then(|| {
+        format!("only {only:?}, skip {skip:?}, set {set:?}, variants {variants:?}, Kafka {}", !no_kafka)
+    })
+}
+
+/// The version and the size of a binary. The size tells most builds with uncommitted changes apart.
+fn build(binary: &Path) -> anyhow::Result<String> {
+    let file = fs::metadata(binary).with_context(|| {
+        format!("{} is missing: cargo build --profile dist -p tidemill", binary.display())
+    })?;
+    let mut version = Command::new(std::path::absolute(binary)?);
+    version.arg("--version");
+    Ok(format!("{}, a binary of {} bytes", process::done(version)?.trim(), file.len()))
+}
+
 /// What all sections of one page have in common. Results with another setup are not used.
 fn setup(args: &Args) -> anyhow::Result<String> {
-    let ours = Tidemill::new(args)?;
-    ours.fetch()?;
-    let mut version = ours.command();
-    version.arg("--version");
-    // The size tells most builds with uncommitted changes apart.
-    let (version, bytes) = (process::done(version)?, fs::metadata(&args.binary)?.len());
+    let baseline = args.baseline.as_deref().map(build).transpose()?;
     Ok(format!(
-        "- Build: {}, a binary of {bytes} bytes.\n\
+        "- Build: {}.\n{}{}\
          - Machine: {}. Clients and servers share it, and communicate over loopback unless a section says otherwise.\n\
          - Method: each cell is the median of {} rounds, with the lowest and the highest in parentheses. Systems take turns within \
          a round, and a ratio is taken within each round. A load is measured for {} s after a warm-up, unless its section says \
-         otherwise. Java servers get {} s of load first.{}",
-        version.trim(),
+         otherwise. Java servers get {} s of load first, and a replayed topic of live traffic has {} records.{}",
+        build(&args.binary)?,
+        baseline.map(|build| format!("- Baseline: {build}.\n")).unwrap_or_default(),
+        selection(args).map(|options| format!("- Selection: {options}.\n")).unwrap_or_default(),
         Results::new().machine,
         args.rounds(),
         args.time().as_secs(),
         args.run_in().as_secs(),
+        args.replay_records(),
         if args.quick { " This is a smoke test with --quick." } else { "" }
     ))
 }

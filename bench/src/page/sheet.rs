@@ -7,6 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{outcome::median, report::number};
 
+/// The titles of columns.
+pub(super) const OURS: &str = "Tidemill";
+pub(super) const BASELINE: &str = "Baseline";
+pub(super) const KAFKA: &str = "Kafka";
+/// The names of the figures that the summary compares.
+pub(super) const RATE: &str = "records/s";
+pub(super) const CPU: &str = "server CPU";
+
 /// A section stops at this many failures, because each can take minutes.
 const MAX_FAILURES: usize = 6;
 
@@ -18,6 +26,8 @@ pub(super) struct Sheet {
     /// The build, machine and timing.
     setup: String,
     cells: Vec<Cell>,
+    #[serde(default)]
+    notes: Vec<String>,
     pub(super) failures: Vec<String>,
 }
 
@@ -30,7 +40,7 @@ struct Cell {
 
 impl Sheet {
     pub(super) fn new(setup: &str) -> Self {
-        Self { setup: setup.to_owned(), cells: Vec::new(), failures: Vec::new() }
+        Self { setup: setup.to_owned(), cells: Vec::new(), notes: Vec::new(), failures: Vec::new() }
     }
 
     /// `None` if the section has not been measured with this setup.
@@ -52,6 +62,12 @@ impl Sheet {
     pub(super) fn fail(&mut self, why: String) {
         eprintln!("  failed: {why}");
         self.failures.push(why);
+    }
+
+    /// Adds an item to the list below the table.
+    pub(super) fn note(&mut self, text: String) {
+        println!("  {text}");
+        self.notes.push(text);
     }
 
     /// Adds a round of a case, or its failure. Returns an error only if the section should stop.
@@ -98,25 +114,59 @@ impl Sheet {
         all
     }
 
-    /// Markdown. With several systems, a last column has the ratio of the first to the second.
+    /// One column divided by another, within each round.
+    fn ratio(&self, row: &str, column: &str, divisor: &str) -> String {
+        let values = self.rounds(row, column);
+        let divisors = self.rounds(row, divisor);
+        // If one system missed a round, the pairs are not from the same rounds.
+        if values.len() != divisors.len() {
+            return String::new();
+        }
+        let ratios = values.iter().zip(divisors).map(|(value, divisor)| value / divisor);
+        spread(&ratios.filter(|ratio| ratio.is_finite()).collect::<Vec<f64>>())
+    }
+
+    /// The rate and the CPU of each load in which the baseline took part. Empty if there is none.
+    fn summary(&self) -> String {
+        let mut rows = String::new();
+        for Cell { row: cpu, rounds, .. } in self.cells.iter().filter(|cell| cell.column == BASELINE) {
+            let Some(case) = cpu.strip_suffix(&format!(": {CPU}")) else { continue };
+            let rate = format!("{case}: {RATE}");
+            let cells = [
+                self.ratio(&rate, OURS, KAFKA),
+                self.ratio(&rate, BASELINE, KAFKA),
+                spread(self.rounds(cpu, OURS)),
+                spread(rounds),
+                self.ratio(cpu, OURS, BASELINE),
+            ];
+            rows += &format!("| {case} | {} |\n", cells.join(" | "));
+        }
+        if rows.is_empty() {
+            return rows;
+        }
+        format!(
+            "\n| Summary | Rate / Kafka's | Baseline's rate / Kafka's | CPU | Baseline's CPU | CPU / baseline's |\n| --- |{}\n{rows}",
+            " ---: |".repeat(5)
+        )
+    }
+
+    /// Markdown. With several systems, the last columns have the ratios of the first to each other one.
     pub(super) fn table(&self) -> String {
         let columns = self.distinct(|cell| cell.column.as_str());
+        let (first, others) = columns.split_first().unwrap_or((&OURS, &[]));
         let mut head: Vec<String> = columns.iter().map(|column| (*column).to_owned()).collect();
-        if let [ours, peer, ..] = columns[..] {
-            head.push(format!("{ours} / {peer}"));
-        }
+        head.extend(others.iter().map(|other| format!("{first} / {other}")));
         let mut text =
             format!("| Workload | {} |\n| --- |{}\n", head.join(" | "), " ---: |".repeat(head.len()));
         for row in self.distinct(|cell| cell.row.as_str()) {
             let mut cells: Vec<String> =
                 columns.iter().map(|column| spread(self.rounds(row, column))).collect();
-            if let [ours, peer, ..] = columns[..] {
-                let (ours, peer) = (self.rounds(row, ours), self.rounds(row, peer));
-                let ratios: Vec<f64> = ours.iter().zip(peer).map(|(ours, peer)| ours / peer).collect();
-                // If one system missed a round, the pairs are not from the same rounds.
-                cells.push(if ours.len() == peer.len() { spread(&ratios) } else { String::new() });
-            }
+            cells.extend(others.iter().map(|other| self.ratio(row, first, other)));
             text += &format!("| {row} | {} |\n", cells.join(" | "));
+        }
+        text += &self.summary();
+        for note in &self.notes {
+            text += &format!("\n- {note}\n");
         }
         for why in &self.failures {
             text += &format!("\n**Failed:** {}\n", why.lines().next().unwrap_or_default());
@@ -160,6 +210,19 @@ mod tests {
              | Write: records/s | 1,000,000 (900,000–1,230,000) | 500,000 (300,000–1,000,000) | 2.00 (1.23–3.00) |\n\
              | Read: ms | 12.3 (12.3–12.3) |  |  |\n\n**Failed:** Read, Kafka: no result\n"
         );
+    }
+
+    #[test]
+    fn a_baseline_adds_a_ratio_and_a_summary() {
+        let mut sheet = Sheet::new("build");
+        for (column, rate, cpu) in [(OURS, 8.0, 0.5), (BASELINE, 2.0, 2.0), (KAFKA, 10.0, 0.1)] {
+            sheet.add("Replay", column, Ok(vec![(RATE, rate), (CPU, cpu)])).unwrap();
+        }
+        sheet.add("Without the baseline", OURS, Ok(vec![(CPU, 1.0)])).unwrap();
+        let table = sheet.table();
+        assert!(table.contains("| Kafka | Tidemill / Baseline | Tidemill / Kafka |\n"), "{table}");
+        let summary = "| Replay | 0.80 (0.80–0.80) | 0.20 (0.20–0.20) | 0.50 (0.50–0.50) | 2.00 (2.00–2.00) | 0.25 (0.25–0.25) |\n";
+        assert!(table.ends_with(summary), "{table}");
     }
 
     #[test]

@@ -19,6 +19,7 @@ use crate::{
     network::Host,
     outcome::MIB,
     process::{self, Server},
+    variant::Change,
     work::Work,
 };
 
@@ -27,6 +28,10 @@ const BOOKIES: std::ops::Range<usize> = 1..4;
 const BROKERS: std::ops::Range<usize> = 4..7;
 /// A bookie looks for segments to sort every 10 s, and starts in the third round after writes stop at the latest.
 const SORT_DELAY: Duration = Duration::from_secs(35);
+/// After that, sorts follow each other without a pause, so bookies that write nothing for this long have finished.
+const SORT_PAUSE: Duration = Duration::from_secs(5);
+/// A bookie does not sort fewer bytes than this, unless the batches are very small.
+const TOO_LITTLE_TO_SORT: f64 = 4.0 * MIB;
 /// A bookie can leave this many bytes unsorted for ten minutes.
 const SMALL_REMAINDER: f64 = 32.0 * MIB;
 
@@ -86,13 +91,17 @@ impl Sorting {
     }
 
     fn is_complete(self) -> bool {
-        self.rewritten > 0.0 && self.stored - self.rewritten < SMALL_REMAINDER
+        (self.rewritten > 0.0 || self.stored < TOO_LITTLE_TO_SORT)
+            && self.stored - self.rewritten < SMALL_REMAINDER
     }
 }
 
 pub(crate) struct Members {
     place: Place,
     binary: PathBuf,
+    /// The binary of the bookies and the metadata node.
+    bookie_binary: PathBuf,
+    changes: Vec<Change>,
     all: Vec<Member>,
 }
 
@@ -110,7 +119,13 @@ impl Members {
             kafka: host.at(ports[2]),
         });
         let (place, binary) = (Place::new(args, "members")?, std::path::absolute(&args.binary)?);
-        Ok(Self { place, binary, all: all.collect() })
+        let mut bookie_binary = binary.clone();
+        for change in &args.set {
+            if let Change::BookieBinary(file) = change {
+                bookie_binary = std::path::absolute(file)?;
+            }
+        }
+        Ok(Self { place, binary, bookie_binary, changes: args.set.clone(), all: all.collect() })
     }
 
     /// Starts it with an empty directory and without the Java client. The address is that of the first broker's gRPC server.
@@ -119,17 +134,34 @@ impl Members {
         fs::create_dir_all(&self.place.logs)?;
         let mut servers = vec![self.spawn(&self.all[0])?];
         process::wait_at(self.all[0].grpc, &mut servers, PATIENCE)?;
-        let mut init = Command::new(&self.binary);
+        let mut init = Command::new(&self.bookie_binary);
         init.args(["cluster", "init", "--meta", &self.all[0].grpc.to_string()]);
         process::done(init)?;
         self.start_missing(&mut servers)?;
-        Ok(Running { servers, address: self.all[BROKERS.start].grpc.to_string(), client: None })
+        Ok(Running { servers, address: self.grpc_address(), client: None })
+    }
+
+    /// The address of the first broker's gRPC server.
+    pub(crate) fn grpc_address(&self) -> String {
+        self.all[BROKERS.start].grpc.to_string()
+    }
+
+    /// Applies the topic settings of `--set` and `--variant` to a new topic.
+    pub(crate) fn configure_topic(&self, topic: &str) -> anyhow::Result<()> {
+        for change in &self.changes {
+            if let Change::Topic(setting) = change {
+                let mut alter = Command::new(&self.binary);
+                alter.args(["--server", &self.grpc_address(), "topic", "alter", topic, "--config", setting]);
+                process::done(alter).with_context(|| format!("cannot set {setting}"))?;
+            }
+        }
+        Ok(())
     }
 
     fn spawn(&self, member: &Member) -> anyhow::Result<Server> {
         let Member { role, name, host, grpc, http, kafka } = member;
         let (dir, meta) = (self.place.data.join(name), format!("--meta={}", self.all[0].grpc));
-        let mut command = host.command(&self.binary);
+        let mut command = host.command(if *role == "broker" { &self.binary } else { &self.bookie_binary });
         command.arg(role).args([
             format!("--name={name}"),
             format!("--listen={grpc}"),
@@ -140,6 +172,12 @@ impl Members {
             "bookie" => command.arg(meta).arg("--data-dirs").arg(dir),
             _ => command.arg(meta).arg(format!("--kafka-listen={kafka}")),
         };
+        for change in &self.changes {
+            if let (Change::Bookie(setting), "bookie") | (Change::Broker(setting), "broker") = (change, *role)
+            {
+                command.arg(format!("--{setting}"));
+            }
+        }
         Server::start(command, self.place.logs.join(format!("{name}.log")))
     }
 
@@ -187,9 +225,15 @@ impl Members {
         Ok(self.sorting()?.into_iter().map(Sorting::share).reduce(f64::min))
     }
 
-    /// Waits until the bookies have stopped writing for longer than a sort can take to start. With `small_batches`, their metrics must also
-    /// show that the data is sorted.
-    pub(crate) fn wait_for_sorting(&self, running: &mut Running, small_batches: bool) -> anyhow::Result<()> {
+    /// Waits until a sort has had time to start since the load ended at `written_at`, and the bookies have stopped writing. With
+    /// `small_batches`, their metrics must also show that the data is sorted, unless they have settings that may turn sorting off.
+    pub(crate) fn wait_for_sorting(
+        &self,
+        running: &mut Running,
+        written_at: Instant,
+        small_batches: bool,
+    ) -> anyhow::Result<()> {
+        let has_settings = self.changes.iter().any(|change| matches!(change, Change::Bookie(_)));
         let (mut written, mut since) = (0.0, Instant::now());
         loop {
             running.servers.iter_mut().try_for_each(Server::check)?;
@@ -198,9 +242,10 @@ impl Members {
             if now > written + MIB {
                 (written, since) = (now, Instant::now());
             }
-            if since.elapsed() > SORT_DELAY {
+            if written_at.elapsed() > SORT_DELAY && since.elapsed() > SORT_PAUSE {
                 let bookies = self.sorting()?;
-                if !small_batches || bookies.iter().all(|bookie| bookie.is_complete()) {
+                let is_turned_off = has_settings && bookies.iter().all(|bookie| bookie.rewritten < 1.0);
+                if !small_batches || is_turned_off || bookies.iter().all(|bookie| bookie.is_complete()) {
                     return Ok(());
                 }
                 ensure!(
@@ -264,6 +309,11 @@ impl System for Members {
         Ok(())
     }
 
+    fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
+        java::create(running, work)?;
+        self.configure_topic(&work.topic())
+    }
+
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
         java::load(running, work, records, None)
     }
@@ -284,7 +334,7 @@ mod tests {
         let is_complete = |(stored, rewritten): (f64, f64)| {
             Sorting { stored: stored * MIB, rewritten: rewritten * MIB }.is_complete()
         };
-        assert_eq!([(900.0, 950.0), (900.0, 880.0), (12.0, 8.0)].map(is_complete), [true; 3]);
+        assert_eq!([(900.0, 950.0), (900.0, 880.0), (12.0, 8.0), (1.0, 0.0)].map(is_complete), [true; 4]);
         assert_eq!([(900.0, 800.0), (12.0, 0.0)].map(is_complete), [false; 2]);
     }
 }

@@ -192,6 +192,11 @@ impl Tidemill {
 
     /// The sum of a metric over the members whose names begin so.
     pub(crate) fn metric(&self, members: &str, name: &str) -> anyhow::Result<f64> {
+        metric(&self.metrics(members)?, name)
+    }
+
+    /// The metrics pages of those members, one after the other.
+    pub(crate) fn metrics(&self, members: &str) -> anyhow::Result<String> {
         let state: serde_json::Value =
             serde_json::from_str(&fs::read_to_string(self.place.data.join("up.json"))?)?;
         let ports = state["ports"].as_object().context("up.json without ports")?;
@@ -201,7 +206,7 @@ impl Tidemill {
             let port = port.as_u64().and_then(|p| u16::try_from(p).ok()).context("a port")?;
             pages += &process::get(port, "/metrics")?.1;
         }
-        metric(&pages, name)
+        Ok(pages)
     }
 }
 
