@@ -34,6 +34,9 @@ pub(crate) struct Budgets {
     read_units: u32,
     shared_reads: Arc<Semaphore>,
     bulk_reads: Arc<Semaphore>,
+    bulk_places: u32,
+    /// How many times a read counts against the budget.
+    read_weight: u32,
 }
 
 #[derive(Debug)]
@@ -53,13 +56,23 @@ impl Budgets {
     /// Fresh budgets in bytes.
     pub(crate) fn new(add_bytes: usize, read_bytes: usize) -> Self {
         let read_units = u32::try_from(read_bytes.div_ceil(READ_UNIT)).unwrap_or(u32::MAX >> 4).max(1);
+        let bulk_places =
+            u32::try_from(read_bytes.div_ceil(BUDGET_PER_BULK_READ)).unwrap_or(u32::MAX >> 4).max(1);
         Self {
             adds: Arc::new(AddBudget { used: AtomicUsize::new(0), limit: add_bytes }),
             reads: Arc::new(Semaphore::new(read_units as usize)),
             read_units,
             shared_reads: Arc::new(Semaphore::new(SHARED_READS)),
-            bulk_reads: Arc::new(Semaphore::new(read_bytes.div_ceil(BUDGET_PER_BULK_READ).max(1))),
+            bulk_reads: Arc::new(Semaphore::new(bulk_places as usize)),
+            bulk_places,
+            read_weight: 1,
         }
+    }
+
+    /// The same budgets for a caller that spreads its reads over several connections. Each read counts that many times, so that more
+    /// connections do not take more memory.
+    pub(crate) fn one_of(&self, connections: u32) -> Self {
+        Self { read_weight: connections.max(1), ..self.clone() }
     }
 
     /// Room for an add of so many bytes, or nothing: then the answer is `Overloaded`. A connection that has nothing under
@@ -77,7 +90,7 @@ impl Budgets {
 
     /// Waits until a bulk read may compete for the read budget. Only a few do, so that small reads do not queue behind them all.
     pub(crate) async fn bulk_read(&self) -> Option<OwnedSemaphorePermit> {
-        self.bulk_reads.clone().acquire_owned().await.ok()
+        self.bulk_reads.clone().acquire_many_owned(self.read_weight.min(self.bulk_places)).await.ok()
     }
 
     /// Waits for room for an answer of so many bytes (at most the whole budget). `None`: whoever wanted it is `gone`.
@@ -118,7 +131,8 @@ impl Budgets {
     }
 
     fn units(&self, bytes: usize) -> u32 {
-        u32::try_from(bytes.div_ceil(READ_UNIT)).unwrap_or(u32::MAX).clamp(1, self.read_units)
+        let units = u32::try_from(bytes.div_ceil(READ_UNIT)).unwrap_or(u32::MAX);
+        units.saturating_mul(self.read_weight).clamp(1, self.read_units)
     }
 }
 
@@ -226,6 +240,17 @@ mod tests {
         assert_eq!(Arc::strong_count(&entry), 1);
         drop(small);
         assert_eq!(large.await.unwrap().1.num_permits(), 4);
+    }
+
+    #[test]
+    fn one_of_four_connections_has_a_quarter_of_the_read_budget() {
+        use futures::FutureExt;
+        for (connections, responses, places) in [(0, 32, 16), (1, 32, 16), (4, 8, 4), (u32::MAX, 1, 1)] {
+            let b = Budgets::new(1, 32 << 20).one_of(connections);
+            let held: Vec<_> = std::iter::from_fn(|| b.read(1 << 20, pending()).now_or_never()).collect();
+            let bulk: Vec<_> = std::iter::from_fn(|| b.bulk_read().now_or_never()).collect();
+            assert_eq!((held.len(), bulk.len()), (responses, places));
+        }
     }
 
     #[tokio::test]

@@ -34,6 +34,7 @@ const FILES: &[&str] = &[
 const BYTES: &[&str] = &[
     ".tidemill.bookie.v1.AddEntry.entry",
     ".tidemill.bookie.v1.ReadResult.bytes",
+    ".tidemill.bookie.v1.ReadRunResponse.entries",
     ".tidemill.bookie.v1.RecoveryAddRequest.entries",
     ".tidemill.v1.ProduceRequest.batches",
     ".tidemill.v1.ProduceFrame.batches",

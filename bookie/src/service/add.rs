@@ -5,17 +5,18 @@ use std::{pin::Pin, sync::Arc};
 use futures::Stream;
 use tidemill_proto::{
     bookie::{
-        AddEntry, AddRequest, AddResponse, AddResult, Code, Identity, ReadManyRequest, ReadManyResponse,
-        ReadRequest, ReadResponse, bookie_data_server::BookieData,
+        AddEntry, AddRequest, AddResponse, AddResult, Code, ExplicitLac, Identity, ReadManyRequest,
+        ReadManyResponse, ReadRequest, ReadResponse, ReadRunRequest, ReadRunResponse,
+        bookie_data_server::BookieData,
     },
     convert,
     direct::{Inbound, answer},
 };
 use tidemill_storage::AddKind;
-use tidemill_types::{EntryHeader, ErrorCode, LedgerId};
+use tidemill_types::{EntryHeader, EntryId, ErrorCode, LedgerId};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{not_too_many, read, sink::MessageSink};
+use super::{not_too_many, read, read_run, sink::MessageSink};
 use crate::{
     acks::{Acks, acks},
     connection::{Budgets, SHARED_READS},
@@ -45,6 +46,7 @@ impl BookieData for AddService {
     type AddStream = Answers<AddResponse>;
     type ReadStream = Answers<ReadResponse>;
     type ReadManyStream = Answers<ReadManyResponse>;
+    type ReadRunStream = Answers<ReadRunResponse>;
 
     async fn add(
         &self,
@@ -80,6 +82,15 @@ impl BookieData for AddService {
         })?;
         let none: Self::ReadManyStream = Box::pin(futures::stream::empty());
         Ok(answer(none, read::start(&self.core, budgets, reads, Some(places))))
+    }
+
+    async fn read_run(
+        &self,
+        request: Request<ReadRunRequest>,
+    ) -> Result<Response<Self::ReadRunStream>, Status> {
+        let budgets = budgets(&request)?;
+        let none: Self::ReadRunStream = Box::pin(futures::stream::empty());
+        Ok(answer(none, read_run::start(&self.core, &budgets, request.into_inner())?))
     }
 }
 
@@ -124,7 +135,11 @@ impl Reader {
                         ));
                         return;
                     };
-                    self.take(named, m.adds);
+                    if let Err(status) = not_too_many("lacs", m.lacs.len()) {
+                        self.acks.fail(status);
+                        return;
+                    }
+                    self.take(named, m.adds, &m.lacs);
                 }
                 Ok(None) => break,
                 Err(status) => {
@@ -137,7 +152,7 @@ impl Reader {
     }
 
     /// Hands the adds of one message to the engine. Never waits.
-    fn take(&self, hello: &Identity, adds: Vec<AddEntry>) {
+    fn take(&self, hello: &Identity, adds: Vec<AddEntry>, lacs: &[ExplicitLac]) {
         if adds.is_empty() {
             return;
         }
@@ -150,16 +165,16 @@ impl Reader {
             Ok(serving) => serving,
             Err(code) => return self.refuse(&adds, code, 0),
         };
+        // Before the adds, so that they get into the same commit group.
+        for lac in lacs {
+            serving.engine.defer_lac(LedgerId(lac.ledger), EntryId(lac.lac));
+        }
         let Some(budget) = self.budgets.try_add(bytes) else {
             counters.overloaded.inc_by(adds.len() as u64);
             return self.refuse(&adds, Code::Overloaded, CONNECTION_RETRY_MS);
         };
-        // Bytes that are not an entry have no ledger here; the engine refuses them one by one.
-        let mut ledgers: Vec<LedgerId> = adds.iter().filter_map(ledger_of).collect();
-        ledgers.sort_unstable();
-        ledgers.dedup();
         self.acks.open(adds.len());
-        let sink = MessageSink::new(self.acks.clone(), self.core.clone(), serving.clone(), ledgers, budget);
+        let sink = MessageSink::new(self.acks.clone(), self.core.clone(), serving.clone(), budget);
         let sink = sink.shared();
         let ask_always = serving.touches.ask_always();
         let mut direct = Vec::with_capacity(adds.len());

@@ -8,7 +8,9 @@ mod lac;
 mod list;
 mod read;
 mod read_answers;
+mod read_run;
 mod read_turns;
+mod read_wait;
 mod recovery_add;
 mod sink;
 
@@ -28,8 +30,10 @@ fn not_too_many(field: &str, elements: usize) -> Result<(), Status> {
     if elements <= MAX_ELEMENTS {
         return Ok(());
     }
-    let allowed = format!("at most {MAX_ELEMENTS}");
-    let why = format!("{field}: {allowed}");
-    let details = Details { field: Some((field.to_owned(), allowed)), ..Details::default() };
-    Err(convert::status(ErrorCode::InvalidArgument, &why, details))
+    Err(invalid_field(field, &format!("at most {MAX_ELEMENTS}")))
+}
+
+fn invalid_field(field: &str, allowed: &str) -> Status {
+    let details = Details { field: Some((field.to_owned(), allowed.to_owned())), ..Details::default() };
+    convert::status(ErrorCode::InvalidArgument, &format!("{field}: {allowed}"), details)
 }

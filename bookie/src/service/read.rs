@@ -1,19 +1,17 @@
 //! Reads: the disk is waited for on threads that may block, answers in flight are bounded per connection.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use futures::{Stream, StreamExt, stream};
 use tidemill_proto::bookie::{Code, ReadManyResponse, ReadRequest, ReadResponse, ReadResult};
 use tidemill_storage::{Engine, ReadMode, ReadOutcome};
 use tidemill_types::{EntryId, LedgerId};
-use tokio::{
-    sync::OwnedSemaphorePermit,
-    time::{Instant, sleep_until},
-};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     fence,
-    read_answers::{self, InFlight, MESSAGE_BYTES, Outlet, RESULT_BYTES},
+    read_answers::{self, InFlight, MESSAGE_BYTES, Outlet, Queued, RESULT_BYTES},
+    read_wait::Wait,
 };
 use crate::{
     codes,
@@ -30,8 +28,6 @@ const DEFAULT_BYTES: u32 = 4 << 20;
 const MESSAGE_RESULTS: usize = 4_096;
 /// A read of several entries and at least this many bytes is a bulk read.
 const BULK_BYTES: usize = 64 << 10;
-/// A bulk read returns what it has after this long. Its caller asks for the rest if it still wants it.
-const BULK_TIME: Duration = Duration::from_millis(100);
 
 /// Starts to answer `Read`.
 pub(super) fn one(
@@ -77,23 +73,23 @@ async fn answer(core: &Core, budgets: &Budgets, request: ReadRequest, to: Outlet
 
 /// What is to be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Plan {
-    ledger: LedgerId,
-    first: i64,
-    last: i64,
-    max_bytes: usize,
-    mode: ReadMode,
-    fence: bool,
+pub(super) struct Plan {
+    pub(super) ledger: LedgerId,
+    pub(super) first: i64,
+    pub(super) last: i64,
+    pub(super) max_bytes: usize,
+    pub(super) mode: ReadMode,
+    pub(super) fence: bool,
 }
 
 impl Plan {
-    fn is_bulk(self) -> bool {
+    pub(super) fn is_bulk(self) -> bool {
         !self.fence && self.first < self.last && self.max_bytes >= BULK_BYTES
     }
 }
 
 /// `None`: a field outside what is allowed.
-fn plan(r: &ReadRequest) -> Option<Plan> {
+pub(super) fn plan(r: &ReadRequest) -> Option<Plan> {
     let ordered = 0 <= r.first && r.first <= r.last;
     if !ordered || r.last - r.first >= MAX_ENTRIES || r.max_bytes > MAX_BYTES {
         return None;
@@ -129,19 +125,13 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, 
     }
     let mut next = plan.first;
     let mut left = plan.max_bytes;
-    let mut first_message = true;
-    let start = Instant::now();
-    while next <= plan.last && (left > 0 || first_message) {
+    let mut wait = Wait::new(to.sender(), plan.is_bulk());
+    while next <= plan.last && left > 0 {
         let want = left.min(MESSAGE_BYTES);
         // Also where one byte is asked for: a whole entry comes, and its size is not known yet.
         let expected = MESSAGE_BYTES + MESSAGE_RESULTS * RESULT_BYTES;
-        let until = (plan.is_bulk() && !first_message).then_some(start + BULK_TIME);
-        let wait = Wait { to, until };
-        let place = if plan.is_bulk() { wait.bound(budgets.bulk_read()).await } else { Some(None) };
-        let Some(place) = place else { return };
-        let make = || part(core, &serving.engine, plan, (next, want), wait);
-        let Some((outcomes, permit)) = budgets.answer(expected, wait.ended(), make).await else { return };
-        drop(place);
+        let make = || part(core, &serving.engine, plan, (next, want), &wait);
+        let Some((outcomes, permit)) = wait.build(budgets, expected, make).await else { return };
         let bytes: usize = outcomes.iter().map(|(_, o)| len(o)).sum();
         let Some(&(last, ref last_outcome)) = outcomes.last() else { return };
         // Another entry like the last would pass the limit, and cost a message of its own.
@@ -155,33 +145,7 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, 
         }
         next = last.0 + 1;
         left = left.saturating_sub(bytes.max(1));
-        first_message = false;
-    }
-}
-
-/// How long a read waits for memory and for the disk: until its caller has gone, or it is time to return what it has.
-#[derive(Clone, Copy)]
-struct Wait<'a> {
-    to: &'a Outlet,
-    until: Option<Instant>,
-}
-
-impl Wait<'_> {
-    async fn ended(self) {
-        let Some(until) = self.until else { return self.to.gone().await };
-        tokio::select! {
-            biased;
-            () = self.to.gone() => {}
-            () = sleep_until(until) => {}
-        }
-    }
-
-    async fn bound<T>(self, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            biased;
-            () = self.ended() => None,
-            done = work => Some(done),
-        }
+        wait.has_sent();
     }
 }
 
@@ -191,21 +155,14 @@ async fn part(
     engine: &Engine,
     plan: Plan,
     (next, want): (i64, usize),
-    wait: Wait<'_>,
+    wait: &Wait<'_, Queued>,
 ) -> Option<(Vec<(EntryId, ReadOutcome)>, usize)> {
     let mut outcomes = cached(engine, plan, next, want);
     if outcomes.is_empty() {
-        let _turn = wait.bound(core.read_turns.wait(engine.disk_of(plan.ledger), plan.is_bulk())).await?;
-        let (engine, to, until) = (engine.clone(), wait.to.clone(), Instant::now() + BULK_TIME);
-        let should_stop = move || plan.is_bulk() && (to.is_gone() || Instant::now() >= until);
-        let filled =
-            tidemill_runtime::work::blocking(move || fill(&engine, plan, next, want, &should_stop)).await;
-        // The caller takes what stays unanswered for unknown.
-        outcomes = filled
-            .inspect_err(
-                |error| tracing::error!(ledger = %plan.ledger, entry = next, %error, "a read task failed"),
-            )
-            .ok()?;
+        let read = move |engine: &Engine, should_stop: &dyn Fn() -> bool| {
+            fill(engine, plan, next, want, should_stop)
+        };
+        outcomes = wait.on_disk(core, engine, plan.ledger, engine.disk_of(plan.ledger), read).await?;
     }
     let bytes = outcomes.iter().map(|(_, o)| RESULT_BYTES + len(o)).sum();
     Some((outcomes, bytes))

@@ -18,7 +18,7 @@ pub(super) const MESSAGE_BYTES: usize = 1 << 20;
 pub(super) const RESULT_BYTES: usize = size_of::<ReadResult>();
 
 /// A part and its share of the connection's budget.
-type Queued = (ReadPart, Option<OwnedSemaphorePermit>);
+pub(super) type Queued = (ReadPart, Option<OwnedSemaphorePermit>);
 
 /// An outlet for each of so many reads, and what comes of them.
 pub(super) fn channel(reads: usize) -> (Vec<Outlet>, Answers) {
@@ -28,7 +28,6 @@ pub(super) fn channel(reads: usize) -> (Vec<Outlet>, Answers) {
 }
 
 /// Where one read puts its results.
-#[derive(Clone)]
 pub(super) struct Outlet {
     read: u32,
     tx: mpsc::Sender<Queued>,
@@ -40,8 +39,8 @@ impl Outlet {
         self.tx.send((ReadPart { read: self.read, last: false, results }, Some(room))).await.is_ok()
     }
 
-    pub(super) fn is_gone(&self) -> bool {
-        self.tx.is_closed()
+    pub(super) fn sender(&self) -> &mpsc::Sender<Queued> {
+        &self.tx
     }
 
     /// Ends when the caller is gone.

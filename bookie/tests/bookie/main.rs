@@ -13,6 +13,7 @@ mod listing;
 mod many;
 mod power;
 mod quorum;
+mod runs;
 mod scrub;
 mod sessions;
 mod shelf;

@@ -1,6 +1,6 @@
 //! Callers that do not take their answers, and then go: the bookie reads for them what its budget holds, and no more.
 
-use tidemill_proto::bookie::{Code, ReadManyRequest, ReadRequest};
+use tidemill_proto::bookie::{Code, ReadManyRequest, ReadRequest, ReadRunRequest};
 
 use crate::{
     broker::Broker,
@@ -39,6 +39,21 @@ async fn answers_that_wait_in_the_transport_count_against_the_budget() {
         calls.push(bookie.data.clone().read(request.clone()).await.unwrap());
     }
     // The last first: who goes with room in hand gives it to those behind.
+    calls.into_iter().rev().for_each(drop);
+    let times = times_read(&bookie, request).await;
+    assert!(times < 250.0, "{times}");
+    bookie.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn runs_that_wait_in_the_transport_count_against_the_budget() {
+    let (quorum, disks) = (Quorum::start().await, Disks::new(1));
+    let (bookie, _broker, request) = with_an_entry(&quorum, &disks).await;
+    let run = ReadRunRequest { read: Some(request.clone()), connections: 1 };
+    let mut calls = Vec::new();
+    for _ in 0..500 {
+        calls.push(bookie.data.clone().read_run(run.clone()).await.unwrap());
+    }
     calls.into_iter().rev().for_each(drop);
     let times = times_read(&bookie, request).await;
     assert!(times < 250.0, "{times}");

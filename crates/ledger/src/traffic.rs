@@ -60,14 +60,11 @@ impl BookieMeter {
         }
     }
 
-    /// Returns the bytes that it has counted.
-    pub(crate) fn add_response(&self, items: &[ReadItem]) -> usize {
+    pub(crate) fn add_response(&self, items: &[ReadItem]) {
         let size = |(_, answer): &ReadItem| match answer {
             ReadAnswer::Found(bytes) => bytes.len(),
             ReadAnswer::Negative(_) | ReadAnswer::Unknown(_) => 0,
         };
-        let bytes = items.iter().map(size).sum();
-        self.add(bytes);
-        bytes
+        self.add(items.iter().map(size).sum());
     }
 }

@@ -37,7 +37,7 @@ pub use mirror::{Durable, MirrorError, MirrorPosition, MirroredAppend};
 pub use partition::entries::stored_batches;
 pub use partition::{
     ForceCloseError, INTERNAL_SETTING, LostRecords, OFFSETS_GIVEN_UP, PartitionLog, ProduceHandle,
-    Reservation, SizeMemo, StoredBytes, force_close, forecast_loss,
+    Reservation, SizeMemo, StoredBytes, force_close, forecast_loss, release_removed,
 };
 pub use types::{
     BatchOutcome, CompactionCounters, CompactionStatus, Description, Gap, GapKind, ListedOffset, LogCounters,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_ledger::{EntryHead, LedgerClient, LedgerReader, ReadError};
-use tidemill_types::{Entry, EntryId, LedgerId, LedgerRecord};
+use tidemill_types::{Entry, EntryId, EntryRun, LedgerId, LedgerRecord};
 
 /// Opens ledgers for reading, wherever they are stored. Fetches, offset lookups, retention, compaction, the rebuild of producer
 /// state and forced closes all read through it.
@@ -49,7 +49,7 @@ pub(crate) trait ReadHandle: Send + Sync {
         from: EntryId,
         to: EntryId,
         max_bytes: usize,
-    ) -> BoxFuture<'_, Result<Vec<Entry>, ReadError>>;
+    ) -> BoxFuture<'_, Result<EntryRun, ReadError>>;
 
     /// Reads headers and envelopes of `from..=to`, without the bodies.
     fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>>;
@@ -61,7 +61,7 @@ impl dyn ReadHandle + '_ {
     }
 
     pub(crate) async fn read(&self, entry: EntryId) -> Result<Entry, ReadError> {
-        let mut entries = self.read_range(entry, entry, 1).await?;
+        let mut entries = self.read_range(entry, entry, 1).await?.to_entries();
         entries.pop().ok_or(ReadError::Unknown { ledger: self.ledger(), entry })
     }
 
@@ -94,7 +94,7 @@ impl ReadHandle for LedgerReader {
         from: EntryId,
         to: EntryId,
         max_bytes: usize,
-    ) -> BoxFuture<'_, Result<Vec<Entry>, ReadError>> {
+    ) -> BoxFuture<'_, Result<EntryRun, ReadError>> {
         LedgerReader::read_range(self, from, to, max_bytes).boxed()
     }
 

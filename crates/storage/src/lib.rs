@@ -36,10 +36,12 @@ mod ledgers;
 mod lookup;
 mod open_files;
 pub mod outcome;
+mod plan;
 mod range;
 pub mod recode;
 pub mod report;
 mod rewrite;
+mod run_buffer;
 mod scrub;
 mod segment;
 mod shared;
@@ -58,3 +60,4 @@ pub use outcome::{
 pub use report::{BootReport, EngineInfo, FinishBoot, LaneInfo, LedgerSummary, Loss, SpaceState};
 pub use scrub::{ScrubPosition, Scrubbed};
 pub use stats::{Histogram, Stats};
+pub use wave::RunOutcome;

@@ -7,7 +7,7 @@ use crate::{
     outcome::{LastEntryOutcome, RangesOutcome, ReadMode, ReadOutcome, UnknownReason},
     segment::IndexError,
     shared::Shared,
-    wave,
+    wave::{self, RunOutcome},
 };
 
 pub(crate) type Item = (EntryId, ReadOutcome);
@@ -20,6 +20,8 @@ pub(crate) struct Wanted<'a> {
     pub(crate) max_entries: usize,
     /// At least one entry is read, whatever its size.
     pub(crate) max_bytes: usize,
+    /// What each entry counts towards `max_bytes` besides its own bytes.
+    pub(crate) entry_overhead: usize,
     /// Whether to return what has been read so far.
     pub(crate) should_stop: &'a dyn Fn() -> bool,
 }
@@ -30,12 +32,20 @@ pub(crate) fn read_range(shared: &Shared, wanted: Wanted<'_>, mode: ReadMode) ->
     if mode == ReadMode::Head {
         read_heads(shared, wanted, &mut out);
     } else {
-        wave::read(shared, wanted, &mut out);
-    }
-    if let Some(end) = out.iter().position(|(_, o)| !matches!(o, ReadOutcome::Entry(_))) {
-        out.truncate(end + 1);
+        read_entries(shared, wanted, &mut out);
     }
     out
+}
+
+/// A run, and the result of a single read for the entry that interrupted it.
+fn read_entries(shared: &Shared, wanted: Wanted<'_>, out: &mut Vec<Item>) {
+    let RunOutcome { run, is_interrupted } = wave::read(shared, wanted);
+    out.reserve(run.len() + 1);
+    out.extend(run.iter().map(|e| (e.header().entry, ReadOutcome::Entry(e.to_entry().bytes().clone()))));
+    if is_interrupted {
+        let entry = run.end().unwrap_or(wanted.first);
+        out.push((entry, lookup::read(shared, wanted.ledger, entry, ReadMode::Full)));
+    }
 }
 
 fn read_heads(shared: &Shared, wanted: Wanted<'_>, out: &mut Vec<Item>) {

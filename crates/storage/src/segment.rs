@@ -206,6 +206,49 @@ impl Segment {
         if extent.is_dense() { Err(IndexError::Damaged) } else { Ok(None) }
     }
 
+    /// Visits the entries of an extent from `first` on, while `visit` returns true. Each index page is looked up once.
+    pub(crate) fn walk(
+        &self,
+        cache: &PageCache,
+        extent: &Extent,
+        first: i64,
+        mut visit: impl FnMut(i64, Place) -> bool,
+    ) -> Result<(), IndexError> {
+        let end = extent.row + extent.count;
+        let mut row = extent.row + self.rows_before(cache, extent, first)?;
+        while row < end {
+            let number = row / ROWS_PER_PAGE;
+            let page = self.page(cache, number, (end - 1) / ROWS_PER_PAGE)?;
+            while row < end && row / ROWS_PER_PAGE == number {
+                let (delta, place) =
+                    index::page_row(&page, row % ROWS_PER_PAGE).ok_or(IndexError::Damaged)?;
+                if !visit(extent.first + i64::from(delta), place) {
+                    return Ok(());
+                }
+                row += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// How many entries of an extent precede `entry`, which is within its range.
+    fn rows_before(&self, cache: &PageCache, extent: &Extent, entry: i64) -> Result<u32, IndexError> {
+        if extent.is_dense() {
+            return u32::try_from(entry - extent.first).map_err(|_| IndexError::Damaged);
+        }
+        let mut low = 0;
+        let mut high = extent.count;
+        while low < high {
+            let mid = low + (high - low) / 2;
+            if self.row(cache, extent.first, extent.row + mid)?.0 < entry {
+                low = mid + 1;
+            } else {
+                high = mid;
+            }
+        }
+        Ok(low)
+    }
+
     /// Reads the bytes at a place.
     pub(crate) fn read(&self, place: Place, len: usize) -> io::Result<Bytes> {
         let mut bytes = vec![0; len.min(place.len as usize)];

@@ -93,6 +93,30 @@ fn a_read_of_scattered_entries_keeps_only_their_bytes() {
     assert!((counted.bytes_total as i64) < 3 * returned, "{counted:?} for {returned} bytes");
 }
 
+#[test]
+fn a_run_costs_a_few_allocations_whether_it_is_scattered_or_not() {
+    const ENTRIES: i64 = 1_000;
+    let body = [Bytes::from(vec![7; 300])];
+    let entry = |ledger: u64, id: i64| {
+        Entry::encode(LedgerId(ledger), EntryId(id), EntryId(id - 1), 0, b"e", &body).unwrap().bytes().clone()
+    };
+    for ledgers in [1, 5, 30] {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = boot_with(dir.path(), |config| config.recent_bytes = 0);
+        let adds = (0..ENTRIES).flat_map(|id| (1..=ledgers).map(move |ledger| entry(ledger, id)));
+        let adds = adds.map(|entry| AddRequest { request: 0, entry, kind: AddKind::Normal }).collect();
+        engine.add_batch(adds, &(Arc::new(Nobody) as Arc<dyn AckSink>));
+        engine.shutdown();
+        let mut pieces = 0;
+        let counted = measure(|| {
+            let run = engine.read_run(LedgerId(1), EntryId(0), 10_000, 1 << 20, &|| false).run;
+            assert_eq!(run.len() as i64, ENTRIES);
+            pieces = run.into_pieces().len();
+        });
+        assert!(counted.count_total <= 100 && pieces <= 3, "{ledgers} ledgers: {pieces} pieces, {counted:?}");
+    }
+}
+
 /// The heap that an engine holds after entries of `len` bytes have filled its cache twice.
 fn heap_after_adds(recent_bytes: usize, len: usize) -> i64 {
     let dir = tempfile::tempdir().unwrap();

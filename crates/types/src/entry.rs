@@ -201,6 +201,18 @@ impl EntryHeader {
             Err(EntryError::BadDigest)
         }
     }
+
+    /// Checks both digests of the entry at the start of `bytes`.
+    pub(crate) fn check_entry(&self, bytes: &[u8]) -> Result<(), EntryError> {
+        let need = self.total_len();
+        let entry = bytes.get(..need).ok_or(EntryError::Truncated { have: bytes.len(), need })?;
+        self.check_head(entry)?;
+        if crc32c(&[&entry[self.head_len()..]]) == self.body_crc {
+            Ok(())
+        } else {
+            Err(EntryError::BadDigest)
+        }
+    }
 }
 
 impl Entry {
@@ -255,17 +267,16 @@ impl Entry {
     pub fn decode(bytes: Bytes) -> Result<Self, EntryError> {
         let header = EntryHeader::parse(&bytes)?;
         let need = header.total_len();
-        if bytes.len() < need {
-            return Err(EntryError::Truncated { have: bytes.len(), need });
-        }
         if bytes.len() > need {
             return Err(EntryError::TrailingBytes { extra: bytes.len() - need });
         }
-        header.check_head(&bytes)?;
-        if crc32c(&[&bytes[header.head_len()..]]) != header.body_crc {
-            return Err(EntryError::BadDigest);
-        }
+        header.check_entry(&bytes)?;
         Ok(Self { header, bytes })
+    }
+
+    /// `bytes` are exactly one entry that has passed [`EntryHeader::check_entry`].
+    pub(crate) fn verified(header: EntryHeader, bytes: Bytes) -> Self {
+        Self { header, bytes }
     }
 
     /// The header.

@@ -7,6 +7,7 @@ pub mod claim;
 pub mod cleanup;
 pub mod digest;
 pub mod entry;
+mod entry_run;
 pub mod error;
 pub mod exchange;
 mod filter;
@@ -42,6 +43,7 @@ pub mod user;
 pub use claim::{Claim, OperatorEpoch, Tombstone, TopicControl};
 pub use cleanup::{Cleanup, CleanupPolicy};
 pub use entry::{Body, Entry, EntryError, EntryHeader};
+pub use entry_run::{EntryRun, EntryView, RunCursor, RunPiece};
 pub use error::{ErrorCode, StatusClass};
 pub use filter::{InvalidFilter, RecordFilter};
 pub use group::{

@@ -65,7 +65,7 @@ impl Partition<'_> {
             let (reader, mut next) = (self.cache.open(self.store, ledger.key(), *object), EntryId::FIRST);
             while next <= *last_entry && from < end {
                 let entries = reader.read_range(next, *last_entry, READ_BYTES).await;
-                for entry in entries.map_err(|e| store_failed(self.location, &e))? {
+                for entry in entries.map_err(|e| store_failed(self.location, &e))?.to_entries() {
                     for batch in stored_batches(&entry, from).map_err(|e| damaged(ledger, &e))? {
                         let header = BatchHeader::parse(&batch.bytes).map_err(|e| damaged(ledger, &e))?;
                         if visit(&Found { ledger, batch: &batch, header, from })?.is_break() {

@@ -4,10 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use tidemill_types::{BookieId, Entry, EntryHeader, EntryId, LedgerId, LedgerRecord};
+use tidemill_types::{BookieId, Entry, EntryHeader, EntryId, EntryRun, LedgerId, LedgerRecord};
 
 use super::{
-    duplicates::Duplicates, local_reads::LocalRequests, read_times::SLOW_BYTES_PER_US, shared::Shared,
+    duplicates::Duplicates,
+    local_reads::LocalRequests,
+    read_calls::{self, Call},
+    read_times::SLOW_BYTES_PER_US,
+    shared::Shared,
 };
 use crate::{
     Locality, ReadError, Traffic,
@@ -16,7 +20,7 @@ use crate::{
         health::{Reason, Verdict},
         read::{Input, Output, ReadCore},
     },
-    transport::{ReadItem, ReadSpec},
+    transport::ReadSpec,
 };
 
 /// Most bytes asked for in one call.
@@ -57,7 +61,7 @@ struct Want {
 }
 
 /// A replica, its response, and the bytes of entries in it.
-type Response<T> = (BookieId, ReadAnswer<Vec<T>>, usize);
+type Response<T> = (BookieId, ReadAnswer<T>, usize);
 type Answers<T> = FuturesUnordered<BoxFuture<'static, Response<T>>>;
 
 impl LedgerReader {
@@ -94,8 +98,8 @@ impl LedgerReader {
         Box::pin(async move {
             let want = Want { from: entry, to: entry, max_bytes: 1, header_only: false };
             let ledger = self.record.id;
-            let mut run = self.run(want, move |items| entries(ledger, want, items)).await?;
-            run.pop().ok_or(ReadError::Unknown { ledger, entry })
+            let run = self.run(want, read_calls::entries).await?;
+            run.to_entries().pop().ok_or(ReadError::Unknown { ledger, entry })
         })
     }
 
@@ -109,12 +113,11 @@ impl LedgerReader {
         from: EntryId,
         to: EntryId,
         max_bytes: usize,
-    ) -> BoxFuture<'_, Result<Vec<Entry>, ReadError>> {
+    ) -> BoxFuture<'_, Result<EntryRun, ReadError>> {
         Box::pin(async move {
             let max_bytes = u32::try_from(max_bytes.clamp(1, MAX_READ)).unwrap_or(u32::MAX);
             let want = Want { from, to: to.max(from), max_bytes, header_only: false };
-            let ledger = self.record.id;
-            self.run(want, move |items| entries(ledger, want, items)).await
+            self.run(want, read_calls::entries).await
         })
     }
 
@@ -126,7 +129,7 @@ impl LedgerReader {
         Box::pin(async move {
             let want = Want { from: entry, to: entry, max_bytes: 1, header_only: true };
             let ledger = self.record.id;
-            let mut run = self.run(want, move |items| heads(ledger, want, items)).await?;
+            let mut run = self.run(want, read_calls::heads).await?;
             run.pop().ok_or(ReadError::Unknown { ledger, entry })
         })
     }
@@ -138,8 +141,7 @@ impl LedgerReader {
     pub fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>> {
         Box::pin(async move {
             let want = Want { from, to: to.max(from), max_bytes: 1 << 20, header_only: true };
-            let ledger = self.record.id;
-            self.run(want, move |items| heads(ledger, want, items)).await
+            self.run(want, read_calls::heads).await
         })
     }
 
@@ -204,11 +206,7 @@ impl LedgerReader {
         out
     }
 
-    async fn run<T: Send + 'static>(
-        &self,
-        want: Want,
-        check: impl Fn(Vec<ReadItem>) -> ReadAnswer<Vec<T>> + Clone + Send + 'static,
-    ) -> Result<Vec<T>, ReadError> {
+    async fn run<T: Send + 'static>(&self, want: Want, call: Call<T>) -> Result<T, ReadError> {
         let (ledger, entry) = (self.record.id, want.from);
         if entry.0 < 0 || entry > self.last {
             return Err(ReadError::OutOfRange { ledger, entry, last: self.last });
@@ -219,7 +217,7 @@ impl LedgerReader {
         let to = want.to.min(self.last).min(next.map_or(self.last, EntryId::prev));
         let want = Want { to, ..want };
         let mut core = ReadCore::new(entry, self.replicas(entry));
-        let mut out: Vec<Output<Vec<T>>> = Vec::new();
+        let mut out: Vec<Output<T>> = Vec::new();
         let mut answers: Answers<T> = FuturesUnordered::new();
         let mut local = LocalRequests::default();
         core.start(&mut out);
@@ -236,7 +234,7 @@ impl LedgerReader {
                 match o {
                     Output::Ask(b) => {
                         local.sent(&self.shared, b);
-                        answers.push(self.ask(b, want, check.clone()));
+                        answers.push(self.ask(b, want, call));
                     }
                     Output::ReadRecord => {
                         let record = self.shared.meta.ledger(ledger).await?;
@@ -293,7 +291,7 @@ impl LedgerReader {
         &self,
         bookie: BookieId,
         want: Want,
-        check: impl Fn(Vec<ReadItem>) -> ReadAnswer<Vec<T>> + Send + 'static,
+        call: Call<T>,
     ) -> BoxFuture<'static, Response<T>> {
         let spec = ReadSpec {
             ledger: self.record.id,
@@ -306,13 +304,13 @@ impl LedgerReader {
         match self.shared.target(bookie) {
             None => futures::future::ready((bookie, ReadAnswer::Unknown(Unknown::Closed), 0)).boxed(),
             Some(target) => {
-                let call = self.shared.transport.read(target, spec);
+                let call = call(self.shared.transport.clone(), target, spec);
                 let (shared, meter) = (self.shared.clone(), self.shared.meter(Traffic::Read, bookie));
                 async move {
                     match shared.response(bookie, call).await {
-                        Some(items) => {
-                            let size = meter.add_response(&items);
-                            (bookie, check(items), size)
+                        Some((answer, size)) => {
+                            meter.add(size);
+                            (bookie, answer, size)
                         }
                         None => (bookie, ReadAnswer::Unknown(Unknown::TimedOut), 0),
                     }
@@ -321,47 +319,4 @@ impl LedgerReader {
             }
         }
     }
-}
-
-/// Takes the run of good items from the first entry on; a bad first one decides the answer.
-fn collect<T>(
-    want: Want,
-    items: Vec<ReadItem>,
-    decode: impl Fn(EntryId, Bytes) -> Option<T>,
-) -> ReadAnswer<Vec<T>> {
-    let mut out = Vec::with_capacity(items.len());
-    let mut next = want.from;
-    for (entry, answer) in items {
-        if entry != next || entry > want.to {
-            break;
-        }
-        match answer {
-            ReadAnswer::Found(bytes) => match decode(entry, bytes) {
-                Some(t) => out.push(t),
-                // The end-to-end check failed here: unknown, whatever the bookie thinks.
-                None if out.is_empty() => return ReadAnswer::Unknown(Unknown::Corrupt),
-                None => break,
-            },
-            ReadAnswer::Negative(n) if out.is_empty() => return ReadAnswer::Negative(n),
-            ReadAnswer::Unknown(u) if out.is_empty() => return ReadAnswer::Unknown(u),
-            ReadAnswer::Negative(_) | ReadAnswer::Unknown(_) => break,
-        }
-        next = next.next();
-    }
-    if out.is_empty() { ReadAnswer::Unknown(Unknown::Refused) } else { ReadAnswer::Found(out) }
-}
-
-fn entries(ledger: LedgerId, want: Want, items: Vec<ReadItem>) -> ReadAnswer<Vec<Entry>> {
-    collect(want, items, |entry, bytes| {
-        Entry::decode(bytes).ok().filter(|e| e.header().ledger == ledger && e.header().entry == entry)
-    })
-}
-
-fn heads(ledger: LedgerId, want: Want, items: Vec<ReadItem>) -> ReadAnswer<Vec<EntryHead>> {
-    collect(want, items, |entry, bytes| {
-        let header = EntryHeader::parse(&bytes).ok()?;
-        header.check_head(&bytes).ok()?;
-        let envelope = bytes.slice(tidemill_types::entry::HEADER_LEN..header.head_len());
-        (header.ledger == ledger && header.entry == entry).then_some(EntryHead { header, envelope })
-    })
 }

@@ -1,12 +1,13 @@
-//! Three HTTP/2 connections per bookie, so that a fence never waits behind adds, nor an acknowledgement behind what a reader gets.
+//! Separate HTTP/2 connections per bookie, so that a fence never waits behind adds, nor an acknowledgement behind what a reader gets.
 
 mod adds;
 mod codes;
 mod control;
 mod crowd;
 mod data;
+mod runs;
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc};
 
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
@@ -19,11 +20,11 @@ use tidemill_proto::{
     direct::Sending,
 };
 use tidemill_runtime::net;
-use tidemill_types::{BookieId, EntryId, LedgerId};
+use tidemill_types::{BookieId, EntryId, LedgerId, RunPiece};
 use tonic::transport::Channel;
 
-use self::crowd::Crowd;
 pub use self::{control::held, data::read_item};
+use self::{crowd::Crowd, runs::Runs};
 use super::{AddStream, DiskSpace, NoStream, ReadItem, ReadSpec, Target, Transport};
 use crate::core::{AddAnswer, FenceAnswer, ReadAnswer, Unknown, repair::Held};
 
@@ -37,6 +38,8 @@ struct Links {
     address: tidemill_types::Endpoint,
     data: Channel,
     reads: Arc<Crowd<ReadRequest>>,
+    /// Its first connection is that of `reads`.
+    runs: Arc<Runs>,
     control: Channel,
     /// On the control connection.
     lacs: Arc<Crowd<WriteLacRequest>>,
@@ -46,6 +49,8 @@ struct Links {
 #[derive(Clone, Default)]
 pub struct GrpcTransport {
     bookies: Arc<Mutex<HashMap<BookieId, Arc<Links>>>>,
+    /// `None` lets the number of cores decide.
+    read_connections: Option<usize>,
 }
 
 impl GrpcTransport {
@@ -55,26 +60,32 @@ impl GrpcTransport {
         Self::default()
     }
 
+    /// Opens up to `count` connections for reads to each bookie, and at least one.
+    #[must_use]
+    pub fn with_read_connections(self, count: usize) -> Self {
+        Self { read_connections: Some(count), ..self }
+    }
+
     fn links(&self, t: &Target) -> Result<Arc<Links>, Unknown> {
         let mut bookies = self.bookies.lock();
         if let Some(p) = bookies.get(&t.bookie).filter(|p| p.address == t.endpoint) {
             return Ok(p.clone());
         }
-        let e = net::endpoint(&net::host_port(&t.endpoint.host, t.endpoint.port))
-            .map_err(|_| Unknown::Refused)?;
+        let e = endpoint(t)?;
         let dialer = net::Dialer::to(tidemill_types::role::Role::Bookie);
         let (data, control) = (dialer.lazy_patient(&e), dialer.lazy_patient(&e));
-        let reads = Crowd::new(dialer.lazy_bulk(&e));
+        let read_connections = self.read_connections.unwrap_or_else(runs::default_connections).max(1);
+        let read_channels: Vec<Channel> = (0..read_connections).map(|_| dialer.lazy_bulk(&e)).collect();
+        let reads = Crowd::new(read_channels[0].clone());
+        let runs = Runs::new(read_channels);
         let lacs = Crowd::new(control.clone());
-        let links = Arc::new(Links { address: t.endpoint.clone(), data, reads, control, lacs });
+        let links = Arc::new(Links { address: t.endpoint.clone(), data, reads, runs, control, lacs });
         bookies.insert(t.bookie, links.clone());
         Ok(links)
     }
 
     fn data(&self, t: &Target) -> Result<DataClient, Unknown> {
-        Ok(BookieDataClient::new(Sending(self.links(t)?.data.clone()))
-            .max_decoding_message_size(MAX_MESSAGE)
-            .max_encoding_message_size(MAX_MESSAGE))
+        Ok(data_client(self.links(t)?.data.clone()))
     }
 
     fn control(&self, t: &Target) -> Result<BookieControlClient<Channel>, Unknown> {
@@ -82,6 +93,16 @@ impl GrpcTransport {
             .max_decoding_message_size(MAX_MESSAGE)
             .max_encoding_message_size(MAX_MESSAGE))
     }
+}
+
+fn endpoint(t: &Target) -> Result<tonic::transport::Endpoint, Unknown> {
+    net::endpoint(&net::host_port(&t.endpoint.host, t.endpoint.port)).map_err(|_| Unknown::Refused)
+}
+
+fn data_client(channel: Channel) -> DataClient {
+    BookieDataClient::new(Sending(channel))
+        .max_decoding_message_size(MAX_MESSAGE)
+        .max_encoding_message_size(MAX_MESSAGE)
 }
 
 fn identity(t: &Target) -> Identity {
@@ -96,10 +117,25 @@ impl Transport for GrpcTransport {
         }
     }
 
+    fn open_further_adds(&self, target: Target) -> BoxFuture<'static, Result<AddStream, NoStream>> {
+        Box::pin(async move {
+            let dialer = net::Dialer::to(tidemill_types::role::Role::Bookie);
+            let channel = dialer.lazy_patient(&endpoint(&target).map_err(NoStream)?);
+            adds::open(data_client(channel), target).await
+        })
+    }
+
     fn read(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Vec<ReadItem>> {
         match self.links(&target) {
             Ok(links) => links.reads.clone().ask(data::request(&target, spec)).boxed(),
             Err(e) => futures::future::ready(vec![(spec.first, ReadAnswer::Unknown(e))]).boxed(),
+        }
+    }
+
+    fn read_run(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Result<Vec<RunPiece>, Unknown>> {
+        match self.links(&target) {
+            Ok(links) => links.runs.clone().read(target, spec).boxed(),
+            Err(e) => futures::future::ready(Err(e)).boxed(),
         }
     }
 
@@ -117,15 +153,9 @@ impl Transport for GrpcTransport {
         }
     }
 
-    fn read_lac(
-        &self,
-        target: Target,
-        ledger: LedgerId,
-        above: Option<EntryId>,
-        wait: Duration,
-    ) -> BoxFuture<'static, FenceAnswer> {
+    fn read_lac(&self, target: Target, ledger: LedgerId) -> BoxFuture<'static, FenceAnswer> {
         match self.control(&target) {
-            Ok(client) => control::read_lac(client, target, ledger, above, wait).boxed(),
+            Ok(client) => control::read_lac(client, target, ledger).boxed(),
             Err(e) => futures::future::ready(FenceAnswer::Unknown(e)).boxed(),
         }
     }

@@ -2,11 +2,9 @@
 
 mod grpc;
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use futures::{future::BoxFuture, stream::BoxStream};
-use tidemill_types::{BookieId, ClusterId, Endpoint, EntryId, Incarnation, LedgerId};
+use tidemill_types::{BookieId, ClusterId, Endpoint, EntryId, Incarnation, LedgerId, RunPiece};
 use tokio::sync::mpsc;
 
 pub use self::grpc::{GrpcTransport, held, read_item};
@@ -36,7 +34,16 @@ pub struct WireAdd {
     pub essential: bool,
 }
 
-/// Its answer.
+/// One message of a stream of adds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AddBatch {
+    /// Adds of any ledgers.
+    pub adds: Vec<WireAdd>,
+    /// Explicit LACs, which share the sync of the adds and get no response.
+    pub lacs: Vec<(LedgerId, EntryId)>,
+}
+
+/// The response to an add.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WireAck {
     /// Of the add.
@@ -50,7 +57,7 @@ pub struct AddStream {
     /// The process that answered the opening.
     pub incarnation: Incarnation,
     /// Batches of adds of any ledgers; waits when the connection is full.
-    pub adds: mpsc::Sender<Vec<WireAdd>>,
+    pub adds: mpsc::Sender<AddBatch>,
     /// Batches of answers, in any order.
     pub acks: BoxStream<'static, Vec<WireAck>>,
 }
@@ -105,8 +112,23 @@ pub trait Transport: Send + Sync + 'static {
     /// Opens the stream of adds on the data connection.
     fn open_adds(&self, target: Target) -> BoxFuture<'static, Result<AddStream, NoStream>>;
 
+    /// Opens a further stream of adds, on a connection of its own that ends with the stream.
+    fn open_further_adds(&self, target: Target) -> BoxFuture<'static, Result<AddStream, NoStream>> {
+        self.open_adds(target)
+    }
+
     /// Reads entries, apart from the adds. Answers come in order of entries; the first is about `first`.
     fn read(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Vec<ReadItem>>;
+
+    /// Reads whole entries from `spec.first` on into a few buffers, which are not verified yet. No buffer means that the caller
+    /// must use [`Self::read`]: the bookie cannot send the first entry, or does not support this call.
+    fn read_run(
+        &self,
+        _target: Target,
+        _spec: ReadSpec,
+    ) -> BoxFuture<'static, Result<Vec<RunPiece>, Unknown>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
 
     /// Fences ledgers on the control connection; one answer each, same order.
     fn fence(&self, target: Target, ledgers: Vec<LedgerId>) -> BoxFuture<'static, Vec<FenceAnswer>>;
@@ -114,14 +136,8 @@ pub trait Transport: Send + Sync + 'static {
     /// Recovery adds on the control connection; one answer each, same order.
     fn recovery_add(&self, target: Target, entries: Vec<Bytes>) -> BoxFuture<'static, Vec<AddAnswer>>;
 
-    /// The bookie's LAC of a ledger, without fencing; with `above` it waits for a higher one for at most `wait`.
-    fn read_lac(
-        &self,
-        target: Target,
-        ledger: LedgerId,
-        above: Option<EntryId>,
-        wait: Duration,
-    ) -> BoxFuture<'static, FenceAnswer>;
+    /// The bookie's LAC of a ledger, without fencing.
+    fn read_lac(&self, target: Target, ledger: LedgerId) -> BoxFuture<'static, FenceAnswer>;
 
     /// Tells a bookie the LAC of a ledger without an entry; true once it is durable there.
     fn write_lac(&self, target: Target, ledger: LedgerId, lac: EntryId) -> BoxFuture<'static, bool>;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use tidemill_types::{Entry, EntryHeader, EntryId, entry::HEADER_LEN};
+use tidemill_types::{EntryHeader, EntryId, EntryRun, LedgerId, RunPiece, entry::HEADER_LEN};
 
 use super::{
     BlockCache, Object, Segment,
@@ -63,7 +63,7 @@ impl ObjectReader {
         from: EntryId,
         to: EntryId,
         max_bytes: usize,
-    ) -> BoxFuture<'_, Result<Vec<Entry>, StoreError>> {
+    ) -> BoxFuture<'_, Result<EntryRun, StoreError>> {
         Box::pin(async move {
             let need = if to > from { Need::Stream } else { Need::Lookup };
             let (footer, block, segment) = within_timeout(self.load(from, need)).await?;
@@ -87,23 +87,25 @@ impl ObjectReader {
                 let next = footer.block_of(last.header.entry.next()).unwrap_or(count);
                 self.cache.0.table.lock().advance(self.key, &segment.blocks, block, next, count);
             }
-            self.decode(&found)
+            self.verify(&found, footer.info.ledger.ledger, from)
         })
     }
 
-    fn decode(&self, found: &[Found<'_>]) -> Result<Vec<Entry>, StoreError> {
-        let mut entries = Vec::with_capacity(found.len());
-        for in_block in found.chunk_by(|_, next| next.start > 0) {
-            let (first, last) = (&in_block[0], &in_block[in_block.len() - 1]);
-            let part = &first.block[first.start..last.end()];
+    fn verify(&self, found: &[Found<'_>], ledger: LedgerId, from: EntryId) -> Result<EntryRun, StoreError> {
+        let pieces = found.chunk_by(|_, next| next.start > 0).map(|in_block| {
+            let first = &in_block[0];
+            let part = &first.block[first.start..in_block[in_block.len() - 1].end()];
             let is_whole = part.len() == first.block.len();
-            let mut rest = if is_whole { first.block.clone() } else { Bytes::copy_from_slice(part) };
-            for entry in in_block {
-                let bytes = rest.split_to(entry.bytes.len());
-                entries.push(Entry::decode(bytes).map_err(|e| self.corrupt(e.to_string()))?);
-            }
+            RunPiece::from(if is_whole { first.block.clone() } else { Bytes::copy_from_slice(part) })
+        });
+        let run = EntryRun::verify(ledger, from, EntryId(i64::MAX), pieces);
+        if run.len() < found.len() {
+            let entry = run.end().unwrap_or(from);
+            return Err(
+                self.corrupt(format!("entry {entry} fails its checksum, or belongs to another ledger"))
+            );
         }
-        Ok(entries)
+        Ok(run)
     }
 
     /// Reads headers and envelopes of `from..=to`, at least one. It downloads at most one block.

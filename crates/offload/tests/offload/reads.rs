@@ -100,7 +100,7 @@ async fn faults_give_errors_and_never_wrong_bytes() {
         while at < all.len() {
             match reader.read_range(all[at].header().entry, EntryId(59), MIB).await {
                 Ok(read) => {
-                    assert!(read == all[at..at + read.len()]);
+                    assert!(read.to_entries() == all[at..at + read.len()]);
                     at += read.len();
                 }
                 Err(StoreError::Unavailable(_) | StoreError::Corrupt { .. }) => errors += 1,
@@ -121,7 +121,9 @@ async fn a_damaged_block_does_not_hide_its_neighbours_and_a_silent_store_times_o
     bytes[MIB] ^= 1;
     bucket.replace(&key.to_string(), bytes.into());
     let reader = BlockCache::new(64 << 20).open(&store, key, object);
-    let read = async |from| reader.read_range(EntryId(from), EntryId(2), usize::MAX).await;
+    let read = async |from| {
+        reader.read_range(EntryId(from), EntryId(2), usize::MAX).await.map(|run| run.to_entries())
+    };
     assert!(read(0).await.unwrap() == all[..1]);
     assert!(matches!(read(1).await, Err(StoreError::Corrupt { .. })));
     assert!(read(2).await.unwrap() == all[2..]);
@@ -144,8 +146,8 @@ async fn reads_end_with_a_block_and_whole_blocks_are_not_copied() {
         (2, 6, 2 * MIB, 2..7, vec![false, true, true, true, false]),
     ];
     for (from, to, max_bytes, expected, shared) in cases {
-        let first = reader.read_range(EntryId(from), EntryId(to), max_bytes).await.unwrap();
-        let second = reader.read_range(EntryId(from), EntryId(to), max_bytes).await.unwrap();
+        let first = reader.read_range(EntryId(from), EntryId(to), max_bytes).await.unwrap().to_entries();
+        let second = reader.read_range(EntryId(from), EntryId(to), max_bytes).await.unwrap().to_entries();
         assert!(first == all[expected], "entries from {from} differ");
         let same = first.iter().zip(&second).map(|(a, b)| a.bytes().as_ptr() == b.bytes().as_ptr());
         assert_eq!(same.collect::<Vec<_>>(), shared, "entries from {from}");

@@ -44,7 +44,7 @@ pub(crate) async fn upload(
 pub(crate) async fn read_back(reader: &ObjectReader, all: &[Entry]) {
     let (mut at, last) = (0, all.last().unwrap().header().entry);
     while at < all.len() {
-        let read = reader.read_range(all[at].header().entry, last, MIB).await.unwrap();
+        let read = reader.read_range(all[at].header().entry, last, MIB).await.unwrap().to_entries();
         assert!(!read.is_empty() && read == all[at..at + read.len()], "entries from {at} differ");
         at += read.len();
     }

@@ -201,6 +201,11 @@ impl Envelope {
     /// # Errors
     /// [`EnvelopeError`].
     pub fn decode(bytes: &Bytes) -> Result<Self, EnvelopeError> {
+        Self::parse(bytes)
+    }
+
+    /// As [`Self::decode`], from borrowed bytes.
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, EnvelopeError> {
         let have = bytes.len();
         let Some((head, rest)) = bytes.split_first_chunk::<ENVELOPE_LEN>() else {
             return Err(EnvelopeError::Truncated { have, need: ENVELOPE_LEN });
@@ -263,7 +268,7 @@ impl Envelope {
             max_timestamp_ms: own,
             max_timestamp_so_far_ms: so_far,
             state_entry: EntryId(number(40)),
-            hashes: bytes.slice(hashes_at..),
+            hashes: if hashes_len == 0 { Bytes::new() } else { Bytes::copy_from_slice(&bytes[hashes_at..]) },
         })
     }
 }

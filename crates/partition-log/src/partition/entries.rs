@@ -1,5 +1,6 @@
 //! Decodes stored entries, with errors in the terms of a fetch.
 
+use bytes::Bytes;
 use tidemill_ledger::ReadError;
 use tidemill_record::{Limits, batches};
 use tidemill_types::{Entry, EntryId, Offset};
@@ -28,8 +29,8 @@ pub(super) fn fetch_error(e: &ReadError, offset: Offset) -> FetchError {
     }
 }
 
-pub(super) fn envelope_of(bytes: &bytes::Bytes) -> Result<Envelope, FetchError> {
-    Envelope::decode(bytes).map_err(corrupt)
+pub(super) fn envelope_of(bytes: &[u8]) -> Result<Envelope, FetchError> {
+    Envelope::parse(bytes).map_err(corrupt)
 }
 
 /// Reads only the envelope of an entry. `offset` is the position that errors name.
@@ -48,20 +49,20 @@ pub(super) async fn read_envelope(
 pub fn stored_batches(entry: &Entry, offset: Offset) -> Result<Vec<StoredBatch>, FetchError> {
     let (envelope, mut out) = (envelope_of(&entry.envelope())?, Vec::new());
     if envelope.kind == crate::envelope::Kind::Data {
-        batches_of(&envelope, entry, offset, &mut out)?;
+        batches_of(&envelope, entry.body(), offset, &mut out)?;
     }
     Ok(out)
 }
 
-/// Collects the batches of an entry that end after `offset`.
+/// Collects the batches of an entry's body that end after `offset`.
 pub(super) fn batches_of(
     envelope: &Envelope,
-    entry: &Entry,
+    body: Bytes,
     offset: Offset,
     out: &mut Vec<StoredBatch>,
 ) -> Result<(), FetchError> {
     let mut at = envelope.base_offset.0;
-    for batch in batches(entry.body()) {
+    for batch in batches(body) {
         let batch = batch.map_err(corrupt)?;
         if envelope.compaction != Compaction::None || envelope.mirrored.is_some() {
             // Compaction and mirroring leave holes between batches, so each batch carries its own base offset.

@@ -34,6 +34,7 @@ mod watch;
 use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
+use tidemill_memory::Prepayment;
 use tidemill_record::Batch;
 use tidemill_transaction::Isolation;
 use tidemill_types::{Epoch, Offset, PartitionId, SessionId, TopicConfig, meta::PartitionView};
@@ -60,6 +61,7 @@ pub use self::{
     appender::INTERNAL_SETTING,
     force_close::{ForceCloseError, LostRecords, OFFSETS_GIVEN_UP, force_close, forecast_loss},
     pending::{ProduceHandle, Reservation},
+    reader::release_removed,
     size::{SizeMemo, StoredBytes},
 };
 
@@ -202,7 +204,19 @@ impl PartitionLog {
     /// # Errors
     /// [`ProduceError::Overloaded`], [`ProduceError::TooLarge`].
     pub async fn reserve(&self, bytes: usize) -> Result<Reservation, ProduceError> {
-        self.appender.reserve(bytes, false).await
+        self.reserve_with(bytes, None).await
+    }
+
+    /// As [`PartitionLog::reserve`], but it first tries a prepayment on the pool of the in-flight budget.
+    ///
+    /// # Errors
+    /// As [`PartitionLog::reserve`].
+    pub async fn reserve_with(
+        &self,
+        bytes: usize,
+        prepayment: Option<&Prepayment>,
+    ) -> Result<Reservation, ProduceError> {
+        self.appender.reserve(bytes, false, prepayment).await
     }
 
     /// Appends batches, each checked with [`tidemill_record::check()`], as one entry. Never waits: the order of calls is

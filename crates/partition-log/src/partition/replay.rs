@@ -154,7 +154,7 @@ impl Replay {
         while self.next <= last {
             let read = self.reader.read_range(self.next, last, self.read_bytes).await;
             match read {
-                Ok(entries) => entries.iter().try_for_each(|entry| self.apply(entry))?,
+                Ok(entries) => entries.iter().try_for_each(|entry| self.apply(&entry.to_entry()))?,
                 Err(error) => {
                     self.read_bytes = MIN_READ_BYTES.max(self.read_bytes / 2);
                     *interrupted = Some(self);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_ledger::{EntryHead, ReadError};
-use tidemill_types::{Entry, EntryId, LedgerId, PartitionId};
+use tidemill_types::{Entry, EntryId, EntryRun, LedgerId, PartitionId};
 use tokio::sync::OnceCell;
 
 use super::{Tier, TierError, lookup::Location};
@@ -83,8 +83,13 @@ impl ReadHandle for LostLedger {
         from: EntryId,
         to: EntryId,
         _max_bytes: usize,
-    ) -> BoxFuture<'_, Result<Vec<Entry>, ReadError>> {
-        self.entries(from, to).boxed()
+    ) -> BoxFuture<'_, Result<EntryRun, ReadError>> {
+        async move {
+            let entries = self.entries(from, to).await?;
+            let pieces = entries.iter().map(|entry| entry.bytes().clone().into());
+            Ok(EntryRun::verify(self.ledger, from, self.last, pieces))
+        }
+        .boxed()
     }
 
     fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>> {

@@ -9,7 +9,7 @@ use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemill_ledger::{EntryHead, LedgerReader, ReadError};
 use tidemill_offload::ObjectReader;
-use tidemill_types::{Entry, EntryId, LedgerId, LedgerRecord, PartitionId};
+use tidemill_types::{EntryId, EntryRun, LedgerId, LedgerRecord, PartitionId};
 
 use super::{Tier, TierError, lookup::Location};
 use crate::source::{BookieSource, LedgerSource, ReadHandle};
@@ -151,7 +151,7 @@ impl ReadHandle for Handle {
         from: EntryId,
         to: EntryId,
         max_bytes: usize,
-    ) -> BoxFuture<'_, Result<Vec<Entry>, ReadError>> {
+    ) -> BoxFuture<'_, Result<EntryRun, ReadError>> {
         let to = to.max(from).min(self.last);
         let from_object = move |object: Arc<Object>| async move {
             let entries = object.reader.read_range(from, to, max_bytes).await?;

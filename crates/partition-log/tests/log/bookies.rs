@@ -15,9 +15,11 @@ use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemill_ledger::{
     core::{AddAnswer, FenceAnswer, Negative, ReadAnswer, Unknown, ranges::Ranges, repair::Held},
-    transport::{AddStream, DiskSpace, NoStream, ReadItem, ReadSpec, Target, Transport, WireAck, WireAdd},
+    transport::{
+        AddBatch, AddStream, DiskSpace, NoStream, ReadItem, ReadSpec, Target, Transport, WireAck, WireAdd,
+    },
 };
-use tidemill_types::{BookieId, Entry, EntryId, LedgerId};
+use tidemill_types::{BookieId, Entry, EntryId, LedgerId, RunPiece};
 use tokio::sync::{mpsc, watch};
 
 #[derive(Default)]
@@ -205,7 +207,7 @@ impl Transport for Network {
             if b.is_gone() {
                 return Err(NoStream(Unknown::Closed));
             }
-            let (adds, mut queue) = mpsc::channel::<Vec<WireAdd>>(64);
+            let (adds, mut queue) = mpsc::channel::<AddBatch>(64);
             let (tx, mut acks) = mpsc::channel(64);
             tokio::spawn(async move {
                 let mut held = b.held.subscribe();
@@ -216,7 +218,7 @@ impl Transport for Network {
                     if b.is_gone() {
                         return;
                     }
-                    let out = batch.into_iter().map(|a| b.add(a)).collect();
+                    let out = batch.adds.into_iter().map(|a| b.add(a)).collect();
                     if tx.send(out).await.is_err() {
                         return;
                     }
@@ -237,7 +239,24 @@ impl Transport for Network {
                 tokio::time::sleep(time).await;
             }
             let fails = b.is_gone() || b.reads.load(Ordering::SeqCst) >= b.max_reads.load(Ordering::SeqCst);
-            if fails { Vec::new() } else { b.read(spec) }
+            if fails { vec![(spec.first, ReadAnswer::Unknown(Unknown::Closed))] } else { b.read(spec) }
+        }
+        .boxed()
+    }
+
+    fn read_run(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Result<Vec<RunPiece>, Unknown>> {
+        let read = self.read(target, spec);
+        async move {
+            let mut entries = Vec::new();
+            for (_, answer) in read.await {
+                match answer {
+                    ReadAnswer::Found(bytes) => entries.push(bytes),
+                    ReadAnswer::Unknown(why) => return Err(why),
+                    ReadAnswer::Negative(_) => break,
+                }
+            }
+            let piece = RunPiece { bytes: entries.join(&[0_u8; 8][..]).into(), gap: 8 };
+            Ok(Vec::from_iter((!entries.is_empty()).then_some(piece)))
         }
         .boxed()
     }
@@ -269,13 +288,7 @@ impl Transport for Network {
         .boxed()
     }
 
-    fn read_lac(
-        &self,
-        target: Target,
-        ledger: LedgerId,
-        _above: Option<EntryId>,
-        _wait: Duration,
-    ) -> BoxFuture<'static, FenceAnswer> {
+    fn read_lac(&self, target: Target, ledger: LedgerId) -> BoxFuture<'static, FenceAnswer> {
         let b = self.bookie(&target);
         async move {
             let lac = b.ledgers.lock().get(&ledger).and_then(|l| l.lac).unwrap_or(EntryId::NONE);

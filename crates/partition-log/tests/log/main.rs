@@ -28,6 +28,7 @@ mod read_only;
 mod reading;
 mod retention;
 mod rolling;
+mod run_memory;
 mod stress;
 mod tail_memory;
 mod take_over;

@@ -8,7 +8,7 @@ use prost::{
 
 use super::{Pieced, Pieces};
 use crate::{
-    bookie::{AddRequest, ReadManyResponse, ReadResponse},
+    bookie::{AddRequest, ReadManyResponse, ReadResponse, ReadRunResponse},
     v1::{FetchResponse, ProduceFrame},
 };
 
@@ -31,7 +31,7 @@ fn fields<M: Message>(mut message: M, tag: u32, payload: fn(&mut M) -> &mut Byte
 impl Pieced for AddRequest {
     fn put(self, out: &mut Pieces) {
         out.begin(self.encoded_len());
-        let Self { hello, adds } = self;
+        let Self { hello, adds, lacs } = self;
         if let Some(hello) = &hello {
             encoding::message::encode(1, hello, out.fields());
         }
@@ -39,6 +39,7 @@ impl Pieced for AddRequest {
             open(2, add.encoded_len(), out);
             fields(add, 2, |add| &mut add.entry, out);
         }
+        encoding::message::encode_repeated(3, &lacs, out.fields());
     }
 }
 
@@ -73,6 +74,13 @@ impl Pieced for ReadManyResponse {
                 fields(result, 3, |result| &mut result.bytes, out);
             }
         }
+    }
+}
+
+impl Pieced for ReadRunResponse {
+    fn put(self, out: &mut Pieces) {
+        out.begin(self.encoded_len());
+        fields(self, 1, |response| &mut response.entries, out);
     }
 }
 
@@ -129,14 +137,16 @@ mod tests {
             essential: !recovery,
         };
         same(&AddRequest::default());
-        same(&AddRequest { hello: Some(hello), adds: Vec::new() });
+        same(&AddRequest { hello: Some(hello), adds: Vec::new(), lacs: Vec::new() });
         for len in [0, 1, 127, 128, 4_095, 4_096, 70_000] {
-            same(&AddRequest { hello: None, adds: vec![add(0, len, true), add(u64::MAX, len, false)] });
+            let lacs = vec![crate::bookie::ExplicitLac { ledger: 7, lac: 300 }; len % 3];
+            same(&AddRequest { hello: None, adds: vec![add(0, len, true), add(u64::MAX, len, false)], lacs });
             let batches = Bytes::from(vec![4; len]);
             same(&ProduceFrame { batches: batches.clone(), ..ProduceFrame::default() });
             let results = vec![ReadResult { entry: 9, code: 1, bytes: batches.clone() }; 2];
             let parts = vec![ReadPart { read: 300, last: true, results }, ReadPart::default()];
             same(&ReadManyResponse { parts });
+            same(&ReadRunResponse { entries: batches.clone(), gap: 8 });
             same(&ReadResponse {
                 results: vec![ReadResult { entry: 9, code: 1, bytes: batches.clone() }; 2],
             });
@@ -159,7 +169,7 @@ mod tests {
     fn a_large_payload_is_shared() {
         let entry = Bytes::from(vec![5; 64 << 10]);
         let adds = vec![AddEntry { request_id: 1, entry: entry.clone(), recovery: false, essential: false }];
-        let pieces = pieces_of(&AddRequest { hello: None, adds });
+        let pieces = pieces_of(&AddRequest { hello: None, adds, lacs: Vec::new() });
         assert_eq!(pieces.len(), 2);
         assert_eq!(pieces[1].as_ptr(), entry.as_ptr());
     }

@@ -9,7 +9,7 @@ use std::{
     ops::Range,
     os::unix::fs::FileExt,
     sync::{
-        Arc, Weak,
+        Arc, LazyLock, Weak,
         atomic::{AtomicU32, Ordering},
     },
     time::{Duration, Instant},
@@ -29,8 +29,16 @@ const NANOS_PER_BYTE: u64 = 2;
 /// Calls in a row without one fast piece after which a file is left to the cache. Single ones only waited for a sync or a processor.
 const SLOW_CALLS: u32 = 32;
 
-/// 32 MiB for a process at most.
-static PAGES: Pool = Pool::new(16);
+static PAGES: LazyLock<Pool> = LazyLock::new(|| {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    Pool::new(max_pages(cores, crate::memory::cgroup_limit()))
+});
+
+/// Eight pages for each core, from 32 to 256 MiB. Beyond 32 MiB they take at most a sixteenth of the memory limit.
+fn max_pages(cores: usize, memory_limit: Option<u64>) -> usize {
+    let affordable = memory_limit.and_then(|bytes| usize::try_from(bytes / 16 / HUGE as u64).ok());
+    (8 * cores).min(affordable.unwrap_or(usize::MAX)).clamp(16, 128)
+}
 
 /// The descriptors that were opened last. A disk has thousands of segments, so not each keeps its own; opening one for each read was up
 /// to a tenth of a reading bookie's time.
@@ -171,6 +179,12 @@ mod tests {
         assert!(ONE.lend().is_none());
         drop(read);
         assert!(ONE.lend().is_some());
+    }
+
+    #[test]
+    fn the_pages_grow_with_the_cores_within_the_memory_limit() {
+        assert_eq!([1, 2, 4, 16, 64].map(|cores| max_pages(cores, None)), [16, 16, 32, 128, 128]);
+        assert_eq!([256 << 20, 2 << 30].map(|limit| max_pages(16, Some(limit))), [16, 64]);
     }
 
     #[test]

@@ -31,7 +31,7 @@ use crate::{
     },
     range::{self, Wanted},
     report::{BootReport, EngineInfo, FinishBoot, LedgerSummary},
-    rewrite,
+    rewrite::{self, runs::Priority},
     scrub::{self, ScrubPosition, Scrubbed},
     shared::Shared,
     stats::Stats,
@@ -172,6 +172,11 @@ impl Engine {
         fence::write_lac(&self.shared, ledger, lac, done);
     }
 
+    /// Stores an explicit LAC with the next write to the ledger's disk, so that it costs no sync. Nothing confirms it.
+    pub fn defer_lac(&self, ledger: LedgerId, lac: EntryId) {
+        fence::defer_lac(&self.shared, ledger, lac);
+    }
+
     /// Highest LAC known of a ledger.
     #[must_use]
     pub fn lac(&self, ledger: LedgerId) -> LacOutcome {
@@ -224,7 +229,23 @@ impl Engine {
         mode: ReadMode,
         should_stop: &dyn Fn() -> bool,
     ) -> Vec<(EntryId, ReadOutcome)> {
-        range::read_range(&self.shared, Wanted { ledger, first, max_entries, max_bytes, should_stop }, mode)
+        let wanted = Wanted { ledger, first, max_entries, max_bytes, entry_overhead: 0, should_stop };
+        range::read_range(&self.shared, wanted, mode)
+    }
+
+    /// As [`Self::read_range_until`] for whole entries, which share a few buffers. It never denies an entry.
+    #[must_use]
+    pub fn read_run(
+        &self,
+        ledger: LedgerId,
+        first: EntryId,
+        max_entries: usize,
+        max_bytes: usize,
+        should_stop: &dyn Fn() -> bool,
+    ) -> crate::RunOutcome {
+        let entry_overhead = crate::format::record::RECORD_HEAD;
+        let wanted = Wanted { ledger, first, max_entries, max_bytes, entry_overhead, should_stop };
+        crate::wave::read(&self.shared, wanted)
     }
 
     /// The index of the data directory that stores a ledger, if it is held.
@@ -329,7 +350,21 @@ impl Engine {
     /// # Errors
     /// [`Poison`] after a failed sync.
     pub fn sort(&self, pace: &dyn Fn(u64) -> bool) -> Result<bool, Poison> {
-        rewrite::sort::sort(&self.shared, pace)
+        rewrite::sort::sort(&self.shared, Priority::Normal, pace)
+    }
+
+    /// As [`Self::sort`], but only for segments whose mean run is below 2 KiB, which are by far the most expensive to read.
+    ///
+    /// # Errors
+    /// [`Poison`] after a failed sync.
+    pub fn sort_urgent(&self, pace: &dyn Fn(u64) -> bool) -> Result<bool, Poison> {
+        rewrite::sort::sort(&self.shared, Priority::Urgent, pace)
+    }
+
+    /// The sealed segments that wait to be sorted, including those that were not measured yet. It is 0 if sorting is off.
+    #[must_use]
+    pub fn unsorted_segments(&self) -> u64 {
+        rewrite::sort::backlog(&self.shared)
     }
 
     /// Where the scrub of an earlier boot stood.

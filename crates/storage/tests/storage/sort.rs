@@ -20,17 +20,17 @@ use tidemill_types::{ClusterId, EntryId, Incarnation, LedgerId};
 use uuid::Uuid;
 
 const SEGMENT: u64 = 1 << 20;
-const LEN: usize = 1_000;
+pub(crate) const LEN: usize = 1_000;
 const HOUR: Duration = Duration::from_secs(3600);
 
-fn bench() -> Bench {
+pub(crate) fn bench() -> Bench {
     let mut bench = Bench::new(1, 1);
     (bench.config.segment_bytes, bench.config.group_bytes) = (SEGMENT, 64 << 10);
     bench
 }
 
 /// The ledgers write in turn.
-fn write(engine: &Engine, ledgers: RangeInclusive<u64>, entries: Range<i64>, len: usize) {
+pub(crate) fn write(engine: &Engine, ledgers: RangeInclusive<u64>, entries: Range<i64>, len: usize) {
     let mut acks = Vec::new();
     let mut queued = 0;
     for e in entries {
@@ -80,12 +80,12 @@ fn tick(clock: &ManualClock, engine: &Engine) {
 }
 
 /// The first interval has the writes, and the second shows that they have stopped.
-fn settle(clock: &ManualClock, engine: &Engine) {
+pub(crate) fn settle(clock: &ManualClock, engine: &Engine) {
     tick(clock, engine);
     tick(clock, engine);
 }
 
-fn restart(bench: &Bench, engine: Engine) -> Engine {
+pub(crate) fn restart(bench: &Bench, engine: Engine) -> Engine {
     drop(engine);
     bench.disk.crash(CrashPlan::LoseAll);
     let (engine, report) = bench.boot();
@@ -106,7 +106,7 @@ fn segment_files(bench: &Bench) -> Vec<PathBuf> {
 }
 
 /// Flips a bit of an entry in the only file that has it.
-fn damage(bench: &Bench, ledger: u64, e: i64) -> PathBuf {
+pub(crate) fn damage(bench: &Bench, ledger: u64, e: i64) -> PathBuf {
     let entry = entry_of(ledger, e, LEN, 0);
     let found = segment_files(bench).into_iter().find_map(|path| {
         let file = bench.disk.open(&path, OpenMode::Read).unwrap();
@@ -340,6 +340,37 @@ fn nothing_is_sorted_if_rewriting_is_off() {
     write(&engine, 1..=12, 0..200, LEN);
     settle(&bench.clock, &engine);
     assert_eq!(engine.stats().rewritten_bytes, 0);
+}
+
+#[test]
+fn sorting_alone_can_be_turned_off() {
+    let mut bench = bench();
+    bench.config.sort_segments = false;
+    let (engine, _) = bench.boot();
+    write(&engine, 1..=12, 0..200, LEN);
+    settle(&bench.clock, &engine);
+    assert_eq!((engine.stats().rewritten_bytes, engine.unsorted_segments()), (0, 0));
+    for ledger in 2..=12 {
+        collect(&engine, ledger);
+    }
+    tick(&bench.clock, &engine);
+    assert!(engine.stats().rewritten_bytes > 0 && engine.stats().sorted_segments == 0);
+}
+
+#[test]
+fn only_tiny_runs_are_urgent_and_the_backlog_counts_what_is_left() {
+    let bench = bench();
+    let (engine, _) = bench.boot();
+    write(&engine, 1..=12, 0..70, LEN);
+    write(&engine, 21..=32, 0..12, 12_000);
+    write(&engine, 41..=41, 0..200, 12_000);
+    let sealed = engine.stats().sealed_segments;
+    assert_eq!(engine.unsorted_segments(), sealed, "none is measured yet");
+    while engine.sort_urgent(&|_| true).unwrap() {}
+    assert_eq!((engine.stats().sorted_segments, engine.unsorted_segments()), (1, 2));
+    while engine.sort(&|_| true).unwrap() {}
+    assert_eq!((engine.stats().sorted_segments, engine.unsorted_segments()), (3, 0));
+    assert!(sealed > 3);
 }
 
 #[test]

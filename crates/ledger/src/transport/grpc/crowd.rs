@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 use crate::gather::{Gather, MAX_CALL};
 
 /// So many may be under way before the next one waits for company.
-const FEW: usize = 8;
+pub(super) const FEW: usize = 8;
 
 /// A question that may be asked twice, and has a call for one and a call for many.
 pub(super) trait Question: Clone + Send + Sync + 'static {

@@ -12,6 +12,7 @@ use crate::{
     partition::{
         appender::Appender,
         entries::{batches_of, envelope_of, fetch_error},
+        reader::copy_each,
         swap::{RewriteError, check_serving},
     },
     source::ReadHandle,
@@ -66,15 +67,16 @@ impl<'a> Input<'a> {
         let entries = entries.map_err(|e| fetch_error(&e, Offset(0)))?;
         let mut out = Vec::new();
         let mut bytes = 0;
-        for entry in entries {
+        for entry in entries.iter() {
             self.next = entry.header().entry.next();
-            bytes += entry.bytes().len();
-            let envelope = envelope_of(&entry.envelope())?;
+            bytes += entry.header().total_len();
+            let envelope = envelope_of(entry.envelope())?;
             self.time_ms = self.time_ms.max(envelope.append_time_ms);
             match envelope.kind {
                 Kind::Data => {
                     let mut batches = Vec::new();
-                    batches_of(&envelope, &entry, Offset(0), &mut batches)?;
+                    batches_of(&envelope, entry.body(), Offset(0), &mut batches)?;
+                    copy_each(&mut batches);
                     out.extend(batches.into_iter().map(Item::Batch));
                 }
                 Kind::Lost => out.push(Item::Lost(envelope.base_offset)),

@@ -158,7 +158,7 @@ impl Offloader<'_> {
         let mut next = EntryId::FIRST;
         loop {
             let entries = match handle.read_range(next, end, READ_BYTES).await {
-                Ok(entries) => entries,
+                Ok(run) => run.to_entries(),
                 Err(ReadError::Deleted(_)) => return Err(StepError::Changed),
                 Err(error @ ReadError::Meta(_)) => return Err(StepError::Failed(error.to_string())),
                 Err(error) => return Err(unreadable(error.to_string())),

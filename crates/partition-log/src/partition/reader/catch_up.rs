@@ -2,12 +2,17 @@
 
 use tidemill_types::{ChainElement, EntryId, LedgerId, Offset};
 
-use super::{Reader, runs::Run, search::search};
+use super::{
+    Reader,
+    copies::{copy_each, copy_together},
+    runs::Run,
+    search::search,
+};
 use crate::{
     FetchError,
     envelope::{Compaction, Kind},
     partition::{
-        entries::{batches_of, corrupt, read_envelope},
+        entries::{batches_of, corrupt, envelope_of, read_envelope},
         found::Found,
     },
 };
@@ -32,11 +37,12 @@ impl Reader<'_> {
             },
         };
         loop {
-            while let Some((envelope, entry)) = run.peek() {
-                let is_full = !found.batches.is_empty() && bytes + entry.bytes().len() > max_bytes;
+            while let Some((entry, next)) = run.peek() {
+                let envelope = envelope_of(entry.envelope())?;
+                let size = entry.header().total_len();
+                let is_full = !found.batches.is_empty() && bytes + size > max_bytes;
                 if is_full || (envelope.kind == Kind::Lost && !found.is_empty()) {
-                    self.keep_run(run);
-                    return Ok(found);
+                    return Ok(self.finish(run, found, bytes));
                 }
                 let end = envelope.next_offset();
                 match (envelope.kind, envelope.mirrored.is_some()) {
@@ -44,12 +50,12 @@ impl Reader<'_> {
                         if is_mirrored && end > offset {
                             found.enter_mirrored(envelope.base_offset, end);
                         }
-                        bytes += entry.bytes().len();
-                        batches_of(envelope, entry, offset, &mut found.batches)?;
+                        bytes += size;
+                        batches_of(&envelope, entry.body(), offset, &mut found.batches)?;
                     }
                     // Its ledger may be open, so nothing is known about what follows.
                     (Kind::Lost, true) if end > offset => {
-                        run.advance();
+                        run.advance(next, end);
                         self.keep_run(run);
                         return Ok(Found::gap(end, true));
                     }
@@ -57,11 +63,10 @@ impl Reader<'_> {
                     (Kind::Lost, false) => found.lost = true,
                     (Kind::Lost | Kind::State | Kind::Barrier | Kind::Index, _) => {}
                 }
-                run.advance();
+                run.advance(next, end);
             }
             if !found.is_empty() {
-                self.keep_run(run);
-                return Ok(found);
+                return Ok(self.finish(run, found, bytes));
             }
             if run.next > run.last && (found.lost || self.is_compacted(run.ledger).await?) {
                 match self.after(run.ledger).await? {
@@ -72,6 +77,18 @@ impl Reader<'_> {
             }
             run = self.read_run(run, offset, max_bytes).await?;
         }
+    }
+
+    /// Keeps the run for the next fetch, and returns what was found in `bytes` of it.
+    fn finish(&self, run: Run, mut found: Found, bytes: usize) -> Found {
+        if self.appender.is_internal() {
+            // A coordinator may keep parts of its records for as long as it runs.
+            copy_each(&mut found.batches);
+        } else if 2 * bytes < run.size() {
+            copy_together(&mut found.batches);
+        }
+        self.keep_run(run);
+        found
     }
 
     /// Whether compaction wrote this ledger, so that offsets may be missing. Its last entry says so.
@@ -113,7 +130,8 @@ impl Reader<'_> {
         c.as_mut()?.runs.take(ledger, offset)
     }
 
-    fn keep_run(&self, run: Run) {
+    fn keep_run(&self, mut run: Run) {
+        run.drop_uncharged();
         let now = self.ctx.clock.boottime();
         self.cache.lock().get_or_insert_default().runs.keep(run, now, &self.ctx.catch_up);
     }

@@ -5,7 +5,7 @@ use tidemill_record::{BatchHeader, records};
 use tidemill_transaction::{Isolation, PartitionTransactions};
 use tidemill_types::{LedgerId, Offset};
 
-use super::{MAX_RESTARTS, Reader, chain_keeps_changing};
+use super::{MAX_RESTARTS, Reader, chain_keeps_changing, release_removed};
 use crate::{
     FetchError, Gap, ListedOffset, OffsetSpec, ReadResult, StoredBatch,
     partition::entries::{STORED_LIMITS, corrupt},
@@ -42,10 +42,12 @@ impl Reader<'_> {
         for _ in 0..=MAX_RESTARTS {
             let first_ledger = self.first_ledger();
             let mut read = self.read(offset, max_bytes).await?;
+            let bytes_read = read.batches.iter().map(|batch| batch.bytes.len()).sum();
             if committed {
                 cut(&mut read, self.appender.last_stable_offset(), offset);
             }
             if !read.batches.iter().any(|batch| transactional_header(batch).is_some()) {
+                release_removed(&mut read.batches, bytes_read);
                 return Ok(read);
             }
             let mut aborted = std::collections::BTreeSet::new();
@@ -61,6 +63,7 @@ impl Reader<'_> {
                 transactional_header(batch)
                     .is_none_or(|h| !h.attributes.is_control() && !aborted.contains(&batch.base_offset))
             });
+            release_removed(&mut read.batches, bytes_read);
             return Ok(read);
         }
         Err(chain_keeps_changing())

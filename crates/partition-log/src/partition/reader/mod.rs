@@ -1,6 +1,7 @@
 //! The reader: serves fetches from the tail cache or from the ledgers of the chain.
 
 mod catch_up;
+mod copies;
 mod handles;
 mod isolation;
 mod manifests;
@@ -17,7 +18,8 @@ use parking_lot::Mutex;
 use tidemill_record::{BatchHeader, Compacted, Compactor, Record};
 use tidemill_types::Offset;
 
-pub(super) use self::isolation::transactional_header;
+pub use self::copies::release_removed;
+pub(super) use self::{copies::copy_each, isolation::transactional_header};
 use self::{handles::Handles, manifests::Manifests, runs::Runs};
 use super::{
     appender::Appender,

@@ -93,7 +93,7 @@ impl Reader<'_> {
                         .await
                         .map_err(|e| fetch_error(&e, envelope.base_offset))?;
                     let mut batches = Vec::new();
-                    batches_of(&envelope, &entry, log_start, &mut batches)?;
+                    batches_of(&envelope, entry.body(), log_start, &mut batches)?;
                     if let Some(found) = batches.iter().find_map(|b| record_at(b, ms, log_start)) {
                         return Ok(Some(found));
                     }

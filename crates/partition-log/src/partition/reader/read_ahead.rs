@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemill_ledger::ReadError;
 use tidemill_memory::Charge;
-use tidemill_types::{Entry, EntryId, Offset};
+use tidemill_types::{EntryId, EntryRun, Offset};
 use tokio::task::JoinHandle;
 
 use super::{
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     FetchError,
-    partition::entries::{corrupt, envelope_of, fetch_error},
+    partition::entries::{corrupt, fetch_error},
     priority::Background,
     source::ReadHandle,
 };
@@ -30,7 +30,7 @@ fn affordable(max_bytes: usize, free: usize) -> usize {
 
 /// A background read of the entries after a run.
 pub(super) struct Prefetch {
-    task: JoinHandle<Result<Vec<Entry>, ReadError>>,
+    task: JoinHandle<Result<EntryRun, ReadError>>,
     _memory: Charge,
 }
 
@@ -69,9 +69,8 @@ impl Reader<'_> {
             handle.read_range(from, last, want).await.map_err(|e| fetch_error(&e, offset))?
         };
         // The result can exceed the requested size by up to one entry.
-        let bytes = read.iter().map(|e| e.bytes().len()).sum();
-        let entries = read.into_iter().map(|e| envelope_of(&e.envelope()).map(|envelope| (envelope, e)));
-        let mut run = previous.followed_by(entries.collect::<Result<_, _>>()?, last, self.try_reserve(bytes));
+        let bytes = read.size();
+        let mut run = previous.followed_by(read, last, self.try_reserve(bytes));
         // Prefetch only for a consumer that came back for more, so that fetching one record stays one read.
         if previous.origin != Origin::Located && run.next <= last {
             self.yield_to_writes(bytes).await;

@@ -4,7 +4,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use tidemill_memory::{Charge, Pool};
-use tidemill_types::{Entry, EntryId, LedgerId, Offset};
+use tidemill_types::{EntryId, EntryRun, EntryView, LedgerId, Offset, RunCursor};
 
 use super::{
     positions::{Position, Positions},
@@ -43,10 +43,14 @@ pub(super) struct Run {
     pub(super) origin: Origin,
     /// The run has no holes from this offset on.
     from: Offset,
-    entries: VecDeque<(Envelope, Entry)>,
-    /// How many of the entries were returned.
-    consumed: usize,
-    /// The budget for all entries. Without it, returned entries are dropped at once.
+    /// The offset after all returned entries. The consumer continues there unless its response was truncated.
+    position: Offset,
+    entries: EntryRun,
+    /// The entry of `from`.
+    start: RunCursor,
+    /// The first entry that was not returned yet.
+    cursor: RunCursor,
+    /// The budget for all entries. Without it, returned entries are not kept for the next fetch.
     permit: Option<Charge>,
     used: Duration,
     /// The read of the entries from `next` on.
@@ -62,8 +66,10 @@ impl Run {
             last: UNKNOWN,
             origin: Origin::Located,
             from,
-            entries: VecDeque::new(),
-            consumed: 0,
+            position: from,
+            entries: EntryRun::default(),
+            start: RunCursor::default(),
+            cursor: RunCursor::default(),
             permit: None,
             used: Duration::ZERO,
             prefetch: None,
@@ -71,24 +77,18 @@ impl Run {
     }
 
     /// The run that follows this fully consumed one.
-    pub(super) fn followed_by(
-        &self,
-        entries: VecDeque<(Envelope, Entry)>,
-        last: EntryId,
-        permit: Option<Charge>,
-    ) -> Self {
-        let next = entries.back().map_or(self.next, |(_, e)| e.header().entry.next());
+    pub(super) fn followed_by(&self, entries: EntryRun, last: EntryId, permit: Option<Charge>) -> Self {
+        let next = entries.end().unwrap_or(self.next);
         let mut run = Self {
             last,
             entries,
             permit,
             origin: Origin::Read,
-            ..Self::at(self.position(), self.ledger, next)
+            ..Self::at(self.position, self.ledger, next)
         };
         if let Origin::Rewound(end) = self.origin {
-            run.consumed = run.entries.partition_point(|(_, e)| e.header().entry < end);
-            run.seek(run.from);
-            if run.entries.is_empty() {
+            run.skip_to(run.from, end);
+            if run.peek().is_none() {
                 run.origin = self.origin;
             }
         }
@@ -96,40 +96,49 @@ impl Run {
     }
 
     pub(super) fn has_records(&self) -> bool {
-        self.entries.iter().any(|(envelope, _)| envelope.kind == Kind::Data)
+        self.entries.iter().any(|entry| Envelope::parse(entry.envelope()).is_ok_and(|e| e.kind == Kind::Data))
     }
 
-    /// The first entry that was not returned yet.
-    pub(super) fn peek(&self) -> Option<(&Envelope, &Entry)> {
-        self.entries.get(self.consumed).map(|(envelope, entry)| (envelope, entry))
+    /// The bytes of its buffers.
+    pub(super) fn size(&self) -> usize {
+        self.entries.size()
     }
 
-    /// Moves past that entry.
-    pub(super) fn advance(&mut self) {
-        if self.permit.is_some() {
-            self.consumed += 1;
-        } else if let Some((envelope, _)) = self.entries.pop_front() {
-            self.from = envelope.next_offset();
+    /// The first entry that was not returned yet, and the cursor after it.
+    pub(super) fn peek(&self) -> Option<(EntryView<'_>, RunCursor)> {
+        self.entries.get(self.cursor)
+    }
+
+    /// Moves past that entry, whose records end before `end`.
+    pub(super) fn advance(&mut self, next: RunCursor, end: Offset) {
+        self.cursor = next;
+        self.position = self.position.max(end);
+    }
+
+    /// Frees the returned entries if the pool is not charged for them.
+    pub(super) fn drop_uncharged(&mut self) {
+        if self.permit.is_none() {
+            self.entries = self.entries.rest(self.cursor);
+            self.start = RunCursor::default();
+            self.cursor = self.start;
+            self.from = self.position;
         }
-    }
-
-    /// The offset after all returned entries. The consumer continues there unless its response was truncated.
-    fn position(&self) -> Offset {
-        let last = self.consumed.checked_sub(1).and_then(|i| self.entries.get(i));
-        last.map_or(self.from, |(envelope, _)| envelope.next_offset().max(self.from))
     }
 
     /// How far `offset` is before the current position, or `None` if the run does not contain it.
     fn distance_back(&self, offset: Offset) -> Option<i64> {
-        (self.from <= offset && offset <= self.position()).then(|| self.position().0 - offset.0)
+        (self.from <= offset && offset <= self.position).then(|| self.position.0 - offset.0)
+    }
+
+    fn entry_at(&self, cursor: RunCursor) -> EntryId {
+        self.entries.get(cursor).map_or(self.next, |(entry, _)| entry.header().entry)
     }
 
     fn into_position(self) -> Position {
-        let entry_at = |i| self.entries.get(i).map_or(self.next, |(_, e): &(_, Entry)| e.header().entry);
         Position {
             ledger: self.ledger,
-            start: (self.from, entry_at(0)),
-            end: (self.position(), entry_at(self.consumed)),
+            start: (self.from, self.entry_at(self.start)),
+            end: (self.position, self.entry_at(self.cursor)),
             last: self.last,
             used: self.used,
         }
@@ -146,14 +155,25 @@ impl Run {
         Self { last: position.last, origin, ..Self::at(offset, position.ledger, next) }
     }
 
-    /// Makes `offset` the next one to return, and drops the entries before it.
+    /// Makes `offset` the next one to return. It is at most the current position.
     fn seek(&mut self, offset: Offset) {
-        while self.entries.front().is_some_and(|(e, _)| self.consumed > 0 && e.next_offset() <= offset) {
-            self.entries.pop_front();
-            self.consumed -= 1;
+        if offset == self.position {
+            self.start = self.cursor;
         }
-        self.consumed = 0;
+        self.skip_to(offset, self.entry_at(self.cursor));
+    }
+
+    /// Continues at `offset`, but at the entry `limit` at the latest.
+    fn skip_to(&mut self, offset: Offset, limit: EntryId) {
+        while let Some((entry, next)) = self.entries.get(self.start)
+            && entry.header().entry < limit
+            && Envelope::parse(entry.envelope()).is_ok_and(|envelope| envelope.next_offset() <= offset)
+        {
+            self.start = next;
+        }
+        self.cursor = self.start;
         self.from = offset;
+        self.position = offset;
     }
 }
 

@@ -14,12 +14,12 @@ pub(super) async fn read(reader: &ObjectReader, last: EntryId) -> Result<bool, S
     if last == EntryId::NONE {
         return Ok(false);
     }
-    let entries = reader.read_range(last, last, READ_BYTES).await?;
+    let entries = reader.read_range(last, last, READ_BYTES).await?.to_entries();
     let start = entries.first().map_or(Ok(None), replay_start).map_err(StoreError::Invalid)?;
     let Some(mut next) = start else { return Ok(false) };
     while next < last {
         let run = reader.read_range(next, last, READ_BYTES).await?;
-        next = run.last().map_or(last, |entry| entry.header().entry.next());
+        next = run.end().unwrap_or(last);
     }
     Ok(true)
 }

@@ -30,6 +30,17 @@ async fn a_dead_and_a_corrupt_replica_are_stepped_over() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_run_ends_before_an_entry_that_was_damaged_in_transit_and_another_replica_continues() {
+    let c = Cluster::new(3);
+    let r = closed(&c, 10).await;
+    c.bookies[1].corrupt(EntryId(3)); // the first that ledger 1 asks
+    let end = async |from| r.read_range(EntryId(from), EntryId(9), 1 << 20).await.map(|run| run.end());
+    assert_eq!([end(0).await, end(3).await], [Ok(Some(EntryId(3))), Ok(Some(EntryId(10)))]);
+    c.bookies.iter().for_each(|bookie| bookie.corrupt(EntryId(3)));
+    assert!(matches!(end(3).await, Err(ReadError::Unknown { .. })));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_slow_replica_is_overtaken() {
     let c = Cluster::new(3);
     let r = closed(&c, 2).await;
@@ -48,7 +59,7 @@ async fn runs_come_in_order_within_the_byte_limit() {
     while at <= r.last_entry() {
         let run = r.read_range(at, EntryId(1_000), 1_000).await.unwrap();
         assert!(run.len() < 10);
-        for e in run {
+        for e in run.iter() {
             assert_eq!(e.header().entry, at);
             at = at.next();
         }
@@ -63,6 +74,10 @@ async fn a_missing_entry_needs_all_replicas_and_an_unchanged_record() {
     let r = c.create(1, 3, 2);
     let reader = c.client.reader_up_to(r.clone(), EntryId(5));
     assert!(matches!(reader.read(EntryId(5)).await, Err(ReadError::NoSuchEntry { .. })));
+    assert!(matches!(
+        reader.read_range(EntryId(0), EntryId(5), 100).await,
+        Err(ReadError::NoSuchEntry { .. })
+    ));
     c.bookies[2].cut();
     assert!(matches!(reader.read(EntryId(5)).await, Err(ReadError::Unknown { .. })));
     c.bookies[2].back();

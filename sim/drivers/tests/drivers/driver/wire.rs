@@ -1,13 +1,13 @@
 //! The gRPC transport against a server that speaks the bookie's protocol for the bookies of `fake`.
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{pin::Pin, sync::Arc};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, future::join_all};
 use tidemill_ledger::{
     LedgerClient, LedgerConfig, LedgerMeta, Recovered,
     core::{AddAnswer, FenceAnswer, ReadAnswer},
-    transport::{GrpcTransport, ReadSpec, Target, Transport, WireAdd},
+    transport::{AddBatch, GrpcTransport, ReadSpec, Target, Transport, WireAdd},
 };
 use tidemill_proto::{
     bookie::{
@@ -63,6 +63,14 @@ impl BookieData for Front {
     type AddStream = Answers<pb::AddResponse>;
     type ReadStream = Answers<pb::ReadResponse>;
     type ReadManyStream = Answers<pb::ReadManyResponse>;
+    type ReadRunStream = Answers<pb::ReadRunResponse>;
+
+    async fn read_run(
+        &self,
+        _: Request<pb::ReadRunRequest>,
+    ) -> Result<Response<Self::ReadRunStream>, Status> {
+        not_used()
+    }
 
     async fn read_many(
         &self,
@@ -85,7 +93,7 @@ impl BookieData for Front {
                     .into_iter()
                     .map(|a| WireAdd { request_id: a.request_id, entry: a.entry, essential: a.essential })
                     .collect();
-                if adds.send(batch).await.is_err() {
+                if adds.send(AddBatch { adds: batch, lacs: Vec::new() }).await.is_err() {
                     return;
                 }
             }
@@ -174,7 +182,7 @@ impl BookieControl for Front {
         r: Request<pb::ReadLacRequest>,
     ) -> Result<Response<pb::ReadLacResponse>, Status> {
         let ledger = LedgerId(r.into_inner().ledger);
-        let (code, lac) = match self.behind.read_lac(self.target(), ledger, None, Duration::ZERO).await {
+        let (code, lac) = match self.behind.read_lac(self.target(), ledger).await {
             FenceAnswer::Confirmed { lac } => (Code::Ok, lac.0),
             FenceAnswer::Unknown(_) => (Code::Unknown, -1),
         };

@@ -35,6 +35,14 @@ impl BookieData for Telling {
     type AddStream = Answers<pb::AddResponse>;
     type ReadStream = Answers<pb::ReadResponse>;
     type ReadManyStream = Answers<pb::ReadManyResponse>;
+    type ReadRunStream = Answers<pb::ReadRunResponse>;
+
+    async fn read_run(
+        &self,
+        _: Request<pb::ReadRunRequest>,
+    ) -> Result<Response<Self::ReadRunStream>, Status> {
+        Err(Status::unimplemented("not used here"))
+    }
 
     async fn add(&self, _: Request<Streaming<pb::AddRequest>>) -> Result<Response<Self::AddStream>, Status> {
         Err(Status::unimplemented("not used here"))

@@ -16,6 +16,7 @@ mod broker;
 mod meta;
 #[path = "../../../../../bookie/tests/bookie/quorum.rs"]
 mod quorum;
+mod runs;
 #[path = "../../../../../bookie/tests/bookie/shelf.rs"]
 mod shelf;
 #[path = "../../../../../bookie/tests/bookie/wait.rs"]
@@ -111,7 +112,7 @@ async fn written_closed_and_read_back() {
     let reader = w.client.reader(record);
     let mut at = EntryId(0);
     while at < EntryId(500) {
-        for e in soon("a read", reader.read_range(at, EntryId(499), 100_000)).await.unwrap() {
+        for e in soon("a read", reader.read_range(at, EntryId(499), 100_000)).await.unwrap().iter() {
             assert_eq!(e.header().entry, at);
             assert_eq!(e.body(), vec![(at.0 % 256) as u8; 1000]);
             at = at.next();

@@ -1,18 +1,18 @@
 //! The way to the bookies.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_ledger::{
     core::{AddAnswer, FenceAnswer, ReadAnswer, Unknown},
-    transport::{AddStream, NoStream, ReadItem, ReadSpec, Target, Transport, WireAdd},
+    transport::{AddBatch, AddStream, NoStream, ReadItem, ReadSpec, Target, Transport},
 };
 use tidemill_sim::model::bookie::BookieRules;
-use tidemill_types::{BookieId, Entry, EntryId, LedgerId};
+use tidemill_types::{BookieId, Entry, EntryId, LedgerId, RunPiece};
 use tokio::sync::mpsc;
 
-use super::bookie::FakeBookie;
+use super::bookie::{FakeBookie, FakeStream};
 
 pub(crate) struct FakeTransport {
     pub(super) bookies: BTreeMap<BookieId, Arc<FakeBookie>>,
@@ -32,16 +32,27 @@ impl Transport for FakeTransport {
             if !b.answers().await || b.state.lock().no_streams {
                 return Err(NoStream(Unknown::Closed));
             }
-            let (adds, mut queue) = mpsc::channel::<Vec<WireAdd>>(4);
+            let (adds, mut queue) = mpsc::channel::<AddBatch>(4);
             let (tx, acks) = mpsc::channel(4);
-            let cut = b.state.lock().cut.clone();
+            let cut = b.state.lock().cut.child_token();
+            let stream = {
+                let mut state = b.state.lock();
+                state.streams.push(FakeStream { cut: cut.clone(), entries: 0 });
+                state.streams.len() - 1
+            };
             tokio::spawn(async move {
                 loop {
                     let batch = tokio::select! {
                         m = queue.recv() => m,
                         () = cut.cancelled() => return,
                     };
-                    let Some(batch) = batch else { return };
+                    let Some(AddBatch { adds: batch, lacs }) = batch else { return cut.cancel() };
+                    b.state.lock().streams[stream].entries += batch.len();
+                    for (ledger, lac) in lacs {
+                        if let Some(l) = b.state.lock().ledgers.get_mut(&ledger) {
+                            l.lac = l.lac.max(lac);
+                        }
+                    }
                     let paused = b.state.lock().paused.clone();
                     if let Some(paused) = paused {
                         paused.cancelled().await;
@@ -78,6 +89,23 @@ impl Transport for FakeTransport {
                 b.fence(spec.ledger).await;
             }
             b.read(spec)
+        }
+        .boxed()
+    }
+
+    fn read_run(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Result<Vec<RunPiece>, Unknown>> {
+        let read = self.read(target, spec);
+        async move {
+            let mut entries = Vec::new();
+            for (_, answer) in read.await {
+                match answer {
+                    ReadAnswer::Found(bytes) => entries.push(bytes),
+                    ReadAnswer::Unknown(why) => return Err(why),
+                    ReadAnswer::Negative(_) => break,
+                }
+            }
+            let piece = RunPiece { bytes: entries.join(&[0_u8; 8][..]).into(), gap: 8 };
+            Ok(Vec::from_iter((!entries.is_empty()).then_some(piece)))
         }
         .boxed()
     }
@@ -122,13 +150,7 @@ impl Transport for FakeTransport {
         .boxed()
     }
 
-    fn read_lac(
-        &self,
-        target: Target,
-        ledger: LedgerId,
-        _above: Option<EntryId>,
-        _wait: Duration,
-    ) -> BoxFuture<'static, FenceAnswer> {
+    fn read_lac(&self, target: Target, ledger: LedgerId) -> BoxFuture<'static, FenceAnswer> {
         let b = self.bookie(&target);
         async move {
             if !b.answers().await {
@@ -147,6 +169,7 @@ impl Transport for FakeTransport {
                 return false;
             }
             let mut s = b.state.lock();
+            s.lac_calls += 1;
             let Some(l) = s.ledgers.get_mut(&ledger) else { return false };
             l.lac = l.lac.max(lac);
             true

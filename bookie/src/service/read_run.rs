@@ -1,0 +1,95 @@
+//! `ReadRun`: consecutive entries in a few large buffers. It has the limits of `Read`, and never denies or fences.
+
+use std::sync::Arc;
+
+use futures::{Stream, stream};
+use tidemill_proto::bookie::{ReadRunRequest, ReadRunResponse};
+use tidemill_storage::{Engine, ReadMode, RunOutcome};
+use tidemill_types::EntryId;
+use tokio::sync::mpsc::{self, Sender};
+use tonic::Status;
+
+use super::{
+    invalid_field,
+    read::{Plan, plan},
+    read_answers::{InFlight, MESSAGE_BYTES},
+    read_wait::Wait,
+};
+use crate::{connection::Budgets, shared::Core};
+
+type Response = InFlight<ReadRunResponse>;
+
+/// Starts the read. A request for another bookie, or for one that is not ready, gets an empty response.
+pub(super) fn start(
+    core: &Arc<Core>,
+    budgets: &Budgets,
+    request: ReadRunRequest,
+) -> Result<impl Stream<Item = Response> + use<>, Status> {
+    let read = request.read.ok_or_else(|| invalid_field("read", "required"))?;
+    if read.header_only || read.fence {
+        return Err(invalid_field("read", "header_only and fence must not be set"));
+    }
+    let plan = plan(&read).ok_or_else(|| {
+        invalid_field("read", "first from 0, last from first to first + 99999, and max_bytes up to 64 MiB")
+    })?;
+    let (caller, mut responses) = mpsc::channel(1);
+    if let Ok(serving) = core.gate(read.identity.as_ref()) {
+        let budgets = budgets.one_of(request.connections);
+        let owner = core.clone();
+        core.sup.spawn_until_stop("read", async move {
+            run(&owner, &serving.engine, plan, &budgets, &caller).await;
+        });
+    }
+    Ok(stream::poll_fn(move |cx| responses.poll_recv(cx)))
+}
+
+async fn run(core: &Core, engine: &Engine, mut plan: Plan, budgets: &Budgets, caller: &Sender<Response>) {
+    let mut wait = Wait::new(caller, plan.is_bulk());
+    loop {
+        let make = || part(core, engine, plan, &wait);
+        let Some((outcome, permit)) = wait.build(budgets, MESSAGE_BYTES, make).await else { return };
+        let RunOutcome { run, is_interrupted } = outcome;
+        let Some(end) = run.end() else { return };
+        let bytes = run.size();
+        let mean_entry = bytes / run.len();
+        core.counters.reads.inc_by(run.len() as u64);
+        core.counters.read_bytes.inc_by(run.iter().map(|entry| entry.header().total_len() as u64).sum());
+        let mut permit = Some(permit);
+        let mut pieces = run.into_pieces().into_iter().peekable();
+        while let Some(piece) = pieces.next() {
+            // The transport sends the pieces in order, so the last one keeps the budget of all.
+            let room = permit.take_if(|_| pieces.peek().is_none()).into_iter().collect();
+            let message = ReadRunResponse { entries: piece.bytes, gap: piece.gap };
+            if caller.send(InFlight { message, room }).await.is_err() {
+                return;
+            }
+        }
+        // With less than two mean entries left, another part would be tiny or exceed the limit.
+        if is_interrupted || end.0 > plan.last || bytes + 2 * mean_entry > plan.max_bytes {
+            return;
+        }
+        plan = Plan { first: end.0, max_bytes: plan.max_bytes - bytes, ..plan };
+        wait.has_sent();
+    }
+}
+
+/// The first entries of `plan`, and the bytes of memory that they take.
+async fn part(
+    core: &Core,
+    engine: &Engine,
+    plan: Plan,
+    wait: &Wait<'_, Response>,
+) -> Option<(RunOutcome, usize)> {
+    let first = EntryId(plan.first);
+    let entries = usize::try_from(plan.last - plan.first + 1).unwrap_or(usize::MAX);
+    let bytes = plan.max_bytes.min(MESSAGE_BYTES);
+    // If the first entry is still in memory, so are the newer ones, and they need not wait for the disk.
+    let needs_disk = engine.try_read_cached(plan.ledger, first, ReadMode::Full).is_none();
+    let disk = engine.disk_of(plan.ledger).filter(|_| needs_disk);
+    let read = move |engine: &Engine, should_stop: &dyn Fn() -> bool| {
+        engine.read_run(plan.ledger, first, entries, bytes, should_stop)
+    };
+    let outcome = wait.on_disk(core, engine, plan.ledger, disk, read).await?;
+    let size = outcome.run.size();
+    Some((outcome, size))
+}
