@@ -80,6 +80,8 @@ pub struct EngineConfig {
     pub space: SpaceLimits,
     /// A segment below this live share is rewritten, 0.0 to 1.0. With 0.0, none is sorted either.
     pub rewrite_below: f64,
+    /// Whether segments with scattered ledgers are sorted.
+    pub sort_segments: bool,
     /// Who runs the lanes.
     pub driver: Driver,
     /// The clock of time-outs and measurements.
@@ -88,6 +90,8 @@ pub struct EngineConfig {
     pub new_uuid: Arc<dyn Fn() -> Uuid + Send + Sync>,
     /// Told once when the engine is poisoned: the process must exit (R17).
     pub on_fatal: Arc<dyn Fn(&Poison) + Send + Sync>,
+    /// Called after a segment is sealed, which may make another one ready for sorting. It must not call the engine.
+    pub on_seal: Arc<dyn Fn() + Send + Sync>,
 }
 
 impl EngineConfig {
@@ -109,10 +113,12 @@ impl EngineConfig {
             headroom_bytes: HEADROOM_SEGMENTS * (32 << 20),
             space: SpaceLimits::default(),
             rewrite_below: 0.5,
+            sort_segments: true,
             driver: Driver::Threads,
             clock: Arc::new(SystemClock),
             new_uuid: Arc::new(Uuid::new_v4),
             on_fatal: Arc::new(|_| {}),
+            on_seal: Arc::new(|| {}),
         }
     }
 

@@ -32,7 +32,7 @@ counters! {
     bytes_written, payload_bytes, rewritten_bytes, groups, closing_groups, entries, refused_fenced, refused_overloaded,
     refused_read_only, first_touches, conflicts, replaced, corrupt_reads, fences_waited, fences_of_unknown, failed_writes, collected,
     sealed_segments, removed_segments, sorted_segments, scrubbed_bytes, scrubbed_segments, scrub_damaged_segments,
-    scrub_failed_reads,
+    scrub_failed_reads, prepared_rolls,
 }
 
 pub(crate) fn add(counter: &AtomicU64, n: u64) {

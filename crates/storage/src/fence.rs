@@ -128,3 +128,15 @@ pub(crate) fn write_lac(shared: &Shared, id: LedgerId, lac: EntryId, done: Compl
         done.answer(WriteOutcome::Unknown(UnknownReason::Stopped));
     }
 }
+
+/// Stores an explicit LAC with the next commit group of the ledger's lane. The writer sends it again if that matters, so it is dropped
+/// wherever [`write_lac`] would fail.
+pub(crate) fn defer_lac(shared: &Shared, id: LedgerId, lac: EntryId) {
+    let Some(ledger) = shared.ledgers.get(id) else { return };
+    // Queued under the lock, so that its record never follows the ledger's deletion.
+    let state = ledger.state.lock();
+    if !state.dead && !state.collecting && lac.0 > state.lac {
+        let op = Op::Lac { ledger: Arc::clone(&ledger), lac, done: Completion::new(|_| {}) };
+        shared.lane_of(&ledger).queue.defer(op);
+    }
+}

@@ -70,6 +70,8 @@ pub struct Stats {
     pub collected: u64,
     /// Segments sealed.
     pub sealed_segments: u64,
+    /// Rolls into a segment that was prepared beforehand.
+    pub prepared_rolls: u64,
     /// Segments removed.
     pub removed_segments: u64,
     /// Segments rewritten only to put them in ledger order.

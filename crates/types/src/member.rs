@@ -53,7 +53,7 @@ pub struct LanePosition {
     pub lane: MemberId,
     /// Sequence number of the segment in the lane.
     pub segment: u64,
-    /// Number of the last synced commit group. Numbering continues across segments.
+    /// Number of the last synced commit group. Numbers increase across segments.
     pub group: u64,
 }
 

@@ -100,6 +100,7 @@ fn lane(index: usize, s: ScannedLane, queue_bytes: usize) -> (Lane, Rest) {
         writable_bytes: AtomicU64::new(0),
         essential_bytes: AtomicU64::new(0),
         deleted_bytes: AtomicU64::new(0),
+        needs_no_sort: Mutex::default(),
         dir: s.dir,
     };
     let rest = Rest {

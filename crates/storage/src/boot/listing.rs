@@ -105,6 +105,8 @@ pub(crate) fn list(
     }
     let mut control = found.unwrap_or(Control { lane, next_number: 1, segments: Default::default() });
     let known_below = control.next_number;
+    let newest_log =
+        control.segments.iter().rev().find(|(_, s)| !s.rewritten).map_or(0, |(number, _)| *number);
     let (mut leftovers, mut strays) = (Vec::new(), Vec::new());
     for item in items {
         let path = dir.join(&item.name);
@@ -124,8 +126,9 @@ pub(crate) fn list(
             of_this_lane(dir, h.lane, lane)?;
             let listed = Listed { uuid: h.uuid, sealed: false, rewritten: h.rewritten };
             control.segments.insert(number, listed);
-        } else if !adopt && number < known_below && header.is_some() {
-            // It was listed, or being made, and was taken off the list before it was removed.
+        } else if !adopt && number < known_below.min(newest_log) && header.is_some() {
+            // It was listed, or being made, and was taken off the list before it was removed. That never happens to a log segment
+            // with groups after the newest listed one, although a prepared segment's number is already known.
             leftovers.push(path);
         } else if !adopt && header.is_some_and(|h| h.rewritten) {
             leftovers.push(path);

@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemill_types::LedgerId;
 
-use super::{Lane, ahead::Ahead, queue::Op, recent::RecentEntries, roll::RollError, runway::Runway};
+use super::{
+    Lane, ahead::Ahead, next_segment::NextSegment, queue::Op, recent::RecentEntries, roll::RollError,
+    runway::Runway,
+};
 use crate::{
     counters::add,
     error::Poison,
@@ -52,6 +55,7 @@ pub(crate) struct Core {
     pub(crate) touched: BTreeMap<LedgerId, Arc<Ledger>>,
     pub(crate) builder: GroupBuilder,
     pub(crate) ahead: Ahead,
+    pub(super) next: NextSegment,
     pub(crate) next_group: u64,
     /// When the closing group is due (R19).
     pub(crate) closing_at: Option<Duration>,
@@ -71,6 +75,7 @@ impl Core {
             touched: BTreeMap::new(),
             builder: GroupBuilder::default(),
             ahead: Ahead::default(),
+            next: NextSegment::default(),
             next_group,
             closing_at: None,
             space_at: Duration::ZERO,
@@ -97,11 +102,13 @@ impl Core {
 
     fn turn(&mut self, shared: &Shared) -> Result<Next, Poison> {
         let now = self.look_when_due(shared);
+        self.check_next_segment(shared)?;
         self.release_newest_segments(shared)?;
         let mut ops: Vec<Op> = Vec::new();
         self.lane.queue.take(shared.config.group_bytes, &mut ops);
         if !ops.is_empty() {
             self.commit(shared, ops)?;
+            self.prepare_next_segment(shared, now)?;
             return Ok(Next::Again);
         }
         if self.lane.queue.stopping() && self.lane.queue.is_empty() {
@@ -117,8 +124,9 @@ impl Core {
 
     /// An orderly end leaves a sealed segment, so that the next boot reads a footer and scans nothing.
     fn end(&mut self, shared: &Shared) -> Result<(), Poison> {
+        self.discard_next_segment(shared)?;
         if self.active.as_ref().is_some_and(|a| a.data_end > BLOCK) {
-            return match self.seal(shared) {
+            return match self.seal(shared, |_| {}) {
                 Ok(()) => {
                     // Another program could take the space that sealing has freed, and the next start needs some.
                     self.keep_reserve(shared);
@@ -136,6 +144,7 @@ impl Core {
     fn stop(&mut self) {
         self.stopped = true;
         self.lane.queue.abandon();
+        self.next.abandon();
     }
 
     fn due(&self) -> Option<Duration> {

@@ -128,6 +128,7 @@ impl Core {
                     let bound = self.lane.control.lock().now.next_number;
                     let home = self.active.as_ref().map_or(0, |a| a.segment.number);
                     deletion = Some(Deletion { bound, home });
+                    self.next.min_number = bound;
                     Some(self.builder.push(|b| record::put_collect(b, ledger.id, bound)))
                 }
                 Op::Fence { .. } | Op::Again { .. } => None,

@@ -83,7 +83,10 @@ impl Core {
             0
         };
         let (plain, essential) = match self.lane.space_state() {
-            SpaceState::ReadWrite => (open + spare_bytes(shared, space), open + in_new_segments),
+            SpaceState::ReadWrite => {
+                let allocated = open + self.next.bytes();
+                (allocated + spare_bytes(shared, space), allocated + in_new_segments)
+            }
             SpaceState::ReadOnly => (0, open + in_new_segments),
             SpaceState::Full => (0, 0),
         };

@@ -7,6 +7,7 @@ pub(crate) mod control;
 mod core;
 mod group;
 pub(crate) mod headroom;
+mod next_segment;
 pub(crate) mod queue;
 mod recent;
 pub(crate) mod reserve;
@@ -17,7 +18,7 @@ mod space;
 pub(crate) mod spare_blocks;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     sync::{
         Arc,
@@ -63,6 +64,8 @@ pub(crate) struct Lane {
     pub(crate) essential_bytes: AtomicU64,
     /// Bytes of entries collected since the start.
     pub(crate) deleted_bytes: AtomicU64,
+    /// Sealed log segments that were measured since the start, and would gain too little from sorting.
+    pub(crate) needs_no_sort: Mutex<BTreeSet<u32>>,
 }
 
 impl Lane {

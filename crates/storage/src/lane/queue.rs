@@ -13,6 +13,8 @@ use crate::{
 
 /// Bytes that an operation without an entry counts for.
 const SMALL: usize = 64;
+/// Deferred operations are written without waiting for another one when this many are queued.
+const MAX_DEFERRED: usize = 4_096;
 
 /// What waits for the lane.
 #[derive(Debug)]
@@ -60,6 +62,8 @@ impl Op {
 struct Inner {
     ops: VecDeque<Op>,
     bytes: usize,
+    /// Whether the queue has more than deferred operations.
+    is_due: bool,
     stopping: bool,
     stopped: bool,
     /// Between [`Queue::look_ahead`] with `true` and with `false`.
@@ -109,17 +113,37 @@ impl Queue {
         }
         q.bytes += weight;
         q.ops.push_back(op);
+        q.is_due = true;
         drop(q);
         self.wake.notify_one();
         Ok(())
     }
 
+    /// Queues a small operation that is not worth a sync of its own: it is written with the next other one. A stopping lane drops it.
+    pub(crate) fn defer(&self, op: Op) {
+        let mut q = self.inner.lock();
+        if q.stopping {
+            return;
+        }
+        q.bytes += op.weight();
+        q.ops.push_back(op);
+        if q.ops.len() >= MAX_DEFERRED {
+            q.is_due = true;
+            drop(q);
+            self.wake.notify_one();
+        }
+    }
+
     /// Takes what fits into a group of `max` bytes, at least one operation when there is any.
     pub(crate) fn take(&self, max: usize, into: &mut Vec<Op>) {
         let mut q = self.inner.lock();
+        if !q.is_due && !q.stopping {
+            return;
+        }
         let n = q.fitting(max);
         q.bytes -= q.ops.iter().take(n).map(Op::weight).sum::<usize>();
         into.extend(q.ops.drain(..n));
+        q.is_due = !q.ops.is_empty();
     }
 
     /// Lets [`Self::next_adds`] wait, or ends its wait.
@@ -181,7 +205,7 @@ impl Queue {
     /// Waits until there is something to do, or for `timeout`.
     pub(crate) fn wait(&self, timeout: Duration) {
         let mut q = self.inner.lock();
-        if !q.ops.is_empty() || q.stopping {
+        if q.is_due || q.stopping {
             return;
         }
         self.wake.wait_for(&mut q, timeout);

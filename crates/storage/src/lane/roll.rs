@@ -13,18 +13,21 @@ use uuid::Uuid;
 
 use super::{
     core::{ActiveSegment, Core},
+    next_segment::{CreateError, NewSegment},
     reserve::Need,
     runway::Runway,
 };
 use crate::{
+    counters::add,
     error::Poison,
     format::{
         BLOCK, block_up,
-        control::{Listed, segment_name},
+        control::{Control, Listed, segment_name},
         group::GROUP_HEAD,
         header::SegmentHeader,
         index::{ROWS_PER_PAGE, RUN},
     },
+    rewrite::unlink,
     segment::Segment,
     shared::Shared,
 };
@@ -46,9 +49,9 @@ impl From<Poison> for RollError {
 
 /// Bytes of a new segment: less than `most` by up to a quarter of what that has above 128 MiB, drawn from its uuid.
 ///
-/// A roll takes seven syncs. The bookies of an ensemble get the same bytes, and with equal segments all would roll at the same entry; while
+/// A roll takes several syncs. The bookies of an ensemble get the same bytes, and with equal segments all would roll at the same entry; while
 /// only one does, the others make the ack quorum.
-fn staggered(most: u64, uuid: Uuid) -> u64 {
+pub(super) fn staggered(most: u64, uuid: Uuid) -> u64 {
     let blocks = most.saturating_sub(128 << 20) / 4 / BLOCK;
     most - uuid.as_u64_pair().1 % (blocks + 1) * BLOCK
 }
@@ -83,8 +86,10 @@ impl Core {
             if !a.must_seal && fits && open_to {
                 return Ok(());
             }
+            let must_seal = a.must_seal;
+            self.discard_next_segment_if_short(shared)?;
             // What is left in it stays for what must get through: it is sealed when there is another one to go on in.
-            if !a.must_seal && need != Need::Urgent && !self.room_for_segment(shared, need) {
+            if !must_seal && need != Need::Urgent && !self.room_for_segment(shared, need) {
                 if let Some(a) = &mut self.active {
                     a.is_full = true;
                 }
@@ -97,11 +102,20 @@ impl Core {
 
     /// Seals the active segment, if any, and opens a new one.
     pub(crate) fn roll(&mut self, shared: &Shared, need: Need) -> Result<(), RollError> {
-        if self.active.is_some() {
-            self.seal(shared)?;
-        }
-        let first_group = self.next_group;
-        let (segment, open_to) = self.create_segment(shared, first_group, need)?;
+        let (new, open_to) = match self.take_next_segment(shared)? {
+            Some(new) => {
+                self.seal_and_list(shared, &new)?;
+                add(&shared.counters.prepared_rolls, 1);
+                (new, Need::Plain)
+            }
+            None => {
+                self.seal(shared, |_| {})?;
+                self.create_segment(shared, need)?
+            }
+        };
+        let first_group = new.header.first_group;
+        self.next_group = first_group;
+        let segment = self.adopt(shared, new);
         let is_reserve = open_to == Need::Urgent;
         self.lane.segments.write().insert(segment.number, Arc::clone(&segment));
         self.active = Some(ActiveSegment {
@@ -129,62 +143,80 @@ impl Core {
         RollError::Stalled
     }
 
-    fn create_segment(
-        &mut self,
-        shared: &Shared,
-        first_group: u64,
-        need: Need,
-    ) -> Result<(Arc<Segment>, Need), RollError> {
+    /// The header of a new log segment, with a number that no other one gets.
+    pub(super) fn new_header(&self, shared: &Shared, first_group: u64) -> SegmentHeader {
         let number = self.lane.control.lock().allocate();
         let uuid: Uuid = (shared.config.new_uuid)();
-        let path = self.lane.dir.join(segment_name(number));
-        let size = staggered(shared.config.segment_bytes, uuid);
+        SegmentHeader { lane: self.lane.uuid, uuid, number, rewritten: false, first_group }
+    }
+
+    /// Marks the active segment as sealed and lists its prepared successor with one change of the control file.
+    fn seal_and_list(&mut self, shared: &Shared, new: &NewSegment) -> Result<(), RollError> {
+        debug_assert!(self.active.is_some(), "a segment is prepared only for an active one");
+        let sealed = self.seal(shared, |control| list(control, new));
+        if matches!(sealed, Err(RollError::Stalled)) {
+            unlink(shared, &new.path);
+        }
+        sealed
+    }
+
+    /// Creates and lists a segment. Also returns the lowest need that may use it.
+    fn create_segment(&mut self, shared: &Shared, need: Need) -> Result<(NewSegment, Need), RollError> {
+        let header = self.new_header(shared, self.next_group);
+        let path = self.lane.dir.join(segment_name(header.number));
+        let size = staggered(shared.config.segment_bytes, header.uuid);
         let (file, size, open_to) = self
             .segment_file(shared, &path, size, need)
             .map_err(|e| self.stall(shared, "new segment", &e))?;
-        let header = SegmentHeader { lane: self.lane.uuid, uuid, number, rewritten: false, first_group };
-        if let Err(error) = file.write_blocks_at(&[&header.encode()], 0) {
-            // Not listed: whether the removal gets through does not matter, boot removes it too.
-            let _ = shared.disk.remove(&path);
-            return Err(self.stall(shared, "header of a new segment", &error));
-        }
+        let new = match (NewSegment { header, path, file, size })
+            .initialise(&*shared.disk, self.lane.dir.clone())
+        {
+            Ok(new) => new,
+            Err(CreateError::Write(error)) => {
+                return Err(self.stall(shared, "header of a new segment", &error));
+            }
+            Err(CreateError::Sync(path, error)) => return Err(shared.poison("sync", &path, &error).into()),
+        };
         Self::count_written(shared, BLOCK);
-        file.sync_data().map_err(|e| shared.poison("sync", &path, &e))?;
-        shared.disk.sync_dir(&self.lane.dir).map_err(|e| shared.poison("sync", &self.lane.dir, &e))?;
         // Listed before the first group: a listed segment that is missing is a loss, so it must exist durably first.
         let mut control = self.lane.control.lock();
-        let listed = Listed { uuid, sealed: false, rewritten: false };
-        let changed = control.change(&*shared.disk, |c| {
-            c.segments.insert(number, listed);
-        });
+        let changed = control.change(&*shared.disk, |c| list(c, &new));
         let control_path = control.path().to_path_buf();
         drop(control);
         match changed {
-            Ok(()) => {}
+            Ok(()) => Ok((new, open_to)),
             Err(DurableError::Untouched(error)) => {
-                let _ = shared.disk.remove(&path);
-                return Err(self.stall(shared, "control file", &error));
+                let _ = shared.disk.remove(&new.path);
+                Err(self.stall(shared, "control file", &error))
             }
             Err(DurableError::Unknown(error)) => {
-                return Err(shared.poison("writing the control file", &control_path, &error).into());
+                Err(shared.poison("writing the control file", &control_path, &error).into())
             }
         }
-        let segment = Segment {
+    }
+
+    fn adopt(&self, shared: &Shared, new: NewSegment) -> Arc<Segment> {
+        Arc::new(Segment {
             lane: self.lane.index,
-            number,
-            uuid,
+            number: new.header.number,
+            uuid: new.header.uuid,
             rewritten: false,
-            file: shared.files.adopt(path.clone(), file),
-            path,
-            first_group,
-            len: AtomicU64::new(size),
+            file: shared.files.adopt(new.path.clone(), new.file),
+            path: new.path,
+            first_group: new.header.first_group,
+            len: AtomicU64::new(new.size),
             live: AtomicI64::new(0),
             copied_bytes: AtomicU64::new(0),
             keep: AtomicBool::new(false),
             footer: OnceLock::new(),
-        };
-        Ok((Arc::new(segment), open_to))
+        })
     }
+}
+
+fn list(control: &mut Control, new: &NewSegment) {
+    control
+        .segments
+        .insert(new.header.number, Listed { uuid: new.header.uuid, sealed: false, rewritten: false });
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use crate::{
     counters::add,
     format::{
         BLOCK_LEN,
+        control::Control,
         footer::Footer,
         index::{self, BuiltIndex, IndexRow},
         states::States,
@@ -73,7 +74,8 @@ pub(crate) fn checkpoint(shared: &Shared, lane: &Lane) -> States {
 
 impl Core {
     /// Seals the active segment. On `Stalled` it stays as it is, to be sealed before anything else is written.
-    pub(crate) fn seal(&mut self, shared: &Shared) -> Result<(), RollError> {
+    /// `also` is applied to the control file in the same durable step.
+    pub(crate) fn seal(&mut self, shared: &Shared, also: impl FnOnce(&mut Control)) -> Result<(), RollError> {
         let Some(active) = &mut self.active else { return Ok(()) };
         active.must_seal = true;
         let segment = Arc::clone(&active.segment);
@@ -100,24 +102,31 @@ impl Core {
         }
         segment.file.sync_data().map_err(|e| shared.poison("sync", &segment.path, &e))?;
         Self::count_written(shared, tail.bytes.len() as u64);
-        self.mark_sealed(shared, &segment)?;
+        self.mark_sealed(shared, &segment, also)?;
         segment.len.store(len, Ordering::Relaxed);
         // The extents may be used from here on, so the footer comes first.
         segment.set_sealed(tail.footer);
         self.move_rows(&segment, &built);
         add(&shared.counters.sealed_segments, 1);
+        (shared.config.on_seal)();
         self.active = None;
         self.closing_at = None;
         Ok(())
     }
 
     /// Notes in the control file that a footer is there, so that one that cannot be read later is known as damage.
-    fn mark_sealed(&mut self, shared: &Shared, segment: &Segment) -> Result<(), RollError> {
+    fn mark_sealed(
+        &mut self,
+        shared: &Shared,
+        segment: &Segment,
+        also: impl FnOnce(&mut Control),
+    ) -> Result<(), RollError> {
         let mut control = self.lane.control.lock();
         let changed = control.change(&*shared.disk, |c| {
             if let Some(s) = c.segments.get_mut(&segment.number) {
                 s.sealed = true;
             }
+            also(c);
         });
         let path = control.path().to_path_buf();
         drop(control);

@@ -52,6 +52,10 @@ impl Core {
     /// Looks at the file system. Between the two marks the state stays what it was, so that it does not flap.
     pub(crate) fn look_at_space(&mut self, shared: &Shared, now: Duration) {
         self.space_at = now + EVERY;
+        if self.discard_next_segment_if_short(shared).is_err() {
+            // A sync has failed, so the engine has stopped.
+            return;
+        }
         self.keep_reserve(shared);
         let space = match shared.disk.space(&self.lane.dir) {
             Ok(s) => s,

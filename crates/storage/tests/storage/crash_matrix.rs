@@ -110,7 +110,10 @@ fn live(bench: &Bench, engine: &Engine, told: &Shared, life: i64) {
             send(engine, told, 300 + e as u64, 7, AddKind::Recovery);
         }
         if e % 10 == 9 {
+            // Neither may bring its ledger back.
+            engine.defer_lac(LedgerId(short - 1), EntryId(4));
             collect(engine, told, short - 1);
+            engine.defer_lac(LedgerId(short - 1), EntryId(5));
             collect(engine, told, short);
             collect(engine, told, 300 + e as u64 - 6);
         }
@@ -283,6 +286,7 @@ fn the_sorting_script_seals_early_and_collects_during_a_copy() {
     live_and_sort(&bench, &engine, &told, 0);
     let s = engine.stats();
     assert!(s.sorted_segments >= 2 && s.sealed_segments > s.sorted_segments && s.collected == 1, "{s:?}");
+    assert!(s.prepared_rolls > 0, "{s:?}");
     let told = told.lock();
     assert!(told.fenced.contains(&400) && told.acked.contains(&(2000, 0)));
 }
@@ -306,6 +310,7 @@ fn the_script_seals_rewrites_and_collects() {
     let (engine, _) = bench.boot();
     live(&bench, &engine, &told, 0);
     let s = engine.stats();
+    assert!(s.prepared_rolls > 1 && s.prepared_rolls < s.sealed_segments, "{s:?}");
     assert!(s.sealed_segments > 4 && s.removed_segments > 0 && s.rewritten_bytes > 0, "{s:?}");
     assert!(
         s.collected > 7 && s.closing_groups > 2 && s.fences_of_unknown > 4 && s.fences_waited > 0,

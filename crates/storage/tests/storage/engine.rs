@@ -395,6 +395,27 @@ fn explicit_lacs_survive() {
 }
 
 #[test]
+fn a_deferred_lac_costs_no_sync() {
+    let bench = Bench::new(14, 1);
+    let (engine, _) = bench.boot();
+    add(&engine, entry(1, 0), AddKind::Normal);
+    idle(&bench, &engine);
+    let syncs = bench.disk.syncs();
+    engine.defer_lac(LedgerId(1), EntryId(0));
+    idle(&bench, &engine);
+    assert_eq!((bench.disk.syncs(), engine.lac(LedgerId(1))), (syncs, LacOutcome::Lac(EntryId::NONE)));
+    add(&engine, entry(2, 0), AddKind::Normal);
+    // The writer repeats it, because it got no response.
+    let (repeated, done) = Later::new();
+    engine.write_lac(LedgerId(1), EntryId(0), done);
+    idle(&bench, &engine);
+    assert_eq!(repeated.take(), Some(WriteOutcome::Ok));
+    assert_eq!(bench.disk.syncs(), syncs + 2, "the entry and the closing group");
+    bench.disk.crash(CrashPlan::LoseAll);
+    assert_eq!(bench.boot().0.lac(LedgerId(1)), LacOutcome::Lac(EntryId(0)));
+}
+
+#[test]
 fn an_idle_lane_writes_one_closing_group() {
     let bench = Bench::new(15, 1);
     let (engine, _) = bench.boot();

@@ -87,8 +87,8 @@ async fn a_topic_keeps_its_bytes_and_the_disks_shrink() -> Result<()> {
         ensure!(kept + LEDGER >= KEPT, "{kept} bytes of records are less than the topic keeps");
         start = now;
     }
-    // What is live, the active segment and one that is not dead enough, and a reserve of one segment.
-    let bound = KEPT + 2 * LEDGER + 3 * SEGMENT;
+    // What is live, the active segment, the prepared one and one that is not dead enough, and a reserve of one segment.
+    let bound = KEPT + 2 * LEDGER + 4 * SEGMENT;
     ensure!(bound < 3 * ROUNDS * KEPT, "all of it would fit");
     until("smaller disks", async || Ok(on_disk(&disk)? <= bound))
         .await
@@ -123,7 +123,7 @@ async fn a_topic_keeps_its_bytes_and_the_disks_shrink() -> Result<()> {
         Ok(s > now && closed <= KEPT + LEDGER)
     })
     .await?;
-    until("smaller disks after a restart", async || Ok(on_disk(&disk)? <= bound + SEGMENT)).await?;
+    until("smaller disks after a restart", async || Ok(on_disk(&disk)? <= bound)).await?;
 
     // Deleted by hand, to the end.
     let (_, hw, _) = log(&client).await?;

@@ -51,6 +51,7 @@ impl Hit {
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     pub(super) count: u64,
+    pub(super) syncs: u64,
     pub(super) power_until: Option<u64>,
     pub(super) list: Vec<Fault>,
 }
@@ -68,6 +69,7 @@ impl Faults {
         if kind != OpKind::Read {
             self.count += 1;
         }
+        self.syncs += u64::from(matches!(kind, OpKind::Sync | OpKind::SyncDir));
         let mut hit = None;
         self.list.retain_mut(|f| {
             let counts = f.kind == kind || (f.kind == OpKind::Any && kind != OpKind::Read);

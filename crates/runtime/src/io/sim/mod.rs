@@ -145,6 +145,12 @@ impl SimDisk {
         self.state.lock().faults.count
     }
 
+    /// Syncs of files and folders so far.
+    #[must_use]
+    pub fn syncs(&self) -> u64 {
+        self.state.lock().faults.syncs
+    }
+
     /// Bytes handed to writes so far.
     #[must_use]
     pub fn bytes_written(&self) -> u64 {
