@@ -58,8 +58,11 @@ pub struct BookieConfig {
     pub disk_reserve_bytes: u64,
     /// A sealed segment with less live data than this is rewritten to free space, in percent. Default: 50.
     pub rewrite_live_percent: u8,
-    /// Rate limit for rewriting segments, in bytes per second. Default: 32 MiB.
+    /// Rate limit for rewriting segments, in bytes per second. Sorting the smallest batches exceeds it to keep up with
+    /// writes. Default: 32 MiB.
     pub rewrite_bytes_per_second: u64,
+    /// Whether segments with small batches are sorted by ledger. Rewrites that free space run in any case. Default: true.
+    pub sort_segments: bool,
     /// Rate limit for all re-replication to this bookie, in bytes per second. Default: 32 MiB.
     pub repair_bytes_per_second: u64,
     /// Time between garbage collection passes, in milliseconds. A read-only bookie runs one at least every 15
@@ -97,6 +100,7 @@ impl Default for BookieConfig {
             disk_reserve_bytes: defaults::DISK_RESERVE_BYTES,
             rewrite_live_percent: defaults::REWRITE_LIVE_PERCENT,
             rewrite_bytes_per_second: 32 << 20,
+            sort_segments: true,
             repair_bytes_per_second: defaults::REPAIR_BYTES_PER_SECOND,
             gc_pass_ms: u64::try_from(defaults::GC_PASS.as_millis()).unwrap_or(600_000),
             scrub_interval_ms: u64::try_from(defaults::SCRUB_INTERVAL.as_millis()).unwrap_or(604_800_000),

@@ -91,6 +91,11 @@ impl Collector for EngineCollector {
             ("queue_bytes", "Bytes of writes queued for a disk", stats.queue_bytes),
             ("ledgers", "Ledgers stored", info.ledgers as u64),
             ("segments", "Segments on all disks", sum(|l| l.segments as u64)),
+            (
+                "unsorted_segments",
+                "Sealed segments that wait to be sorted by ledger",
+                engine.unsorted_segments(),
+            ),
             ("segment_bytes", "Bytes of all segments", sum(|l| l.segment_bytes)),
             (
                 "live_bytes",

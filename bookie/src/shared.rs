@@ -15,7 +15,7 @@ use tidemill_storage::Engine;
 use tidemill_types::{BookieId, BookieState, ClusterId, Incarnation};
 use tokio::sync::{Notify, Semaphore};
 
-use crate::{config::BookieConfig, counters::Counters, lac::LacWaiters, service::ReadTurns, touch::Touches};
+use crate::{config::BookieConfig, counters::Counters, service::ReadTurns, touch::Touches};
 
 /// One bookie.
 #[derive(Debug)]
@@ -28,6 +28,8 @@ pub(crate) struct Core {
     pub(crate) read_turns: ReadTurns,
     /// Told when the lanes have something to do, where they have no threads.
     pub(crate) lane_work: Arc<Notify>,
+    /// Notified when a segment is sealed, so that sorting keeps up with fast writes.
+    pub(crate) sealed: Arc<Notify>,
     /// Messages with adds that came from others: repairs leave the lanes to them.
     adds_of_others: AtomicU64,
     phase: RwLock<Phase>,
@@ -54,7 +56,6 @@ pub(crate) struct Serving {
     pub(crate) id: BookieId,
     pub(crate) incarnation: Incarnation,
     pub(crate) touches: Touches,
-    pub(crate) lacs: Arc<LacWaiters>,
     /// The state of the uuid as the quorum last told it.
     state: RwLock<BookieState>,
     /// The quorum declared the uuid lost or retired: it answers nobody (metadata, Members).
@@ -71,6 +72,7 @@ impl Core {
             counters,
             controls,
             lane_work: Arc::default(),
+            sealed: Arc::default(),
             adds_of_others: AtomicU64::new(0),
             phase: RwLock::new(Phase::Starting),
             engine: OnceLock::new(),
@@ -182,7 +184,6 @@ impl Serving {
         engine: Engine,
         (cluster, id, incarnation): (ClusterId, BookieId, Incarnation),
         touches: Touches,
-        lacs: Arc<LacWaiters>,
         state: BookieState,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -191,7 +192,6 @@ impl Serving {
             id,
             incarnation,
             touches,
-            lacs,
             state: RwLock::new(state),
             silent: AtomicBool::new(false),
         })

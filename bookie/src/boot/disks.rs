@@ -34,6 +34,7 @@ fn engine_config(core: &Core, clock: Arc<dyn Clock>, fatal: Supervisor) -> Resul
     };
     let lanes = config.data_dirs.iter().map(absolute).collect::<Result<_, _>>()?;
     let share = |percent: u8| f64::from(percent) / 100.0;
+    let sealed = core.sealed.clone();
     Ok(EngineConfig {
         segment_bytes: config.segment_bytes,
         group_bytes: config.fitting_group_bytes(),
@@ -49,9 +50,11 @@ fn engine_config(core: &Core, clock: Arc<dyn Clock>, fatal: Supervisor) -> Resul
             recovery_until: share(config.disk_recovery_stop_percent),
         },
         rewrite_below: share(config.rewrite_live_percent),
+        sort_segments: config.sort_segments,
         driver: lanes::driver(&core.lane_work),
         clock,
         on_fatal: Arc::new(move |poison| fatal.fatal(&poison.to_string())),
+        on_seal: Arc::new(move || sealed.notify_one()),
         ..EngineConfig::new(lanes)
     }
     .with_fitting_headroom())

@@ -29,7 +29,6 @@ pub(crate) use disks::scan;
 pub(crate) use quorum::{Quorum, open_session};
 
 use crate::{
-    lac::LacWaiters,
     records::Records,
     shared::{Core, Serving},
     space,
@@ -121,7 +120,7 @@ pub(crate) async fn run(
         core.sup.token().clone(),
     );
     let identity = (cluster, report.bookie, incarnation);
-    let serving = Serving::new(engine, identity, touches, Arc::new(LacWaiters::default()), session.state());
+    let serving = Serving::new(engine, identity, touches, session.state());
     if !core.serve(serving.clone()) {
         return Err(Ended::Stopped);
     }

@@ -7,6 +7,7 @@ mod patrol;
 mod repair;
 mod scrub;
 mod session;
+mod sorting;
 
 pub(crate) use gc::run as gc;
 pub(crate) use maintenance::run as maintain;

@@ -29,6 +29,7 @@ async fn a_quiet_bookie_sorts_interleaved_ledgers() {
     let ids = adds.send(rest.collect()).await;
     assert!(adds.answers(&ids).await.iter().all(|code| *code == Code::Ok));
     until("a sort", async || (bookie.metric("sorted_segments_total") > 0.0).then_some(())).await;
+    until("no backlog", async || (bookie.metric("unsorted_segments") < 1.0).then_some(())).await;
     for ledger in ledgers {
         let request = ReadRequest { ledger: ledger.0, first: 0, last: ENTRIES - 1, ..Default::default() };
         let got = read(&bookie, request).await;

@@ -47,7 +47,14 @@ impl Role for Bookie {
             "rewrite-live-percent",
             "A sealed segment with less live data is rewritten; 0 also turns off sorting",
         ),
-        ("rewrite-bytes-per-second", "Maximum rate of segment rewrites, including sorting, per second"),
+        (
+            "rewrite-bytes-per-second",
+            "Maximum rate of segment rewrites, per second; sorting the smallest batches may exceed it",
+        ),
+        (
+            "sort-segments",
+            "Sort segments with small batches by ledger, which speeds up replays and writes the data twice",
+        ),
         ("repair-bytes-per-second", "Maximum rate at which repairs copy data to this bookie, per second"),
         ("gc-pass-ms", "Interval between garbage collections"),
     ];

@@ -6,7 +6,7 @@
 mod activity;
 mod batch;
 mod copy;
-mod runs;
+pub(crate) mod runs;
 pub(crate) mod sort;
 
 use std::{

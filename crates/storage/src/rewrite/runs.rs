@@ -9,11 +9,24 @@ use crate::{
 
 /// Runs of this many bytes are cheap to read as they are.
 const LONG_RUN: u64 = 64 << 10;
+/// With a mean run below this, reading costs a system call for every few records.
+const TINY_RUN: u64 = 2 << 10;
 /// Short runs must hold one part in this many of the bytes. Otherwise the commits between large batches would cause a second
 /// write of all of them.
 const SHORT_SHARE: u64 = 8;
 /// Sorting must save one read for every so many bytes of `segment_bytes`: 1,024 reads by default.
 const BYTES_PER_SAVED_READ: u64 = 256 << 10;
+
+/// How much a segment gains from sorting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Priority {
+    /// Too little to be sorted.
+    None,
+    /// It is sorted with the capacity that writes leave.
+    Normal,
+    /// It is sorted first, however busy the bookie is.
+    Urgent,
+}
 
 /// The runs of a segment. A run is a stretch of one ledger's entries that one read returns, with gaps of at most half their size.
 #[derive(Debug, Default)]
@@ -83,6 +96,16 @@ impl Runs {
         self.bytes += bytes;
         if bytes < LONG_RUN {
             self.short_bytes += bytes;
+        }
+    }
+
+    pub(super) fn priority(&self, segment_bytes: u64) -> Priority {
+        if !self.is_worth_sorting(segment_bytes) {
+            Priority::None
+        } else if self.bytes < TINY_RUN * self.count {
+            Priority::Urgent
+        } else {
+            Priority::Normal
         }
     }
 

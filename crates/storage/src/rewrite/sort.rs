@@ -3,7 +3,11 @@
 //! The copy is a rewritten segment, and those are never sorted. So sorting writes each entry at most once more, also across restarts,
 //! and needs no stored state.
 
-use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use super::{
     Purpose, Stop,
@@ -11,7 +15,7 @@ use super::{
     candidates,
     copy::index_error,
     replace,
-    runs::Runs,
+    runs::{Priority, Runs},
 };
 use crate::{
     counters::add,
@@ -32,7 +36,8 @@ const EARLY_SEAL_INTERVAL: Duration = Duration::from_secs(600);
 struct Tracked {
     seen_at: Duration,
     retry_at: Duration,
-    is_worth_sorting: Option<bool>,
+    /// `None` until it is measured.
+    priority: Option<Priority>,
 }
 
 /// Chooses the segments to sort in one lane.
@@ -45,17 +50,39 @@ pub(crate) struct Sorter {
     small_seal_at: Duration,
 }
 
-/// Sorts at most one segment in each lane. Returns whether there was any.
-pub(crate) fn sort(shared: &Shared, pace: &dyn Fn(u64) -> bool) -> Result<bool, Poison> {
+/// Sorts at most one segment of at least this priority in each lane. Returns whether there was any.
+pub(crate) fn sort(shared: &Shared, least: Priority, pace: &dyn Fn(u64) -> bool) -> Result<bool, Poison> {
     let mut sorters = shared.maintenance.lock();
     let mut worked = false;
     for (lane, sorter) in shared.lanes.iter().zip(sorters.iter_mut()) {
         if let Some(poison) = shared.poisoned() {
             return Err(poison.clone());
         }
-        worked |= sorter.round(shared, lane, pace)?;
+        worked |= sorter.round(shared, lane, least, pace)?;
     }
     Ok(worked)
+}
+
+/// The sealed log segments with live entries that are neither damaged nor known to need no sort.
+pub(crate) fn backlog(shared: &Shared) -> u64 {
+    if !is_enabled(shared) {
+        return 0;
+    }
+    let of_lane = |lane: &Lane| {
+        let needs_no_sort = lane.needs_no_sort.lock().clone();
+        let segments = lane.segments.read();
+        let waiting = segments.values().filter(|s| is_sealed_log(s) && !needs_no_sort.contains(&s.number));
+        waiting.filter(|s| s.live() > 0 && !s.keep.load(Ordering::Relaxed)).count() as u64
+    };
+    shared.lanes.iter().map(|lane| of_lane(lane)).sum()
+}
+
+fn is_enabled(shared: &Shared) -> bool {
+    shared.config.sort_segments && shared.config.rewrite_below > 0.0
+}
+
+fn is_sealed_log(segment: &Segment) -> bool {
+    !segment.rewritten && segment.footer.get().is_some()
 }
 
 fn totals(lane: &Lane, at: Duration) -> Totals {
@@ -87,20 +114,35 @@ impl Sorter {
         }
     }
 
-    fn round(&mut self, shared: &Shared, lane: &Lane, pace: &dyn Fn(u64) -> bool) -> Result<bool, Poison> {
+    fn round(
+        &mut self,
+        shared: &Shared,
+        lane: &Lane,
+        least: Priority,
+        pace: &dyn Fn(u64) -> bool,
+    ) -> Result<bool, Poison> {
         let now = shared.config.clock.boottime();
         self.activity.observe(totals(lane, now));
         // In limbo the disk is needed for repairs.
-        if shared.config.rewrite_below <= 0.0 || shared.limbo() || shared.read_only.load(Ordering::Relaxed) {
+        if !is_enabled(shared) || shared.limbo() || shared.read_only.load(Ordering::Relaxed) {
             return Ok(false);
         }
         self.segments.retain(|number, _| lane.segment(*number).is_some());
+        lane.needs_no_sort.lock().retain(|number| self.segments.contains_key(number));
+        // The newest sealed segment is no candidate yet, but the backlog must not count it if it needs no sort.
+        let newest = lane.segments.read().values().rev().find(|s| is_sealed_log(s)).cloned();
+        if let Some(newest) = newest {
+            self.priority(shared, lane, &newest, now, pace);
+        }
         if !self.activity.is_short_lived() {
             self.seal_early(shared, lane, now, pace)?;
         }
         // The newest first: they are read most, and retention deletes them last.
         let mut logs = candidates(lane).into_iter().rev().filter(|s| !s.rewritten);
-        let Some(source) = logs.find(|s| self.is_due(shared, lane, s, now, pace)) else { return Ok(false) };
+        let is_chosen = |s: &Arc<Segment>| {
+            self.priority(shared, lane, s, now, pace) >= least && self.is_due(shared, lane, s, now, pace)
+        };
+        let Some(source) = logs.find(is_chosen) else { return Ok(false) };
         drop(logs);
         self.tracked(source.number, now).retry_at = now + RETRY_AFTER;
         // Checking the space costs a system call, so the frequent small reads do not do it.
@@ -121,14 +163,46 @@ impl Sorter {
     }
 
     fn tracked(&mut self, segment: u32, now: Duration) -> &mut Tracked {
-        self.segments.entry(segment).or_insert(Tracked {
-            seen_at: now,
-            retry_at: now,
-            is_worth_sorting: None,
-        })
+        self.segments.entry(segment).or_insert(Tracked { seen_at: now, retry_at: now, priority: None })
     }
 
-    /// Whether a sealed log segment should be sorted now. Its index is read once.
+    /// What a sealed log segment gains from sorting. Its index is read once.
+    fn priority(
+        &mut self,
+        shared: &Shared,
+        lane: &Lane,
+        segment: &Segment,
+        now: Duration,
+        pace: &dyn Fn(u64) -> bool,
+    ) -> Priority {
+        let tracked = self.tracked(segment.number, now);
+        if now < tracked.retry_at || segment.live() == 0 || segment.keep.load(Ordering::Relaxed) {
+            return Priority::None;
+        }
+        if let Some(priority) = tracked.priority {
+            return priority;
+        }
+        if !pace(0) {
+            return Priority::None;
+        }
+        match Runs::of_sealed(shared, segment) {
+            Ok((runs, read)) => {
+                let priority = runs.priority(shared.config.segment_bytes);
+                tracked.priority = Some(priority);
+                if priority == Priority::None {
+                    lane.needs_no_sort.lock().insert(segment.number);
+                }
+                if pace(read) { priority } else { Priority::None }
+            }
+            Err(error) => {
+                index_error(&error, segment);
+                tracked.retry_at = now + RETRY_AFTER;
+                Priority::None
+            }
+        }
+    }
+
+    /// Whether a sealed log segment should be sorted now.
     fn is_due(
         &mut self,
         shared: &Shared,
@@ -138,31 +212,10 @@ impl Sorter {
         pace: &dyn Fn(u64) -> bool,
     ) -> bool {
         let min_age = if self.activity.is_short_lived() { SHORT_LIFE } else { Duration::ZERO };
-        let tracked = self.tracked(segment.number, now);
-        if tracked.is_worth_sorting == Some(false)
-            || now < tracked.retry_at.max(tracked.seen_at + min_age)
-            || segment.live() == 0
-            || segment.keep.load(Ordering::Relaxed)
-            || !may_start(shared, lane, segment.len.load(Ordering::Relaxed))
-            || !pace(0)
-        {
-            return false;
-        }
-        if tracked.is_worth_sorting.is_some() {
-            return true;
-        }
-        match Runs::of_sealed(shared, segment) {
-            Ok((runs, read)) => {
-                let is_worth_sorting = runs.is_worth_sorting(shared.config.segment_bytes);
-                tracked.is_worth_sorting = Some(is_worth_sorting);
-                pace(read) && is_worth_sorting
-            }
-            Err(error) => {
-                index_error(&error, segment);
-                tracked.retry_at = now + RETRY_AFTER;
-                false
-            }
-        }
+        self.priority(shared, lane, segment, now, pace) > Priority::None
+            && now >= self.tracked(segment.number, now).seen_at + min_age
+            && may_start(shared, lane, segment.len.load(Ordering::Relaxed))
+            && pace(0)
     }
 
     /// On a quiet lane, seals the active segment if that lets it or the newest sealed one be sorted. The latter holds the lane's
