@@ -27,7 +27,6 @@ mod counters;
 mod error;
 mod file_limit;
 mod gauges;
-mod lac;
 mod records;
 mod server;
 mod service;

@@ -77,10 +77,10 @@ impl BookieControl for ControlService {
     }
 
     async fn read_lac(&self, request: Request<ReadLacRequest>) -> Result<Response<ReadLacResponse>, Status> {
-        let place = self.place()?;
+        let _place = self.place()?;
         let r = request.into_inner();
         let answer = match self.core.gate(r.identity.as_ref()) {
-            Ok(serving) => lac::read(&self.core, &serving, &r, place).await,
+            Ok(serving) => lac::read(&serving, tidemill_types::LedgerId(r.ledger)),
             Err(code) => ReadLacResponse { code: code.into(), lac: -1 },
         };
         Ok(Response::new(answer))

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemill_proto::bookie::Code;
 use tidemill_storage::{AckSink, AddKind, AddOutcome, AddRequest};
-use tidemill_types::EntryHeader;
 use tokio::sync::oneshot;
 
 use crate::{
@@ -51,9 +50,6 @@ pub(crate) async fn run(core: &Core, serving: &Serving, entries: Vec<Bytes>) -> 
     }
     core.counters.adds.inc_by(n as u64);
     core.counters.add_bytes.inc_by(entries.iter().map(|e| e.len() as u64).sum());
-    let mut ledgers: Vec<_> =
-        entries.iter().filter_map(|e| EntryHeader::parse(e).ok()).map(|h| h.ledger).collect();
-    ledgers.dedup();
     let (tx, rx) = oneshot::channel();
     // An answer that never comes belongs to an engine that stopped: unknown.
     let state = State { codes: vec![Code::Unknown; n], left: n, done: Some(tx) };
@@ -65,7 +61,5 @@ pub(crate) async fn run(core: &Core, serving: &Serving, entries: Vec<Bytes>) -> 
         .collect();
     serving.engine.add_batch(adds, &sink);
     drop(sink);
-    let codes = rx.await.unwrap_or_else(|_| vec![Code::Unknown; n]);
-    serving.lacs.wake(&ledgers);
-    codes
+    rx.await.unwrap_or_else(|_| vec![Code::Unknown; n])
 }

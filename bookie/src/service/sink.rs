@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use tidemill_proto::bookie::AddResult;
 use tidemill_storage::{AckSink, AddOutcome};
-use tidemill_types::LedgerId;
 
 use crate::{
     acks::Acks,
@@ -24,20 +23,12 @@ struct Parts {
     acks: Acks,
     core: Arc<Core>,
     serving: Arc<Serving>,
-    /// Ledgers of the message, sorted: their LACs may rise with an answer.
-    ledgers: Vec<LedgerId>,
     _budget: AddPermit,
 }
 
 impl MessageSink {
-    pub(crate) fn new(
-        acks: Acks,
-        core: Arc<Core>,
-        serving: Arc<Serving>,
-        ledgers: Vec<LedgerId>,
-        budget: AddPermit,
-    ) -> Self {
-        Self { parts: Arc::new(Parts { acks, core, serving, ledgers, _budget: budget }) }
+    pub(crate) fn new(acks: Acks, core: Arc<Core>, serving: Arc<Serving>, budget: AddPermit) -> Self {
+        Self { parts: Arc::new(Parts { acks, core, serving, _budget: budget }) }
     }
 
     /// As the engine wants it.
@@ -58,7 +49,6 @@ impl AckSink for MessageSink {
 
     fn put(&self, acks: Vec<(u64, AddOutcome)>) {
         let mut results = Vec::with_capacity(acks.len());
-        let mut stored = false;
         for (request, outcome) in acks {
             match outcome {
                 AddOutcome::FirstTouch { ticket, entry, kind } => {
@@ -66,7 +56,6 @@ impl AckSink for MessageSink {
                     self.parts.serving.touches.ask(ticket.ledger, waiting);
                 }
                 outcome => {
-                    stored |= outcome == AddOutcome::Ok;
                     let (code, retry_after_ms) = codes::add(&outcome);
                     if retry_after_ms > 0 {
                         self.parts.core.counters.overloaded.inc();
@@ -74,9 +63,6 @@ impl AckSink for MessageSink {
                     results.push(AddResult { request_id: request, code: code.into(), retry_after_ms });
                 }
             }
-        }
-        if stored {
-            self.parts.serving.lacs.wake(&self.parts.ledgers);
         }
         self.parts.acks.put_opened(results);
     }

@@ -1,6 +1,6 @@
 //! Adds and reads.
 
-use tidemill_proto::bookie::{Code, ReadLacRequest, ReadRequest, WriteLacRequest};
+use tidemill_proto::bookie::{Code, ExplicitLac, ReadLacRequest, ReadRequest, WriteLacRequest};
 use tidemill_types::{EntryHeader, LedgerId};
 
 use crate::{
@@ -89,7 +89,7 @@ async fn a_stream_without_hello_is_refused() {
         recovery: false,
         essential: false,
     };
-    let message = tidemill_proto::bookie::AddRequest { hello: None, adds: vec![add] };
+    let message = tidemill_proto::bookie::AddRequest { adds: vec![add], ..Default::default() };
     let mut rx = bookie.data.clone().add(tokio_stream::once(message)).await.unwrap().into_inner();
     let refused = soon("the refusal", rx.message()).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::InvalidArgument);
@@ -98,27 +98,22 @@ async fn a_stream_without_hello_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lac_is_waited_for() {
+async fn a_lac_is_stored_with_adds_or_alone() {
     let (_q, _d, _b, bookie, ledger) = one_ledger().await;
     let mut adds = Adds::to(&bookie).await;
     assert_eq!(adds.add(ledger, 0, b"a").await, Code::Ok);
     let identity = Some(bookie.identity().await);
-    let wait = ReadLacRequest {
-        identity: identity.clone(),
-        ledger: ledger.0,
-        wait_above: Some(0),
-        max_wait_ms: 30_000,
-    };
-    let mut control = bookie.control.clone();
-    let waiting = tokio::spawn(async move { control.read_lac(wait).await.unwrap().into_inner() });
-    assert_eq!(adds.add(ledger, 1, b"b").await, Code::Ok);
-    assert!(!waiting.is_finished(), "entry 1 carries LAC 0, which is not above 0");
-    let write = WriteLacRequest { identity: identity.clone(), ledger: ledger.0, lac: 1 };
+    let request = ReadLacRequest { identity: identity.clone(), ledger: ledger.0, ..Default::default() };
+    let lac = async || bookie.control.clone().read_lac(request.clone()).await.unwrap().into_inner().lac;
+    let explicit = |ledger, lac| ExplicitLac { ledger, lac };
+    let lacs = vec![explicit(ledger.0, 5), explicit(ledger.0, -7), explicit(999, 9)];
+    let ids = adds.send_with_lacs(vec![(entry(ledger, 1, b"b"), false)], lacs).await;
+    assert_eq!((adds.answers(&ids).await, lac().await), (vec![Code::Ok], 5));
+    let write = WriteLacRequest { identity, ledger: ledger.0, lac: 6 };
     assert_eq!(bookie.control.clone().write_lac(write).await.unwrap().into_inner().code(), Code::Ok);
-    let lac = soon("the LAC", waiting).await.unwrap();
-    assert_eq!((lac.code(), lac.lac), (Code::Ok, 1));
-    let at_once = ReadLacRequest { identity, ledger: ledger.0, wait_above: Some(5), max_wait_ms: 1 };
-    assert_eq!(bookie.control.clone().read_lac(at_once).await.unwrap().into_inner().lac, 1);
+    assert_eq!(lac().await, 6);
+    adds.send_with_lacs(vec![(entry(ledger, 2, b"c"), false)], vec![explicit(ledger.0, 7); 1_001]).await;
+    assert_eq!((adds.rest_or_error().await, lac().await), (Vec::new(), 6), "too many LACs end the stream");
     bookie.stop().await;
 }
 

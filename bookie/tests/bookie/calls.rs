@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use tidemill_proto::bookie::{
-    AddEntry, AddRequest, AddResponse, Code, FenceRequest, Identity, ListLedgersRequest, ReadRequest,
-    ReadResult,
+    AddEntry, AddRequest, AddResponse, Code, ExplicitLac, FenceRequest, Identity, ListLedgersRequest,
+    ReadRequest, ReadResult,
 };
 use tidemill_types::{Entry, EntryId, LedgerId};
 use tokio::sync::mpsc;
@@ -33,7 +33,7 @@ impl Adds {
     /// Opens one, meaning `identity`.
     pub(crate) async fn open(bookie: &Bookie, identity: Identity) -> Self {
         let (tx, out) = mpsc::channel(64);
-        tx.send(AddRequest { hello: Some(identity), adds: vec![] }).await.unwrap();
+        tx.send(AddRequest { hello: Some(identity), ..AddRequest::default() }).await.unwrap();
         let mut rx = bookie.data.clone().add(ReceiverStream::new(out)).await.unwrap().into_inner();
         let first = soon("hello", rx.message()).await.unwrap().unwrap();
         Self { tx, rx, next: 1, hello: first.hello.unwrap() }
@@ -46,6 +46,14 @@ impl Adds {
 
     /// Sends entries in one message; answers their request ids.
     pub(crate) async fn send(&mut self, entries: Vec<(Bytes, bool)>) -> Vec<u64> {
+        self.send_with_lacs(entries, Vec::new()).await
+    }
+
+    pub(crate) async fn send_with_lacs(
+        &mut self,
+        entries: Vec<(Bytes, bool)>,
+        lacs: Vec<ExplicitLac>,
+    ) -> Vec<u64> {
         let first = self.next;
         self.next += entries.len() as u64;
         let ids: Vec<u64> = (first..self.next).collect();
@@ -59,7 +67,7 @@ impl Adds {
                 essential: false,
             })
             .collect();
-        self.tx.send(AddRequest { hello: None, adds }).await.unwrap();
+        self.tx.send(AddRequest { hello: None, adds, lacs }).await.unwrap();
         ids
     }
 

@@ -43,8 +43,8 @@ pub const ROLL_BYTES: u64 = 1 << 30;
 pub const ROLL_AGE: Duration = Duration::from_secs(24 * 3600);
 /// Close an idle ledger after.
 pub const IDLE_CLOSE: Duration = Duration::from_secs(600);
-/// Explicit LAC of an idle ledger after.
-pub const EXPLICIT_LAC_DELAY: Duration = Duration::from_millis(200);
+/// An idle ledger's explicit LAC is sent alone after this long. Until then it may share the sync of another write.
+pub const EXPLICIT_LAC_DELAY: Duration = Duration::from_secs(5);
 /// Floor of the speculative second read's delay.
 pub const SPECULATIVE_READ_FLOOR: Duration = Duration::from_millis(10);
 

@@ -58,6 +58,10 @@ pub(super) fn actions(scope: &Scope, s: &State, out: &mut Vec<Action>) {
         out.push(Action::Delete);
     }
     for (i, b) in s.bookies.iter().enumerate() {
+        // Neither a fence nor a close stops it: the LAC may have waited in a queue for seconds.
+        if scope.explicit_lacs && b.known {
+            out.extend((b.lac.0 + 1..=w.core.lac().0).map(|lac| Action::StoreLac(u8_of(i), EntryId(lac))));
+        }
         if b.is_dirty() {
             out.push(Action::Sync(u8_of(i)));
         }

@@ -98,7 +98,7 @@ pub struct Bookie<T> {
     pub fenced: bool,
     /// Has heard of the ledger.
     pub known: bool,
-    /// Highest LAC piggybacked on a durable entry.
+    /// The highest LAC that a durable entry carries or that was stored explicitly.
     pub lac: EntryId,
     /// Lost something: what is missing is unknown.
     pub limbo: bool,

@@ -112,6 +112,8 @@ impl std::hash::Hash for Msg2 {
 pub enum Action {
     /// The writer adds an entry.
     Append,
+    /// A bookie stores an explicit LAC, which was the writer's at some earlier time.
+    StoreLac(u8, EntryId),
     /// Somebody asks the writer about the end.
     Ask,
     /// The writer takes the bookie at this index for failed.
@@ -299,6 +301,7 @@ impl Model for Ledger {
         let msg = |n: usize| s.net.get(n).map(describe_msg).unwrap_or_default();
         let _ = match a {
             Action::Append => write!(line, "writer adds entry {}", s.writer.core.next_entry()),
+            Action::StoreLac(b, lac) => write!(line, "bookie {b} stores the explicit LAC {lac}"),
             Action::Ask => write!(line, "somebody asks the writer about the end"),
             Action::Replace(i) => write!(line, "writer takes the bookie at index {i} for failed"),
             Action::BeginClose => write!(line, "writer closes at {}", s.writer.core.lac()),

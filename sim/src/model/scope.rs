@@ -64,6 +64,8 @@ pub struct Scope {
     pub late_joins: bool,
     /// One acknowledgement of its entry answers a question (off: as in production, Qa of them).
     pub one_ack_answers: bool,
+    /// The writer sends explicit LACs, which reach each bookie after any delay or never.
+    pub explicit_lacs: bool,
     /// Check invariant D too.
     pub check_lac: bool,
     /// Entries that a recoverer reads ahead.
@@ -108,6 +110,7 @@ impl Scope {
             questions: 0,
             late_joins: false,
             one_ack_answers: false,
+            explicit_lacs: false,
             check_lac: false,
             window: 1,
             rules: Rules::default(),

@@ -72,6 +72,11 @@ pub(super) fn apply(scope: &Scope, s: &State, a: Action) -> State {
         Action::LoseOutcome(n) => lose_outcome(scope, &mut s, n),
         Action::FailWrite(r, index) => fail_write(scope, &mut s, r, index),
         Action::TimeOut(n) => time_out(scope, &mut s, n),
+        Action::StoreLac(b, lac) => {
+            if let Some(p) = s.bookies.get_mut(usize::from(b)) {
+                p.edit(|b| b.lac = lac);
+            }
+        }
         Action::Sync(b) => {
             if let Some(p) = s.bookies.get_mut(usize::from(b)) {
                 for m in p.edit(Bookie::sync) {

@@ -98,6 +98,21 @@ fn m12_recovered_entries_are_encoded_anew() {
 }
 
 #[test]
+fn an_explicit_lac_may_arrive_at_any_time_or_never() {
+    let scopes = [
+        Scope::new(3, 2).prompt(),
+        Scope::new(2, 2).prompt().entries(2),
+        Scope::new(2, 2).prompt().changes(1, 0),
+    ];
+    for scope in scopes.map(|scope| scope.with(|s| s.check_lac = true)) {
+        let without = run("no explicit LAC", scope.clone());
+        let with = run("explicit LAC", scope.with(|s| s.explicit_lacs = true));
+        assert!(with.violation.is_none(), "{:?}", with.violation);
+        assert!((without.states + 1..LIMIT).contains(&with.states));
+    }
+}
+
+#[test]
 fn m13_recovered_entries_are_not_written_back() {
     broken("M13", "A", Scope::new(3, 2).prompt(), |s| s.rules.write_back = false);
 }

@@ -54,7 +54,7 @@ impl Layer {
     /// 0005). What stays apart is `meta`, which alone knows how they are replicated.
     pub(super) fn of(package: &str) -> Option<Self> {
         Some(match package {
-            "tidemill-types" | "base2histogram" => Self::Words,
+            "tidemill-types" | "tidemill-pattern" | "base2histogram" => Self::Words,
             "tidemill-runtime"
             | "tidemill-proto"
             | "tidemill-record"
@@ -85,7 +85,6 @@ impl Layer {
             "tidemill" | "tidemill-operator" => Self::Binaries,
             "tidemill-sim"
             | "tidemill-sim-cache"
-            | "tidemill-sim-ledger"
             | "tidemill-sim-cluster"
             | "tidemill-sim-drivers"
             | "tidemill-sim-locks"
@@ -121,6 +120,7 @@ pub(super) const GUARDS: &[Guard] = &[
     Guard { package: "kube", only: Only::Crates(&["tidemill-crd", "tidemill-operator"]) },
     Guard { package: "k8s-openapi", only: Only::Crates(&["tidemill-crd", "tidemill-operator"]) },
     Guard { package: "object_store", only: Only::Crates(&["tidemill-offload"]) },
+    Guard { package: "fancy-regex", only: Only::Crates(&["tidemill-pattern"]) },
     // Server-side code of gRPC starts with the roles.
     Guard { package: "tonic-health", only: Only::From(Layer::Roles) },
     Guard { package: "tonic-reflection", only: Only::From(Layer::Roles) },

@@ -1,139 +1,126 @@
-//! When the LAC of an open ledger is told to its bookies without an entry (1.7): an entry tells the LAC of the moment it was
-//! encoded, so the last entries of a ledger that goes idle would stay invisible to whoever reads it from the bookies.
+//! When the LAC of an open ledger is sent to its bookies without an entry (1.7).
+//!
+//! An entry carries the LAC of the moment it was encoded, so the bookies never learn from entries that the last one was
+//! acknowledged. Recovery does not need to know that, but a forced close uses it as evidence of lost entries.
 
 use std::time::Duration;
 
 use tidemill_types::EntryId;
 
-/// The delay grows by its configured value for each of this many open ledgers.
-const LEDGERS_PER_STEP: usize = 500;
-/// It grows to at most this multiple, because recovery has to read the entries after the LAC that the bookies know.
-const MAX_STEPS: u32 = 10;
+/// A LAC goes with other ledgers' adds after one part in this many of the delay. Before that, the next entry is likely to carry it.
+const WITH_ADDS_PART: u32 = 5;
 
-/// How long a LAC must stay the same before it is sent, in a process with so many open ledgers.
-///
-/// Writes that are spread over thousands of ledgers leave most of them idle for a moment after each entry. With a fixed delay, about
-/// every second entry would cost another write on each bookie.
-#[must_use]
-pub fn delay_for(configured: Duration, open_ledgers: usize) -> Duration {
-    let steps = u32::try_from(open_ledgers.div_ceil(LEDGERS_PER_STEP)).unwrap_or(MAX_STEPS);
-    configured.saturating_mul(steps.clamp(1, MAX_STEPS))
+/// What to do with a ledger's LAC now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LacAction {
+    /// The bookies have it. Stop checking until it advances.
+    Done,
+    /// Check again later.
+    Wait,
+    /// Send it with the next adds to each bookie, where it costs no sync. Nothing confirms that, and older bookies ignore it.
+    SendWithAdds(EntryId),
+    /// Send it in a request of its own. A bookie that has it already responds without writing.
+    SendAlone(EntryId),
 }
 
 /// What one ledger's bookies know of its LAC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExplicitLac {
-    /// The LAC in the newest entry that was sent.
-    carried: EntryId,
-    /// The highest one that was told explicitly.
-    told: EntryId,
-    /// A LAC that no entry carries, and since when it is the same.
-    waiting: Option<(EntryId, Duration)>,
+    /// The highest LAC that an entry carries or that enough bookies have confirmed.
+    known: EntryId,
+    /// The highest LAC that was queued to go with adds.
+    queued: EntryId,
+    /// When the LAC last advanced or was last sent alone. `None` while it is not being checked.
+    since: Option<Duration>,
 }
 
 impl Default for ExplicitLac {
     fn default() -> Self {
-        Self { carried: EntryId::NONE, told: EntryId::NONE, waiting: None }
+        Self { known: EntryId::NONE, queued: EntryId::NONE, since: None }
     }
 }
 
 impl ExplicitLac {
-    /// An entry was sent that carries this LAC.
-    pub fn carries(&mut self, lac: EntryId) {
-        self.carried = lac;
+    /// An entry was sent that carries this LAC, or enough bookies have confirmed it.
+    pub fn mark_known(&mut self, lac: EntryId) {
+        self.known = self.known.max(lac);
     }
 
-    /// The LAC that is to be told now: none while it moves or while entries carry it.
+    /// The LAC has advanced. Returns whether the caller must start to call [`Self::check`] regularly.
     #[must_use]
-    pub fn due(&mut self, lac: EntryId, now: Duration, delay: Duration) -> Option<EntryId> {
-        if lac <= self.carried.max(self.told) {
-            self.waiting = None;
-            return None;
-        }
-        match self.waiting {
-            Some((same, since)) if same == lac => {
-                if now.saturating_sub(since) < delay {
-                    return None;
-                }
-                self.told = lac;
-                Some(lac)
-            }
-            _ => {
-                self.waiting = Some((lac, now));
-                None
-            }
-        }
+    pub fn advanced(&mut self, now: Duration) -> bool {
+        self.since.replace(now).is_none()
     }
 
-    /// Too few bookies took what was told: it is told again.
-    pub fn failed(&mut self, lac: EntryId) {
-        if self.told == lac {
-            self.told = EntryId::NONE;
+    /// Decides about the current `lac`. It is sent alone once it has stayed the same for `delay`, and then again after each `delay`.
+    #[must_use]
+    pub fn check(&mut self, lac: EntryId, now: Duration, delay: Duration) -> LacAction {
+        let Some(since) = self.since.filter(|_| lac > self.known) else {
+            self.since = None;
+            return LacAction::Done;
+        };
+        let waited = now.saturating_sub(since);
+        if waited >= delay {
+            self.since = Some(now);
+            LacAction::SendAlone(lac)
+        } else if waited >= delay / WITH_ADDS_PART && lac > self.queued {
+            self.queued = lac;
+            LacAction::SendWithAdds(lac)
+        } else {
+            LacAction::Wait
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{LacAction::*, *};
 
-    const DELAY: Duration = Duration::from_millis(200);
+    const DELAY: Duration = Duration::from_secs(5);
 
     fn at(ms: u64) -> Duration {
         Duration::from_millis(ms)
     }
 
     #[test]
-    fn a_lac_that_stands_is_told_once() {
+    fn a_lac_goes_with_adds_first_and_then_alone_until_it_is_confirmed() {
+        let (mut e, lac) = (ExplicitLac::default(), EntryId(4));
+        assert!(e.advanced(at(0)));
+        assert!(!e.advanced(at(100)), "it is being checked already");
+        let actions = [1_099, 1_100, 5_099, 5_100, 10_099, 10_100].map(|ms| e.check(lac, at(ms), DELAY));
+        assert_eq!(actions, [Wait, SendWithAdds(lac), Wait, SendAlone(lac), Wait, SendAlone(lac)]);
+        e.mark_known(lac);
+        assert_eq!(e.check(lac, at(60_000), DELAY), Done);
+        assert!(e.advanced(at(60_000)));
+    }
+
+    #[test]
+    fn an_entry_that_carries_it_makes_sending_needless() {
         let mut e = ExplicitLac::default();
-        assert_eq!(e.due(EntryId::NONE, at(0), DELAY), None, "nothing to tell of an empty ledger");
-        e.carries(EntryId(3));
-        assert_eq!(e.due(EntryId(3), at(0), DELAY), None, "the entry tells it");
-        assert_eq!(e.due(EntryId(4), at(10), DELAY), None, "it has just moved");
-        assert_eq!(e.due(EntryId(5), at(150), DELAY), None, "and again: the time begins anew");
-        assert_eq!(e.due(EntryId(5), at(349), DELAY), None);
-        assert_eq!(e.due(EntryId(5), at(350), DELAY), Some(EntryId(5)));
-        assert_eq!(e.due(EntryId(5), at(9_000), DELAY), None);
+        assert!(e.advanced(at(0)));
+        e.mark_known(EntryId(0));
+        assert_eq!(e.check(EntryId(0), at(9_000), DELAY), Done);
     }
 
     #[test]
-    fn the_delay_grows_with_the_open_ledgers_up_to_a_limit() {
-        let delays = [0, 500, 501, 4_000, 20_000, usize::MAX].map(|open| delay_for(DELAY, open));
-        assert_eq!(delays, [200, 200, 400, 1_600, 2_000, 2_000].map(at));
-    }
-
-    #[test]
-    fn among_many_ledgers_only_the_last_entry_of_a_trickle_costs_an_explicit_lac() {
+    fn only_the_last_entry_of_a_trickle_costs_an_explicit_lac() {
         // One entry every 400 ms for 40 s, and then silence.
-        let explicit_lacs = |open: usize| {
-            let (mut e, delay, mut lac) = (ExplicitLac::default(), delay_for(DELAY, open), EntryId::NONE);
-            let mut sent = 0;
-            for ms in (0..50_000_u64).step_by(100) {
-                if ms < 40_000 && ms.is_multiple_of(400) {
-                    e.carries(lac);
-                    lac = lac.next();
-                }
-                sent += u32::from(e.due(lac, at(ms), delay).is_some());
+        let (mut e, mut lac, mut sent) = (ExplicitLac::default(), EntryId::NONE, Vec::new());
+        for ms in (0..60_000_u64).step_by(100) {
+            if ms < 40_000 && ms.is_multiple_of(400) {
+                e.mark_known(lac);
+                lac = lac.next();
+                let _ = e.advanced(at(ms));
             }
-            sent
-        };
-        assert_eq!((explicit_lacs(8), explicit_lacs(20_000)), (100, 1));
-    }
-
-    #[test]
-    fn an_entry_that_carries_it_makes_telling_needless() {
-        let mut e = ExplicitLac::default();
-        assert_eq!(e.due(EntryId(0), at(0), DELAY), None);
-        e.carries(EntryId(0));
-        assert_eq!(e.due(EntryId(0), at(500), DELAY), None);
-    }
-
-    #[test]
-    fn what_was_not_heard_is_told_again() {
-        let mut e = ExplicitLac::default();
-        assert_eq!(e.due(EntryId(0), at(0), DELAY), None);
-        assert_eq!(e.due(EntryId(0), at(200), DELAY), Some(EntryId(0)));
-        e.failed(EntryId(0));
-        assert_eq!(e.due(EntryId(0), at(300), DELAY), Some(EntryId(0)));
+            match e.check(lac, at(ms), DELAY) {
+                Done | Wait => {}
+                action @ SendWithAdds(_) => sent.push(action),
+                action @ SendAlone(_) => {
+                    sent.push(action);
+                    e.mark_known(lac);
+                }
+            }
+        }
+        assert_eq!(sent, [SendWithAdds(EntryId(99)), SendAlone(EntryId(99))]);
     }
 }

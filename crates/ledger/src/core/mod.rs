@@ -14,6 +14,7 @@ pub mod recovery;
 pub mod repair;
 pub mod rules;
 pub mod spare;
+pub mod streams;
 pub mod writer;
 
 pub use answer::{AddAnswer, FenceAnswer, MetaOutcome, Negative, ReadAnswer, Unknown};

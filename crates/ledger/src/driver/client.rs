@@ -6,6 +6,7 @@ use std::{
 };
 
 use futures::{StreamExt, future::BoxFuture};
+use tidemill_runtime::{defaults, world};
 use tidemill_types::{BookieId, BookieState, ClusterId, Entry, EntryId, LedgerId, LedgerRecord};
 use tokio_util::sync::DropGuard;
 
@@ -26,6 +27,8 @@ use crate::{
 
 /// Recoveries that run at once.
 const RECOVERIES: usize = 256;
+/// More connections for adds than this would carry more than a bookie can write.
+const MAX_ADD_STREAMS: usize = 8;
 
 /// Times and limits; the defaults are the product's.
 #[derive(Clone, Debug)]
@@ -55,9 +58,13 @@ pub struct LedgerConfig {
     pub meter: Option<Arc<dyn TrafficMeter>>,
     /// A recovery gives up when it has to start over after this long, because others keep changing the ledger's record.
     pub recovery_timeout: Duration,
-    /// A LAC that no entry carries is told to the bookies when it has not moved for so long (1.7), or up to ten times
-    /// as long with thousands of open ledgers.
+    /// A LAC that no entry carries is sent alone when it has not advanced for this long (1.7). After a fifth of it, the LAC already
+    /// goes with the adds of other ledgers.
     pub explicit_lac_delay: Duration,
+    /// The most connections for adds to one bookie. All but the first are open only under load.
+    pub max_add_streams: usize,
+    /// One more connection is opened for each this many entries per second to a bookie. Every 8 KiB count as a further entry.
+    pub entries_per_add_stream: usize,
 }
 
 impl LedgerConfig {
@@ -77,9 +84,19 @@ impl LedgerConfig {
             zone: String::new(),
             meter: None,
             recovery_timeout: Duration::from_secs(30),
-            explicit_lac_delay: Duration::from_millis(200),
+            explicit_lac_delay: defaults::EXPLICIT_LAC_DELAY,
+            max_add_streams: default_add_streams(),
+            entries_per_add_stream: 20_000,
         }
     }
+}
+
+/// One for every two cores, as a bookie has connection threads. A simulation must not depend on the machine.
+fn default_add_streams() -> usize {
+    if world::simulated() {
+        return 1;
+    }
+    (std::thread::available_parallelism().map_or(1, usize::from) / 2).clamp(1, MAX_ADD_STREAMS)
 }
 
 /// The client of the replicated ledgers.
@@ -250,10 +267,7 @@ impl LedgerClient {
                 .iter()
                 .enumerate()
                 .map(|(n, b)| {
-                    let call = self
-                        .shared
-                        .target(*b)
-                        .map(|t| self.shared.transport.read_lac(t, record.id, None, Duration::ZERO));
+                    let call = self.shared.target(*b).map(|t| self.shared.transport.read_lac(t, record.id));
                     async move {
                         let answer = match call {
                             None => FenceAnswer::Unknown(Unknown::Closed),

@@ -1,39 +1,68 @@
-//! Tells the LACs of ledgers that went idle: one task for all ledgers of the process.
+//! Sends the LACs of ledgers that went idle. One task serves all ledgers of the process, and it has no timer while none waits.
 
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::sync::{Arc, Weak};
 
-use futures::{FutureExt, StreamExt, stream};
-use tidemill_types::{EntryId, LedgerId};
+use futures::{StreamExt, stream};
+use parking_lot::Mutex;
+use tidemill_types::EntryId;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::{shared::Shared, writer::WriterShared};
-use crate::core::explicit_lac::delay_for;
+use crate::core::explicit_lac::LacAction;
 
-/// Ledgers that are told at once: many may go idle together. The transport puts them into few calls.
+/// LACs that are sent at once: many ledgers may go idle together. The transport puts them into few calls.
 const AT_ONCE: usize = 256;
+/// The waiting LACs are checked this many times per delay.
+const CHECKS_PER_DELAY: u32 = 10;
 
-pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
-    loop {
-        let Some(s) = shared.upgrade() else { return };
-        let writers = s.writers();
-        let delay = delay_for(s.config.explicit_lac_delay, writers.len());
-        let (now, tick) = (s.now(), delay / 2);
-        let due: Vec<_> =
-            writers.into_iter().filter_map(|w| w.lac_due(now, delay).map(|lac| (w, lac))).collect();
-        let telling = stream::iter(due).for_each_concurrent(AT_ONCE, |(w, lac)| tell(&s, w, lac));
-        tokio::select! {
-            () = telling.then(|()| tokio::time::sleep(tick.max(Duration::from_millis(1)))) => {}
-            () = stop.cancelled() => return,
-        }
-        drop(s);
+/// The writers whose LAC has advanced since the task last looked, and that it does not check yet.
+#[derive(Default)]
+pub(crate) struct AdvancedLacs {
+    writers: Mutex<Vec<Weak<WriterShared>>>,
+    wake: Notify,
+}
+
+impl AdvancedLacs {
+    pub(crate) fn push(&self, writer: &Arc<WriterShared>) {
+        self.writers.lock().push(Arc::downgrade(writer));
+        self.wake.notify_one();
     }
 }
 
-/// To all members at once. A reader wants QC answers, so it sees it when all but Qa - 1 of them have it.
-async fn tell(shared: &Arc<Shared>, writer: Arc<WriterShared>, lac: EntryId) {
+pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
+    let mut waiting: Vec<Weak<WriterShared>> = Vec::new();
+    while let Some(s) = shared.upgrade() {
+        if stop.run_until_cancelled(round(&s, &mut waiting)).await.is_none() {
+            return;
+        }
+    }
+}
+
+async fn round(shared: &Arc<Shared>, waiting: &mut Vec<Weak<WriterShared>>) {
+    if waiting.is_empty() {
+        shared.advanced_lacs.wake.notified().await;
+    }
+    let delay = shared.config.explicit_lac_delay;
+    tokio::time::sleep(delay / CHECKS_PER_DELAY).await;
+    waiting.append(&mut shared.advanced_lacs.writers.lock());
+    let now = shared.now();
+    let mut alone: Vec<(Arc<WriterShared>, EntryId)> = Vec::new();
+    waiting.retain(|writer| {
+        let Some(writer) = writer.upgrade() else { return false };
+        match writer.check_lac(now, delay) {
+            LacAction::Done => return false,
+            LacAction::Wait => {}
+            LacAction::SendWithAdds(lac) => writer.send_lac_with_adds(lac),
+            LacAction::SendAlone(lac) => alone.push((writer, lac)),
+        }
+        true
+    });
+    stream::iter(alone).for_each_concurrent(AT_ONCE, |(writer, lac)| send_alone(shared, writer, lac)).await;
+}
+
+/// Sends it to all members at once. Any QC of them include one that has it when all but Qa - 1 have confirmed.
+async fn send_alone(shared: &Arc<Shared>, writer: Arc<WriterShared>, lac: EntryId) {
     let members = writer.members();
     let calls = members.iter().map(|bookie| {
         let call = shared.target(*bookie).map(|t| shared.transport.write_lac(t, writer.ledger, lac));
@@ -46,8 +75,9 @@ async fn tell(shared: &Arc<Shared>, writer: Arc<WriterShared>, lac: EntryId) {
     });
     let told = futures::future::join_all(calls).await.into_iter().filter(|ok| *ok).count();
     let needed = members.len().saturating_sub(usize::from(writer.ack_quorum()).saturating_sub(1));
-    if told < needed {
-        tracing::debug!(ledger = LedgerId(writer.ledger.0).0, %lac, told, needed, "cannot send the last confirmed entry to the bookies; will retry");
-        writer.lac_not_told(lac);
+    if told >= needed {
+        writer.inner.lock().explicit.mark_known(lac);
+    } else {
+        tracing::debug!(ledger = writer.ledger.0, %lac, told, needed, "cannot send the last confirmed entry to the bookies; will retry");
     }
 }

@@ -56,7 +56,7 @@ impl LedgerWriter {
             }
             let lac = i.core.lac();
             let entry = i.core.add(envelope, body, out)?;
-            i.explicit.carries(lac);
+            i.explicit.mark_known(lac);
             Ok((entry, i.core.last_body().unwrap_or_default()))
         });
         match added {

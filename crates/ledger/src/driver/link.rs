@@ -1,34 +1,32 @@
 //! The data link to one bookie: adds of all ledgers go out in shared messages, acks come back likewise.
 
 use std::{
-    collections::{HashMap, VecDeque},
-    sync::{Arc, Weak, atomic::AtomicU64},
+    collections::{BTreeMap, HashMap, VecDeque},
+    sync::atomic::AtomicU64,
     time::Duration,
 };
 
 use bytes::Bytes;
-use futures::{StreamExt, stream::BoxStream};
 use parking_lot::Mutex;
-use tidemill_runtime::retry::Backoff;
 use tidemill_types::{BookieId, Entry, EntryId, Incarnation, LedgerId};
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, futures::Notified};
 use tokio_util::sync::CancellationToken;
 
-use super::{shared::Shared, writer::WriterShared};
+use super::shared::Shared;
 use crate::{
-    BookieTable, Traffic,
     core::{
-        AddAnswer, Unknown,
-        health::{self, Health, HealthConfig, Verdict},
-        writer::{Attempt, Input},
+        AddAnswer,
+        health::{self, Health, Verdict},
+        streams::StreamChoice,
+        writer::Attempt,
     },
-    traffic::BookieMeter,
-    transport::{AddStream, Target, WireAck, WireAdd},
+    transport::{AddBatch, WireAck, WireAdd},
 };
 
 /// Bytes of entries in one message; one larger entry goes alone.
 const BATCH_BYTES: usize = 1 << 20;
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(100));
+/// The most explicit LACs that a bookie accepts in one message.
+const BATCH_LACS: usize = 1_000;
 
 /// What an ack on the stream answers (R10).
 #[derive(Clone, Copy, Debug)]
@@ -37,7 +35,7 @@ pub(crate) struct Sent {
     pub(crate) index: u8,
     pub(crate) attempt: Attempt,
     pub(crate) entry: EntryId,
-    essential: bool,
+    pub(crate) essential: bool,
     at: Duration,
 }
 
@@ -49,14 +47,12 @@ struct Unsent {
     entry: Bytes,
 }
 
+/// The adds of one stream.
 #[derive(Default)]
 struct Queue {
-    /// The process that the open stream reaches.
-    open: Option<Incarnation>,
     adds: VecDeque<Unsent>,
     /// The size of `adds`.
     bytes: usize,
-    next_number: u64,
     /// Adds without an answer; the first has the id `first`.
     sent: VecDeque<Option<Sent>>,
     first: u64,
@@ -72,12 +68,59 @@ impl Queue {
         }
         s
     }
+
+    fn batch(&mut self) -> Vec<WireAdd> {
+        let mut bytes = 0;
+        let fits = |a: &&Unsent| {
+            bytes += a.entry.len();
+            bytes <= BATCH_BYTES
+        };
+        let n = self.adds.iter().take_while(fits).count().max(1).min(self.adds.len());
+        let Self { adds, bytes, sent, first } = self;
+        let to_wire = |Unsent { add, entry, .. }| {
+            let request_id = *first + sent.len() as u64;
+            sent.push_back(Some(add));
+            *bytes -= entry.len();
+            WireAdd { request_id, entry, essential: add.essential }
+        };
+        adds.drain(..n).map(to_wire).collect()
+    }
+
+    fn take_overdue(&mut self, now: Duration, timeout: Duration) -> Option<Sent> {
+        let front = (*self.sent.front()?)?;
+        // While everything waits the disk is slow; only an add that others have overtaken was forgotten.
+        let overtaken = self.sent.iter().any(Option::is_none);
+        if !overtaken || now.saturating_sub(front.at) < timeout {
+            return None;
+        }
+        self.take(self.first)
+    }
+
+    fn clear(&mut self) {
+        self.adds.clear();
+        self.bytes = 0;
+        // Answers from a closed connection are dropped: ids are never used twice.
+        self.first += self.sent.len() as u64;
+        self.sent.clear();
+    }
+}
+
+struct State {
+    /// The process that the open streams reach.
+    open: Option<Incarnation>,
+    next_number: u64,
+    /// One for each stream.
+    queues: Vec<Queue>,
+    choice: StreamChoice,
+    /// Explicit LACs that go with the next adds on any stream.
+    lacs: BTreeMap<LedgerId, EntryId>,
 }
 
 pub(crate) struct Link {
     pub(crate) bookie: BookieId,
-    queue: Mutex<Queue>,
-    wake: Notify,
+    state: Mutex<State>,
+    /// One for each stream.
+    wakes: Vec<Notify>,
     health: Mutex<Health>,
     /// Bytes that the ack quorum has confirmed and this bookie has not, over all writers.
     pub(crate) backlog: AtomicU64,
@@ -86,19 +129,22 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    pub(crate) fn new(
-        bookie: BookieId,
-        config: HealthConfig,
-        now: Duration,
-        stop: CancellationToken,
-    ) -> Self {
+    pub(crate) fn new(bookie: BookieId, shared: &Shared) -> Self {
+        let streams = shared.config.max_add_streams.max(1);
+        let state = State {
+            open: None,
+            next_number: 0,
+            queues: (0..streams).map(|_| Queue::default()).collect(),
+            choice: StreamChoice::new(streams, shared.config.entries_per_add_stream),
+            lacs: BTreeMap::new(),
+        };
         Self {
             bookie,
-            queue: Mutex::default(),
-            wake: Notify::new(),
-            health: Mutex::new(Health::new(config, now)),
+            state: Mutex::new(state),
+            wakes: (0..streams).map(|_| Notify::new()).collect(),
+            health: Mutex::new(Health::new(shared.health_config(), shared.now())),
             backlog: AtomicU64::new(0),
-            stop,
+            stop: shared.stop.child_token(),
         }
     }
 
@@ -113,22 +159,74 @@ impl Link {
         essential: bool,
         now: Duration,
     ) {
-        let mut q = self.queue.lock();
-        if q.open != Some(attempt.incarnation) {
+        let mut state = self.state.lock();
+        if state.open != Some(attempt.incarnation) {
             return;
         }
         let add = Sent { ledger, index, attempt, entry: entry.header().entry, essential, at: now };
-        let number = q.next_number;
-        q.next_number += 1;
-        q.bytes += entry.bytes().len();
-        q.adds.push_back(Unsent { number, add, entry: entry.bytes().clone() });
-        drop(q);
-        self.wake.notify_one();
+        let number = state.next_number;
+        state.next_number += 1;
+        let stream = state.choice.assign(ledger, entry.bytes().len(), now);
+        let queue = &mut state.queues[stream];
+        queue.bytes += entry.bytes().len();
+        queue.adds.push_back(Unsent { number, add, entry: entry.bytes().clone() });
+        let missing = state.choice.missing(now);
+        drop(state);
+        self.wakes[stream].notify_one();
+        if let Some(missing) = missing {
+            self.wakes[missing].notify_one();
+        }
+    }
+
+    /// Sends an explicit LAC with the next adds of any ledger, if there are any before the streams end.
+    pub(crate) fn send_lac_with_adds(&self, ledger: LedgerId, lac: EntryId) {
+        let mut state = self.state.lock();
+        if state.open.is_some() {
+            state.lacs.insert(ledger, lac);
+        }
     }
 
     /// The process that can be sent to.
     pub(crate) fn open(&self) -> Option<Incarnation> {
-        self.queue.lock().open
+        self.state.lock().open
+    }
+
+    /// The first stream is open.
+    pub(crate) fn connected(&self, incarnation: Incarnation) {
+        self.state.lock().open = Some(incarnation);
+    }
+
+    /// All streams have ended.
+    pub(crate) fn disconnected(&self) {
+        let mut state = self.state.lock();
+        state.open = None;
+        state.queues.iter_mut().for_each(Queue::clear);
+        state.choice.reset();
+        state.lacs.clear();
+    }
+
+    pub(crate) fn max_streams(&self) -> usize {
+        self.wakes.len()
+    }
+
+    /// Completes when a stream may have something to send, or may have to be opened.
+    pub(crate) fn woken(&self, stream: usize) -> Notified<'_> {
+        self.wakes[stream].notified()
+    }
+
+    /// Whether this further stream should be opened now.
+    pub(crate) fn is_missing(&self, stream: usize, now: Duration) -> bool {
+        self.state.lock().choice.missing(now) == Some(stream)
+    }
+
+    /// A further stream is open.
+    pub(crate) fn opened(&self, stream: usize) {
+        self.state.lock().choice.opened(stream);
+    }
+
+    /// Whether a further stream is no longer used, so that it can be closed.
+    pub(crate) fn close_if_unused(&self, stream: usize, now: Duration) -> bool {
+        self.state.lock().choice.close_if_unused(stream, now)
     }
 
     pub(crate) fn hear(&self, input: health::Input, now: Duration) {
@@ -143,227 +241,60 @@ impl Link {
         self.health.lock().away_for(now)
     }
 
-    fn batch(&self) -> Vec<WireAdd> {
-        let mut q = self.queue.lock();
-        let mut bytes = 0;
-        let n = q
-            .adds
-            .iter()
-            .take_while(|a| {
-                bytes += a.entry.len();
-                bytes <= BATCH_BYTES
-            })
-            .count()
-            .max(1)
-            .min(q.adds.len());
-        let Queue { adds, bytes, sent, first, .. } = &mut *q;
-        let to_wire = |Unsent { add, entry, .. }| {
-            let request_id = *first + sent.len() as u64;
-            sent.push_back(Some(add));
-            *bytes -= entry.len();
-            WireAdd { request_id, entry, essential: add.essential }
-        };
-        adds.drain(..n).map(to_wire).collect()
+    /// The next message of a stream. It has no adds if there is nothing to send.
+    pub(crate) fn batch(&self, stream: usize) -> AddBatch {
+        let mut state = self.state.lock();
+        let adds = state.queues[stream].batch();
+        let max_lacs = if adds.is_empty() { 0 } else { BATCH_LACS };
+        let lacs = std::iter::from_fn(|| state.lacs.pop_first()).take(max_lacs).collect();
+        AddBatch { adds, lacs }
     }
 
-    /// Whether more than `max_bytes` are waiting for room on the connection, or an add has waited for `max_wait`.
+    /// Appends the adds that these acknowledgements of a stream respond to.
+    pub(crate) fn take_answered(&self, stream: usize, acks: &[WireAck], into: &mut Vec<(Sent, AddAnswer)>) {
+        let mut state = self.state.lock();
+        for ack in acks {
+            if let Some(sent) = state.queues[stream].take(ack.request_id) {
+                state.choice.finish(sent.ledger);
+                into.push((sent, ack.answer));
+            }
+        }
+    }
+
+    /// Whether more than `max_bytes` are waiting for room on the connections, or an add has waited for `max_wait`.
     pub(crate) fn is_congested(&self, now: Duration, max_bytes: u64, max_wait: Duration) -> bool {
-        let q = self.queue.lock();
-        q.bytes as u64 > max_bytes || q.adds.front().is_some_and(|a| now.saturating_sub(a.add.at) >= max_wait)
+        let state = self.state.lock();
+        let mut oldest = state.queues.iter().filter_map(|q| q.adds.front());
+        state.queues.iter().map(|q| q.bytes as u64).sum::<u64>() > max_bytes
+            || oldest.any(|a| now.saturating_sub(a.add.at) >= max_wait)
     }
 
     /// Drops the unsent adds that no writer waits for. They are in no backlog, so nothing else limits their memory.
     pub(crate) fn drop_abandoned(&self, shared: &Shared) {
         // Writers are locked before the queue. They may add more meanwhile, and those adds must stay.
-        let newer = self.queue.lock().next_number;
+        let newer = self.state.lock().next_number;
         let awaited: HashMap<LedgerId, EntryId> =
             shared.writers().iter().filter_map(|w| Some((w.ledger, w.first_awaited(self.bookie)?))).collect();
-        let mut q = self.queue.lock();
-        q.adds.retain(|a| {
-            a.number >= newer || awaited.get(&a.add.ledger).is_some_and(|first| a.add.entry >= *first)
-        });
-        q.bytes = q.adds.iter().map(|a| a.entry.len()).sum();
+        let mut state = self.state.lock();
+        let State { queues, choice, .. } = &mut *state;
+        for q in queues {
+            q.adds.retain(|a| {
+                let is_awaited = a.number >= newer
+                    || awaited.get(&a.add.ledger).is_some_and(|first| a.add.entry >= *first);
+                if !is_awaited {
+                    choice.finish(a.add.ledger);
+                }
+                is_awaited
+            });
+            q.bytes = q.adds.iter().map(|a| a.entry.len()).sum();
+        }
     }
 
     /// The oldest add without an answer, when it is older than `timeout`: to be sent again, not a verdict.
     pub(crate) fn overdue(&self, now: Duration, timeout: Duration) -> Option<Sent> {
-        let mut q = self.queue.lock();
-        let front = (*q.sent.front()?)?;
-        // While everything waits the disk is slow; only an add that others have overtaken was forgotten.
-        let overtaken = q.sent.iter().any(Option::is_none);
-        if !overtaken || now.saturating_sub(front.at) < timeout {
-            return None;
-        }
-        let id = q.first;
-        q.take(id)
+        let mut state = self.state.lock();
+        let sent = state.queues.iter_mut().find_map(|q| q.take_overdue(now, timeout))?;
+        state.choice.finish(sent.ledger);
+        Some(sent)
     }
-}
-
-/// Keeps a stream open while the table knows the bookie.
-pub(crate) async fn run(shared: Weak<Shared>, link: Arc<Link>, stop: CancellationToken) {
-    let mut retry = BACKOFF.start();
-    loop {
-        let Some(s) = shared.upgrade() else { return };
-        let mut table = s.meta.bookies();
-        table.mark_unchanged();
-        let target = s.target(link.bookie);
-        let timeout = s.config.add_timeout;
-        let transport = s.transport.clone();
-        drop(s);
-        let opened = async {
-            match &target {
-                Some(t) => tokio::time::timeout(timeout, transport.open_adds(t.clone()))
-                    .await
-                    .unwrap_or(Err(crate::transport::NoStream(Unknown::TimedOut))),
-                None => Err(crate::transport::NoStream(Unknown::Closed)),
-            }
-        };
-        let opened = tokio::select! {
-            o = opened => o,
-            () = stop.cancelled() => return,
-        };
-        let why = match (opened, target) {
-            (Ok(stream), Some(target)) => {
-                serve(&shared, &link, stream, &target, &mut table, &stop).await;
-                retry.reset();
-                health::Input::Disconnected
-            }
-            (Err(e), _) if e.0 == Unknown::WrongIdentity => health::Input::WrongIdentity,
-            _ => health::Input::Disconnected,
-        };
-        let Some(s) = shared.upgrade() else { return };
-        let now = s.now();
-        drop(s);
-        link.hear(why, now);
-        let wait = retry.next_delay();
-        tokio::select! {
-            () = tokio::time::sleep(wait) => {}
-            r = table.changed() => if r.is_err() { tokio::time::sleep(wait).await },
-            () = stop.cancelled() => return,
-        }
-    }
-}
-
-async fn serve(
-    shared: &Weak<Shared>,
-    link: &Arc<Link>,
-    stream: AddStream,
-    target: &Target,
-    table: &mut watch::Receiver<Arc<BookieTable>>,
-    stop: &CancellationToken,
-) {
-    let AddStream { incarnation, adds, acks } = stream;
-    let meter = {
-        let Some(s) = shared.upgrade() else { return };
-        link.queue.lock().open = Some(incarnation);
-        link.hear(health::Input::Connected(incarnation), s.now());
-        for w in s.writers() {
-            // Down first: what an earlier stream carried is void, also when the process is the same.
-            w.step(Input::BookieDown { bookie: link.bookie });
-            w.step(Input::BookieUp { bookie: link.bookie, incarnation });
-        }
-        // A bookie changes its zone only with a restart, which ends the stream.
-        s.meter(Traffic::Write, link.bookie)
-    };
-    tokio::select! {
-        () = send(link, adds, &meter) => {}
-        () = receive(shared, link, acks) => {}
-        () = moved(link, target, table) => {}
-        () = stop.cancelled() => {}
-    }
-    {
-        let mut q = link.queue.lock();
-        q.open = None;
-        q.adds.clear();
-        q.bytes = 0;
-        // Answers from a closed connection are dropped: ids are never used twice.
-        q.first += q.sent.len() as u64;
-        q.sent.clear();
-    }
-    // A stopped link has no writers, and must not disturb those of its successor.
-    if let Some(s) = shared.upgrade().filter(|_| !stop.is_cancelled()) {
-        for w in s.writers() {
-            w.step(Input::BookieDown { bookie: link.bookie });
-        }
-    }
-}
-
-/// Returns when the table names another process or address.
-async fn moved(link: &Link, target: &Target, table: &mut watch::Receiver<Arc<BookieTable>>) {
-    loop {
-        if table.changed().await.is_err() {
-            return std::future::pending().await;
-        }
-        let t = table.borrow_and_update().clone();
-        match t.get(link.bookie) {
-            Some(b) if b.incarnation == target.incarnation && b.endpoint == target.endpoint => {}
-            // A bookie between two sessions: its stream tells more than the table.
-            None => {}
-            Some(_) => return,
-        }
-    }
-}
-
-async fn send(link: &Link, adds: mpsc::Sender<Vec<WireAdd>>, meter: &BookieMeter) {
-    loop {
-        let woken = link.wake.notified();
-        // Room first, then the batch: what waits meanwhile shares the message.
-        let Ok(room) = adds.reserve().await else { return };
-        let batch = link.batch();
-        if batch.is_empty() {
-            drop(room);
-            tokio::select! {
-                () = woken => {}
-                () = adds.closed() => return,
-            }
-        } else {
-            meter.add(batch.iter().map(|add| add.entry.len()).sum());
-            room.send(batch);
-        }
-    }
-}
-
-async fn receive(shared: &Weak<Shared>, link: &Link, mut acks: BoxStream<'static, Vec<WireAck>>) {
-    let mut batch: Vec<(Sent, AddAnswer)> = Vec::new();
-    while let Some(mut message) = acks.next().await {
-        let Some(s) = shared.upgrade() else { return };
-        let now = s.now();
-        batch.clear();
-        {
-            let mut q = link.queue.lock();
-            batch.extend(message.drain(..).filter_map(|a| q.take(a.request_id).map(|s| (s, a.answer))));
-        }
-        // One visit per ledger and message.
-        batch.sort_by_key(|(s, _)| (s.ledger, s.entry));
-        for group in batch.chunk_by(|a, b| a.0.ledger == b.0.ledger) {
-            if let Some(w) = s.writer(group[0].0.ledger) {
-                deliver(&w, link, group);
-            }
-        }
-        if batch.iter().any(|(sent, a)| *a == AddAnswer::Ok && !sent.essential) {
-            link.hear(health::Input::Accepted, now);
-        }
-        for (_, a) in &batch {
-            match a {
-                AddAnswer::Overloaded { retry_after } => {
-                    link.hear(health::Input::Overloaded(*retry_after), now);
-                }
-                AddAnswer::Unknown(Unknown::ReadOnly) => {
-                    link.hear(health::Input::ReadOnly, now);
-                    s.judge.notify_one();
-                }
-                _ => {}
-            }
-        }
-    }
-}
-
-fn deliver(w: &Arc<WriterShared>, link: &Link, group: &[(Sent, AddAnswer)]) {
-    w.steps(group.iter().map(|(s, answer)| Input::Answer {
-        index: s.index,
-        bookie: link.bookie,
-        attempt: s.attempt,
-        entry: s.entry,
-        answer: *answer,
-    }));
 }

@@ -12,9 +12,9 @@ use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    LedgerConfig, duplicates::DuplicateBudget, fences::Fences, headroom::Headroom, link::Link,
-    local_reads::StalledBookies, patience::LastResponses, read_times::ReadTimes, write_backs::WriteBacks,
-    writer::WriterShared,
+    LedgerConfig, duplicates::DuplicateBudget, explicit_lac::AdvancedLacs, fences::Fences,
+    headroom::Headroom, link::Link, local_reads::StalledBookies, patience::LastResponses,
+    read_times::ReadTimes, write_backs::WriteBacks, writer::WriterShared,
 };
 use crate::{
     BookieTable, LedgerMeta, Locality, Traffic,
@@ -37,6 +37,7 @@ pub(crate) struct Shared {
     pub(crate) judge: Notify,
     /// Ends all tasks.
     pub(crate) stop: CancellationToken,
+    pub(crate) advanced_lacs: AdvancedLacs,
     pub(crate) fences: Fences,
     pub(crate) write_backs: WriteBacks,
     pub(crate) read_times: ReadTimes,
@@ -63,6 +64,7 @@ impl Shared {
             writers: Mutex::default(),
             judge: Notify::new(),
             stop: CancellationToken::new(),
+            advanced_lacs: AdvancedLacs::default(),
             fences: Fences::default(),
             write_backs: WriteBacks::default(),
             read_times: ReadTimes::default(),
@@ -114,10 +116,10 @@ impl Shared {
         if let Some(l) = links.get(&bookie) {
             return l.clone();
         }
-        let link = Arc::new(Link::new(bookie, self.health_config(), self.now(), self.stop.child_token()));
+        let link = Arc::new(Link::new(bookie, self));
         links.insert(bookie, link.clone());
         drop(links);
-        tokio::spawn(super::link::run(Arc::downgrade(self), link.clone(), link.stop.clone()));
+        tokio::spawn(super::link_streams::run(Arc::downgrade(self), link.clone(), link.stop.clone()));
         link
     }
 

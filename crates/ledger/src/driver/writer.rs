@@ -18,7 +18,7 @@ use crate::{
     core::{
         Rules,
         essential::Essential,
-        explicit_lac::ExplicitLac,
+        explicit_lac::{ExplicitLac, LacAction},
         writer::{CloseState, Input, Output, WriterCore},
     },
 };
@@ -222,11 +222,15 @@ impl WriterShared {
                 f(i.core.lac());
             }
         }
+        let is_lac_unchecked = after.lac.is_some() && i.explicit.advanced(now);
         let capped = has_grown
             && self.shared.backlog.load(Ordering::Relaxed) > self.shared.max_backlog.load(Ordering::Relaxed);
         drop(i);
         for w in after.wake {
             w.wake();
+        }
+        if is_lac_unchecked {
+            self.shared.advanced_lacs.push(self);
         }
         if capped {
             self.shared.judge.notify_one();
@@ -290,18 +294,20 @@ impl WriterShared {
         rest
     }
 
-    /// The LAC that the bookies should be told now (1.7). None once the ledger is fenced or closed: its end is told otherwise.
-    pub(crate) fn lac_due(&self, now: Duration, delay: Duration) -> Option<EntryId> {
+    /// What to do with the LAC now (1.7). Nothing is sent once the ledger is fenced or closed, because its record gets the end.
+    pub(crate) fn check_lac(&self, now: Duration, delay: Duration) -> LacAction {
         let mut i = self.inner.lock();
         if i.core.is_stopped() || i.fate != Fate::Open {
-            return None;
+            return LacAction::Done;
         }
         let lac = i.core.lac();
-        i.explicit.due(lac, now, delay)
+        i.explicit.check(lac, now, delay)
     }
 
-    pub(crate) fn lac_not_told(&self, lac: EntryId) {
-        self.inner.lock().explicit.failed(lac);
+    pub(crate) fn send_lac_with_adds(&self, lac: EntryId) {
+        for (link, _) in &self.inner.lock().links {
+            link.send_lac_with_adds(self.ledger, lac);
+        }
     }
 
     pub(crate) fn ack_quorum(&self) -> u8 {

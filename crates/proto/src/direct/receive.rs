@@ -265,6 +265,7 @@ mod tests {
             .into_iter()
             .map(|n| AddRequest {
                 hello: None,
+                lacs: Vec::new(),
                 adds: vec![
                     AddEntry {
                         request_id: 9,

@@ -179,7 +179,7 @@ async fn heads(
 
 #[cfg(test)]
 mod tests {
-    use std::{collections::BTreeMap, time::Duration};
+    use std::collections::BTreeMap;
 
     use bytes::Bytes;
     use futures::future::{BoxFuture, FutureExt, ready};
@@ -223,13 +223,7 @@ mod tests {
         fn recovery_add(&self, _: Target, entries: Vec<Bytes>) -> BoxFuture<'static, Vec<AddAnswer>> {
             ready(vec![AddAnswer::Unknown(Unknown::Closed); entries.len()]).boxed()
         }
-        fn read_lac(
-            &self,
-            _: Target,
-            _: LedgerId,
-            _: Option<EntryId>,
-            _: Duration,
-        ) -> BoxFuture<'static, FenceAnswer> {
+        fn read_lac(&self, _: Target, _: LedgerId) -> BoxFuture<'static, FenceAnswer> {
             ready(FenceAnswer::Unknown(Unknown::Closed)).boxed()
         }
         fn write_lac(&self, _: Target, _: LedgerId, _: EntryId) -> BoxFuture<'static, bool> {

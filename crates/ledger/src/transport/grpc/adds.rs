@@ -1,7 +1,7 @@
 //! The bidirectional stream of adds.
 
 use tidemill_proto::{
-    bookie::{AddEntry, AddRequest, AddResponse, AddResult},
+    bookie::{AddEntry, AddRequest, AddResponse, AddResult, ExplicitLac},
     direct::outbound,
 };
 use tokio::sync::mpsc;
@@ -10,15 +10,15 @@ use tokio_stream::{StreamExt, wrappers::ReceiverStream};
 use super::{DataClient, Target, codes, identity};
 use crate::{
     core::Unknown,
-    transport::{AddStream, NoStream, WireAck, WireAdd},
+    transport::{AddBatch, AddStream, NoStream, WireAck},
 };
 
 /// Messages of up to about 1 MiB that wait for the connection.
 const QUEUED: usize = 8;
 
 pub(super) async fn open(mut client: DataClient, target: Target) -> Result<AddStream, NoStream> {
-    let (adds, queue) = mpsc::channel::<Vec<WireAdd>>(QUEUED);
-    let hello = AddRequest { hello: Some(identity(&target)), adds: Vec::new() };
+    let (adds, queue) = mpsc::channel::<AddBatch>(QUEUED);
+    let hello = AddRequest { hello: Some(identity(&target)), ..AddRequest::default() };
     let requests = tokio_stream::once(hello).chain(ReceiverStream::new(queue).map(request));
     let mut responses =
         client.add(outbound(requests)).await.map_err(|s| NoStream(codes::status(&s)))?.into_inner();
@@ -34,11 +34,17 @@ pub(super) async fn open(mut client: DataClient, target: Target) -> Result<AddSt
     }
     // In the reader's own task: an ack takes one turn of the runtime less.
     let acks = responses.map_while(Result::ok).map(answers).filter(|batch| !batch.is_empty());
+    // The stream keeps its connection, which may have no other owner.
+    let acks = acks.map(move |batch| {
+        let _connection = &client;
+        batch
+    });
     Ok(AddStream { incarnation, adds, acks: Box::pin(acks) })
 }
 
-fn request(batch: Vec<WireAdd>) -> AddRequest {
+fn request(batch: AddBatch) -> AddRequest {
     let adds = batch
+        .adds
         .into_iter()
         .map(|a| AddEntry {
             request_id: a.request_id,
@@ -47,7 +53,9 @@ fn request(batch: Vec<WireAdd>) -> AddRequest {
             essential: a.essential,
         })
         .collect();
-    AddRequest { hello: None, adds }
+    let lacs =
+        batch.lacs.into_iter().map(|(ledger, lac)| ExplicitLac { ledger: ledger.0, lac: lac.0 }).collect();
+    AddRequest { hello: None, adds, lacs }
 }
 
 fn answers(message: AddResponse) -> Vec<WireAck> {

@@ -1,7 +1,5 @@
 //! Calls on the control connection.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use tidemill_proto::bookie::{
     Code, FenceRequest, GetInfoRequest, GetInfoResponse, Identity, ListRangesRequest, ListRangesResponse,
@@ -62,15 +60,9 @@ pub(super) async fn read_lac(
     mut client: BookieControlClient<Channel>,
     target: Target,
     ledger: LedgerId,
-    above: Option<EntryId>,
-    wait: Duration,
 ) -> FenceAnswer {
-    let request = ReadLacRequest {
-        identity: Some(identity(&target)),
-        ledger: ledger.0,
-        wait_above: above.map(|e| e.0),
-        max_wait_ms: u32::try_from(wait.as_millis()).unwrap_or(u32::MAX).min(30_000),
-    };
+    let request =
+        ReadLacRequest { identity: Some(identity(&target)), ledger: ledger.0, ..ReadLacRequest::default() };
     match client.read_lac(request).await {
         Ok(r) => {
             let r = r.into_inner();

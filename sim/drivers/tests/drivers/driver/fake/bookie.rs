@@ -22,6 +22,13 @@ pub(super) enum Held {
     Fence(oneshot::Sender<()>),
 }
 
+/// A stream of adds that was opened.
+pub(super) struct FakeStream {
+    /// Cancelled once it has ended.
+    pub(super) cut: CancellationToken,
+    pub(super) entries: usize,
+}
+
 #[derive(Default)]
 pub(super) struct State {
     pub(super) ledgers: HashMap<LedgerId, Bookie<Held>>,
@@ -47,6 +54,8 @@ pub(super) struct State {
     messages_seen: usize,
     pub(super) fence_calls: usize,
     pub(super) stream_requests: usize,
+    pub(super) streams: Vec<FakeStream>,
+    pub(super) lac_calls: usize,
     /// Adds stay in the network until this is cancelled.
     pub(super) paused: Option<CancellationToken>,
 }
@@ -111,6 +120,19 @@ impl FakeBookie {
 
     pub(crate) fn stream_requests(&self) -> usize {
         self.state.lock().stream_requests
+    }
+
+    pub(crate) fn entries_of_open_streams(&self) -> Vec<usize> {
+        self.state.lock().streams.iter().filter(|s| !s.cut.is_cancelled()).map(|s| s.entries).collect()
+    }
+
+    /// Breaks the stream that was opened after so many others.
+    pub(crate) fn cut_stream(&self, index: usize) {
+        self.state.lock().streams[index].cut.cancel();
+    }
+
+    pub(crate) fn lac_calls(&self) -> usize {
+        self.state.lock().lac_calls
     }
 
     pub(crate) fn silent(&self) {
