@@ -254,6 +254,19 @@ mod tests {
     }
 
     #[test]
+    fn a_consecutive_row_is_found_by_looking_at_two() {
+        // All other rows would mislead a search.
+        let entry = |index| if index == 0 || index == 900 { index } else { i64::MAX };
+        let row = |index| ActiveRow {
+            entry: entry(index),
+            place: Place { offset: 0, len: 1 },
+            lac: -1,
+            bytes: None,
+        };
+        assert_eq!(row_of(&(0..1_000).map(row).collect::<Vec<_>>(), 900), Some(900));
+    }
+
+    #[test]
     fn rows_stay_sorted_and_the_newest_wins() {
         let mut s = Ledger::new(LedgerId(1), 0, false).state.into_inner();
         let row = |entry, offset| ActiveRow { entry, place: Place { offset, len: 1 }, lac: -1, bytes: None };

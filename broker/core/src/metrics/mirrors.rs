@@ -105,3 +105,19 @@ impl MirrorMetrics {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_gauge_is_set_while_no_value_changes() {
+        let series = Series::default();
+        let replace = |value| {
+            series.family.clear();
+            series.replace(Values::from([(Labels::new(), value)]));
+            series.family.remove(&Labels::new())
+        };
+        assert_eq!([1.0, 1.0, 2.0].map(replace), [true, false, true]);
+    }
+}

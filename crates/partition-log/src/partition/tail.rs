@@ -240,7 +240,7 @@ impl Tail {
     /// The cached batches from `offset` on: at least one entry, about `max_bytes`. `None` on a cache miss.
     pub(super) fn cached(&self, offset: Offset, max_bytes: usize) -> Option<Found> {
         let t = self.inner.lock();
-        let first = first_ending_after(&t.cached, offset);
+        let first = first_ending_after(&t.cached, |c| c.end <= offset);
         if t.cached.get(first).is_none_or(|c| c.base > offset) {
             return None;
         }
@@ -278,12 +278,12 @@ impl Tail {
     }
 }
 
-/// The index of the first entry that ends after `offset`. Most readers want one of the newest, which a binary search would reach
+/// The index of the first entry that ends after an offset. Most readers want one of the newest, which a binary search would reach
 /// through a dozen cache misses.
-fn first_ending_after(cached: &VecDeque<CachedEntry>, offset: Offset) -> usize {
+fn first_ending_after<T>(cached: &VecDeque<T>, ends_before: impl Fn(&T) -> bool) -> usize {
     const NEWEST: usize = 8;
-    let newest = cached.iter().rev().take(NEWEST).position(|c| c.end <= offset);
-    newest.map_or_else(|| cached.partition_point(|c| c.end <= offset), |after| cached.len() - after)
+    let newest = cached.iter().rev().take(NEWEST).position(&ends_before);
+    newest.map_or_else(|| cached.partition_point(ends_before), |after| cached.len() - after)
 }
 
 /// Collects the batches of an entry that end after `offset`.
@@ -318,5 +318,28 @@ impl Evict for Tail {
         } else if let Some(c) = t.cached.pop_front() {
             t.cached_bytes -= c.bytes;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn a_reader_at_the_tail_looks_at_two_entries() {
+        let ends: VecDeque<usize> = (1..=10_000).collect();
+        let looks = |offset| {
+            let count = Cell::new(0);
+            let ends_before = |end: &usize| {
+                count.set(count.get() + 1);
+                *end <= offset
+            };
+            assert_eq!(first_ending_after(&ends, ends_before), offset);
+            count.get()
+        };
+        assert_eq!(looks(9_999), 2);
+        assert!([0, 5_000, 9_992, 9_993, 10_000].into_iter().all(|offset| looks(offset) <= 24));
     }
 }
