@@ -69,8 +69,8 @@ mod transactions;
 mod users;
 
 pub use access::{
-    Access, Credentials, ListenerName, Method, Patience, Pause, Principal, Profile, RequestContext,
-    ScramExchange, Work,
+    Access, Credentials, Expressions, ListenerName, Method, Patience, Pause, Principal, Profile,
+    RequestContext, ScramExchange, Work,
 };
 pub use access::{
     PendingSignature, STORED_ADMIN_LEVEL, SignatureError, SignatureFault, SignedHead, next_connection,

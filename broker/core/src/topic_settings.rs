@@ -28,6 +28,10 @@ pub enum Allowed {
 pub(crate) const DELETE_ON_ACK: &str = "delete.on.ack";
 /// Enables deduplication.
 pub(crate) const DEDUP_WINDOW: &str = "dedup.window.ms";
+/// With `false`, Kafka consumers get the batches as they were written.
+pub(crate) const MERGE_BATCHES: &str = "fetch.merge.batches";
+/// The feature level from which batches are merged. An older broker refuses to reset [`MERGE_BATCHES`].
+pub(crate) const MERGE_LEVEL: u32 = 17;
 
 /// A key that starts with this is an annotation: text that a front stores with a topic. It has no effect, and is not part of the
 /// effective configuration.
@@ -70,6 +74,7 @@ pub const KEYS: &[(&str, Allowed)] = &[
     ("message.timestamp.type", Allowed::OneOf(&["CreateTime", "LogAppendTime"])),
     (MIN_COMPACTION_LAG, Allowed::Number(0, i64::MAX)),
     (MAX_COMPACTION_LAG, Allowed::Number(1, i64::MAX)),
+    (MERGE_BATCHES, Allowed::Flag),
 ];
 
 /// Whether `key` is an annotation.

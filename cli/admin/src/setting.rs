@@ -6,9 +6,10 @@ use tidemill_types::units::{Unit, ValueError, is_unlimited};
 /// The broker's spelling of "no limit".
 const UNLIMITED: &str = "-1";
 /// The keys that take one of a few lower-case words.
-const WORDS: [&str; 14] = [
+const WORDS: [&str; 15] = [
     "cleanup.policy",
     "delete.on.ack",
+    "fetch.merge.batches",
     "offload.enabled",
     "read.only",
     "retention.overflow",

@@ -167,11 +167,13 @@ pub(crate) struct Accounts {
     borrowed: u64,
     waiters: usize,
     next_ticket: u64,
+    /// How often a pool has locked these accounts.
+    pub(crate) locks: u64,
 }
 
 impl Accounts {
     pub(crate) fn new(reserve: u64) -> Self {
-        Self { pools: Vec::new(), reserve, borrowed: 0, waiters: 0, next_ticket: 0 }
+        Self { pools: Vec::new(), reserve, borrowed: 0, waiters: 0, next_ticket: 0, locks: 0 }
     }
 
     pub(crate) fn add(&mut self, spec: PoolSpec) -> usize {

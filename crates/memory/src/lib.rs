@@ -17,6 +17,7 @@ mod accounts;
 mod charge;
 mod holder;
 mod pool;
+mod prepayment;
 mod share;
 #[cfg(test)]
 mod tests;
@@ -24,4 +25,5 @@ mod tests;
 pub use charge::Charge;
 pub use holder::{Direction, Holder, STALL_LIMIT};
 pub use pool::{Budget, Pool, PoolKind, PoolSpec};
+pub use prepayment::Prepayment;
 pub use share::Share;

@@ -87,7 +87,15 @@ impl Pool {
     }
 
     pub(crate) fn lock(&self) -> (MutexGuard<'_, Accounts>, usize) {
-        (self.0.accounts.lock(), self.0.index)
+        let mut accounts = self.0.accounts.lock();
+        accounts.locks += 1;
+        (accounts, self.0.index)
+    }
+
+    /// How often the pools of its budget have taken their common lock. All cores contend for it, so tests limit this count.
+    #[must_use]
+    pub fn budget_locks(&self) -> u64 {
+        self.0.accounts.lock().locks
     }
 
     /// Its limits.

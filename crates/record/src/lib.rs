@@ -7,6 +7,7 @@
 //! | a broker that takes a produce payload | [`batches()`], [`check()`] | no |
 //! | a broker that stores it | [`assign_offset`], [`set_append_time`] | no |
 //! | a reader of stored bytes | [`check_stored`], [`records()`] | yes, up to [`Limits::inflated`] |
+//! | a broker that sends small batches to a consumer | [`Merger`] | only the start of each record |
 //! | a producer | [`BatchBuilder`], [`partition_for_key`] | |
 //! | the end of a transaction | [`control`] | yes |
 //!
@@ -25,6 +26,7 @@ mod cursor;
 pub mod error;
 pub mod header;
 pub mod limits;
+pub mod merge;
 pub mod murmur2;
 mod plain;
 pub mod producer;
@@ -44,6 +46,7 @@ pub use compression::Compression;
 pub use error::BatchError;
 pub use header::{BatchHeader, HEADER_BYTES};
 pub use limits::Limits;
+pub use merge::Merger;
 pub use murmur2::{murmur2, partition_for_key};
 pub use producer::ProducerFields;
 pub use provenance::{Provenance, RESERVED_PREFIX, is_broker_header};

@@ -5,7 +5,8 @@
 
 use allocation_counter::measure;
 use bytes::Bytes;
-use tidemill_record::{BatchBuilder, Compression, Limits, batches, check};
+use tidemill_record::{BatchBuilder, Compression, Limits, Merger, batches, check};
+use tidemill_types::Offset;
 
 /// Allocations of a batch of so many records, the builder warm.
 fn of_a_batch(records: usize) -> (u64, Bytes) {
@@ -42,4 +43,15 @@ fn a_broker_finds_and_checks_batches_without_an_allocation() {
         }
     });
     assert_eq!(counted.count_total, 0);
+}
+
+#[test]
+fn merging_allocates_once_for_each_merged_batch() {
+    let (_, batch) = of_a_batch(1);
+    let mut log: Vec<(Offset, Bytes)> = (0..5_000).map(|offset| (Offset(offset), batch.clone())).collect();
+    let mut merger = Merger::default();
+    let counted = measure(|| drop(merger.merge(&mut log, |(base, bytes)| (*base, bytes))));
+    assert_eq!(log.len(), 9);
+    // The list of their indexes grows three times.
+    assert!(counted.count_total <= 9 + 3, "{} allocations", counted.count_total);
 }

@@ -23,6 +23,8 @@ pub struct FetchRequest {
     pub decode: bool,
     /// Which records of transactions to return.
     pub isolation: Isolation,
+    /// Allows small batches to be merged, which drops their producers and append times. Other brokers are never asked for that.
+    pub merge_batches: bool,
 }
 
 /// One partition of a fetch.

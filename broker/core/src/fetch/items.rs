@@ -11,8 +11,17 @@ use crate::{
     api::{FetchPartition, FetchedPartition, Isolation},
     error::RequestError,
     limits,
-    metadata::Topic,
+    metadata::{LastTopic, Topic},
 };
+
+/// How the partitions of a fetch are read.
+#[derive(Clone, Copy)]
+pub(super) struct ReadOptions {
+    pub(super) isolation: Isolation,
+    /// Otherwise the batches include redriven messages.
+    pub(super) for_client: bool,
+    pub(super) merge_batches: bool,
+}
 
 /// One partition of a fetch.
 pub(super) struct Item {
@@ -22,6 +31,8 @@ pub(super) struct Item {
     pub(super) hides_redriven: bool,
     /// The offsets that its latest read has skipped for that reason.
     pub(super) redriven: Vec<Range<Offset>>,
+    /// Whether small batches are merged.
+    pub(super) merges_batches: bool,
     pub(super) state: Result<Reading, RequestError>,
     /// Its read, while that waits for the bucket in the background.
     pub(super) slow: Option<SlowRead>,
@@ -40,12 +51,14 @@ impl Item {
         reads: &Reads,
         ctx: &RequestContext,
         request: FetchPartition,
-        isolation: Isolation,
-        for_client: bool,
+        ReadOptions { isolation, for_client, merge_batches }: ReadOptions,
+        last_topic: &mut LastTopic,
     ) -> Self {
-        let state = open(reads, ctx, &request);
-        let hides_redriven = for_client && state.as_ref().is_ok_and(|reading| !reading.topic.compacted);
-        Self { request, isolation, hides_redriven, redriven: Vec::new(), state, slow: None }
+        let state = open(reads, ctx, &request, last_topic);
+        let topic = state.as_ref().ok().filter(|_| for_client).map(|reading| &reading.topic);
+        let hides_redriven = topic.is_some_and(|topic| !topic.compacted);
+        let merges_batches = merge_batches && topic.is_some_and(|topic| topic.merges_batches);
+        Self { request, isolation, hides_redriven, redriven: Vec::new(), merges_batches, state, slow: None }
     }
 
     /// The most bytes that this partition may return.
@@ -126,9 +139,17 @@ impl Item {
     }
 }
 
-fn open(reads: &Reads, ctx: &RequestContext, request: &FetchPartition) -> Result<Reading, RequestError> {
-    authorize(ctx, Permission::Read, Resource::Topic(&request.topic))?;
-    let topic = reads.metadata.topic(&request.topic)?.with_id(request.topic_id)?;
+fn open(
+    reads: &Reads,
+    ctx: &RequestContext,
+    request: &FetchPartition,
+    last_topic: &mut LastTopic,
+) -> Result<Reading, RequestError> {
+    let resolve = || {
+        authorize(ctx, Permission::Read, Resource::Topic(&request.topic))?;
+        reads.metadata.topic(&request.topic)
+    };
+    let topic = last_topic.get(&request.topic, resolve)?.with_id(request.topic_id)?;
     let id = topic.partition(request.partition)?;
     if request.offset < Offset(0) {
         return Err(RequestError::invalid("offset", request.offset, "0 or above"));

@@ -6,6 +6,7 @@ mod known_ends;
 mod largest_timestamp;
 mod list_offsets;
 mod lookups;
+mod merge;
 mod open_transactions;
 mod partition_offsets;
 mod poll;

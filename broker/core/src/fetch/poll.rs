@@ -11,18 +11,19 @@ use tidemill_record::Limits;
 
 use super::{
     FetchSession, Reads, SessionKey,
-    items::Item,
+    items::{Item, ReadOptions},
     read::{self, Cutoff},
     records,
     room::Room,
 };
 use crate::{
     access::{Patience, ReadTurn, RequestContext, Work},
-    api::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition, Isolation},
+    api::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition},
     deadline::Deadline,
     error::RequestError,
     limits,
     memory::ResponseCharge,
+    metadata::LastTopic,
     peers::Forwarded,
     routing::{Call, Remote, Serve},
 };
@@ -51,7 +52,7 @@ type SessionResults = Vec<(SessionKey, FetchedPartition)>;
 struct Items<'a> {
     all: Vec<Item>,
     /// Adds the partitions that change while the fetch runs.
-    session: Option<(&'a mut FetchSession, Isolation)>,
+    session: Option<(&'a mut FetchSession, ReadOptions)>,
 }
 
 impl Reads {
@@ -95,7 +96,9 @@ impl Reads {
         Box::pin(async move {
             let (max_bytes, until) = self.bounds(ctx, &request, session.partition_count(), false)?;
             session.begin(self, ctx);
-            let mut items = Items { all: Vec::new(), session: Some((&mut *session, request.isolation)) };
+            let FetchRequest { isolation, merge_batches, .. } = request;
+            let options = ReadOptions { isolation, for_client: !ctx.forwarded, merge_batches };
+            let mut items = Items { all: Vec::new(), session: Some((&mut *session, options)) };
             let mut room = Room::new(max_bytes, 0, self.node.pools().responses.empty(ctx.holder.as_ref()));
             self.fill(ctx, &mut items, next_turn(), &mut room, until, None).await?;
             let all = items.all;
@@ -132,7 +135,7 @@ impl Reads {
     /// Counts a finished fetch, and returns the charge for its response.
     fn count_response(&self, mut room: Room) -> ResponseCharge {
         self.node.metrics().fetch_calls.inc();
-        self.node.metrics().fetch_bytes.inc_by(room.used as u64);
+        self.node.metrics().fetch_bytes.inc_by((room.used - room.saved) as u64);
         if room.used == 0 {
             room.release();
         }
@@ -153,9 +156,16 @@ impl Reads {
         let (max_bytes, until) = self.bounds(ctx, &request, count, pacing.is_some())?;
         let (responses, holder) = (&self.node.pools().responses, ctx.holder.as_ref());
         let start = next_turn() % count;
-        let (isolation, for_client) = (request.isolation, for_client || request.decode);
-        let item = move |partition: FetchPartition| Item::new(self, ctx, partition, isolation, for_client);
-        let mut items: Vec<Item> = request.partitions.into_iter().map(item).collect();
+        let options = ReadOptions {
+            isolation: request.isolation,
+            for_client: for_client || request.decode,
+            merge_batches: request.merge_batches && !request.decode,
+        };
+        let open = move |partitions: Vec<FetchPartition>| -> Vec<Item> {
+            let mut topic = LastTopic::default();
+            partitions.into_iter().map(|p| Item::new(self, ctx, p, options, &mut topic)).collect()
+        };
+        let mut items = open(request.partitions);
         let mut inflate_limit = records::USUAL_INFLATE_LIMIT;
         let (partitions, room) = loop {
             let workspace = if request.decode { records::workspace(max_bytes, inflate_limit) } else { 0 };
@@ -179,7 +189,7 @@ impl Reads {
                 break (partitions, room);
             }
             // Start again with nothing held, so that two such fetches cannot wait for each other's memory.
-            items = requests.into_iter().map(item).collect();
+            items = open(requests);
             inflate_limit = Limits::DEFAULT.inflated;
         };
         Ok(FetchResponse { partitions, charge: self.count_response(room) })
@@ -196,8 +206,9 @@ impl Reads {
         pacing: Option<Patience>,
     ) -> Result<(), RequestError> {
         loop {
-            if let Some((session, isolation)) = session {
-                session.take_due(|due| items.push(Item::new(self, ctx, due, *isolation, !ctx.forwarded)));
+            if let Some((session, options)) = session {
+                let mut topic = LastTopic::default();
+                session.take_due(|due| items.push(Item::new(self, ctx, due, *options, &mut topic)));
             }
             let start = turn % items.len().max(1);
             let turn = match pacing {

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use futures::{StreamExt, stream::FuturesUnordered};
-use tidemill_partition_log::FetchError;
+use tidemill_partition_log::{FetchError, release_removed};
 
 use super::{
     Reads,
     items::Item,
+    merge::merge,
     redriven::remove_redriven,
     room::Room,
     share,
@@ -160,6 +161,10 @@ fn keep(reads: &Reads, item: &mut Item, mut outcome: Outcome, room: &mut Room) -
         }
         bytes = read.batches.iter().map(|b| b.bytes.len()).sum();
         room.admit(read);
+        release_removed(&mut read.batches, bytes);
+        if item.merges_batches {
+            room.saved += merge(reads, &mut read.batches);
+        }
     }
     item.store(reads, outcome);
     bytes

@@ -8,8 +8,10 @@ use crate::memory::Charge;
 pub(super) struct Room {
     /// Bytes that may still go into the response.
     pub(super) left: usize,
-    /// Bytes of batches in the response.
+    /// Bytes of batches in the response, as they are stored.
     pub(super) used: usize,
+    /// How many of them merging has removed. They still count, or a full response could wait for `min_bytes`.
+    pub(super) saved: usize,
     /// Something did not fit, so waiting for more is pointless.
     pub(super) full: bool,
     /// Covers `used` and `workspace` as soon as anything is used.
@@ -29,6 +31,7 @@ impl Room {
         Self {
             left: max_bytes,
             used: 0,
+            saved: 0,
             full: false,
             charge,
             workspace,

@@ -53,6 +53,12 @@ impl Memory {
         &self.pools
     }
 
+    /// How often the pools have taken their common lock.
+    #[must_use]
+    pub fn locks(&self) -> u64 {
+        self.pools.writes.budget_locks()
+    }
+
     pub(crate) fn for_logs(&self) -> LogMemory {
         let pools = &self.pools;
         LogMemory {

@@ -3,6 +3,7 @@
 mod brokers;
 mod footprint;
 mod internal;
+mod last_topic;
 mod listing;
 mod readers;
 mod requests;
@@ -31,6 +32,7 @@ use crate::{
 pub(crate) use self::{
     brokers::live_owner,
     internal::InternalTopic,
+    last_topic::LastTopic,
     readers::{Readers, is_read_only, listed as listed_topics},
     topics::{Topic, name_of},
 };

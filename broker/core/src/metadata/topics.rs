@@ -13,6 +13,7 @@ use crate::{
     access::RequestContext,
     error::RequestError,
     names::{topic_name, user_topic_name},
+    topic_settings::MERGE_BATCHES,
 };
 
 /// What a produce or fetch needs to know of a topic.
@@ -28,6 +29,8 @@ pub(crate) struct Topic {
     pub(crate) compacted: bool,
     /// The broker's time replaces the timestamps of its records.
     pub(crate) stamps: bool,
+    /// Its small batches may be merged for consumers.
+    pub(crate) merges_batches: bool,
     /// Its records go by time, size or order.
     pub(crate) deletes: bool,
     /// The age at which its records are deleted, if there is one.
@@ -55,6 +58,7 @@ impl Topic {
             count: NonZeroU32::new(t.partitions).unwrap_or(NonZeroU32::MIN),
             compacted: t.config.cleanup.policy.compacts(),
             stamps: t.config.settings.get("message.timestamp.type") == Some("LogAppendTime"),
+            merges_batches: t.config.settings.get(MERGE_BATCHES) != Some("false"),
             deletes: t.config.cleanup.policy.deletes(),
             retention_ms: crate::topic_config::retention_ms(&t.config, metadata.node.config()),
             max_batch: usize::try_from(max).unwrap_or(usize::MAX).min(crate::limits::MAX_PRODUCE_BYTES),

@@ -45,6 +45,7 @@ pub(crate) struct BrokerMetrics {
     pub(crate) produce_streams: Gauge,
     pub(crate) fetch_calls: Counter,
     pub(crate) fetch_bytes: Counter,
+    pub(crate) fetch_merged_batches: Counter,
     pub(crate) fetch_waiting: Gauge,
     pub(crate) not_owner: Counter,
     pub(crate) no_owner: Counter,
@@ -102,6 +103,7 @@ impl BrokerMetrics {
             produce_streams: Gauge::default(),
             fetch_calls: Counter::default(),
             fetch_bytes: Counter::default(),
+            fetch_merged_batches: Counter::default(),
             fetch_waiting: Gauge::default(),
             not_owner: Counter::default(),
             no_owner: Counter::default(),
@@ -199,6 +201,11 @@ impl BrokerMetrics {
         r.register("produce_streams", "Open produce streams", self.produce_streams.clone());
         r.register("fetch_calls", "Fetch requests completed", self.fetch_calls.clone());
         r.register_with_unit("fetch", "Batch bytes sent to consumers", Unit::Bytes, self.fetch_bytes.clone());
+        r.register(
+            "fetch_merged_batches",
+            "Batches that were merged into the previous one for Kafka consumers",
+            self.fetch_merged_batches.clone(),
+        );
         r.register("fetch_waiting", "Fetch requests waiting for data", self.fetch_waiting.clone());
         r.register("not_owner", "Responses with NOT_OWNER", self.not_owner.clone());
         r.register("no_owner", "Responses with NO_OWNER", self.no_owner.clone());

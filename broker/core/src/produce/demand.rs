@@ -25,6 +25,13 @@ pub(crate) enum LengthCheck {
     Done,
 }
 
+impl LengthCheck {
+    /// Another broker forwards only what it has admitted.
+    pub(super) fn of(ctx: &RequestContext) -> Self {
+        if ctx.forwarded { Self::Done } else { Self::Needed }
+    }
+}
+
 /// The queues that refuse new messages at their limits, each with an empty demand.
 fn refusing(readers: &Readers) -> Vec<(Demand, &Options)> {
     let queues = readers.queues().filter(|(_, options)| options.on_overflow() == Some(Overflow::Reject));

@@ -6,6 +6,7 @@ mod demand;
 mod encode;
 mod enrolling;
 mod full;
+mod group;
 mod idempotence;
 mod lane;
 mod moves;
@@ -29,6 +30,7 @@ use crate::{
 
 pub(crate) use demand::LengthCheck;
 pub(crate) use full::{Full, queue_full, refusing_queue, temporary_full};
+pub use group::WriteGroup;
 pub(crate) use moves::MoveTerms;
 pub(crate) use room::{Demand, Measured, QueueCoordinators, RoomPermit};
 pub use unary::PendingWrite;

@@ -63,7 +63,8 @@ impl Writes {
                 expired_producer: ExpiredProducer::Refuse,
             };
             let write =
-                Box::pin(self.write(ctx, request, Flow::Implicit, LengthCheck::Done, Some(terms))).await;
+                Box::pin(self.write(ctx, request, Flow::Implicit, LengthCheck::Done, Some(terms), None))
+                    .await;
             self.finish_produce(write.inspect_err(|_| self.count_append(None))?).await.map(drop)
         })
     }

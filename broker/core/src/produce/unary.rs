@@ -8,10 +8,10 @@ use std::{
 use futures::future::BoxFuture;
 use tidemill_partition_log::{LogState, ProduceHandle};
 use tidemill_record::partition_for_key;
-use tidemill_types::{Epoch, PartitionId};
+use tidemill_types::{Epoch, Offset, PartitionId};
 
 use super::{
-    LengthCheck, RoomPermit, Writes,
+    LengthCheck, RoomPermit, WriteGroup, Writes,
     append::{Append, InFlight, Usage},
     moves::MoveTerms,
 };
@@ -30,6 +30,8 @@ const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct PendingWrite {
     /// The time that replaced the records' timestamps, in a topic with `LogAppendTime`.
     pub stamped_ms: Option<i64>,
+    /// The first offset that its partition stored when it was submitted.
+    pub log_start: Offset,
     handle: ProduceHandle,
     topic: Topic,
     id: PartitionId,
@@ -68,13 +70,7 @@ impl Writes {
         request: ProduceRequest,
         flow: Flow,
     ) -> BoxFuture<'a, Result<PendingWrite, RequestError>> {
-        // Another broker forwards only what it has admitted.
-        self.submit_with(
-            ctx,
-            request,
-            flow,
-            if ctx.forwarded { LengthCheck::Done } else { LengthCheck::Needed },
-        )
+        self.submit_with(ctx, request, flow, LengthCheck::of(ctx))
     }
 
     pub(super) fn submit_with<'a>(
@@ -85,7 +81,7 @@ impl Writes {
         check: LengthCheck,
     ) -> BoxFuture<'a, Result<PendingWrite, RequestError>> {
         Box::pin(async move {
-            self.write(ctx, request, flow, check, None).await.inspect_err(|_| self.count_append(None))
+            self.write(ctx, request, flow, check, None, None).await.inspect_err(|_| self.count_append(None))
         })
     }
 
@@ -122,10 +118,15 @@ impl Writes {
         flow: Flow,
         check: LengthCheck,
         moved: Option<MoveTerms>,
+        group: Option<&WriteGroup>,
     ) -> Result<PendingWrite, RequestError> {
         let (arrived, deadline) = (Instant::now(), ctx.deadline);
-        authorize(ctx, Permission::Write, Resource::Topic(&request.topic))?;
-        let topic = self.metadata.client_topic(&request.topic)?.with_id(request.topic_id)?;
+        let resolve = || {
+            authorize(ctx, Permission::Write, Resource::Topic(&request.topic))?;
+            self.metadata.client_topic(&request.topic)
+        };
+        let topic = group.map_or_else(resolve, |group| group.topic.lock().get(&request.topic, resolve))?;
+        let topic = topic.with_id(request.topic_id)?;
         let partition = match request.partition {
             Some(index) => index,
             None => self.choose_partition(&topic, &request.payload)?,
@@ -154,7 +155,10 @@ impl Writes {
         }
         let room = match moved {
             Some(terms) => deadline.bound(terms.reserve(&log, usage.bytes)?).await,
-            None => deadline.bound(append.reserve(&log)).await,
+            None => {
+                let bytes = usize::try_from(usage.bytes).unwrap_or(usize::MAX);
+                deadline.bound(log.reserve_with(bytes, group.map(|group| &group.memory))).await
+            }
         };
         let room = room.map_err(|_| RequestError::deadline_not_written())?;
         let room = room.map_err(|e| self.append_error(&topic, id, &e))?;
@@ -165,6 +169,7 @@ impl Writes {
         let handle = append.submit(&log, room, request.expired_producer);
         Ok(PendingWrite {
             stamped_ms,
+            log_start: log.log_start(),
             handle,
             topic,
             id,

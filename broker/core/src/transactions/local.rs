@@ -159,6 +159,7 @@ mod tests {
             max_batch: 1 << 20,
             compacted: true,
             stamps: false,
+            merges_batches: false,
             schemas: None,
             deletes: false,
             retention_ms: None,

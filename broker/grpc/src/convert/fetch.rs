@@ -41,6 +41,7 @@ pub(crate) fn request(r: v1::FetchRequest) -> Result<FetchRequest, RequestError>
         max_wait_ms: r.max_wait_ms,
         decode: r.as_records,
         isolation: isolation(r.isolation)?,
+        merge_batches: false,
     })
 }
 

@@ -1,4 +1,4 @@
-//! `Fetch`. Stored batches are sent as they are, behind a new offset and epoch.
+//! `Fetch`. Batches are sent with a new offset and epoch. Small ones may be merged, except for a mirror.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -72,6 +72,7 @@ pub(crate) async fn fetch(mut call: Call, mut request: FetchRequest) -> (FetchRe
         max_bytes: size(request.max_bytes),
         max_wait_ms,
         isolation: isolation(request.isolation_level),
+        merge_batches: !is_mirror(&call),
         ..Default::default()
     };
     let Some(session) = session else { return fetch_listed(&call, request, resolved, read).await };
@@ -114,12 +115,13 @@ fn with_index(index: i32, result: Result<FetchedPartition, Code>) -> FetchedPart
     }
 }
 
+/// Whether the client is the mirror of another cluster. Every release names itself in this way.
+fn is_mirror(call: &Call) -> bool {
+    call.header.client_id.starts_with(MIRROR_CLIENT_PREFIX)
+}
+
 fn convert(call: &Call, offset: i64, found: api::FetchedPartition) -> Result<FetchedPartition, Code> {
-    if call.header.client_id.starts_with(MIRROR_CLIENT_PREFIX) {
-        for_mirror(offset, found)
-    } else {
-        translate(offset, found)
-    }
+    if is_mirror(call) { for_mirror(offset, found) } else { translate(offset, found) }
 }
 
 /// The topics of an incremental response. `found` is in the order of its keys.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use tidemill_broker_core::{
-    Deadline, PendingWrite, RequestError,
+    Deadline, PendingWrite, RequestError, WriteGroup,
     api::{self, ExpiredProducer, Flow, Payload},
 };
 use tidemill_kafka_wire::{
@@ -74,25 +74,33 @@ pub(crate) async fn submit(call: &Call, request: ProduceRequest) -> Submitted {
         }
         return Box::pin(submit_in_transaction(call, request)).await;
     }
+    let group = new_group(call, &request);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut writes = Vec::with_capacity(topic.partitions.len());
         for partition in topic.partitions {
-            writes.push((partition.index, submit_one(call, request.acks, &topic.name, partition).await));
+            let index = partition.index;
+            writes.push((index, submit_one(call, &group, request.acks, &topic.name, partition).await));
         }
         topics.push((topic.name, writes));
     }
     topics
 }
 
+fn new_group(call: &Call, request: &ProduceRequest) -> WriteGroup {
+    let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    call.broker.writes().new_group(partitions.map(|partition| partition.records.len()))
+}
+
 /// A transaction's first write to a partition waits for the coordinator, so the partitions do not wait for each other.
 async fn submit_in_transaction(call: &Call, request: ProduceRequest) -> Submitted {
+    let group = &new_group(call, &request);
     let (acks, mut writes) = (request.acks, Vec::new());
     for topic in request.topics {
         writes.extend(topic.partitions.into_iter().map(|partition| (topic.name.clone(), partition)));
     }
     let submit = |(topic, partition): (String, ProducePartition)| async move {
-        let write = (partition.index, submit_one(call, acks, &topic, partition).await);
+        let write = (partition.index, submit_one(call, group, acks, &topic, partition).await);
         (topic, write)
     };
     names::by_topic(
@@ -102,6 +110,7 @@ async fn submit_in_transaction(call: &Call, request: ProduceRequest) -> Submitte
 
 async fn submit_one(
     call: &Call,
+    group: &WriteGroup,
     acks: i16,
     topic: &str,
     partition: ProducePartition,
@@ -132,8 +141,8 @@ async fn submit_one(
         },
     };
     let submitted = match unreported {
-        None => call.broker.writes().submit_produce(&call.ctx, write, flow(call)).await.map(Some),
-        Some(records) => Box::pin(submit_unacknowledged(call, write, records)).await,
+        None => call.broker.writes().submit_in_group(&call.ctx, group, write, flow(call)).await.map(Some),
+        Some(records) => Box::pin(submit_unacknowledged(call, group, write, records)).await,
     };
     if let Some(batch) = batch.filter(|_| follows_refused || submitted.is_err()) {
         call.refused_writes.insert(place, &batch);
@@ -146,12 +155,14 @@ async fn submit_one(
 /// Submits a write whose client has forgotten it. It waits for memory and disk space, and the socket is not read meanwhile.
 async fn submit_unacknowledged(
     call: &Call,
+    group: &WriteGroup,
     write: api::ProduceRequest,
     records: u64,
 ) -> Result<Option<PendingWrite>, RequestError> {
     let unavailable = Deadline::within(UNAVAILABLE_TIMEOUT);
     loop {
-        let error = match call.broker.writes().submit_produce(&call.ctx, write.clone(), flow(call)).await {
+        let submitted = call.broker.writes().submit_in_group(&call.ctx, group, write.clone(), flow(call));
+        let error = match submitted.await {
             Ok(pending) => return Ok(Some(pending)),
             Err(error) => error,
         };
@@ -218,7 +229,9 @@ pub(crate) async fn finish(call: &Call, submitted: Submitted) -> ProduceResponse
     for (name, writes) in submitted {
         let mut partitions = Vec::with_capacity(writes.len());
         for (index, write) in writes {
-            let stamped_ms = write.as_ref().ok().and_then(|write| write.pending.as_ref()?.stamped_ms);
+            let pending = write.as_ref().ok().and_then(|write| write.pending.as_ref());
+            let stamped_ms = pending.and_then(|pending| pending.stamped_ms);
+            let log_start = pending.map(|pending| pending.log_start);
             let (result, record) = match write {
                 Ok(write) => (outcome(call, write).await, None),
                 Err(Rejected(refused, record)) => (Err(refused), record),
@@ -232,7 +245,9 @@ pub(crate) async fn finish(call: &Call, submitted: Submitted) -> ProduceResponse
             };
             let (error, message) = codes::outcome(result);
             // With a log start, clients can tell that retention, and not a loss, made the partition forget their producer.
-            let log_start = call.broker.admin().log_start(&call.ctx, &name, names::index(index));
+            let log_start = log_start
+                .filter(|_| error == Code::NONE)
+                .or_else(|| call.broker.admin().log_start(&call.ctx, &name, names::index(index)));
             let log_start =
                 log_start.filter(|_| error == Code::NONE || call.sees(&name)).map_or(-1, |offset| offset.0);
             partitions.push(ProducedPartition {

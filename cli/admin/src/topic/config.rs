@@ -22,8 +22,8 @@ pub struct ConfigArgs {
     replicas: Option<u8>,
     /// Set a topic configuration key, or reset it with an empty value. Comma-separated or repeated. The keys are copies (the
     /// replication factor), ackQuorum, retention.ms, retention.bytes, max.message.bytes, roll.bytes, roll.ms,
-    /// cleanup.policy, min.cleanable.dirty.ratio, delete.retention.ms, read.only, and those of offload, placement, queues and schemas,
-    /// which the error for an unknown key lists. [default: none]
+    /// cleanup.policy, min.cleanable.dirty.ratio, delete.retention.ms, read.only, fetch.merge.batches, and those of offload,
+    /// placement, queues and schemas, which the error for an unknown key lists. [default: none]
     #[arg(long = "config", short, value_name = "KEY=VALUE", value_parser = setting::of_topic)]
     config: Vec<Settings>,
 }

@@ -14,6 +14,8 @@ use parking_lot::Mutex;
 
 /// The entries of dropped partitions are removed once they are this fraction of all, because that visits every entry.
 const DROPPED_DIVISOR: usize = 8;
+/// New entries ask for the limit again after this many bytes, because asking takes the lock of the broker's memory budget.
+const REFRESH_BYTES: u64 = 64 << 10;
 
 /// A partition's part of the cache.
 pub(crate) trait Tail: Send + Sync {
@@ -28,6 +30,10 @@ pub(crate) trait Tail: Send + Sync {
 pub(crate) struct TailCache {
     /// Given the bytes in use, returns how many it may have.
     limit: Box<dyn Fn(u64) -> u64 + Send + Sync>,
+    /// Its latest result.
+    known_limit: AtomicU64,
+    /// The bytes that were admitted since then.
+    unreported: AtomicU64,
     used: AtomicU64,
     hits: AtomicU64,
     misses: AtomicU64,
@@ -41,6 +47,8 @@ impl TailCache {
         let zero = || AtomicU64::new(0);
         Arc::new(Self {
             limit: Box::new(limit),
+            known_limit: zero(),
+            unreported: AtomicU64::new(REFRESH_BYTES),
             used: zero(),
             hits: zero(),
             misses: zero(),
@@ -71,7 +79,11 @@ impl TailCache {
         // Counted before another thread can find and evict them: the count never falls below what is queued.
         let used = self.used.fetch_add(added, Ordering::SeqCst) + added;
         self.queue.lock().extend(sizes.iter().map(|s| (tail.clone(), *s)));
-        self.evict(used);
+        if self.unreported.fetch_add(added, Ordering::Relaxed) + added >= REFRESH_BYTES {
+            self.evict(used);
+        } else {
+            self.evict_to(used, self.known_limit.load(Ordering::Relaxed));
+        }
     }
 
     /// A partition with this many entries is being dropped.
@@ -99,9 +111,15 @@ impl TailCache {
         self.used.fetch_sub(freed, Ordering::SeqCst);
     }
 
-    /// Evicts until `used` is within the limit. The caller holds no tail's lock.
-    pub(crate) fn evict(&self, mut used: u64) {
+    /// Asks for the current limit, and evicts until `used` is within it. The caller holds no tail's lock.
+    pub(crate) fn evict(&self, used: u64) {
         let limit = (self.limit)(used);
+        self.known_limit.store(limit, Ordering::Relaxed);
+        self.unreported.store(0, Ordering::Relaxed);
+        self.evict_to(used, limit);
+    }
+
+    fn evict_to(&self, mut used: u64, limit: u64) {
         while used > limit {
             let Some((tail, size)) = self.queue.lock().pop_front() else { return };
             if let Some(tail) = tail.upgrade() {
@@ -136,6 +154,21 @@ mod tests {
         cache.remove_dropped();
         assert_eq!((cache.used(), cache.queue.lock().len()), (60, 4));
         assert_eq!(kept.0.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn small_entries_rarely_ask_for_the_limit_and_soon_follow_a_lower_one() {
+        let asked = Arc::new(AtomicU64::new(0));
+        let counter = asked.clone();
+        let limit = move |_| if counter.fetch_add(1, Ordering::Relaxed) == 0 { 1 << 20 } else { 2_048 };
+        let cache = TailCache::new(limit);
+        let tail = Arc::new(Count(AtomicU64::new(0)));
+        for _ in 0..1_000 {
+            cache.admit(&(Arc::downgrade(&tail) as Weak<dyn Tail>), &[512]);
+            assert!(cache.used() <= REFRESH_BYTES);
+        }
+        assert_eq!(asked.load(Ordering::Relaxed), 8);
+        assert_eq!(cache.used(), 2_048);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::{
     future::Future,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -21,6 +22,8 @@ use crate::{
 #[derive(Debug)]
 pub struct Reservation {
     pub(super) _memory: Charge,
+    /// Replaces `_memory` if the batches share a charge with others of their request.
+    pub(super) _shared_memory: Option<Arc<Charge>>,
     pub(super) _timer: Option<WriteTimer>,
     pub(super) allows_new: bool,
     /// The write may use the headroom of full disks.

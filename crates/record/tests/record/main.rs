@@ -4,6 +4,7 @@
 
 mod common;
 mod corpus;
+mod merge;
 mod refusals;
 mod round_trip;
 mod vectors;

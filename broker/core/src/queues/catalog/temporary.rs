@@ -36,6 +36,7 @@ impl Definition {
             max_batch: limits::MAX_PRODUCE_BYTES,
             compacted: false,
             stamps: false,
+            merges_batches: false,
             schemas: None,
             deletes: false,
             retention_ms: None,

@@ -82,7 +82,7 @@ impl Node {
         Self::start_with(cluster.config(name)).await
     }
 
-    async fn start_with(config: BrokerConfig) -> Self {
+    pub(crate) async fn start_with(config: BrokerConfig) -> Self {
         let (sup, metrics) = (Supervisor::new(Health::new()), Metrics::new());
         let (tx, context) = tokio::sync::oneshot::channel();
         let front = Front::new("test", move |context| async move { drop(tx.send(context)) });
@@ -177,7 +177,7 @@ impl Node {
         eventually("counts", async || Some(self.stats(queue).await).filter(&condition)).await
     }
 
-    async fn kill(self) {
+    pub(crate) async fn kill(self) {
         within("the end of a killed broker", self.sup.stop()).await;
     }
 }

@@ -3,6 +3,7 @@
 use tidemill_broker_core::api::{BrowseQueueRequest, SkipReason};
 
 use super::*;
+use crate::merging;
 
 const REJECT: Settlement = Settlement::Reject { error: None };
 
@@ -38,6 +39,30 @@ async fn a_message_gets_its_key_back_after_several_exchanges() {
         originals.iter().map(visible).collect::<Vec<_>>()
     );
     p.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redriven_message_stays_hidden_between_merged_batches() {
+    let cluster = Cluster::start(3).await;
+    let node = Node::start(&cluster, "a").await;
+    node.create("jobs", &[LONG, (keys::DEAD_LETTER_TOPIC, "dead")]).await;
+    let sent = crate::harness::values("job", 20);
+    for (n, body) in sent.iter().enumerate() {
+        node.send("jobs", &[body]).await;
+        if n == 9 {
+            node.settle("jobs", &node.next("jobs").await, REJECT).await.unwrap();
+            node.stats_when("dead", |s| s.available == 1).await;
+            assert_eq!(node.redrive("dead", None).await, 1);
+        }
+    }
+    let found = eventually("merged batches", async || {
+        Some(merging::fetch(&node, "jobs", 0, 0).await).filter(|found| found.batches.len() < sent.len())
+    });
+    let found = found.await;
+    assert_eq!(merging::verified(&found), sent);
+    assert_eq!(found.batches.iter().map(|batch| batch.base_offset.0).collect::<Vec<_>>(), [0, 11]);
+    node.kill().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -61,7 +61,7 @@ impl Appender {
     ) -> Result<Durable, MirrorError> {
         self.wait_for_phase(|phase| phase != LogState::Recovering).await;
         let bytes = pieces.iter().map(size).sum::<usize>();
-        let reserved = self.take_budget(u32::try_from(bytes).unwrap_or(u32::MAX), false).await;
+        let reserved = self.take_budget(u32::try_from(bytes).unwrap_or(u32::MAX), false, None).await;
         let mut state = self.state.lock();
         state.check_continues_at(expected)?;
         let reservation = reserved.map_err(|error| MirrorError::Unavailable(error.to_string()))?;

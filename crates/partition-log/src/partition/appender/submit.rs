@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
+use tidemill_memory::{Charge, Prepayment};
 use tidemill_record::Batch;
 use tidemill_types::{EntryId, Offset};
 use tokio::{sync::oneshot, time::timeout};
@@ -33,6 +34,7 @@ impl Appender {
         &self,
         bytes: usize,
         is_marker: bool,
+        prepayment: Option<&Prepayment>,
     ) -> Result<Reservation, ProduceError> {
         let budget = usize::try_from(self.owner.ctx.in_flight.capacity()).unwrap_or(usize::MAX);
         let max = self.owner.ctx.config.max_entry_bytes.min(budget);
@@ -40,7 +42,7 @@ impl Appender {
             return Err(ProduceError::TooLarge { bytes, max });
         }
         let permits = u32::try_from(bytes).map_err(|_| ProduceError::TooLarge { bytes, max })?;
-        self.take_budget(permits, is_marker).await
+        self.take_budget(permits, is_marker, prepayment).await
     }
 
     /// Waits for disk space, and for `permits` bytes of the in-flight budget.
@@ -48,16 +50,28 @@ impl Appender {
         &self,
         permits: u32,
         is_marker: bool,
+        prepayment: Option<&Prepayment>,
     ) -> Result<Reservation, ProduceError> {
         let wait = self.owner.ctx.config.produce_wait;
         // Records that were in flight when the disks filled up keep their share of the budget, which may be all of it.
         let permits = if self.wait_for_disks(wait, is_marker).await? == Room::Headroom { 0 } else { permits };
-        let mut memory = self.owner.ctx.in_flight.empty(None);
-        if !memory.try_grow(permits as usize) && timeout(wait, memory.grow(permits as usize)).await.is_err() {
-            return Err(ProduceError::Overloaded { retry_after: wait });
+        let bytes = permits as usize;
+        let shared = prepayment.and_then(|prepayment| prepayment.take(bytes));
+        let mut memory = Charge::default();
+        if shared.is_none() {
+            memory = self.owner.ctx.in_flight.empty(None);
+            if !memory.try_grow(bytes) && timeout(wait, memory.grow(bytes)).await.is_err() {
+                return Err(ProduceError::Overloaded { retry_after: wait });
+            }
         }
         let timer = (!self.is_internal()).then(|| self.owner.ctx.write_priority.time_write(permits));
-        Ok(Reservation { _memory: memory, _timer: timer, allows_new: true, is_essential: false })
+        Ok(Reservation {
+            _memory: memory,
+            _shared_memory: shared,
+            _timer: timer,
+            allows_new: true,
+            is_essential: false,
+        })
     }
 
     pub(in crate::partition) fn submit(

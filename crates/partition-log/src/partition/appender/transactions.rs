@@ -71,7 +71,7 @@ impl Appender {
             // A later owner may have records of the transaction.
             self.prove_ownership().await.map_err(|_| ProduceError::NotOwner)?;
         }
-        let reservation = Some(self.reserve(MARKER_BYTES, true).await?);
+        let reservation = Some(self.reserve(MARKER_BYTES, true, None).await?);
         let (tx, receiver) = oneshot::channel();
         {
             let mut state = self.state.lock();
