@@ -119,6 +119,24 @@ impl Users {
         })
     }
 
+    /// Returns the stopped routes of a user, or those that a change of the user would stop and restart. It changes nothing.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, `UNSUPPORTED` if the broker is too old, or no response within the deadline.
+    pub fn check_routes(
+        &self,
+        request: v1::CheckRoutesRequest,
+    ) -> BoxFuture<'_, Result<v1::CheckRoutesResponse, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_any(&format!("check the routes of user {}", request.name), |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.users().check_routes(request).await }
+                })
+                .await
+        })
+    }
+
     /// Returns one user.
     ///
     /// # Errors

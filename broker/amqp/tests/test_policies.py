@@ -229,7 +229,7 @@ def test_a_policy_has_the_access_of_its_author_also_after_a_restore(tmp_path):
             assert heir.take("dead", 1) == "a"
             assert [app.describe("q")[field] for field in ["type", "operator_policy"]] == ["quorum", "cap"]
 
-            cli("user delete author --yes")
+            cli("user alter author --deny read:topic:shop--q --deny read:exchange:shop--qx")
             wait_until("both routes to stop", lambda: len(cli("user routes --stopped -o name").splitlines()) == 2)
             app.fail("q", "b")
             heir.send("", "x", "qx")

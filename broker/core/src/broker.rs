@@ -208,6 +208,7 @@ impl Broker {
             transactions.clone(),
             queues.machines().clone(),
             queues.mover().clone(),
+            exchanges.clone(),
             mirrors.clone(),
             offload.clone(),
             availability.clone(),

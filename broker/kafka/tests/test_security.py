@@ -309,7 +309,7 @@ def test_whoever_sets_a_share_groups_dead_letter_topic_owns_the_route(cluster, n
     dead, owner = f"{name}-dead", f"{name}-owner"
     cluster.create(name)
     cluster.create(dead)
-    grants = [f"--allow=all:group:{name}", f"--allow=read:topic:{name}", f"--allow=write:topic:{dead}"]
+    grants = [f"--allow=all:group:{name}", f"--allow=read,write:topic:{name}", f"--allow=write:topic:{dead}"]
     admin = AdminClient(cluster.config(credentials(owner, cluster.user(owner, *grants))))
 
     def configure(key, value):

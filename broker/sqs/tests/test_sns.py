@@ -332,11 +332,11 @@ def test_a_read_only_queue_misses_a_message_and_the_others_get_it_once(cluster, 
     assert json.loads(cluster.cli("queue", "describe", frozen.name, "--output=json"))["dropped"] == 3
 
 
-def test_a_subscription_stops_while_its_user_lacks_a_grant(secure, root):
+def test_a_subscription_stops_while_its_user_reads_only_the_queue(secure, root):
     sns, queues = secure.client(root, "query", attempts=10, service="sns"), secure.client(root, attempts=10)
     queue = Queue(queues, "revoked", queues.create_queue(QueueName="revoked")["QueueUrl"])
     topic = sns.create_topic(Name="revoked")["TopicArn"]
-    user = secure.user("revoked", "read:exchange:revoked", "write:queue:revoked")
+    user = secure.user("revoked", "read:exchange:revoked", "read,write:queue:revoked")
     subscribe(secure.client(user, "query", service="sns"), topic, queue, RawMessageDelivery="true")
     for change, body in [("--revoke", "missed"), ("--allow", "delivered")]:
         secure.cli("user", "alter", "revoked", change, "read:exchange:revoked")

@@ -244,6 +244,15 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source."
           runbook_url: docs/ops/alerts.md#tidemillmirrorisbehind
+      - alert: TidemillRoutesStopped
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_broker_routes_stopped) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A revocation has stopped some bindings, alternates or dead-letter routes."
+          runbook_url: docs/ops/alerts.md#tidemillroutesstopped
       - alert: TidemillMirrorSourceUnreachable
         # After every topic is promoted, the source may be gone for good.
         expr: >-

@@ -6,7 +6,7 @@ use std::{ops::Bound, sync::Arc};
 use tidemill_types::{
     Version,
     meta::{ControlReply, Rejection},
-    user::{MAX_TEXT, MAX_USERS, ScramHash, USERS_LEVEL, UserName, UserPage, UserRecord},
+    user::{MAX_TEXT, MAX_USERS, ScramHash, USERS_LEVEL, UserCredentials, UserName, UserPage, UserRecord},
 };
 
 use crate::{
@@ -47,6 +47,21 @@ impl Users {
             page.users.push(user.as_ref().clone());
         }
         page
+    }
+
+    /// A copy with only what decides about each user's routes.
+    fn without_credentials(&self) -> Self {
+        let mut copy = Self { version: self.version, records: CowMap::default() };
+        for (name, user) in self.records.iter() {
+            let mut credential = UserCredentials::None;
+            if let Some(access) = user.credential.rabbitmq() {
+                credential.set_rabbitmq(access.clone());
+            }
+            let user =
+                UserRecord { identities: Vec::new(), credential, claim: None, ..UserRecord::clone(user) };
+            copy.records.insert(name.clone(), Arc::new(user));
+        }
+        copy
     }
 
     fn put(&mut self, user: &UserRecord) -> Result<(), Rejection> {
@@ -92,6 +107,31 @@ impl State {
 
     pub(crate) fn delete_user(&mut self, name: &UserName, version: u64) -> Result<ControlReply, Rejection> {
         self.users_to_change(USERS_LEVEL)?.delete(name, version).map(|()| ControlReply::Done)
+    }
+
+    /// Keeps the users as they are when the feature level reaches 17. Brokers see from them which routes were stopped then.
+    pub(crate) fn remember_users(&mut self) {
+        self.users_at_upgrade = self.users.without_credentials();
+        // Brokers read the copy when the version changes.
+        self.users.version += u64::from(self.users.version > 0);
+    }
+
+    /// What [`Self::remember_users`] must have kept for the routes of the backup `from`, once this cluster has imported them.
+    pub(crate) fn users_at_upgrade_with(&self, from: &Self) -> Users {
+        let mut all = self.users_at_upgrade.clone();
+        if self.counters.feature_level < tidemill_routing::TERMS_LEVEL {
+            return all;
+        }
+        let imported = if from.counters.feature_level < tidemill_routing::TERMS_LEVEL {
+            from.users.without_credentials()
+        } else {
+            from.users_at_upgrade.clone()
+        };
+        all.version = all.version.max(imported.version);
+        for (name, user) in imported.records.iter() {
+            all.records.insert(name.clone(), user.clone());
+        }
+        all
     }
 
     fn users_to_change(&mut self, needed: u32) -> Result<&mut Users, Rejection> {

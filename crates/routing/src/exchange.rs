@@ -93,8 +93,14 @@ impl Exchange {
     /// Whether it has this binding, with any owner or without one.
     #[must_use]
     pub fn has_binding(&self, binding: &Binding) -> bool {
-        self.bindings.contains_key(binding)
-            || self.bindings.range::<Binding, _>(owned_forms(binding)).next().is_some()
+        self.stored_form(binding).is_some()
+    }
+
+    /// This binding as it is stored, with its owner if it has one.
+    #[must_use]
+    pub fn stored_form(&self, binding: &Binding) -> Option<BindingRecord> {
+        let owned = || self.bindings.range::<Binding, _>(owned_forms(binding)).next();
+        self.bindings.get_key_value(binding).or_else(owned).map(record)
     }
 
     pub(crate) fn bind(&mut self, record: &BindingRecord) {

@@ -20,8 +20,11 @@ mod trie;
 
 pub use deaths::{Death, Deaths};
 pub use exchange::Exchange;
-pub use namespace::{is_in_root_namespace, namespace_prefix, prefix_of, scoped_name};
-pub use owner::{OWNERS_LEVEL, Owner, has_reserved_key, owned_forms, owner_in, set_owner, with_owner};
+pub use namespace::{is_in_root_namespace, may_be_sanitised, namespace_prefix, prefix_of, scoped_name};
+pub use owner::{
+    Basis, OWNERS_LEVEL, Owner, TERMS_LEVEL, Terms, has_reserved_key, owned_forms, owner_in, set_owner,
+    with_owner,
+};
 pub use pattern::{MAX_PATTERNS, PATTERNS_LEVEL, Pattern, PatternScope};
 pub use route::{Envelope, Explanation, Hop, ON_REFUSAL, Route, Visit, skips_refusals};
 pub use table::RoutingTable;

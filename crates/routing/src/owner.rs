@@ -7,12 +7,14 @@ use tidemill_types::{Settings, exchange::Binding};
 
 /// The feature level from which owners and [`ON_REFUSAL`](crate::ON_REFUSAL) are stored.
 pub const OWNERS_LEVEL: u32 = 16;
+/// The feature level from which owners have [`Terms`], and a route stops only while it would give its owner lost access.
+pub const TERMS_LEVEL: u32 = 17;
 
 /// The last character of Unicode. Keys that begin with it are reserved.
 const LAST: &str = "\u{10FFFF}";
 const KEY: &str = "\u{10FFFF}owner";
 
-/// An owner, which is stored as `USER` or `USER/ID/VERSION`.
+/// An owner, which is stored as `USER`, `USER/ID/VERSION` or `USER/ID/VERSION/TERMS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owner<'a> {
     /// The user's name.
@@ -21,6 +23,48 @@ pub struct Owner<'a> {
     pub id: Option<&'a str>,
     /// The version of the user table in which the user had the grants.
     pub version: u64,
+    /// How it was allowed to use the two ends of the route. `None` if it set the route up below feature level 17.
+    pub terms: Option<Terms>,
+}
+
+/// What allowed an owner to use one end of a route when it set the route up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Basis {
+    /// A grant to read the source, or to write to the destination.
+    Grant,
+    /// Anything else that the request accepts, such as `manage`.
+    Manage,
+    /// RabbitMQ's permissions, which are not checked again.
+    RabbitMq,
+}
+
+impl Basis {
+    const ALL: [Self; 3] = [Self::Grant, Self::Manage, Self::RabbitMq];
+
+    fn letter(self) -> char {
+        match self {
+            Self::Grant => 'g',
+            Self::Manage => 'm',
+            Self::RabbitMq => 'r',
+        }
+    }
+}
+
+/// The basis of each end of a route. It is stored as one letter for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Terms {
+    /// For the source.
+    pub source: Basis,
+    /// For the destination.
+    pub destination: Basis,
+}
+
+impl Terms {
+    fn parse(text: &str) -> Option<Self> {
+        let mut bases =
+            text.chars().map(|letter| Basis::ALL.into_iter().find(|basis| basis.letter() == letter));
+        Some(Self { source: bases.next()??, destination: bases.next()?? })
+    }
 }
 
 impl<'a> Owner<'a> {
@@ -29,7 +73,8 @@ impl<'a> Owner<'a> {
     pub fn parse(text: &'a str) -> Self {
         let mut parts = text.split('/');
         let (user, id) = (parts.next().unwrap_or_default(), parts.next());
-        Self { user, id, version: parts.next().and_then(|version| version.parse().ok()).unwrap_or(0) }
+        let version = parts.next().and_then(|version| version.parse().ok()).unwrap_or(0);
+        Self { user, id, version, terms: parts.next().and_then(Terms::parse) }
     }
 
     /// Whether both are the same user.
@@ -42,7 +87,10 @@ impl<'a> Owner<'a> {
 impl std::fmt::Display for Owner<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.user)?;
-        self.id.map_or(Ok(()), |id| write!(f, "/{id}/{}", self.version))
+        let Some(id) = self.id else { return Ok(()) };
+        write!(f, "/{id}/{}", self.version)?;
+        self.terms
+            .map_or(Ok(()), |terms| write!(f, "/{}{}", terms.source.letter(), terms.destination.letter()))
     }
 }
 

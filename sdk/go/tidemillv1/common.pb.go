@@ -672,13 +672,14 @@ func (x *TransactionSequence) GetNext() int32 {
 	return 0
 }
 
-// The user who set up a binding, an alternate or a queue's dead-lettering. It moves messages only while that user has the grants to
-// set it up. Responses have no Owner while authentication is off.
+// The user who set up a binding, an alternate or a queue's dead-lettering. The route stops while it would give that user access
+// that the user has lost. Responses have no Owner while authentication is off.
 type Owner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The user's name. Empty if there is no owner, and for callers other than that user and those with describe:cluster.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// It has no owner, because an earlier version or an unauthenticated client set it up. No revocation stops it.
+	// It has no owner, because that user was deleted, or an earlier version or an unauthenticated client set it up. No
+	// revocation stops it.
 	Unowned bool `protobuf:"varint,2,opt,name=unowned,proto3" json:"unowned,omitempty"`
 	// Why it moves no messages now. Empty while it works.
 	Stopped       string `protobuf:"bytes,3,opt,name=stopped,proto3" json:"stopped,omitempty"`

@@ -897,6 +897,189 @@ func (x *ListUsersResponse) GetMore() bool {
 	return false
 }
 
+// Request of CheckRoutes.
+type CheckRoutesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The user. A change of the user `*` can affect the routes of all users.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Check a change that replaces the user's grants with `grants`.
+	ReplaceGrants bool `protobuf:"varint,2,opt,name=replace_grants,json=replaceGrants,proto3" json:"replace_grants,omitempty"`
+	// The grants after that change.
+	Grants []string `protobuf:"bytes,3,rep,name=grants,proto3" json:"grants,omitempty"`
+	// Check the deletion of the user. It cannot be combined with `replace_grants`.
+	DeleteUser    bool `protobuf:"varint,4,opt,name=delete_user,json=deleteUser,proto3" json:"delete_user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckRoutesRequest) Reset() {
+	*x = CheckRoutesRequest{}
+	mi := &file_tidemill_v1_users_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRoutesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRoutesRequest) ProtoMessage() {}
+
+func (x *CheckRoutesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_users_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRoutesRequest.ProtoReflect.Descriptor instead.
+func (*CheckRoutesRequest) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *CheckRoutesRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CheckRoutesRequest) GetReplaceGrants() bool {
+	if x != nil {
+		return x.ReplaceGrants
+	}
+	return false
+}
+
+func (x *CheckRoutesRequest) GetGrants() []string {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+func (x *CheckRoutesRequest) GetDeleteUser() bool {
+	if x != nil {
+		return x.DeleteUser
+	}
+	return false
+}
+
+// Response of CheckRoutes.
+type CheckRoutesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The working routes that the change would stop. Without a change, the user's routes that are stopped now.
+	Stopped *RouteSummary `protobuf:"bytes,1,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// The stopped routes that the change would restart.
+	Restarted     *RouteSummary `protobuf:"bytes,2,opt,name=restarted,proto3" json:"restarted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckRoutesResponse) Reset() {
+	*x = CheckRoutesResponse{}
+	mi := &file_tidemill_v1_users_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckRoutesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckRoutesResponse) ProtoMessage() {}
+
+func (x *CheckRoutesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_users_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckRoutesResponse.ProtoReflect.Descriptor instead.
+func (*CheckRoutesResponse) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *CheckRoutesResponse) GetStopped() *RouteSummary {
+	if x != nil {
+		return x.Stopped
+	}
+	return nil
+}
+
+func (x *CheckRoutesResponse) GetRestarted() *RouteSummary {
+	if x != nil {
+		return x.Restarted
+	}
+	return nil
+}
+
+// Some bindings, alternates and dead-letter routes.
+type RouteSummary struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many there are.
+	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// Describes at most 5 of those that the caller may see, each with the reason why it is or would be stopped.
+	Examples      []string `protobuf:"bytes,2,rep,name=examples,proto3" json:"examples,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RouteSummary) Reset() {
+	*x = RouteSummary{}
+	mi := &file_tidemill_v1_users_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RouteSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RouteSummary) ProtoMessage() {}
+
+func (x *RouteSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_tidemill_v1_users_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RouteSummary.ProtoReflect.Descriptor instead.
+func (*RouteSummary) Descriptor() ([]byte, []int) {
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RouteSummary) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *RouteSummary) GetExamples() []string {
+	if x != nil {
+		return x.Examples
+	}
+	return nil
+}
+
 // Request of WhoAmI.
 type WhoAmIRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -906,7 +1089,7 @@ type WhoAmIRequest struct {
 
 func (x *WhoAmIRequest) Reset() {
 	*x = WhoAmIRequest{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[12]
+	mi := &file_tidemill_v1_users_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1101,7 @@ func (x *WhoAmIRequest) String() string {
 func (*WhoAmIRequest) ProtoMessage() {}
 
 func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[12]
+	mi := &file_tidemill_v1_users_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1114,7 @@ func (x *WhoAmIRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIRequest.ProtoReflect.Descriptor instead.
 func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{12}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{15}
 }
 
 // Response of WhoAmI.
@@ -954,7 +1137,7 @@ type WhoAmIResponse struct {
 
 func (x *WhoAmIResponse) Reset() {
 	*x = WhoAmIResponse{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[13]
+	mi := &file_tidemill_v1_users_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1149,7 @@ func (x *WhoAmIResponse) String() string {
 func (*WhoAmIResponse) ProtoMessage() {}
 
 func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[13]
+	mi := &file_tidemill_v1_users_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1162,7 @@ func (x *WhoAmIResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WhoAmIResponse.ProtoReflect.Descriptor instead.
 func (*WhoAmIResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{13}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WhoAmIResponse) GetName() string {
@@ -1042,7 +1225,7 @@ type Tenant struct {
 
 func (x *Tenant) Reset() {
 	*x = Tenant{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[14]
+	mi := &file_tidemill_v1_users_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1237,7 @@ func (x *Tenant) String() string {
 func (*Tenant) ProtoMessage() {}
 
 func (x *Tenant) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[14]
+	mi := &file_tidemill_v1_users_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1250,7 @@ func (x *Tenant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tenant.ProtoReflect.Descriptor instead.
 func (*Tenant) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{14}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Tenant) GetName() string {
@@ -1143,7 +1326,7 @@ type TenantStatus struct {
 
 func (x *TenantStatus) Reset() {
 	*x = TenantStatus{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[15]
+	mi := &file_tidemill_v1_users_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1338,7 @@ func (x *TenantStatus) String() string {
 func (*TenantStatus) ProtoMessage() {}
 
 func (x *TenantStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[15]
+	mi := &file_tidemill_v1_users_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1351,7 @@ func (x *TenantStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantStatus.ProtoReflect.Descriptor instead.
 func (*TenantStatus) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{15}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TenantStatus) GetTenant() *Tenant {
@@ -1210,7 +1393,7 @@ type ApplyTenantRequest struct {
 
 func (x *ApplyTenantRequest) Reset() {
 	*x = ApplyTenantRequest{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[16]
+	mi := &file_tidemill_v1_users_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1405,7 @@ func (x *ApplyTenantRequest) String() string {
 func (*ApplyTenantRequest) ProtoMessage() {}
 
 func (x *ApplyTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[16]
+	mi := &file_tidemill_v1_users_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1418,7 @@ func (x *ApplyTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyTenantRequest.ProtoReflect.Descriptor instead.
 func (*ApplyTenantRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{16}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ApplyTenantRequest) GetTenant() *Tenant {
@@ -1254,7 +1437,7 @@ type ApplyTenantResponse struct {
 
 func (x *ApplyTenantResponse) Reset() {
 	*x = ApplyTenantResponse{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[17]
+	mi := &file_tidemill_v1_users_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1449,7 @@ func (x *ApplyTenantResponse) String() string {
 func (*ApplyTenantResponse) ProtoMessage() {}
 
 func (x *ApplyTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[17]
+	mi := &file_tidemill_v1_users_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1462,7 @@ func (x *ApplyTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyTenantResponse.ProtoReflect.Descriptor instead.
 func (*ApplyTenantResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{17}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{20}
 }
 
 // Request of DeleteTenant.
@@ -1293,7 +1476,7 @@ type DeleteTenantRequest struct {
 
 func (x *DeleteTenantRequest) Reset() {
 	*x = DeleteTenantRequest{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[18]
+	mi := &file_tidemill_v1_users_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1305,7 +1488,7 @@ func (x *DeleteTenantRequest) String() string {
 func (*DeleteTenantRequest) ProtoMessage() {}
 
 func (x *DeleteTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[18]
+	mi := &file_tidemill_v1_users_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1318,7 +1501,7 @@ func (x *DeleteTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTenantRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTenantRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{18}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteTenantRequest) GetName() string {
@@ -1339,7 +1522,7 @@ type DeleteTenantResponse struct {
 
 func (x *DeleteTenantResponse) Reset() {
 	*x = DeleteTenantResponse{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[19]
+	mi := &file_tidemill_v1_users_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1534,7 @@ func (x *DeleteTenantResponse) String() string {
 func (*DeleteTenantResponse) ProtoMessage() {}
 
 func (x *DeleteTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[19]
+	mi := &file_tidemill_v1_users_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1547,7 @@ func (x *DeleteTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTenantResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTenantResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{19}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteTenantResponse) GetDeleted() bool {
@@ -1383,7 +1566,7 @@ type ListTenantsRequest struct {
 
 func (x *ListTenantsRequest) Reset() {
 	*x = ListTenantsRequest{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[20]
+	mi := &file_tidemill_v1_users_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1578,7 @@ func (x *ListTenantsRequest) String() string {
 func (*ListTenantsRequest) ProtoMessage() {}
 
 func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[20]
+	mi := &file_tidemill_v1_users_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1591,7 @@ func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsRequest.ProtoReflect.Descriptor instead.
 func (*ListTenantsRequest) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{20}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{23}
 }
 
 // Response of ListTenants.
@@ -1422,7 +1605,7 @@ type ListTenantsResponse struct {
 
 func (x *ListTenantsResponse) Reset() {
 	*x = ListTenantsResponse{}
-	mi := &file_tidemill_v1_users_proto_msgTypes[21]
+	mi := &file_tidemill_v1_users_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1617,7 @@ func (x *ListTenantsResponse) String() string {
 func (*ListTenantsResponse) ProtoMessage() {}
 
 func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tidemill_v1_users_proto_msgTypes[21]
+	mi := &file_tidemill_v1_users_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1630,7 @@ func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsResponse.ProtoReflect.Descriptor instead.
 func (*ListTenantsResponse) Descriptor() ([]byte, []int) {
-	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{21}
+	return file_tidemill_v1_users_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListTenantsResponse) GetTenants() []*TenantStatus {
@@ -1520,7 +1703,19 @@ const file_tidemill_v1_users_proto_rawDesc = "" +
 	"\x05after\x18\x01 \x01(\tR\x05after\"P\n" +
 	"\x11ListUsersResponse\x12'\n" +
 	"\x05users\x18\x01 \x03(\v2\x11.tidemill.v1.UserR\x05users\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\x0f\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\x88\x01\n" +
+	"\x12CheckRoutesRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
+	"\x0ereplace_grants\x18\x02 \x01(\bR\rreplaceGrants\x12\x16\n" +
+	"\x06grants\x18\x03 \x03(\tR\x06grants\x12\x1f\n" +
+	"\vdelete_user\x18\x04 \x01(\bR\n" +
+	"deleteUser\"\x83\x01\n" +
+	"\x13CheckRoutesResponse\x123\n" +
+	"\astopped\x18\x01 \x01(\v2\x19.tidemill.v1.RouteSummaryR\astopped\x127\n" +
+	"\trestarted\x18\x02 \x01(\v2\x19.tidemill.v1.RouteSummaryR\trestarted\"@\n" +
+	"\fRouteSummary\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1a\n" +
+	"\bexamples\x18\x02 \x03(\tR\bexamples\"\x0f\n" +
 	"\rWhoAmIRequest\"\xa4\x01\n" +
 	"\x0eWhoAmIResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -1562,13 +1757,14 @@ const file_tidemill_v1_users_proto_rawDesc = "" +
 	"\x10CredentialAction\x12!\n" +
 	"\x1dCREDENTIAL_ACTION_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aCREDENTIAL_ACTION_GENERATE\x10\x01\x12\x1c\n" +
-	"\x18CREDENTIAL_ACTION_REMOVE\x10\x022\xef\x04\n" +
+	"\x18CREDENTIAL_ACTION_REMOVE\x10\x022\xc1\x05\n" +
 	"\x05Users\x12J\n" +
 	"\tApplyUser\x12\x1d.tidemill.v1.ApplyUserRequest\x1a\x1e.tidemill.v1.ApplyUserResponse\x12M\n" +
 	"\n" +
 	"DeleteUser\x12\x1e.tidemill.v1.DeleteUserRequest\x1a\x1f.tidemill.v1.DeleteUserResponse\x12C\n" +
 	"\fDescribeUser\x12 .tidemill.v1.DescribeUserRequest\x1a\x11.tidemill.v1.User\x12J\n" +
-	"\tListUsers\x12\x1d.tidemill.v1.ListUsersRequest\x1a\x1e.tidemill.v1.ListUsersResponse\x12A\n" +
+	"\tListUsers\x12\x1d.tidemill.v1.ListUsersRequest\x1a\x1e.tidemill.v1.ListUsersResponse\x12P\n" +
+	"\vCheckRoutes\x12\x1f.tidemill.v1.CheckRoutesRequest\x1a .tidemill.v1.CheckRoutesResponse\x12A\n" +
 	"\x06WhoAmI\x12\x1a.tidemill.v1.WhoAmIRequest\x1a\x1b.tidemill.v1.WhoAmIResponse\x12P\n" +
 	"\vApplyTenant\x12\x1f.tidemill.v1.ApplyTenantRequest\x1a .tidemill.v1.ApplyTenantResponse\x12S\n" +
 	"\fDeleteTenant\x12 .tidemill.v1.DeleteTenantRequest\x1a!.tidemill.v1.DeleteTenantResponse\x12P\n" +
@@ -1588,7 +1784,7 @@ func file_tidemill_v1_users_proto_rawDescGZIP() []byte {
 }
 
 var file_tidemill_v1_users_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tidemill_v1_users_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_tidemill_v1_users_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_tidemill_v1_users_proto_goTypes = []any{
 	(CredentialAction)(0),        // 0: tidemill.v1.CredentialAction
 	(*User)(nil),                 // 1: tidemill.v1.User
@@ -1603,16 +1799,19 @@ var file_tidemill_v1_users_proto_goTypes = []any{
 	(*DescribeUserRequest)(nil),  // 10: tidemill.v1.DescribeUserRequest
 	(*ListUsersRequest)(nil),     // 11: tidemill.v1.ListUsersRequest
 	(*ListUsersResponse)(nil),    // 12: tidemill.v1.ListUsersResponse
-	(*WhoAmIRequest)(nil),        // 13: tidemill.v1.WhoAmIRequest
-	(*WhoAmIResponse)(nil),       // 14: tidemill.v1.WhoAmIResponse
-	(*Tenant)(nil),               // 15: tidemill.v1.Tenant
-	(*TenantStatus)(nil),         // 16: tidemill.v1.TenantStatus
-	(*ApplyTenantRequest)(nil),   // 17: tidemill.v1.ApplyTenantRequest
-	(*ApplyTenantResponse)(nil),  // 18: tidemill.v1.ApplyTenantResponse
-	(*DeleteTenantRequest)(nil),  // 19: tidemill.v1.DeleteTenantRequest
-	(*DeleteTenantResponse)(nil), // 20: tidemill.v1.DeleteTenantResponse
-	(*ListTenantsRequest)(nil),   // 21: tidemill.v1.ListTenantsRequest
-	(*ListTenantsResponse)(nil),  // 22: tidemill.v1.ListTenantsResponse
+	(*CheckRoutesRequest)(nil),   // 13: tidemill.v1.CheckRoutesRequest
+	(*CheckRoutesResponse)(nil),  // 14: tidemill.v1.CheckRoutesResponse
+	(*RouteSummary)(nil),         // 15: tidemill.v1.RouteSummary
+	(*WhoAmIRequest)(nil),        // 16: tidemill.v1.WhoAmIRequest
+	(*WhoAmIResponse)(nil),       // 17: tidemill.v1.WhoAmIResponse
+	(*Tenant)(nil),               // 18: tidemill.v1.Tenant
+	(*TenantStatus)(nil),         // 19: tidemill.v1.TenantStatus
+	(*ApplyTenantRequest)(nil),   // 20: tidemill.v1.ApplyTenantRequest
+	(*ApplyTenantResponse)(nil),  // 21: tidemill.v1.ApplyTenantResponse
+	(*DeleteTenantRequest)(nil),  // 22: tidemill.v1.DeleteTenantRequest
+	(*DeleteTenantResponse)(nil), // 23: tidemill.v1.DeleteTenantResponse
+	(*ListTenantsRequest)(nil),   // 24: tidemill.v1.ListTenantsRequest
+	(*ListTenantsResponse)(nil),  // 25: tidemill.v1.ListTenantsResponse
 }
 var file_tidemill_v1_users_proto_depIdxs = []int32{
 	2,  // 0: tidemill.v1.User.identities:type_name -> tidemill.v1.UserIdentity
@@ -1624,31 +1823,35 @@ var file_tidemill_v1_users_proto_depIdxs = []int32{
 	1,  // 6: tidemill.v1.ApplyUserRequest.expected:type_name -> tidemill.v1.User
 	1,  // 7: tidemill.v1.ApplyUserResponse.user:type_name -> tidemill.v1.User
 	1,  // 8: tidemill.v1.ListUsersResponse.users:type_name -> tidemill.v1.User
-	4,  // 9: tidemill.v1.WhoAmIResponse.quotas:type_name -> tidemill.v1.UserQuotas
-	15, // 10: tidemill.v1.TenantStatus.tenant:type_name -> tidemill.v1.Tenant
-	15, // 11: tidemill.v1.ApplyTenantRequest.tenant:type_name -> tidemill.v1.Tenant
-	16, // 12: tidemill.v1.ListTenantsResponse.tenants:type_name -> tidemill.v1.TenantStatus
-	6,  // 13: tidemill.v1.Users.ApplyUser:input_type -> tidemill.v1.ApplyUserRequest
-	8,  // 14: tidemill.v1.Users.DeleteUser:input_type -> tidemill.v1.DeleteUserRequest
-	10, // 15: tidemill.v1.Users.DescribeUser:input_type -> tidemill.v1.DescribeUserRequest
-	11, // 16: tidemill.v1.Users.ListUsers:input_type -> tidemill.v1.ListUsersRequest
-	13, // 17: tidemill.v1.Users.WhoAmI:input_type -> tidemill.v1.WhoAmIRequest
-	17, // 18: tidemill.v1.Users.ApplyTenant:input_type -> tidemill.v1.ApplyTenantRequest
-	19, // 19: tidemill.v1.Users.DeleteTenant:input_type -> tidemill.v1.DeleteTenantRequest
-	21, // 20: tidemill.v1.Users.ListTenants:input_type -> tidemill.v1.ListTenantsRequest
-	7,  // 21: tidemill.v1.Users.ApplyUser:output_type -> tidemill.v1.ApplyUserResponse
-	9,  // 22: tidemill.v1.Users.DeleteUser:output_type -> tidemill.v1.DeleteUserResponse
-	1,  // 23: tidemill.v1.Users.DescribeUser:output_type -> tidemill.v1.User
-	12, // 24: tidemill.v1.Users.ListUsers:output_type -> tidemill.v1.ListUsersResponse
-	14, // 25: tidemill.v1.Users.WhoAmI:output_type -> tidemill.v1.WhoAmIResponse
-	18, // 26: tidemill.v1.Users.ApplyTenant:output_type -> tidemill.v1.ApplyTenantResponse
-	20, // 27: tidemill.v1.Users.DeleteTenant:output_type -> tidemill.v1.DeleteTenantResponse
-	22, // 28: tidemill.v1.Users.ListTenants:output_type -> tidemill.v1.ListTenantsResponse
-	21, // [21:29] is the sub-list for method output_type
-	13, // [13:21] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	15, // 9: tidemill.v1.CheckRoutesResponse.stopped:type_name -> tidemill.v1.RouteSummary
+	15, // 10: tidemill.v1.CheckRoutesResponse.restarted:type_name -> tidemill.v1.RouteSummary
+	4,  // 11: tidemill.v1.WhoAmIResponse.quotas:type_name -> tidemill.v1.UserQuotas
+	18, // 12: tidemill.v1.TenantStatus.tenant:type_name -> tidemill.v1.Tenant
+	18, // 13: tidemill.v1.ApplyTenantRequest.tenant:type_name -> tidemill.v1.Tenant
+	19, // 14: tidemill.v1.ListTenantsResponse.tenants:type_name -> tidemill.v1.TenantStatus
+	6,  // 15: tidemill.v1.Users.ApplyUser:input_type -> tidemill.v1.ApplyUserRequest
+	8,  // 16: tidemill.v1.Users.DeleteUser:input_type -> tidemill.v1.DeleteUserRequest
+	10, // 17: tidemill.v1.Users.DescribeUser:input_type -> tidemill.v1.DescribeUserRequest
+	11, // 18: tidemill.v1.Users.ListUsers:input_type -> tidemill.v1.ListUsersRequest
+	13, // 19: tidemill.v1.Users.CheckRoutes:input_type -> tidemill.v1.CheckRoutesRequest
+	16, // 20: tidemill.v1.Users.WhoAmI:input_type -> tidemill.v1.WhoAmIRequest
+	20, // 21: tidemill.v1.Users.ApplyTenant:input_type -> tidemill.v1.ApplyTenantRequest
+	22, // 22: tidemill.v1.Users.DeleteTenant:input_type -> tidemill.v1.DeleteTenantRequest
+	24, // 23: tidemill.v1.Users.ListTenants:input_type -> tidemill.v1.ListTenantsRequest
+	7,  // 24: tidemill.v1.Users.ApplyUser:output_type -> tidemill.v1.ApplyUserResponse
+	9,  // 25: tidemill.v1.Users.DeleteUser:output_type -> tidemill.v1.DeleteUserResponse
+	1,  // 26: tidemill.v1.Users.DescribeUser:output_type -> tidemill.v1.User
+	12, // 27: tidemill.v1.Users.ListUsers:output_type -> tidemill.v1.ListUsersResponse
+	14, // 28: tidemill.v1.Users.CheckRoutes:output_type -> tidemill.v1.CheckRoutesResponse
+	17, // 29: tidemill.v1.Users.WhoAmI:output_type -> tidemill.v1.WhoAmIResponse
+	21, // 30: tidemill.v1.Users.ApplyTenant:output_type -> tidemill.v1.ApplyTenantResponse
+	23, // 31: tidemill.v1.Users.DeleteTenant:output_type -> tidemill.v1.DeleteTenantResponse
+	25, // 32: tidemill.v1.Users.ListTenants:output_type -> tidemill.v1.ListTenantsResponse
+	24, // [24:33] is the sub-list for method output_type
+	15, // [15:24] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_users_proto_init() }
@@ -1662,14 +1865,14 @@ func file_tidemill_v1_users_proto_init() {
 		(*UserIdentity_Certificate)(nil),
 	}
 	file_tidemill_v1_users_proto_msgTypes[5].OneofWrappers = []any{}
-	file_tidemill_v1_users_proto_msgTypes[14].OneofWrappers = []any{}
+	file_tidemill_v1_users_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_users_proto_rawDesc), len(file_tidemill_v1_users_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   22,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	Users_DeleteUser_FullMethodName   = "/tidemill.v1.Users/DeleteUser"
 	Users_DescribeUser_FullMethodName = "/tidemill.v1.Users/DescribeUser"
 	Users_ListUsers_FullMethodName    = "/tidemill.v1.Users/ListUsers"
+	Users_CheckRoutes_FullMethodName  = "/tidemill.v1.Users/CheckRoutes"
 	Users_WhoAmI_FullMethodName       = "/tidemill.v1.Users/WhoAmI"
 	Users_ApplyTenant_FullMethodName  = "/tidemill.v1.Users/ApplyTenant"
 	Users_DeleteTenant_FullMethodName = "/tidemill.v1.Users/DeleteTenant"
@@ -45,6 +46,8 @@ type UsersClient interface {
 	DescribeUser(ctx context.Context, in *DescribeUserRequest, opts ...grpc.CallOption) (*User, error)
 	// Lists users in order of name.
 	ListUsers(ctx context.Context, in *ListUsersRequest, opts ...grpc.CallOption) (*ListUsersResponse, error)
+	// Returns the stopped routes of a user, or those that a change of the user would stop and restart. It changes nothing.
+	CheckRoutes(ctx context.Context, in *CheckRoutesRequest, opts ...grpc.CallOption) (*CheckRoutesResponse, error)
 	// Returns who the caller is. It needs no grant.
 	WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...grpc.CallOption) (*WhoAmIResponse, error)
 	// Creates or replaces a tenant. Needs feature level 14.
@@ -97,6 +100,16 @@ func (c *usersClient) ListUsers(ctx context.Context, in *ListUsersRequest, opts 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListUsersResponse)
 	err := c.cc.Invoke(ctx, Users_ListUsers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *usersClient) CheckRoutes(ctx context.Context, in *CheckRoutesRequest, opts ...grpc.CallOption) (*CheckRoutesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckRoutesResponse)
+	err := c.cc.Invoke(ctx, Users_CheckRoutes_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -157,6 +170,8 @@ type UsersServer interface {
 	DescribeUser(context.Context, *DescribeUserRequest) (*User, error)
 	// Lists users in order of name.
 	ListUsers(context.Context, *ListUsersRequest) (*ListUsersResponse, error)
+	// Returns the stopped routes of a user, or those that a change of the user would stop and restart. It changes nothing.
+	CheckRoutes(context.Context, *CheckRoutesRequest) (*CheckRoutesResponse, error)
 	// Returns who the caller is. It needs no grant.
 	WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error)
 	// Creates or replaces a tenant. Needs feature level 14.
@@ -186,6 +201,9 @@ func (UnimplementedUsersServer) DescribeUser(context.Context, *DescribeUserReque
 }
 func (UnimplementedUsersServer) ListUsers(context.Context, *ListUsersRequest) (*ListUsersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListUsers not implemented")
+}
+func (UnimplementedUsersServer) CheckRoutes(context.Context, *CheckRoutesRequest) (*CheckRoutesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckRoutes not implemented")
 }
 func (UnimplementedUsersServer) WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method WhoAmI not implemented")
@@ -292,6 +310,24 @@ func _Users_ListUsers_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Users_CheckRoutes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckRoutesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(UsersServer).CheckRoutes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Users_CheckRoutes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(UsersServer).CheckRoutes(ctx, req.(*CheckRoutesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Users_WhoAmI_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(WhoAmIRequest)
 	if err := dec(in); err != nil {
@@ -386,6 +422,10 @@ var Users_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListUsers",
 			Handler:    _Users_ListUsers_Handler,
+		},
+		{
+			MethodName: "CheckRoutes",
+			Handler:    _Users_CheckRoutes_Handler,
 		},
 		{
 			MethodName: "WhoAmI",

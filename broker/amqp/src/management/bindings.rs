@@ -3,22 +3,28 @@
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
+use tidemill_amqp_wire::Table;
 use tidemill_broker_core::{
     api::exchanges::{Binding, BindingQuery, Destination, ExchangeName, HeaderFilter},
     names::{group_name, is_generated_queue_name},
     quoted,
 };
-use tidemill_types::{Settings, Subcode, entry::crc32c, user::ResourceKind};
+use tidemill_types::{
+    Settings, Subcode,
+    entry::crc32c,
+    user::{Permission, ResourceKind},
+};
 
 use super::{
     Call, covers,
     error::{ApiError, Result},
     exchanges::named,
     input::Input,
-    json::{JsonList, from_table},
+    json::{JsonList, from_table, to_table},
     queues,
     reply::Reply,
     route::Route,
+    stopped,
 };
 use crate::{
     BindingSpec, BindingTarget, VirtualHost,
@@ -138,9 +144,10 @@ async fn scan(
             Err(error) if error.has_subcode(Subcode::UNKNOWN_EXCHANGE) => return Ok(()),
             page => page?,
         };
-        for record in &page.bindings {
+        for record in page.bindings {
             if let Some(described) = describe(call, selected.as_ref(), &record.binding) {
-                visit(&record.binding, described)?;
+                let why = stopped::reason(record.owner);
+                visit(&record.binding, stopped::mark(described, "stopped", why.as_deref()))?;
             }
         }
         if page.next_page_token.is_empty() {
@@ -201,6 +208,33 @@ async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
     Ok(Reply::no_content())
 }
 
+/// The arguments of a binding as JSON, without the differences that storing them removes.
+pub(super) fn canonical_arguments(arguments: &Table) -> Value {
+    from_table(&binding_table(&binding_arguments(arguments)))
+}
+
+/// A binding that is listed with this key and these arguments. It may have types that JSON lacks, or the filter of another
+/// protocol, and creating it from its description would then add a second one.
+async fn shown_alike(call: Call<'_>, input: &Input, key: &str, arguments: &Table) -> Result<Option<Binding>> {
+    let stored_source = input.vhost().exchange(input.path("source"));
+    if arguments.0.is_empty()
+        || !call.ctx.permits(Permission::Describe, ResourceKind::Exchange, &stored_source)
+    {
+        return Ok(None);
+    }
+    let wanted = canonical_arguments(arguments);
+    let mut found: Option<Binding> = None;
+    let mut visit = |binding: &Binding, described: Value| {
+        let shown = described["arguments"].as_object().filter(|_| binding.key == key).and_then(to_table);
+        if shown.is_some_and(|shown| canonical_arguments(&shown) == wanted) {
+            found = Some(binding.clone());
+        }
+        Ok(())
+    };
+    scan(call, input, &mut visit).await?;
+    Ok(found)
+}
+
 async fn create(call: Call<'_>, input: Input) -> Result<Reply> {
     let key = input.fields().optional_text("routing_key")?.unwrap_or_default();
     let arguments = &input.fields().table("arguments")?;
@@ -208,11 +242,16 @@ async fn create(call: Call<'_>, input: Input) -> Result<Reply> {
         ("", name) => (name, BindingTarget::Exchange(named(name))),
         (name, _) => (name, BindingTarget::Queue(name)),
     };
-    call.topology(&input.vhost())
-        .bind(BindingSpec { source: named(input.path("source")), target, key, arguments })
-        .await?;
+    let key = if let Some(binding) = shown_alike(call, &input, key, arguments).await? {
+        let key = properties_key(key, &binding.arguments);
+        call.broker.exchanges().bind(call.ctx, binding, None).await?;
+        key
+    } else {
+        let spec = BindingSpec { source: named(input.path("source")), target, key, arguments };
+        call.topology(&input.vhost()).bind(spec).await?;
+        properties_key(key, &binding_arguments(arguments))
+    };
     audit(call, &input);
-    let key = properties_key(key, &binding_arguments(arguments));
     let [name, key] = [name, &key].map(|segment| utf8_percent_encode(segment, ESCAPED_IN_PATH));
     Ok(Reply { location: Some(format!("{name}/{key}")), ..Reply::stored(true) })
 }

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use tidemill_amqp_wire::methods::{ExchangeDeclare, ExchangeDelete};
+use tidemill_amqp_wire::{
+    ReplyCode,
+    methods::{ExchangeDeclare, ExchangeDelete},
+};
 use tidemill_broker_core::api::exchanges::ExchangeInfo;
 use tidemill_types::Subcode;
 
@@ -16,6 +19,7 @@ use super::{
     paging::{Page, Paging},
     reply::Reply,
     route::Route,
+    stopped,
 };
 use crate::{
     VirtualHost,
@@ -34,12 +38,24 @@ pub(super) const ROUTES: &[Route] = &[
     Route::delete("DeleteExchange", ONE, |call, input| Box::pin(delete(call, input))),
 ];
 
-/// With the name of its policy.
-type Listed = (VirtualHost, ExchangeDeclare, Option<String>);
+/// What only a stored exchange can have.
+#[derive(Default)]
+struct Status {
+    /// The name of its policy.
+    policy: Option<String>,
+    /// Why its alternate is stopped.
+    stopped: Option<String>,
+}
+
+type Listed = (VirtualHost, ExchangeDeclare, Status);
 
 fn listed(exchange: ExchangeInfo) -> Listed {
     let (vhost, method) = declared_exchange(&exchange.record);
-    (vhost, method, exchange.policies.policy)
+    (
+        vhost,
+        method,
+        Status { policy: exchange.policies.policy, stopped: stopped::reason(exchange.alternate_owner) },
+    )
 }
 
 fn name(exchange: &Listed) -> &str {
@@ -55,12 +71,12 @@ fn default_exchange() -> ExchangeDeclare {
     ExchangeDeclare { kind: "direct".to_owned(), durable: true, ..ExchangeDeclare::default() }
 }
 
-fn render((vhost, method, policy): &Listed) -> Value {
+fn render((vhost, method, status): &Listed) -> Value {
     let mut exchange = exchange_definition(vhost, method);
-    if let Some(policy) = policy {
+    if let Some(policy) = &status.policy {
         exchange["policy"] = policy.as_str().into();
     }
-    exchange
+    stopped::mark(exchange, "alternate_stopped", status.stopped.as_deref())
 }
 
 /// The default and built-in exchanges are listed whether they are stored or not.
@@ -73,8 +89,11 @@ async fn list(call: Call<'_>, input: Input) -> Result<Reply> {
     vhosts.insert(input.vhost().name().to_owned());
     for own in &vhosts {
         let built_in = BUILT_IN_EXCHANGES.iter().filter_map(|(name, _)| built_in_exchange(name));
-        exchanges
-            .extend(built_in.chain([default_exchange()]).map(|method| (VirtualHost::new(own), method, None)));
+        exchanges.extend(
+            built_in
+                .chain([default_exchange()])
+                .map(|method| (VirtualHost::new(own), method, Status::default())),
+        );
     }
     exchanges.sort_by(|a, b| (a.0.name(), name(a)).cmp(&(b.0.name(), name(b))));
     exchanges.dedup_by(|a, b| a.0 == b.0 && name(a) == name(b));
@@ -89,13 +108,13 @@ async fn find(call: Call<'_>, input: &Input) -> Result<Listed> {
     let (vhost, name) = (input.vhost(), named(input.path("name")));
     if name.is_empty() {
         call.ctx.require_namespace(vhost.namespace())?;
-        return Ok((vhost, default_exchange(), None));
+        return Ok((vhost, default_exchange(), Status::default()));
     }
     let described = call.broker.exchanges().describe_exchange(call.ctx, &vhost.exchange(name)).await;
     match (described, built_in_exchange(name)) {
         (Ok(exchange), _) => Ok(listed(exchange)),
         (Err(error), Some(built_in)) if error.has_subcode(Subcode::UNKNOWN_EXCHANGE) => {
-            Ok((vhost, built_in, None))
+            Ok((vhost, built_in, Status::default()))
         }
         (Err(error), _) => Err(exchange_exception(&error, &vhost, name).into()),
     }
@@ -116,7 +135,21 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
         arguments: fields.table("arguments")?,
         ..ExchangeDeclare::default()
     };
-    Ok(Reply::stored(call.topology(&input.vhost()).declare_exchange(&method).await?))
+    let vhost = input.vhost();
+    match call.topology(&vhost).declare_exchange(&method).await {
+        // An exchange of another protocol can have options that no declaration expresses.
+        Err(error)
+            if error.code == ReplyCode::PreconditionFailed && is_shown_as(call, &input, &method).await =>
+        {
+            Ok(Reply::no_content())
+        }
+        declared => Ok(Reply::stored(declared?)),
+    }
+}
+
+async fn is_shown_as(call: Call<'_>, input: &Input, method: &ExchangeDeclare) -> bool {
+    let definition = |method: &ExchangeDeclare| exchange_definition(&input.vhost(), method);
+    find(call, input).await.is_ok_and(|(_, shown, _)| definition(&shown) == definition(method))
 }
 
 async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {

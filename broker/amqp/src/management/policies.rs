@@ -6,7 +6,7 @@ use tidemill_broker_core::api::{
     policies::{
         Applied, ApplyTo, HostAction, HostChange, InvalidPolicy, Policy, PolicyKey,
         PolicyKind::{self, Operator, Regular},
-        ValueKind,
+        PolicyRecord, ValueKind,
     },
 };
 use tidemill_types::Settings;
@@ -17,7 +17,7 @@ use super::{
     input::Input,
     reply::Reply,
     route::Route,
-    vhosts,
+    stopped, vhosts,
 };
 
 const REGULAR: &[&str] = &["policies/{vhost}/{name}"];
@@ -88,11 +88,21 @@ pub(super) fn content(policy: &Policy) -> Value {
     })
 }
 
+/// Whether the API shows both policies alike. Other APIs can spell a number differently.
+pub(super) fn reads_the_same(one: &Policy, other: &Policy) -> bool {
+    one.kind == other.kind && one.name == other.name && content(one) == content(other)
+}
+
 pub(super) fn render(vhost: &str, policy: &Policy) -> Value {
     let mut value = content(policy);
     value["vhost"] = vhost.into();
     value["name"] = policy.name.as_str().into();
     value
+}
+
+fn render_stored(call: Call<'_>, vhost: &str, record: &PolicyRecord) -> Value {
+    let why = stopped::reason(call.broker.policies().owner_of(call.ctx, record));
+    stopped::mark(render(vhost, &record.policy), "stopped", why.as_deref())
 }
 
 fn parse_value(kind: PolicyKind, name: &str, value: &Value) -> Result<String, InvalidPolicy> {
@@ -152,7 +162,7 @@ async fn list(call: Call<'_>, input: Input, kind: PolicyKind) -> Result<Reply> {
     let mut all = Vec::new();
     for host in &hosts {
         let own = host.policies.iter().filter(|record| record.policy.kind == kind);
-        all.extend(own.map(|record| render(&host.name, &record.policy)));
+        all.extend(own.map(|record| render_stored(call, &host.name, record)));
     }
     Ok(Value::Array(all).into())
 }
@@ -160,15 +170,20 @@ async fn list(call: Call<'_>, input: Input, kind: PolicyKind) -> Result<Reply> {
 async fn get(call: Call<'_>, input: Input, kind: PolicyKind) -> Result<Reply> {
     let host = vhosts::find(call, &input.vhost()).await?;
     let record = host.policy(kind, input.path("name")).ok_or_else(|| unknown(&input, kind))?;
-    Ok(render(&host.name, &record.policy).into())
+    Ok(render_stored(call, &host.name, record).into())
 }
 
 async fn put(call: Call<'_>, input: Input, kind: PolicyKind) -> Result<Reply> {
-    let (policy, errors) = parse(kind, input.path("name"), &input.body)?;
+    let (mut policy, errors) = parse(kind, input.path("name"), &input.body)?;
     if let Some(error) = errors.into_iter().next() {
         return Err(error.into());
     }
-    if policy.definition.is_empty() {
+    let hosts = call.broker.policies().virtual_hosts(call.ctx).await?;
+    let host = hosts.iter().find(|host| host.name == input.vhost().name());
+    let stored = host.and_then(|host| host.policy(kind, &policy.name));
+    if let Some(stored) = stored.filter(|stored| reads_the_same(&stored.policy, &policy)) {
+        policy = stored.policy.clone();
+    } else if policy.definition.is_empty() {
         return Err(ApiError::invalid("definition", "an object with at least one key"));
     }
     let change = HostChange::new(input.path("vhost"), HostAction::PutPolicy(policy));

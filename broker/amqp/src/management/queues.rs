@@ -5,7 +5,10 @@ use tidemill_amqp_wire::{
     Value as Field,
     methods::{QueueDeclare, QueueDelete},
 };
-use tidemill_broker_core::api::{ConnectionFilter, QueueInfo, QueueState, policies::Applied};
+use tidemill_broker_core::api::{
+    ConnectionFilter, QueueInfo, QueueState,
+    policies::{Applied, QueueType},
+};
 use tidemill_types::user::ResourceKind;
 
 use super::{
@@ -20,6 +23,7 @@ use super::{
     policies,
     reply::Reply,
     route::Route,
+    stopped,
 };
 use crate::{VirtualHost, arguments::declared_queue, exceptions::queue_exception};
 
@@ -42,6 +46,8 @@ pub(super) struct Listed {
     method: QueueDeclare,
     max_deliveries: Option<u32>,
     policies: Applied,
+    /// Why its dead-lettering is stopped.
+    stopped: Option<String>,
 }
 
 impl Listed {
@@ -53,6 +59,7 @@ impl Listed {
             method,
             max_deliveries: queue.options.max_deliveries,
             policies: queue.policies,
+            stopped: stopped::reason(queue.owner),
         }
     }
 
@@ -61,7 +68,8 @@ impl Listed {
     }
 
     fn render(&self, counted: Option<&Counted>) -> Value {
-        let mut queue = queue_definition(&self.vhost, &self.method);
+        let definition = queue_definition(&self.vhost, &self.method);
+        let mut queue = stopped::mark(definition, "dead_lettering_stopped", self.stopped.as_deref());
         let kind = self.method.arguments.get("x-queue-type").and_then(Field::as_str).unwrap_or("classic");
         merge(&mut queue, policies::fields(&self.policies).into());
         queue["type"] = kind.into();
@@ -144,13 +152,20 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
     if fields.flag("exclusive", false)? {
         return Err(ApiError::invalid("exclusive", "false, because such a queue needs an AMQP connection"));
     }
-    let method = QueueDeclare {
+    let mut method = QueueDeclare {
         queue: input.path("name").to_owned(),
         durable: fields.flag("durable", false)?,
         auto_delete: fields.flag("auto_delete", false)?,
         arguments: fields.table("arguments")?,
         ..QueueDeclare::default()
     };
+    // A response shows a classic queue's type only in this field, and writing it back must not ask for the default type.
+    if input.body["type"] == "classic"
+        && method.arguments.get("x-queue-type").is_none()
+        && call.broker.policies().default_queue_type(input.vhost().name()) != QueueType::Classic
+    {
+        method.arguments.insert("x-queue-type", "classic".into());
+    }
     let (_, state) = call.topology(&input.vhost()).declare_queue(&method).await?;
     Ok(Reply::stored(state.created))
 }

@@ -14,19 +14,19 @@ use std::{
 use parking_lot::{Mutex, RwLock};
 use tidemill_auth::credential;
 use tidemill_meta_client::MetaClient;
-use tidemill_types::{
-    meta::{ControlAnswer, ControlQuery},
-    user::{Identity, UserName, UserRecord},
-};
+use tidemill_types::user::{Identity, UserName, UserRecord};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     administrator::{STORED_ADMIN, allows_stored_admin, stored_name},
     audit::Auditor,
+    known_user::{ClusterView, KnownUser},
     metrics::AccessMetrics,
+    owner::rule::{Owners, UserTable},
     principal::{Caller, Kind, Method, Principal},
     quota::Usage,
+    user_pages::{READ_TIMEOUT, apply_everyone, read_users, read_users_at_upgrade},
 };
 use crate::{deadline::Deadline, error::RequestError};
 
@@ -34,8 +34,6 @@ use crate::{deadline::Deadline, error::RequestError};
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// Minimum time between two reads, however many unknown credentials arrive.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
-/// Timeout for one page.
-const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One user on this broker.
 pub(super) struct Account {
@@ -44,7 +42,7 @@ pub(super) struct Account {
     /// Whether it is a stored user with the name of this broker's built-in administrator.
     is_stored_admin: bool,
     /// The user, and its [`user_id`].
-    record: RwLock<(Arc<UserRecord>, Arc<str>)>,
+    record: RwLock<(Arc<KnownUser>, Arc<str>)>,
     /// Shared by all authentications since the user last lost any access.
     revoked: Mutex<CancellationToken>,
     pub(super) usage: Usage,
@@ -58,13 +56,13 @@ fn user_id(user: &UserRecord) -> String {
     format!("{:016x}", u64::from_be_bytes([a, b, c, d, e, f, g, h]))
 }
 
-fn with_id(user: UserRecord) -> (Arc<UserRecord>, Arc<str>) {
+pub(super) fn with_id(user: KnownUser) -> (Arc<KnownUser>, Arc<str>) {
     let id = user_id(&user).into();
     (Arc::new(user), id)
 }
 
 impl Account {
-    fn new(record: UserRecord, metrics: &AccessMetrics) -> Self {
+    fn new(record: KnownUser, metrics: &AccessMetrics) -> Self {
         Self {
             name: record.name.clone(),
             is_built_in: false,
@@ -80,21 +78,24 @@ impl Account {
         if self.is_stored_admin { STORED_ADMIN } else { self.name.as_str() }
     }
 
-    pub(super) fn record(&self) -> Arc<UserRecord> {
+    pub(super) fn record(&self) -> Arc<KnownUser> {
         self.record.read().0.clone()
     }
 
-    pub(super) fn record_with_id(&self) -> (Arc<UserRecord>, Arc<str>) {
+    pub(super) fn record_with_id(&self) -> (Arc<KnownUser>, Arc<str>) {
         self.record.read().clone()
     }
 
     pub(super) fn update(&self, new: UserRecord) {
         let old = self.record();
-        let keeps_access = *old == new
-            || (old.signing_key == new.signing_key
-                && new.credential.includes(&old.credential)
-                && old.identities.iter().all(|identity| new.identities.contains(identity))
-                && new.keeps_grants_of(&old));
+        if **old == new {
+            return;
+        }
+        let new = old.changed_to(new);
+        let keeps_access = old.signing_key == new.signing_key
+            && new.credential.includes(&old.credential)
+            && old.identities.iter().all(|identity| new.identities.contains(identity))
+            && new.keeps_grants_of(&old);
         if old.signing_key == new.signing_key {
             self.record.write().0 = Arc::new(new);
         } else {
@@ -125,7 +126,7 @@ pub(super) enum Key<'a> {
 
 /// A user as it was at one moment. A later revocation also ends the principal that is made from it.
 pub(super) struct Found {
-    pub(super) record: Arc<UserRecord>,
+    pub(super) record: Arc<KnownUser>,
     account: Arc<Account>,
     revoked: CancellationToken,
 }
@@ -148,6 +149,7 @@ struct Table {
     by_name: HashMap<UserName, Arc<Account>>,
     by_digest: HashMap<[u8; 32], Arc<Account>>,
     by_identity: HashMap<Identity, Arc<Account>>,
+    owners: Arc<Owners>,
 }
 
 pub(super) struct Accounts {
@@ -157,6 +159,7 @@ pub(super) struct Accounts {
     /// Whether the copy leaves out a stored user with its name, because the feature level is too low.
     hides_stored_admin: AtomicBool,
     metrics: AccessMetrics,
+    pub(super) cluster: Arc<ClusterView>,
     table: RwLock<Table>,
     pub(super) quorum: OnceLock<MetaClient>,
     /// When the last read began, and its result. It is locked during a read.
@@ -165,12 +168,19 @@ pub(super) struct Accounts {
 
 impl Accounts {
     pub(super) fn new(built_in: Option<UserRecord>, metrics: AccessMetrics) -> Self {
-        let account = |user| Arc::new(Account { is_built_in: true, ..Account::new(user, &metrics) });
+        let cluster = Arc::<ClusterView>::default();
+        let account = |user| {
+            Arc::new(Account {
+                is_built_in: true,
+                ..Account::new(KnownUser::new(user, cluster.clone()), &metrics)
+            })
+        };
         let accounts = Self {
             built_in_account: built_in.clone().map(account),
             built_in,
             hides_stored_admin: AtomicBool::new(false),
             metrics,
+            cluster,
             table: RwLock::default(),
             quorum: OnceLock::new(),
             last_read: Default::default(),
@@ -204,6 +214,14 @@ impl Accounts {
     /// The version of the copy, or `None` until it has been read.
     pub(super) fn version(&self) -> Option<u64> {
         self.table.read().version
+    }
+
+    pub(super) fn owners(&self) -> Arc<Owners> {
+        self.table.read().owners.clone()
+    }
+
+    pub(super) fn connected_quorum(&self) -> Result<&MetaClient, RequestError> {
+        self.quorum.get().ok_or_else(|| RequestError::not_ready("it is waiting for the metadata quorum"))
     }
 
     /// The user with this name and ID.
@@ -244,52 +262,30 @@ impl Accounts {
     }
 
     async fn read(&self) -> Result<(), RequestError> {
-        const ACTION: &str = "read the users";
-        let quorum = self
-            .quorum
-            .get()
-            .ok_or_else(|| RequestError::not_ready("it is waiting for the metadata quorum"))?;
+        let quorum = self.connected_quorum()?;
         let is_level_reached = || allows_stored_admin(quorum, Deadline::within(READ_TIMEOUT));
         let is_outdated = self.hides_stored_admin.load(Ordering::Relaxed) && is_level_reached().await?;
         let known = self.version().filter(|_| !is_outdated);
-        let (mut users, mut first_version) = (Vec::<UserRecord>::new(), None);
-        loop {
-            let after = users.last().map(|user| user.name.clone());
-            let query = ControlQuery::Users { unless_version: known.filter(|_| after.is_none()), after };
-            let answer = Deadline::within(READ_TIMEOUT).bound(quorum.control_query(query)).await;
-            let answer = answer.map_err(|_| RequestError::not_ready("it cannot read the users"))?;
-            let (ControlAnswer::Users(page), _) = answer.map_err(|e| RequestError::quorum(ACTION, &e))?
-            else {
-                return Err(RequestError::unexpected_response(ACTION));
-            };
-            // If the table changes between two pages, the older version makes the next poll read it again.
-            if Some(*first_version.get_or_insert(page.version)) == known {
-                return Ok(());
-            }
-            users.extend(page.users);
-            if !page.more {
-                let hides =
-                    users.iter().any(|user| self.is_stored_admin(user)) && !is_level_reached().await?;
-                users.retain(|user| !(hides && self.is_stored_admin(user)));
-                self.hides_stored_admin.store(hides, Ordering::Relaxed);
-                self.replace(first_version, users);
-                return Ok(());
-            }
-        }
+        let Some((version, mut users)) = read_users(quorum, known).await? else { return Ok(()) };
+        let at_upgrade = read_users_at_upgrade(quorum, &self.owners(), &self.cluster).await?;
+        let hides = users.iter().any(|user| self.is_stored_admin(user)) && !is_level_reached().await?;
+        users.retain(|user| !(hides && self.is_stored_admin(user)));
+        self.hides_stored_admin.store(hides, Ordering::Relaxed);
+        self.install(Some(version), users, at_upgrade);
+        Ok(())
     }
 
     fn is_stored_admin(&self, stored: &UserRecord) -> bool {
         self.built_in.as_ref().is_some_and(|built_in| built_in.name == stored.name)
     }
 
-    pub(super) fn replace(&self, version: Option<u64>, mut users: Vec<UserRecord>) {
+    pub(super) fn replace(&self, version: Option<u64>, users: Vec<UserRecord>) {
+        self.install(version, users, None);
+    }
+
+    fn install(&self, version: Option<u64>, mut users: Vec<UserRecord>, at_upgrade: Option<Arc<UserTable>>) {
         // The built-in administrator inherits nothing, so no denial can lock it out.
-        if let Some(at) = users.iter().position(|user| user.name.is_everyone()) {
-            let everyone = users.swap_remove(at);
-            for user in &mut users {
-                user.inherit(&everyone);
-            }
-        }
+        apply_everyone(&mut users);
         let mut table = self.table.write();
         let mut old = std::mem::replace(&mut *table, Table { version, ..Table::default() }).by_name;
         for user in users {
@@ -300,7 +296,7 @@ impl Accounts {
                 }
                 None => Arc::new(Account {
                     is_stored_admin: self.is_stored_admin(&user),
-                    ..Account::new(user, &self.metrics)
+                    ..Account::new(KnownUser::new(user, self.cluster.clone()), &self.metrics)
                 }),
             };
             let user = account.record();
@@ -313,6 +309,9 @@ impl Accounts {
                 .by_digest
                 .extend(account.record().credential.token().map(|c| (c.digest.0, account.clone())));
         }
+        let users =
+            table.by_name.iter().map(|(name, account)| (name.clone(), account.record_with_id())).collect();
+        table.owners = Arc::new(Owners::new(UserTable { version: version.unwrap_or(0), users }, at_upgrade));
         old.values().for_each(|deleted| deleted.revoke());
     }
 }

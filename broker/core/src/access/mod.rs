@@ -16,6 +16,9 @@ pub(crate) mod channels;
 mod clients;
 mod config;
 mod context;
+mod declared_names;
+mod expressions;
+mod known_user;
 mod logins;
 pub(crate) mod metrics;
 mod namespace;
@@ -32,6 +35,7 @@ mod scram;
 mod signature;
 #[cfg(test)]
 pub(crate) mod test_users;
+mod user_pages;
 mod work;
 
 pub(crate) use self::authorize::{
@@ -42,6 +46,7 @@ pub use self::{
     administrator::STORED_ADMIN_LEVEL,
     authenticate::{Access, Credentials},
     context::{ListenerName, RequestContext, next_connection},
+    expressions::Expressions,
     pacing::{Patience, Pause},
     principal::{Method, Principal, Profile},
     scram::ScramExchange,
@@ -51,7 +56,12 @@ pub use self::{
 pub(crate) use self::{binding::BINDING_BYTES, principal::CLOCK_CHECK, producers::KnownProducers};
 pub(crate) use self::{
     clients::{Client, ClientReport, Receiving},
-    owner::{Need, Stop},
+    owner::{
+        chain::{Flows, Place},
+        need::{Need, Needs},
+        owner_name,
+        rule::{Owners, Side, Stop},
+    },
     quota::{ConnectionPermit, Quota},
     read_turn::ReadTurn,
 };

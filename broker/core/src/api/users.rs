@@ -62,6 +62,18 @@ pub enum RabbitPassword {
     Hash(RabbitHash),
 }
 
+impl RabbitPassword {
+    /// Whether it sets this password.
+    #[must_use]
+    pub fn is(&self, text: &str) -> bool {
+        match self {
+            Self::Keep | Self::Remove => false,
+            Self::Plain(password) => password.expose() == text,
+            Self::Hash(hash) => tidemill_auth::rabbitmq::matches(hash, text),
+        }
+    }
+}
+
 /// What to do with a user's generated credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CredentialAction {
@@ -148,8 +160,46 @@ impl From<UserRecord> for UserInfo {
 pub struct OwnerInfo {
     /// The user's name. Only that user and those who may describe the cluster get it.
     pub user: Option<String>,
-    /// Nobody is known to have set it up, so no revocation stops it.
+    /// Its user was deleted or is not known, so no revocation stops it.
     pub unowned: bool,
     /// Why it moves no messages now.
     pub stopped: Option<String>,
+}
+
+/// A change of a user that can stop or restart routes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UserChange {
+    /// Its grants are replaced with these.
+    Grants(Vec<Grant>),
+    /// It is deleted.
+    Deletion,
+}
+
+/// Some bindings, alternates and dead-letter routes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RouteSummary {
+    /// How many there are.
+    pub count: u64,
+    /// Describes the first few.
+    pub examples: Vec<String>,
+}
+
+impl RouteSummary {
+    const MAX_EXAMPLES: usize = 5;
+
+    pub(crate) fn add(&mut self, describe: impl FnOnce() -> String) {
+        self.count += 1;
+        if self.examples.len() < Self::MAX_EXAMPLES {
+            self.examples.push(describe());
+        }
+    }
+}
+
+/// The result of [`Exchanges::check_routes`](crate::Exchanges::check_routes).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RouteCheck {
+    /// The routes that the change would stop, or without a change those that are stopped.
+    pub stopped: RouteSummary,
+    /// The stopped routes that the change would restart.
+    pub restarted: RouteSummary,
 }

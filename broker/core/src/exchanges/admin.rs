@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use tidemill_metadata::limits::MAX_EXCHANGES;
 use tidemill_queue::keys::DECLARED_PREFIX;
-use tidemill_routing::{ON_REFUSAL, OWNERS_LEVEL, skips_refusals};
+use tidemill_routing::{Hop, ON_REFUSAL, OWNERS_LEVEL, skips_refusals};
 use tidemill_types::{
     ErrorCode, Settings, Subcode,
     exchange::{ExchangeConfig, ExchangeKind, ExchangeName, ExchangeRecord, HASH_HEADER},
@@ -132,6 +132,28 @@ impl Exchanges {
         })
     }
 
+    /// Checks a declaration as far as this broker knows, and changes nothing. Returns whether it would create the exchange.
+    ///
+    /// # Errors
+    /// As [`Self::declare_exchange`], except for the limits of the cluster.
+    pub fn check_exchange<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a ExchangeName,
+        config: ExchangeConfig,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            let resource = Resource::Exchange(name.as_str());
+            authorize(ctx, Permission::Describe, resource)?;
+            self.check_config(ctx, &config).await?;
+            if let Some(found) = self.find_in_mirror(ctx, name.as_str()) {
+                return check_equivalent(&found.record, &config).map(|()| false);
+            }
+            authorize(ctx, Permission::Manage, resource)?;
+            self.with_alternate_owner(ctx, name, None, &config).await.map(|_| true)
+        })
+    }
+
     /// Creates an exchange that a protocol promises to its clients, unless it exists. Whoever may use it may do that, so the
     /// name must be the front's own. The exchange has no options, and so passes no message on before it is bound.
     ///
@@ -219,6 +241,7 @@ impl Exchanges {
                     && (done == RoutingDone::Unchanged || is_adopted)
                     && let Some(stored) = self.stored_exchange(name.as_str())
                     && stored.config.alternate == config.alternate
+                    && (is_adopted || self.catalog.is_vacant(Hop::Alternate(&stored).into()))
                 {
                     Box::pin(self.take_over(ctx, &stored)).await?;
                 }

@@ -12,7 +12,7 @@ use super::Exchanges;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
-    queues::Sends,
+    queues::OwnedRoute,
 };
 
 impl Exchanges {
@@ -32,16 +32,19 @@ impl Exchanges {
         }
         authorize(ctx, Permission::Read, Resource::Exchange(name.as_str()))?;
         authorize(ctx, Permission::Write, Resource::Exchange(alternate.as_str()))?;
-        set_owner(&mut config.settings, self.catalog.new_owner(ctx).await?.as_deref());
+        let terms = self.catalog.route_terms(ctx, OwnedRoute::Alternate(name, &config));
+        let owner = self.catalog.new_owner(ctx).await?.on(terms);
+        set_owner(&mut config.settings, owner.as_deref());
         Ok(config)
     }
 
     /// Whether a repeated declaration takes the alternate over. Clients declare often, so they do not take it from each other, or
     /// from a manifest that works.
     pub(super) fn needs_new_owner(&self, stored: &ExchangeRecord) -> bool {
-        let checked = self.sends.check_hop(&self.metadata.mirror().table(), Hop::Alternate(stored));
+        let checked =
+            self.catalog.check_route(&self.metadata.mirror().table(), Hop::Alternate(stored).into());
         (stored.claim.is_none() || checked.is_err())
-            && self.catalog.is_vacant(owner_in(&stored.config.settings), &checked)
+            && self.catalog.lacks_working_owner(owner_in(&stored.config.settings), &checked)
     }
 
     /// Makes the caller the owner of the alternate, if it has the grants to set it. Call it for a request that repeats that.
@@ -51,12 +54,16 @@ impl Exchanges {
         stored: &ExchangeRecord,
     ) -> Result<(), RequestError> {
         let name = &stored.name;
-        if !stored.config.alternate.as_ref().is_some_and(|to| ctx.meets(&Sends::alternate_needs(name, to))) {
+        let route = OwnedRoute::Alternate(name, &stored.config);
+        if stored.config.alternate.is_none() || !self.catalog.may_set_up(ctx, route) {
             return Ok(());
         }
         let old = owner_in(&stored.config.settings).map(Owner::parse);
         let is_other = |new: &String| old.is_none_or(|old| !old.is_same_user(Owner::parse(new)));
-        let Some(owner) = self.catalog.new_owner(ctx).await?.filter(is_other) else { return Ok(()) };
+        let terms = self.catalog.route_terms(ctx, route);
+        let Some(owner) = self.catalog.new_owner(ctx).await?.on(terms).filter(is_other) else {
+            return Ok(());
+        };
         let mut config = stored.config.clone();
         set_owner(&mut config.settings, Some(&owner));
         let (claim, adoption, version) = (stored.claim.clone(), Adoption::Fail, Some(stored.version));

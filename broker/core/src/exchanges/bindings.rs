@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tidemill_routing::with_owner;
 use tidemill_types::{
     Claim, ErrorCode,
-    exchange::{Binding, BindingRecord, Destination},
+    exchange::{Binding, BindingRecord, Destination, ExchangeKind},
     meta::{RoutingChange, RoutingDone},
 };
 
@@ -18,6 +18,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
     limits,
+    queues::{NewOwner, OwnedRoute},
 };
 
 fn admit_source(ctx: &RequestContext, binding: &Binding) -> Result<(), RequestError> {
@@ -47,6 +48,30 @@ impl Exchanges {
         }
     }
 
+    /// The binding with the owner that it gets from a request. A working one keeps its owner, unless `claim` adopts it. Call it
+    /// once the destination is admitted, so that the mirror has it.
+    fn with_next_owner(
+        &self,
+        ctx: &RequestContext,
+        caller: &NewOwner,
+        binding: &Binding,
+        claim: Option<&Claim>,
+    ) -> Arc<Binding> {
+        let stored = {
+            let table = self.metadata.mirror().table();
+            table.routing().exchange(binding.source.as_str()).and_then(|source| source.stored_form(binding))
+        };
+        let is_kept = |stored: &BindingRecord| {
+            claim.is_none_or(|claim| stored.claim.as_ref().is_some_and(|held| held.uid == claim.uid))
+                && !self.catalog.is_vacant(OwnedRoute::Binding(&stored.binding))
+        };
+        if let Some(stored) = stored.filter(is_kept) {
+            return stored.binding;
+        }
+        let owner = caller.on(self.catalog.route_terms(ctx, OwnedRoute::Binding(binding)));
+        Arc::new(with_owner(binding, owner.as_deref()))
+    }
+
     /// Authorizes and applies a change that can add bindings. `build` gets the result of [`Self::admit_destination`].
     fn add_bindings<'a>(
         &'a self,
@@ -69,7 +94,8 @@ impl Exchanges {
     }
 
     /// Adds a binding unless it exists, and removes `replaces` in the same step. Every message that is published after the
-    /// call returns, through any broker, is routed with the change. The caller becomes the binding's owner, unless it is claimed.
+    /// call returns, through any broker, is routed with the change. The caller becomes the owner of a new binding, and of an
+    /// unclaimed one that is stopped or has none.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, the subcodes `UNKNOWN_EXCHANGE`, `QUEUE_LOCKED` and `EXCHANGE_CLAIMED`, an invalid field,
@@ -98,17 +124,34 @@ impl Exchanges {
                 }
             }
             let action = format!("bind {} to exchange {}", binding.destination, binding.source);
-            let owner = self.catalog.new_owner(ctx).await?;
-            let (binding, replaces) =
-                (Arc::new(with_owner(&binding, owner.as_deref())), replaces.map(Arc::new));
+            let caller = self.catalog.new_owner(ctx).await?;
+            let replaces = replaces.map(Arc::new);
             let build = |topic: Option<String>| {
-                let (binding, replaces) = (binding.clone(), replaces.clone());
+                let binding = self.with_next_owner(ctx, &caller, &binding, None);
+                let replaces = replaces.clone();
                 match topic {
                     Some(topic) => RoutingChange::BindQueue { binding, replaces, topic },
                     None => RoutingChange::Bind { binding, replaces },
                 }
             };
             self.add_bindings(ctx, (action.as_str(), &binding.destination), (true, false), &build).await
+        })
+    }
+
+    /// Checks the fields of a binding from an exchange of this kind, and the caller's grants. Its ends need not exist.
+    ///
+    /// # Errors
+    /// An invalid field, or `PERMISSION_DENIED`.
+    pub fn check_binding<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        binding: &'a Binding,
+        kind: ExchangeKind,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            admit_source(ctx, binding)?;
+            binding.check_for(kind).map_err(|e| invalid(&e))?;
+            self.admit_destination(ctx, &binding.destination, false).await.map(drop)
         })
     }
 
@@ -130,7 +173,8 @@ impl Exchanges {
     }
 
     /// Makes these the bindings to `destination` that `claim` holds, in one step. It claims those that exist, and removes only
-    /// bindings that it has claimed before. The caller becomes their owner. With `dry_run` it only returns what that would do.
+    /// bindings that it has claimed before. The caller becomes their owner, except for working ones that the claim held already.
+    /// With `dry_run` it only returns what that would do.
     ///
     /// # Errors
     /// As [`Self::bind`], more than 1 000 bindings, or `STALE_OPERATOR_EPOCH`.
@@ -150,11 +194,13 @@ impl Exchanges {
             self.check_patterns(ctx, bindings.iter().collect(), &is_replaced).await?;
             let adds = !bindings.is_empty() && !dry_run;
             let action = format!("apply the bindings to {destination}");
-            let owner = self.catalog.new_owner(ctx).await?;
-            let bindings: Vec<_> =
-                bindings.iter().map(|binding| Arc::new(with_owner(binding, owner.as_deref()))).collect();
+            let caller = self.catalog.new_owner(ctx).await?;
             let build = |topic: Option<String>| {
-                let (destination, claim, bindings) = (destination.clone(), claim.clone(), bindings.clone());
+                let bindings: Vec<_> = bindings
+                    .iter()
+                    .map(|binding| self.with_next_owner(ctx, &caller, binding, Some(&claim)))
+                    .collect();
+                let (destination, claim) = (destination.clone(), claim.clone());
                 match topic {
                     Some(topic) => RoutingChange::ApplyQueueBindings { destination, claim, bindings, topic },
                     None => RoutingChange::ApplyBindings { destination, claim, bindings },

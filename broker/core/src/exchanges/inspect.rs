@@ -61,7 +61,7 @@ impl Exchanges {
             crate::api::policies::Target::Exchange,
         );
         let alternate_owner = record.config.alternate.as_ref().and_then(|_| {
-            let checked = self.sends.check_hop(table, Hop::Alternate(record));
+            let checked = self.catalog.check_route(table, Hop::Alternate(record).into());
             self.catalog.describe_owner(ctx, owner_in(&record.config.settings), checked)
         });
         ExchangeInfo {
@@ -73,7 +73,8 @@ impl Exchanges {
     }
 
     fn binding_info(&self, ctx: &RequestContext, record: BindingRecord) -> BindingInfo {
-        let checked = self.sends.check_hop(&self.metadata.mirror().table(), Hop::Binding(&record.binding));
+        let checked =
+            self.catalog.check_route(&self.metadata.mirror().table(), Hop::Binding(&record.binding).into());
         let owner = self.catalog.describe_owner(ctx, owner_in(&record.binding.arguments), checked);
         BindingInfo { binding: without_owner(&record.binding), claim: record.claim, owner }
     }
@@ -248,11 +249,9 @@ impl Exchanges {
         let table = self.metadata.mirror().table();
         let (exchange, envelope) =
             (table.routing().exchange(exchange)?, Envelope { keys: &keys, headers: &headers, body: &[] });
-        Some(
-            table
-                .routing()
-                .explain_where(exchange, &envelope, &mut |hop| self.sends.check_hop(&table, hop).is_ok()),
-        )
+        Some(table.routing().explain_where(exchange, &envelope, &mut |hop| {
+            self.catalog.check_route(&table, hop.into()).is_ok()
+        }))
     }
 }
 

@@ -20,6 +20,7 @@ mod publisher;
 mod request;
 mod retry;
 mod stopped;
+mod user_routes;
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,8 +28,9 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemill_types::{ErrorCode, Revision, Subcode};
 
-use self::changes::RoutingChanges;
 pub use self::publisher::{PublishEvents, Publisher};
+pub(crate) use self::stopped::StoppedRoutes;
+use self::{changes::RoutingChanges, stopped::Monitor};
 use crate::{
     error::{RequestError, quoted},
     memory::Pool,
@@ -56,6 +58,7 @@ pub struct Exchanges {
     /// A revision that every broker has applied or cannot route without. Its holder asks the brokers.
     settled: tokio::sync::Mutex<Revision>,
     unfinished: Pool,
+    monitor: Monitor,
 }
 
 impl Exchanges {
@@ -78,6 +81,7 @@ impl Exchanges {
             changes_task: Mutex::new(Some(task)),
             settled: tokio::sync::Mutex::default(),
             unfinished,
+            monitor: Monitor::default(),
         }
     }
 

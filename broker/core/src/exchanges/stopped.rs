@@ -1,78 +1,158 @@
-//! Logs and counts the bindings, alternates and dead-letter routes that are stopped, whether or not they have messages to move.
+//! Finds, logs and counts the bindings, alternates and dead-letter routes that are stopped, whether or not they have messages
+//! to move.
 
-use std::{ops::Bound, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
+use tidemill_meta_client::MetaTable;
+use tidemill_queue::{Options, keys};
 use tidemill_routing::Hop;
-use tidemill_types::exchange::ExchangeRecord;
+use tidemill_types::{GroupRecord, Revision, exchange::ExchangeRecord, policy::PolicyRecord};
 use tokio::time::Instant;
 
 use super::{Exchanges, inspect::CHUNK};
-use crate::error::RequestError;
+use crate::{
+    access::{Owners, Stop, owner_name},
+    api::RouteSummary,
+    queues::{OwnedRoute, all_queues},
+};
 
-/// How often the version of the users is compared. Only a change of the users can stop something that works.
+/// How often the version of the users is compared. A report for a request can be this old.
 const POLL: Duration = Duration::from_secs(1);
-/// How often everything is checked again while something is stopped, because it can be deleted or taken over.
+/// How often everything is checked again while an owner has lost access, because any change of a route can then matter.
 const RECHECK: Duration = Duration::from_secs(5);
-/// A log line describes this many.
-const EXAMPLES: usize = 3;
+/// How often everything is checked again otherwise, if the metadata has changed.
+const IDLE_RECHECK: Duration = Duration::from_secs(60);
 
+/// The routes that are stopped.
 #[derive(Default, PartialEq)]
-struct Stopped {
-    count: i64,
-    examples: Vec<String>,
+pub(crate) struct StoppedRoutes {
+    pub(crate) all: RouteSummary,
+    /// By the name of their owner.
+    pub(crate) by_user: BTreeMap<String, RouteSummary>,
+    /// The policies that have set up some of them, each with the reason for its first.
+    policies: Vec<(Arc<PolicyRecord>, Stop)>,
 }
 
-impl Stopped {
-    fn add(&mut self, errors: impl IntoIterator<Item = RequestError>) {
-        for error in errors.into_iter().filter(|error| !error.code().retryable()) {
-            self.count += 1;
-            if self.examples.len() < EXAMPLES {
-                self.examples.push(error.to_string());
-            }
+impl StoppedRoutes {
+    fn add(&mut self, table: &MetaTable, route: OwnedRoute<'_>, stop: Stop) {
+        let describe = || format!("{route}: {stop}");
+        self.all.add(describe);
+        self.by_user
+            .entry(owner_name(route.owner().unwrap_or_default()).to_owned())
+            .or_default()
+            .add(describe);
+        if let Some(policy) = route.policy(table).filter(|policy| self.of_policy(policy).is_none()) {
+            self.policies.push((policy, stop));
         }
     }
+
+    /// Why a route that the policy has set up is stopped, if one is.
+    pub(crate) fn of_policy(&self, policy: &PolicyRecord) -> Option<&Stop> {
+        self.policies.iter().find(|(stopped, _)| **stopped == *policy).map(|(_, stop)| stop)
+    }
+}
+
+/// What the last search has seen.
+struct Search {
+    owners: Arc<Owners>,
+    revision: Revision,
+    ended: Instant,
+}
+
+/// The last search for stopped routes, and its result.
+#[derive(Default)]
+pub(super) struct Monitor {
+    /// It is locked during a search.
+    search: tokio::sync::Mutex<Option<Search>>,
+    result: Mutex<Arc<StoppedRoutes>>,
 }
 
 impl Exchanges {
     /// Runs until it is dropped.
     pub(super) async fn report_stopped(&self) {
-        let (mut version, mut reported, mut checked) = (None, Stopped::default(), Instant::now());
+        let mut reported = self.known_stopped_routes();
         loop {
             tokio::time::sleep(POLL).await;
-            let current = self.catalog.access().users_version();
-            let is_due = current != version || (reported.count > 0 && checked.elapsed() >= RECHECK);
-            if !is_due || !self.metadata.may_route() {
-                continue;
-            }
-            let stopped = self.find_stopped().await;
-            self.node.metrics().exchanges.stopped.set(stopped.count);
-            if stopped != reported {
-                match stopped.count {
+            let stopped = self.find_stopped(RECHECK).await;
+            let RouteSummary { count, examples } = &stopped.all;
+            self.node.metrics().exchanges.stopped.set(i64::try_from(*count).unwrap_or(i64::MAX));
+            if stopped.all != reported.all {
+                match count {
                     0 => tracing::info!("all routes that revocations had stopped work again or are deleted"),
                     count => tracing::warn!(
                         count,
-                        examples = stopped.examples.join("; "),
+                        examples = examples.join("; "),
                         "revocations have stopped routes; `tidemill user routes --stopped` lists them"
                     ),
                 }
             }
-            (version, reported, checked) = (current, stopped, Instant::now());
+            reported = stopped;
         }
     }
 
-    async fn find_stopped(&self) -> Stopped {
-        let mut stopped = Stopped::default();
-        stopped.add(self.catalog.stopped_queues());
+    /// The routes that are stopped according to this broker's copy of the users.
+    pub(crate) async fn stopped_routes(&self) -> Arc<StoppedRoutes> {
+        Box::pin(self.find_stopped(POLL)).await
+    }
+
+    /// The routes that were stopped a few seconds ago.
+    pub(crate) fn known_stopped_routes(&self) -> Arc<StoppedRoutes> {
+        self.monitor.result.lock().clone()
+    }
+
+    async fn find_stopped(&self, max_age: Duration) -> Arc<StoppedRoutes> {
+        let mut last = self.monitor.search.lock().await;
+        let known = self.known_stopped_routes();
+        let owners = self.catalog.access().owners();
+        let Some(owners) = owners.filter(|owners| owners.has_users() && self.metadata.may_route()) else {
+            return known;
+        };
+        let revision = self.metadata.mirror().table().last_change();
+        let is_current = |last: &Search| {
+            if known.all.count > 0 || owners.has_lost_access() {
+                last.ended.elapsed() < max_age
+            } else {
+                last.revision == revision || last.ended.elapsed() < IDLE_RECHECK
+            }
+        };
+        if last.as_ref().is_some_and(|last| Arc::ptr_eq(&last.owners, &owners) && is_current(last)) {
+            return known;
+        }
+        let mut stopped = StoppedRoutes::default();
+        self.visit_routes(&mut |table, route| match self.catalog.check_route_with(&owners, table, route) {
+            Ok(()) | Err(Stop::Unknown) => {}
+            Err(stop) => stopped.add(table, route, stop),
+        })
+        .await;
+        let stopped = Arc::new(stopped);
+        *self.monitor.result.lock() = stopped.clone();
+        *last = Some(Search { owners, revision, ended: Instant::now() });
+        stopped
+    }
+
+    /// Calls `visit` with the mirror's table for every route that may have an owner. It holds up no change for long.
+    pub(super) async fn visit_routes(&self, visit: &mut (dyn FnMut(&MetaTable, OwnedRoute<'_>) + Send)) {
+        let mirror = self.metadata.mirror();
+        for queues in self.owned_queues().chunks(CHUNK) {
+            for queue in queues {
+                let settings = &queue.config.settings;
+                visit(
+                    &mirror.table(),
+                    OwnedRoute::DeadLetters(&queue.name, settings, &Options::stored(settings)),
+                );
+            }
+            tokio::task::yield_now().await;
+        }
         for exchange in self.exchange_records() {
-            stopped.add(
-                self.sends.require_hop(&self.metadata.mirror().table(), Hop::Alternate(&exchange)).err(),
-            );
+            if exchange.config.alternate.is_some() {
+                visit(&mirror.table(), Hop::Alternate(&exchange).into());
+            }
             let mut after = None;
             loop {
                 let chunk = self.chunk(&exchange.name, None, after.as_deref());
                 for record in &chunk {
-                    let hop = Hop::Binding(&record.binding);
-                    stopped.add(self.sends.require_hop(&self.metadata.mirror().table(), hop).err());
+                    visit(&mirror.table(), OwnedRoute::Binding(&record.binding));
                 }
                 tokio::task::yield_now().await;
                 if chunk.len() < CHUNK {
@@ -81,7 +161,11 @@ impl Exchanges {
                 after = chunk.last().map(|record| record.binding.clone());
             }
         }
-        stopped
+    }
+
+    fn owned_queues(&self) -> Vec<Arc<GroupRecord>> {
+        let table = self.metadata.mirror().table();
+        all_queues(&table).filter(|queue| queue.config.settings.get(keys::OWNER).is_some()).cloned().collect()
     }
 
     fn exchange_records(&self) -> Vec<Arc<ExchangeRecord>> {

@@ -68,6 +68,7 @@ impl Diagnostics {
         // All brokers see the same metadata, so only the one that was asked reports what it shows.
         if !ctx.forwarded {
             findings.extend(self.shared_findings());
+            findings.extend(self.stopped_routes().await);
         }
         findings.extend(self.local_findings());
         self.describe(ctx, &findings)

@@ -7,6 +7,7 @@ mod finding;
 mod known_bucket;
 mod local;
 mod mirrors;
+mod routes;
 mod shared;
 mod warnings;
 mod watch;
@@ -22,6 +23,7 @@ use crate::{
     api::Problem,
     availability::Availability,
     bucket::Offload,
+    exchanges::Exchanges,
     groups::Groups,
     listeners::Directory,
     metadata::Metadata,
@@ -45,6 +47,7 @@ pub struct Diagnostics {
     transactions: Arc<Transactions>,
     queues: Arc<Machines>,
     mover: Arc<Mover>,
+    exchanges: Arc<Exchanges>,
     mirrors: Arc<Mirrors>,
     offload: Arc<Offload>,
     availability: Arc<Availability>,
@@ -67,6 +70,7 @@ impl Diagnostics {
         transactions: Arc<Transactions>,
         queues: Arc<Machines>,
         mover: Arc<Mover>,
+        exchanges: Arc<Exchanges>,
         mirrors: Arc<Mirrors>,
         offload: Arc<Offload>,
         availability: Arc<Availability>,
@@ -85,6 +89,7 @@ impl Diagnostics {
             transactions,
             queues,
             mover,
+            exchanges,
             mirrors,
             offload,
             availability,

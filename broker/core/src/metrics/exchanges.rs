@@ -50,7 +50,7 @@ impl ExchangeMetrics {
         }
         r.register(
             "routes_stopped",
-            "Bindings, alternates and dead-letter routes whose owner lacks a grant or was deleted",
+            "Bindings, alternates and dead-letter routes that are stopped because their owner has lost access",
             self.stopped.clone(),
         );
         r.register(

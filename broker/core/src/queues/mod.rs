@@ -61,6 +61,7 @@ pub use self::{
     temporary::{QueueOwner, TemporaryQueues},
 };
 pub(crate) use self::{
+    catalog::{flows::all_queues, route::OwnedRoute, route_owner::NewOwner},
     coordinator::Coordinator,
     headers::{PREFIX as RESERVED_PREFIX, PRIORITY as PRIORITY_HEADER},
     machines::Machines,

@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use tidemill_broker_core::{
     Broker, BrokerSlot, RequestError,
-    api::{CredentialAction, PasswordAction, Precondition, UserInfo, UserSpec},
+    api::{CredentialAction, PasswordAction, Precondition, RouteSummary, UserChange, UserInfo, UserSpec},
 };
 use tidemill_proto::{
     users,
@@ -18,6 +18,9 @@ use tonic::{Request, Response};
 
 use super::dispatch::{Reply, call_admin, call_admin_list};
 use crate::{context, convert::optional};
+
+/// The memory that it takes to list one tenant with its quotas and usage.
+const TENANT_BYTES: usize = 2 << 10;
 
 /// The service.
 pub(crate) struct UsersService(pub(crate) BrokerSlot);
@@ -97,6 +100,29 @@ impl Users for UsersService {
         .await
     }
 
+    async fn check_routes(&self, request: Request<v1::CheckRoutesRequest>) -> Reply<v1::CheckRoutesResponse> {
+        let bytes = |_: &Broker| tidemill_broker_core::Users::PAGE_BYTES;
+        call_admin_list(&self.0, request, bytes, |broker, ctx, r| async move {
+            let change = match (r.replace_grants, r.delete_user) {
+                (true, true) => {
+                    return Err(RequestError::invalid("delete_user", true, "false with replace_grants"));
+                }
+                (true, false) => Some(UserChange::Grants(grants(&r.grants)?)),
+                (false, _) if !r.grants.is_empty() => {
+                    return Err(RequestError::invalid("replace_grants", false, "true with grants"));
+                }
+                (false, deletes) => deletes.then_some(UserChange::Deletion),
+            };
+            let check = broker.exchanges().check_routes(&ctx, &UserName::new(&r.name)?, change).await?;
+            let summary = |RouteSummary { count, examples }| Some(v1::RouteSummary { count, examples });
+            Ok(v1::CheckRoutesResponse {
+                stopped: summary(check.stopped),
+                restarted: summary(check.restarted),
+            })
+        })
+        .await
+    }
+
     async fn apply_tenant(&self, request: Request<v1::ApplyTenantRequest>) -> Reply<v1::ApplyTenantResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let tenant = r.tenant.ok_or_else(|| RequestError::missing("tenant", "a tenant"))?;
@@ -117,7 +143,8 @@ impl Users for UsersService {
     }
 
     async fn list_tenants(&self, request: Request<v1::ListTenantsRequest>) -> Reply<v1::ListTenantsResponse> {
-        call_admin(&self.0, request, |broker, ctx, _| async move {
+        let bytes = |_: &Broker| tidemill_types::tenant::MAX_TENANTS * TENANT_BYTES;
+        call_admin_list(&self.0, request, bytes, |broker, ctx, _| async move {
             let tenants = broker.tenants().list_tenants(&ctx).await?;
             Ok(v1::ListTenantsResponse { tenants: tenants.into_iter().map(Into::into).collect() })
         })
@@ -137,17 +164,22 @@ impl Users for UsersService {
     }
 }
 
+fn grants(texts: &[String]) -> Result<Vec<Grant>, RequestError> {
+    RequestError::check_count("grants", texts.len(), 0, MAX_GRANTS)?;
+    let mut grants = Vec::new();
+    for text in texts {
+        grants.extend(Grant::parse(text)?);
+    }
+    Ok(grants)
+}
+
 fn spec(user: v1::User) -> Result<UserSpec, RequestError> {
-    RequestError::check_count("grants", user.grants.len(), 0, MAX_GRANTS)?;
     RequestError::check_count("identities", user.identities.len(), 0, MAX_IDENTITIES)?;
     let identity = |(i, identity)| {
         let allowed = "a service_account as NAMESPACE/NAME, an oidc subject or a certificate's common name";
         users::identity(identity).ok_or_else(|| RequestError::missing(&format!("identities[{i}]"), allowed))
     };
-    let mut grants = Vec::new();
-    for text in &user.grants {
-        grants.extend(Grant::parse(text)?);
-    }
+    let grants = grants(&user.grants)?;
     Ok(UserSpec {
         name: UserName::new(&user.name)?,
         identities: user.identities.into_iter().enumerate().map(identity).collect::<Result<_, _>>()?,

@@ -52,6 +52,7 @@ pub(super) async fn apply(
         let (previewed, losses) = Box::pin(groups::preview(client, manifests)).await?;
         group_plans = previewed;
         lines.extend(losses);
+        lines.extend(Box::pin(users::preview(client, manifests)).await);
         if let Some(last) = lines.pop() {
             output::warn(lines);
             confirm.ask(last).await?;

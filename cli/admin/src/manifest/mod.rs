@@ -218,6 +218,7 @@ pub fn delete(global: &Global, args: DeleteArgs) -> Result<(), CliError> {
     }
     let manifests = read::all(&args.files, args.recursive, &args.namespace)?;
     connect::run(global, |client| async move {
+        output::warn(Box::pin(users::preview_deletion(&client, &manifests)).await);
         if !args.dry_run {
             delete::confirm_manifests(&manifests, args.confirm).await?;
         }

@@ -14,12 +14,13 @@ use tidemill_crd::{
     plan,
     user::{Access, decide},
 };
+use tidemill_types::user::EVERYONE;
 
 use super::{
     read::{Manifest, Object},
     topics::Done,
 };
-use crate::user::{ADMIN, show};
+use crate::user::{ADMIN, route_effects, routes, show};
 
 /// Users that are applied at once.
 const AT_ONCE: usize = 16;
@@ -137,22 +138,51 @@ fn refusal(e: &ClientError) -> Result<Done, CliError> {
     Ok(Done::Refused(reason.to_owned(), why))
 }
 
+/// Whether applying the user can stop or restart a route. All users inherit from a new user `*`.
+fn affects_routes(desired: &Desired, stored: Option<&v1::User>) -> bool {
+    stored.map_or(desired.user.name == EVERYONE, |stored| stored.grants != desired.user.grants)
+}
+
+/// The routes that applying the users would stop or restart, for a confirmation.
+pub(super) async fn preview(client: &Client, manifests: &[Manifest]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (_, desired) in users_of(manifests) {
+        // Applying it reports a user that cannot be read.
+        if let Ok(stored) = stored(&client.users(), desired).await
+            && stored.as_ref().is_none_or(|stored| desired.conflict(stored).is_none())
+            && affects_routes(desired, stored.as_ref())
+        {
+            lines.extend(route_effects::of_grants(client, &desired.user).await);
+        }
+    }
+    lines
+}
+
+/// The routes that deleting the users would stop or restart.
+pub(super) async fn preview_deletion(client: &Client, manifests: &[Manifest]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (_, desired) in users_of(manifests) {
+        lines.extend(route_effects::of_deletion(client, &desired.user.name).await);
+    }
+    lines
+}
+
 /// Creates or updates each user, or reports what that would change.
 pub(super) async fn apply<'a>(
     client: &Client,
     manifests: &'a [Manifest],
     dry_run: bool,
 ) -> Result<Vec<(&'a Manifest, Done)>, CliError> {
-    let users = client.users();
-    let one = |(m, desired): (&'a Manifest, &'a Desired)| {
-        let users = users.clone();
-        async move { apply_one(&users, desired, dry_run).await.or_else(|e| refusal(&e)).map(|done| (m, done)) }
+    let one = |(m, desired): (&'a Manifest, &'a Desired)| async move {
+        apply_one(client, desired, dry_run).await.or_else(|e| refusal(&e)).map(|done| (m, done))
     };
     stream::iter(users_of(manifests)).map(one).buffered(AT_ONCE).try_collect().await
 }
 
-async fn apply_one(users: &Users, desired: &Desired, dry_run: bool) -> Result<Done, ClientError> {
-    let current = stored(users, desired).await?;
+async fn apply_one(client: &Client, desired: &Desired, dry_run: bool) -> Result<Done, ClientError> {
+    let users = client.users();
+    let current = stored(&users, desired).await?;
+    let may_stop_routes = affects_routes(desired, current.as_ref());
     let keeps_secrets = current.as_ref().is_none_or(|stored| desired.keeps_secrets(stored));
     let done = match current {
         None => Done::Created,
@@ -173,6 +203,9 @@ async fn apply_one(users: &Users, desired: &Desired, dry_run: bool) -> Result<Do
         ..Default::default()
     };
     let user = users.apply(request).await?.user.unwrap_or_default();
+    if may_stop_routes {
+        Box::pin(routes::warn_of_stopped(client, &user.name)).await;
+    }
     if desired.uses_password && user.password_id.is_empty() {
         let name = &user.name;
         output::note(&format!(

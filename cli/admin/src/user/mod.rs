@@ -1,7 +1,8 @@
 //! `tidemill user` and `tidemill auth`.
 
 mod password;
-mod routes;
+pub(crate) mod route_effects;
+pub(crate) mod routes;
 mod settings;
 pub(crate) mod show;
 
@@ -14,7 +15,7 @@ use tidemill_cli_common::{
     table::Output,
 };
 use tidemill_client::{Client, ErrorCode, v1};
-use tidemill_types::user::{DENY, EVERYONE, Password};
+use tidemill_types::user::{EVERYONE, Password};
 
 pub(crate) use self::settings::plain_grant;
 use self::{
@@ -37,11 +38,14 @@ pub enum UserCommand {
         /// The password to set.
         #[command(flatten)]
         password: PasswordFile,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
         /// Output format. "token" prints only the token, and always generates one.
         #[arg(long, short, value_enum, default_value = "table")]
         output: SecretOutput,
     },
-    /// Add or remove a user's grants and identities, or change its password or quotas.
+    /// Add or remove a user's grants and identities, or change its password or quotas. On a terminal, this asks before it stops a route.
     #[command(name = "alter", alias = "update")]
     Update {
         /// User name.
@@ -90,7 +94,7 @@ pub enum UserCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// List bindings, alternates and dead-letter routes with their owners. A route is stopped while its owner lacks the grants to set it up.
+    /// List bindings, alternates and dead-letter routes with their owners. A route is stopped while it would give its owner access that the owner has lost.
     Routes {
         /// User name. Without it, the routes of all users are listed.
         name: Option<String>,
@@ -104,7 +108,7 @@ pub enum UserCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Delete a user and end its open requests. On a terminal, this asks for confirmation.
+    /// Delete a user and end its open requests. Its routes continue without an owner. On a terminal, this asks for confirmation.
     Delete {
         /// User name.
         name: String,
@@ -200,13 +204,22 @@ async fn execute(
         users.describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))
     };
     match command {
-        UserCommand::Create { name, additions, output, .. } => {
+        UserCommand::Create { name, additions, confirm, output, .. } => {
             let mut user = v1::User { name, ..v1::User::default() };
             additions.add_to(&mut user);
             let generates = password.is_none() && user.identities.is_empty() && user.name != EVERYONE
                 || output == SecretOutput::Token;
             let action = if generates { v1::CredentialAction::Generate } else { Default::default() };
-            show::with_secrets(apply(user, action, None).await?, output, quiet)
+            // Other users own no routes yet.
+            let affects_routes = user.name == EVERYONE;
+            if affects_routes {
+                Box::pin(route_effects::confirm_grants(&client, &user, confirm)).await?;
+            }
+            let applied = apply(user, action, None).await?;
+            if affects_routes {
+                Box::pin(routes::warn_of_stopped(&client, EVERYONE)).await;
+            }
+            show::with_secrets(applied, output, quiet)
         }
         UserCommand::Update { name, additions, removals, confirm, output, .. } => {
             let before = describe(&name).await?;
@@ -216,10 +229,13 @@ async fn execute(
             if removals.credential() == v1::CredentialAction::Remove {
                 confirm.ask(format!("this revokes the {} of user {name}", secrets(&before))).await?;
             }
-            let loses_grant = before.grants.iter().any(|grant| !user.grants.contains(grant))
-                || user.grants.iter().any(|grant| grant.starts_with(DENY) && !before.grants.contains(grant));
+            // A new grant can stop a route too, if it lets the user read the destination.
+            let affects_routes = user.grants != before.grants;
+            if affects_routes {
+                Box::pin(route_effects::confirm_grants(&client, &user, confirm)).await?;
+            }
             let user = apply(user, removals.credential(), Some(before)).await?.user.unwrap_or_default();
-            if loses_grant {
+            if affects_routes {
                 Box::pin(routes::warn_of_stopped(&client, &name)).await;
             }
             if (password.is_some() || remove_password) && !user.credential_id.is_empty() {
@@ -247,6 +263,7 @@ async fn execute(
             Box::pin(routes::list(&client, name.as_deref(), (stopped, unowned), output)).await
         }
         UserCommand::Delete { name, yes } => {
+            output::warn(Box::pin(route_effects::of_deletion(&client, &name)).await);
             if !yes && confirm::is_interactive() {
                 describe(&name).await?;
                 confirm::ask_async(format!("this deletes user {name} and disconnects its clients")).await?;

@@ -8,6 +8,7 @@ use tidemill_cli_common::{
     table::{self, Output, Row},
 };
 use tidemill_client::{Client, ErrorCode, v1};
+use tidemill_types::user::EVERYONE;
 
 use crate::{exchange::show as exchanges, owner, queue};
 
@@ -93,17 +94,29 @@ pub(super) async fn list(
     table::print(form, &["KIND", "FROM", "TO", "OWNER", "STATE"], &["MATCHING"], rows)
 }
 
+/// How many of the user's routes are stopped.
+async fn count_stopped(client: &Client, user: &str) -> Result<u64, CliError> {
+    let request = v1::CheckRoutesRequest { name: user.to_owned(), ..Default::default() };
+    match client.users().check_routes(request).await {
+        Ok(check) => Ok(check.stopped.unwrap_or_default().count),
+        Err(e) if e.code == Some(ErrorCode::Unsupported) => {
+            let is_stopped = |route: &&Route| {
+                (user == EVERYONE || route.owner.user == user) && !route.owner.stopped.is_empty()
+            };
+            Ok(fetch(client).await?.iter().filter(is_stopped).count() as u64)
+        }
+        Err(e) => Err(failed(&e)),
+    }
+}
+
 /// Warns if a change of the user has left some of its routes stopped.
-pub(super) async fn warn_of_stopped(client: &Client, user: &str) {
-    let is_everyone = user == tidemill_types::user::EVERYONE;
-    let (who, argument) = if is_everyone {
+pub(crate) async fn warn_of_stopped(client: &Client, user: &str) {
+    let (who, argument) = if user == EVERYONE {
         ("any user".to_owned(), String::new())
     } else {
         (format!("user {user}"), format!(" {user}"))
     };
-    let is_stopped =
-        |route: &&Route| (is_everyone || route.owner.user == user) && !route.owner.stopped.is_empty();
-    output::warn(match fetch(client).await.map(|routes| routes.iter().filter(is_stopped).count()) {
+    output::warn(match count_stopped(client, user).await {
         Ok(0) => None,
         Ok(count) => Some(format!(
             "{count} of the routes that {who} has set up are stopped; `tidemill user routes{argument} --stopped` lists them"

@@ -78,7 +78,7 @@ pub fn plan_policies(
     wanted.policies.sort_by_key(precedence);
     old.retain(|policy| policy.managed_by == manager);
     old.sort_by_key(|policy| Reverse(precedence(policy)));
-    // One whose owner was deleted stays different, and so is set again.
+    // One that is stopped stays different, and so is set again.
     for policy in &mut old {
         policy.owner.take_if(|owner| owner.stopped.is_empty());
     }

@@ -126,10 +126,12 @@ impl State {
         if from.check_schemas_level().and(self.check_schemas_level()).is_ok() {
             from.schemas.skip_lost_ids();
         }
+        let users_at_upgrade = self.users_at_upgrade_with(&from);
         match scope {
             ImportScope::Data => self.import_data(from)?,
             ImportScope::Quorum => self.import_quorum(from)?,
         }
+        self.users_at_upgrade = users_at_upgrade;
         // Their messages were in the memory of another cluster's brokers. No watcher has seen their records.
         self.drop_temporary_queues(None, &mut Vec::new());
         self.restore.record.importing = None;

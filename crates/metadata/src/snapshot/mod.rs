@@ -55,6 +55,8 @@ const LOST_LEDGERS: u8 = 24;
 const WRITER_TOKENS: u8 = 25;
 const USERS_VERSION: u8 = 30;
 const USERS: u8 = 31;
+const UPGRADE_VERSION: u8 = 32;
+const UPGRADE_USERS: u8 = 33;
 const EXCHANGES: u8 = 40;
 const BINDINGS: u8 = 41;
 const TENANTS: u8 = 50;
@@ -72,7 +74,7 @@ const SCHEMA_ROWS: u8 = 81;
 fn version_of(state: &State) -> u16 {
     let plain = state.controls.len() == 0 && state.operator.epoch == 0 && state.listeners.len() == 0;
     let plain = plain && state.tiers.len() == 0 && state.garbage.len() == 0 && state.users.version == 0;
-    let plain = plain && state.bucket_url.is_none();
+    let plain = plain && state.bucket_url.is_none() && state.users_at_upgrade.version == 0;
     let plain = plain && state.routing.is_empty() && state.tenants.is_empty() && state.mirrors.is_empty();
     let plain = plain && state.restore.writer_tokens.is_empty() && state.schemas.is_empty();
     if plain && state.restore.is_empty() { PLAIN_VERSION } else { SNAPSHOT_VERSION }

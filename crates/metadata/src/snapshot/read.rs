@@ -274,6 +274,11 @@ impl State {
                     state.users.records =
                         p.records(n, |u: tidemill_types::user::UserRecord| (u.name.clone(), Arc::new(u)))?;
                 }
+                (super::UPGRADE_VERSION, 1) => state.users_at_upgrade.version = p.record()?,
+                (super::UPGRADE_USERS, n) => {
+                    state.users_at_upgrade.records =
+                        p.records(n, |u: tidemill_types::user::UserRecord| (u.name.clone(), Arc::new(u)))?;
+                }
                 (super::EXCHANGES, n) => {
                     state.routing.exchanges =
                         p.records(n, |e: ExchangeRecord| (e.name.clone(), Arc::new(e)))?;

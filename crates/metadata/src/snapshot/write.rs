@@ -41,6 +41,8 @@ enum At {
     LostLedgers(Option<LedgerId>),
     UsersVersion,
     Users(Option<tidemill_types::user::UserName>),
+    UpgradeVersion,
+    UpgradeUsers(Option<tidemill_types::user::UserName>),
     Exchanges(Option<ExchangeName>),
     Bindings(Option<Arc<Binding>>),
     Tenants(Option<String>),
@@ -214,11 +216,24 @@ impl Pieces {
                 }
                 Some(At::Users(None))
             }
-            At::Users(_) if state.users.records.len() == 0 => Some(At::Exchanges(None)),
+            At::Users(_) if state.users.records.len() == 0 => Some(At::UpgradeVersion),
             At::Users(after) => walk(buffer, full, super::USERS, &state.users.records, after, |_, u, b| {
                 record(b, u.as_ref())
             })?
-            .then_some(At::Exchanges(None)),
+            .then_some(At::UpgradeVersion),
+            At::UpgradeVersion => {
+                if state.users_at_upgrade.version > 0 {
+                    section(buffer, super::UPGRADE_VERSION, 1);
+                    record(buffer, &state.users_at_upgrade.version)?;
+                }
+                Some(At::UpgradeUsers(None))
+            }
+            At::UpgradeUsers(_) if state.users_at_upgrade.records.len() == 0 => Some(At::Exchanges(None)),
+            At::UpgradeUsers(after) => {
+                let users = &state.users_at_upgrade.records;
+                walk(buffer, full, super::UPGRADE_USERS, users, after, |_, u, b| record(b, u.as_ref()))?
+                    .then_some(At::Exchanges(None))
+            }
             At::Exchanges(_) if state.routing.exchanges.len() == 0 => Some(At::Tenants(None)),
             At::Exchanges(after) => {
                 walk(buffer, full, super::EXCHANGES, &state.routing.exchanges, after, |_, e, b| {

@@ -50,6 +50,9 @@ impl State {
             ControlQuery::Users { after, unless_version } => {
                 ControlAnswer::Users(self.users.page(after.as_ref(), *unless_version))
             }
+            ControlQuery::UsersAtUpgrade { after, unless_version } => {
+                ControlAnswer::Users(self.users_at_upgrade.page(after.as_ref(), *unless_version))
+            }
             ControlQuery::BookieStanding(bookie) => {
                 ControlAnswer::BookieStanding(self.bookie_standing(*bookie))
             }

@@ -50,6 +50,8 @@ pub struct State {
     /// Ids and addresses of the brokers that have advertised listeners.
     pub(crate) listeners: CowMap<MemberId, Arc<tidemill_types::BrokerListeners>>,
     pub(crate) users: crate::users::Users,
+    /// The users as they were when the feature level reached 17.
+    pub(crate) users_at_upgrade: crate::users::Users,
     pub(crate) routing: crate::routing::Routing,
     pub(crate) tenants: crate::tenants::Tenants,
     pub(crate) mirrors: crate::mirrors::Mirrors,

@@ -71,7 +71,7 @@ names!(name_of_action, ControlAction:
     AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser ChangeMirror SetNode);
 names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel Mirror; Routing);
 names!(name_of_control_query, ControlQuery: Operator Bucket Listeners; TopicsNamed Try BookieStanding User Tenants
-    RevertCursor Schemas; Topics Users Mirrors);
+    RevertCursor Schemas; Topics Users Mirrors UsersAtUpgrade);
 names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Bucket Listeners User Users Tenants
     Mirrors RevertCursor Schemas; );
 names!(name_of_outcome, RepairOutcome: Filled Abandoned; ; Replaced Grown);
@@ -87,7 +87,7 @@ const VARIANTS: [(&str, usize); 11] = [
     ("outcome", 4),
     ("action", 18),
     ("control-reply", 9),
-    ("control-query", 13),
+    ("control-query", 14),
     ("control-answer", 12),
 ];
 
@@ -379,6 +379,7 @@ fn controls(s: &mut Samples, topic: &TopicRecord) {
         ControlQuery::Bucket,
         ControlQuery::User(users::user_name("checkout")),
         ControlQuery::Users { after: Some(users::user_name("checkout")), unless_version: Some(300) },
+        ControlQuery::UsersAtUpgrade { after: Some(users::user_name("checkout")), unless_version: Some(300) },
     ] {
         let name = name_of_control_query(&query);
         s.add("control-query", name, &Query::Control(query), encode_query, decode_query);
@@ -581,6 +582,7 @@ fn routing(s: &mut Samples) {
 fn policies(s: &mut Samples) {
     let (mut c, command) = (crate::policies::at_level(16), crate::policies::sample());
     s.command("/policies", command.clone());
+    s.command("/policy-set", crate::policies::sample_set());
     let watched = Watched { revision: Revision(500), changes: c.send(SessionId::NONE, command).changes };
     s.add("change", "Routing/policies", &watched, encode_watched, decode_watched);
     s.lines.insert("snapshot/policies".into(), c.state.snapshot().encode().unwrap());

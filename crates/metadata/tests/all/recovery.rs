@@ -182,7 +182,11 @@ fn a_user_from_rabbitmq_is_restored_and_reaches_only_its_virtual_host() {
     let user = users::get(&import(&old.state, raise).state, "rabbit").unwrap();
     assert_eq!(user.credential, users::from_rabbitmq().credential);
     for name in ["jobs", "shop--jobs", "__offsets", "amq.gen-@7.x1", "*", ""] {
-        assert_eq!(user.allows(Permission::Read, ResourceKind::Topic, name), name == "jobs", "{name}");
+        assert_eq!(
+            tidemill_types::user::is_allowed(&user.grants, Permission::Read, ResourceKind::Topic, name),
+            name == "jobs",
+            "{name}"
+        );
     }
 }
 
@@ -199,7 +203,12 @@ fn a_restored_user_without_room_for_its_denials_loses_its_permissions_from_rabbi
     old.control(users::put(UserRecord { grants, ..users::from_rabbitmq() }));
     old.state.prepare_restore("s3://old", Vec::new());
     let user = users::get(&import(&old.state, |c| deny_all(c, Vec::new())).state, "rabbit").unwrap();
-    assert!(!user.allows(Permission::Read, ResourceKind::Topic, "payroll"));
+    assert!(!tidemill_types::user::is_allowed(
+        &user.grants,
+        Permission::Read,
+        ResourceKind::Topic,
+        "payroll"
+    ));
 }
 
 #[test]
@@ -236,4 +245,43 @@ fn the_token_in_the_bucket_stays_known_however_many_replacements_fail() {
     c.state = State::decode(&c.state.snapshot().encode().unwrap()).unwrap();
     let expected = std::iter::once(1).chain(38..=100).collect();
     assert_eq!(ask(&c, RestoreQuery::WriterTokens), RestoreAnswer::WriterTokens(expected));
+}
+
+#[test]
+fn the_users_at_the_upgrade_are_kept_without_credentials_and_restored() {
+    use tidemill_types::meta::{ControlAnswer, ControlQuery};
+    use tidemill_types::user::{UserCredentials, UserRecord};
+    let raise = |c: &mut Cluster, level| drop(c.control(ControlAction::RaiseFeatureLevel { level }));
+    let kept = |state: &State| -> Vec<UserRecord> {
+        match state.query(&Query::Control(ControlQuery::UsersAtUpgrade { after: None, unless_version: None }))
+        {
+            Answer::Control(ControlAnswer::Users(page)) => page.users,
+            other => panic!("{other:?}"),
+        }
+    };
+    let restored = |state: &State| {
+        let mut state = state.clone();
+        state.prepare_restore("s3://old", Vec::new());
+        kept(&import(&state, |c| raise(c, 17)).state)
+    };
+    let mut old = Cluster::new();
+    raise(&mut old, 16);
+    old.control(users::put(users::full()));
+    let user = users::get(&old.state, "checkout").unwrap();
+    let expected = [UserRecord {
+        credential: UserCredentials::None,
+        identities: Vec::new(),
+        claim: None,
+        ..*user.clone()
+    }];
+    assert!(kept(&old.state).is_empty());
+    assert_eq!(restored(&old.state), expected);
+
+    raise(&mut old, 17);
+    assert!(users::page(&old.state, None, None).version > user.version);
+    old.control(ControlAction::DeleteUser { name: user.name, version: user.version });
+    old.control(users::put(users::plain("later")));
+    raise(&mut old, 17);
+    assert_eq!(kept(&State::decode(&old.state.snapshot().encode().unwrap()).unwrap()), expected);
+    assert_eq!(restored(&old.state), expected);
 }

@@ -265,6 +265,13 @@ pub enum ControlQuery {
     RevertCursor(crate::PartitionId),
     /// The rows of the schema registry after a position. Requires feature level 16.
     Schemas(crate::schema::SchemaPosition),
+    /// A page of the users as they were when the feature level reached 17, without their credentials. Requires that level.
+    UsersAtUpgrade {
+        /// Start after this user.
+        after: Option<crate::user::UserName>,
+        /// Return no users if the copy has this version.
+        unless_version: Option<u64>,
+    },
 }
 
 /// The response to a control query.
@@ -282,7 +289,7 @@ pub enum ControlAnswer {
     Listeners(Vec<crate::BrokerListeners>),
     /// `User`; `None`: no such user.
     User(Option<Box<crate::user::UserRecord>>),
-    /// `Users`.
+    /// `Users`, `UsersAtUpgrade`.
     Users(crate::user::UserPage),
     /// `Bucket`.
     Bucket(crate::tier::KnownBucket),

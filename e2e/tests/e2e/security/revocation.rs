@@ -1,4 +1,4 @@
-//! What moves messages on a user's behalf stops when that user could not set it up again, and resumes when the grant returns.
+//! What moves messages on a user's behalf stops while it would give that user lost access, and resumes when the grant returns.
 
 use std::time::{Duration, Instant};
 
@@ -103,10 +103,13 @@ fn a_queue_keeps_its_dead_letters_while_its_owner_may_not_read_its_topic() -> Re
 
     admin.run("user delete team --yes")?;
     let successor = admin.create(TEAM)?;
-    assert_eq!(admin.json("queue describe team-jobs")?["stopped"], "its owner \"team\" was deleted");
+    assert_eq!(admin.run("user routes --unowned -o name")?, "queue team-jobs -> topic team-dead\n");
     admin.write("produce payments", "second\n")?;
-    successor.run("queue alter team-jobs --dead-letter team-dead")?;
     assert_eq!(successor.await_message("team-dead")?, "second\n");
+    for user in [&successor, &admin] {
+        user.run("queue alter team-jobs --dead-letter team-dead")?;
+        assert_eq!(admin.json("queue describe team-jobs")?["owner"], "team");
+    }
     assert_eq!(admin.json("user routes --stopped")?, json!([]));
     Ok(())
 }
@@ -182,7 +185,7 @@ fn a_stopped_binding_or_alternate_routes_nothing_and_what_it_misses_is_counted()
     };
     assert_eq!(publish("1")?, ["1\n"; 3]);
 
-    admin.run("user alter team --revoke read:exchange:events --revoke manage:exchange:team-*")?;
+    admin.run("user alter team --revoke read:exchange:events --deny read:exchange:team-in")?;
     assert_eq!(publish("2")?, ["2\n", "", ""]);
     for queue in ["team-direct", "team-rest"] {
         assert_eq!(admin.json(&format!("queue describe {queue}"))?["dropped"], 1, "{queue}");
@@ -199,12 +202,19 @@ fn a_stopped_binding_or_alternate_routes_nothing_and_what_it_misses_is_counted()
     admin.run("exchange alter team-in --internal true")?;
     assert_eq!(publish("3")?, ["3\n", "", ""]);
 
-    admin.run("user alter team --allow read:exchange:events --allow manage:exchange:team-*")?;
+    admin.run("user alter team --allow read:exchange:events --revoke deny:read:exchange:team-in")?;
     assert_eq!(publish("4")?, ["4\n"; 3]);
 
-    admin.run("exchange bind events --queue team-direct")?;
-    admin.run("exchange alter team-in --alternate team-other")?;
-    admin.run("user delete team --yes")?;
+    // Repeating a route takes it over only once it is stopped.
+    let repeat = || {
+        admin.run("exchange bind events --queue team-direct")?;
+        admin.run("exchange alter team-in --alternate team-other")?;
+        Ok::<_, anyhow::Error>(admin.run("user routes team -o name")?.lines().count())
+    };
+    assert_eq!(repeat()?, 3);
+    admin.run("user alter team --revoke read:exchange:events --deny read:exchange:team-in")?;
+    assert_eq!(repeat()?, 1);
+    admin.run("user alter team --deny read:exchange:team-other")?;
     assert_eq!(publish("5")?, ["5\n", "5\n", ""]);
     assert_eq!(admin.json("exchange describe events")?["bindingCount"], 3);
 
@@ -220,7 +230,7 @@ fn a_stopped_binding_or_alternate_routes_nothing_and_what_it_misses_is_counted()
 }
 
 #[test]
-fn owners_are_no_drift_and_applying_a_manifest_takes_over_what_is_stopped() -> Result<()> {
+fn owners_are_no_drift_and_applying_a_manifest_takes_over_what_has_none() -> Result<()> {
     const MANIFESTS: &str = "apiVersion: tidemill.dev/v1alpha1
 kind: Exchange
 metadata: {name: team-in}
@@ -257,9 +267,9 @@ spec:
     assert_eq!(count("team")?, 3);
 
     admin.run("user delete team --yes")?;
-    assert_eq!(count("--stopped")?, 3);
+    assert_eq!((count("--stopped")?, count("--unowned")?), (0, 3));
     assert!(is_unchanged()?);
-    assert_eq!((count("--stopped")?, count("admin")?), (0, 3));
+    assert_eq!((count("--unowned")?, count("admin")?), (0, 3));
     Ok(())
 }
 

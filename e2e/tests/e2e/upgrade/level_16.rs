@@ -6,7 +6,7 @@
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
 mod denials;
-mod logins;
+pub(super) mod logins;
 mod mirrors;
 mod moves;
 mod policies;
@@ -40,13 +40,13 @@ use super::{
 };
 
 const FIXTURE: Fixture = Fixture(16);
-const GRANTS: &str = "--allow all:queue:@* --allow all:exchange:@*";
+pub(super) const GRANTS: &str = "--allow all:queue:@* --allow all:exchange:@*";
 /// Kafka's numbers for the resource type of a group, and for setting a key.
 const GROUP: i8 = 32;
 const SET: i8 = 0;
 
 /// An unfinished move needs a quorum of bookies that works while one is frozen.
-fn with_three_bookies(options: Options) -> Options {
+pub(super) fn with_three_bookies(options: Options) -> Options {
     Options { bookies: 3, ..options }
 }
 
@@ -64,7 +64,7 @@ fn check_metadata_snapshot(data: &Path) -> Result<()> {
 }
 
 /// The routes that pass these filters and start in the set, with `@` for its prefix.
-fn routes(set: &Set<'_>, filters: &str) -> Result<Vec<String>> {
+pub(super) fn routes(set: &Set<'_>, filters: &str) -> Result<Vec<String>> {
     let all = set.run(&format!("user routes {filters} -o name"))?.replace(&format!("{}-", set.prefix), "@");
     Ok(all.lines().filter(|route| route.contains(" @")).map(str::to_owned).collect())
 }
@@ -80,6 +80,23 @@ fn check_owners(set: &Set<'_>) -> Result<()> {
     assert!(routes(set, "admin")?.contains(&"exchange @events -> queue @full".to_owned()));
     assert_eq!(routes(set, "--stopped")?, ["exchange @events -> queue @orphan"]);
     assert_eq!(set.json("exchange describe @events")?["bindingCount"], 3);
+    Ok(())
+}
+
+/// `up` has raised the level. The route that was stopped before stays so until it is set up again, and the others follow the
+/// rule of level 17.
+fn check_new_rule(set: &Set<'_>) -> Result<()> {
+    let orphan = "exchange @events -> queue @orphan";
+    let health = set.secure.cli(&set.secure.admin, &["cluster", "health"], b"")?.stdout;
+    assert!(health.contains(&format!("has 1 stopped route of user {}-gone", set.prefix)), "{health}");
+    set.run("user alter @team --revoke all:exchange:@*")?;
+    assert_eq!(routes(set, "--stopped")?, ["exchange @events -> queue @jobs", orphan]);
+    set.run("user delete @team --yes")?;
+    assert_eq!(routes(set, "--stopped")?, [orphan]);
+    set.run("exchange bind @events --queue @orphan")?;
+    set.run("exchange publish @events message")?;
+    assert_eq!(set.counts("@jobs")?, "accepted=2 available=2");
+    assert_eq!(set.counts("@orphan")?, "accepted=2 available=1 dropped=1 overflow=1");
     Ok(())
 }
 
@@ -116,8 +133,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         for missed in ["@full", "@orphan"] {
             assert_eq!(set.counts(missed)?, "accepted=1 dropped=1 overflow=1", "{missed}");
         }
-        set.run("user delete @team --yes")?;
-        assert_eq!(routes(&set, "--stopped")?.len(), 4);
+        check_new_rule(&set)?;
     }
     for prefix in [IN_SNAPSHOT, IN_LOG] {
         let set = Set { secure: &secure, prefix };

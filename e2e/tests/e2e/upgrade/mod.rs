@@ -14,6 +14,7 @@ mod level_13;
 mod level_14;
 mod level_15;
 mod level_16;
+mod level_17;
 mod level_9;
 mod record;
 mod unfinished;

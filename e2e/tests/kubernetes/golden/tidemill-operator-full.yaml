@@ -986,6 +986,15 @@ spec:
         for: 5m
         labels:
           severity: warning
+      - alert: TidemillRoutesStopped
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillroutesstopped
+          summary: A revocation has stopped some bindings, alternates or dead-letter routes.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_routes_stopped)
+          > 0
+        for: 1m
+        labels:
+          severity: warning
       - alert: TidemillMirrorSourceUnreachable
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillmirrorsourceunreachable

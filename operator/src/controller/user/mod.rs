@@ -12,6 +12,7 @@
 mod credential;
 mod password;
 mod reconcile;
+mod routes;
 mod stored;
 mod sweep;
 mod trust;

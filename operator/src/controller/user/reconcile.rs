@@ -10,7 +10,7 @@ use tidemill_crd::{
 };
 use tokio::time::Instant;
 
-use super::{Failure, KIND, Shared, credential, password, stored::StoredUser, trust};
+use super::{Failure, KIND, Shared, credential, password, routes, stored::StoredUser, trust};
 use crate::{
     controller::{PassError, finalizer, jittered, limits, parent, status},
     metrics::KindLabel,
@@ -95,6 +95,7 @@ async fn converge(user: &User, shared: &Shared, status: &mut UserStatus) -> Resu
             status.grants.clear();
             status.credential = None;
             status.password = None;
+            routes::clear(status);
             return Err(verdict.into());
         }
     };
@@ -107,6 +108,7 @@ async fn converge(user: &User, shared: &Shared, status: &mut UserStatus) -> Resu
     let trust = trust::converge(&shared.context, user, &mut status.ca_config_map_name).await;
     let (current, refusal) = applied?;
     status.grants.clone_from(&current.grants);
+    Box::pin(routes::report(user, &stored, status)).await;
     let password = password::converge(&shared.context, user, &stored, &current, &mut status.password).await;
     credential::converge(&shared.context, user, &stored, current, &mut status.credential).await?;
     password?;

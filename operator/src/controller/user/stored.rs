@@ -118,6 +118,13 @@ impl<'a> StoredUser<'a> {
         Ok(())
     }
 
+    /// The user's routes that are stopped.
+    pub(super) async fn stopped_routes(&self) -> Result<v1::RouteSummary, Verdict> {
+        let request = v1::CheckRoutesRequest { name: self.user.username(), ..Default::default() };
+        let check = self.request(|users| async move { users.check_routes(request).await }).await?;
+        Ok(check.stopped.unwrap_or_default())
+    }
+
     async fn describe(&self) -> Result<Option<v1::User>, Verdict> {
         let name = self.user.username();
         self.request(|users| async move { if_exists(users.describe(&name).await) }).await

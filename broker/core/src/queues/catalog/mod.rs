@@ -2,6 +2,7 @@
 
 mod command;
 pub(super) mod definition;
+pub(super) mod flows;
 pub(super) mod grants;
 mod levels;
 mod lookup;
@@ -12,6 +13,8 @@ mod reach;
 mod read_only;
 pub(super) mod redact;
 pub(super) mod redrive_task;
+pub(super) mod route;
+pub(super) mod route_owner;
 pub(super) mod share_config;
 pub(super) mod start;
 pub(super) mod storage;

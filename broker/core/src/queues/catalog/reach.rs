@@ -26,7 +26,8 @@ fn widest(ctx: &RequestContext, options: &Options, named: Option<String>) -> Opt
     })
 }
 
-fn covers(reach: &str, topic: &str) -> bool {
+/// Whether `reach` is this name, or a prefix of it with `*`.
+pub(super) fn covers(reach: &str, topic: &str) -> bool {
     reach.strip_suffix('*').map_or(reach == topic, |prefix| topic.starts_with(prefix))
 }
 

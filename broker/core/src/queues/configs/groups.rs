@@ -64,7 +64,7 @@ impl GroupConfigs {
         if config.mode == GroupMode::Stream && !config.settings.is_empty() {
             self.metadata.refresh_metadata(ctx).await?;
             let old = self.metadata.mirror().table().group(name).map(|group| group.config.clone());
-            self.catalog.mark_share_owner(ctx, &old.unwrap_or_default(), &mut config).await?;
+            self.catalog.mark_share_owner(ctx, name, &old.unwrap_or_default(), &mut config).await?;
         }
         Ok(config)
     }

@@ -11,8 +11,8 @@ use super::{GroupConfigs, change::ATTEMPTS};
 use crate::{access::RequestContext, error::RequestError};
 
 impl GroupConfigs {
-    /// Makes the caller the owner, if it has the grants to set the queue's dead-lettering up. Call it for a request that repeats
-    /// that setup.
+    /// Makes the caller the owner of dead-lettering that is stopped or has none, if it has the grants to set that up. Call it for
+    /// a request that repeats the setup.
     pub(in crate::queues) fn take_over<'a>(
         &'a self,
         ctx: &'a RequestContext,

@@ -1,18 +1,14 @@
-//! Routes a message through the bindings and alternates whose owners still have the grants to set them up.
+//! Routes a message through the bindings and alternates that no revocation has stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_meta_client::MetaTable;
 use tidemill_queue::keys;
-use tidemill_routing::{Envelope, Hop, Route, owner_in};
-use tidemill_types::exchange::{Destination, ExchangeName};
+use tidemill_routing::{Envelope, Hop, Route};
+use tidemill_types::exchange::Destination;
 
 use super::{Sends, copies::Target};
-use crate::{
-    access::{Need, Permission, Resource, Stop},
-    error::RequestError,
-    names::without_secret,
-};
+use crate::{error::RequestError, queues::catalog::route::OwnedRoute};
 
 /// The ID of a destination, and the topic that its copies are written to.
 fn identify<'a>(table: &'a MetaTable, destination: &Destination) -> Option<(u64, Option<&'a str>)> {
@@ -77,62 +73,6 @@ impl Sends {
         }
     }
 
-    /// Checks that the owner of a binding or an alternate could still set it up. The grants mirror those of the requests.
-    pub(crate) fn check_hop(&self, table: &MetaTable, hop: Hop<'_>) -> Result<(), Stop> {
-        let access = self.catalog.access();
-        match hop {
-            Hop::Binding(binding) => {
-                let owner @ Some(_) = owner_in(&binding.arguments) else { return Ok(()) };
-                let source = Need::read(Resource::Exchange(binding.source.as_str()));
-                let name = binding.destination.name();
-                match &binding.destination {
-                    Destination::Queue(_) => {
-                        let topic = Resource::Topic(topic_of(table, &binding.destination).unwrap_or(name));
-                        let group = Need(&[Permission::Describe, Permission::Write], Resource::Group(name));
-                        access.check_owner(owner, &[source, Need::write_or_manage(topic), group])
-                    }
-                    Destination::Topic(_) => {
-                        access.check_owner(owner, &[source, Need::write_or_manage(Resource::Topic(name))])
-                    }
-                    Destination::Exchange(_) => {
-                        access.check_owner(owner, &[source, Need::write_or_manage(Resource::Exchange(name))])
-                    }
-                }
-            }
-            Hop::Alternate(exchange) => {
-                let Some(alternate) = &exchange.config.alternate else { return Ok(()) };
-                let needs = Self::alternate_needs(&exchange.name, alternate);
-                access.check_owner(owner_in(&exchange.config.settings), &needs)
-            }
-        }
-    }
-
-    /// The grants that it takes to give an exchange an alternate.
-    pub(crate) fn alternate_needs<'a>(
-        exchange: &'a ExchangeName,
-        alternate: &'a ExchangeName,
-    ) -> [Need<'a>; 3] {
-        let own = Resource::Exchange(exchange.as_str());
-        [
-            Need::read(own),
-            Need::write(Resource::Exchange(alternate.as_str())),
-            Need(&[Permission::Manage], own),
-        ]
-    }
-
-    /// As [`Self::check_hop`], with an error that names the hop.
-    pub(crate) fn require_hop(&self, table: &MetaTable, hop: Hop<'_>) -> Result<(), RequestError> {
-        self.check_hop(table, hop).map_err(|stop| match hop {
-            Hop::Binding(binding) => {
-                let (kind, name) = (binding.destination.kind(), without_secret(binding.destination.name()));
-                stop.error(format_args!("the binding from exchange {} to {kind} {name}", binding.source))
-            }
-            Hop::Alternate(exchange) => {
-                stop.error(format_args!("the alternate of exchange {}", exchange.name))
-            }
-        })
-    }
-
     /// The targets of a message that enters `exchange`. It is routed as if the stopped bindings and alternates did not exist.
     /// Each destination that misses it for that reason follows as a [`Target::Stopped`].
     pub(crate) fn route(&self, table: &MetaTable, exchange: &str, envelope: &Envelope<'_>) -> Vec<Target> {
@@ -140,7 +80,8 @@ impl Sends {
         // By the destination of the binding. `None` stands for the hops to other exchanges.
         let mut stops: BTreeMap<Option<Destination>, RequestError> = BTreeMap::new();
         let open = table.routing().route_where(exchange, envelope, &mut |hop| {
-            let Err(why) = self.require_hop(table, hop) else { return true };
+            let Err(stop) = self.catalog.check_route(table, hop.into()) else { return true };
+            let why = stop.error(&OwnedRoute::from(hop));
             let destination = match hop {
                 Hop::Binding(binding) => Some(&binding.destination),
                 Hop::Alternate(_) => None,

@@ -156,7 +156,7 @@ impl ShareGroups {
                 }
                 self.check_share_limits(ctx, group, &old, &config)?;
             }
-            self.catalog.mark_share_owner(ctx, &old, &mut config).await?;
+            self.catalog.mark_share_owner(ctx, group, &old, &mut config).await?;
             match self.configs.store_config(ctx, group, version, config).await {
                 Err(e) if e.code() == ErrorCode::Conflict => {}
                 Err(e) => return Err(e),

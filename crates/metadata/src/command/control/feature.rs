@@ -1,5 +1,6 @@
 //! `RaiseFeatureLevel`.
 
+use tidemill_routing::TERMS_LEVEL;
 use tidemill_types::meta::{ControlReply, Rejection};
 
 use crate::State;
@@ -21,6 +22,9 @@ impl State {
             return Err(conflict(format_args!("the feature level is {have} and cannot be lowered")));
         }
         self.counters.feature_level = level;
+        if have < TERMS_LEVEL && level >= TERMS_LEVEL {
+            self.remember_users();
+        }
         Ok(ControlReply::FeatureLevel(level))
     }
 }

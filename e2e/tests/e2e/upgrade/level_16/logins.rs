@@ -12,7 +12,7 @@ use tidemill_e2e::security::tls_stream;
 use super::{Kafka, Set};
 
 /// RabbitMQ's hashes of the password `old`.
-const HASHES: [(&str, &str); 3] = [
+pub(in crate::upgrade) const HASHES: [(&str, &str); 3] = [
     ("sha256", "c2FsdDpFpyHCBobPMnBgAUVm7u+uPdz8gqTOZZYUxSwtttFH"),
     (
         "sha512",
@@ -22,8 +22,24 @@ const HASHES: [(&str, &str); 3] = [
 ];
 
 /// The value for `--set` that [`create`] needs.
-pub(super) fn setting(management: SocketAddr) -> String {
+pub(in crate::upgrade) fn setting(management: SocketAddr) -> String {
     format!("broker.amqp-management-listen={management}")
+}
+
+/// Sends a request that must succeed to the management API. `request` has the method and the path.
+pub(in crate::upgrade) fn send(
+    set: &Set<'_>,
+    management: SocketAddr,
+    request: &str,
+    body: &Value,
+) -> Result<()> {
+    let body = body.to_string();
+    let (mut stream, mut status) = (tls_stream(management, &set.secure.ca_file())?, String::new());
+    let headers = format!("Authorization: Bearer {}\r\nContent-Length: {}", set.secure.admin, body.len());
+    write!(stream, "{request} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n\r\n{body}")?;
+    BufReader::new(stream).read_line(&mut status)?;
+    ensure!(status.starts_with("HTTP/1.1 20"), "{status}");
+    Ok(())
 }
 
 /// The prefix of the set is also a virtual host.
@@ -31,16 +47,12 @@ pub(super) fn create(set: &Set<'_>, management: SocketAddr) -> Result<()> {
     let (vhost, user) = (set.prefix, format!("{}-md5", set.prefix));
     let users = HASHES
         .map(|(name, hash)| json!({ "name": format!("{vhost}-{name}"), "password_hash": hash, "tags": "a" }));
-    let file = Value::to_string(&json!({
+    let file = json!({
         "users": users,
         "permissions": [{ "user": user, "vhost": vhost, "configure": "^(?!no)", "write": ".*", "read": "" }],
         "topic_permissions": [{ "user": user, "vhost": vhost, "exchange": "shut", "write": "", "read": "" }],
-    }));
-    let (mut stream, mut status) = (tls_stream(management, &set.secure.ca_file())?, String::new());
-    let headers = format!("Authorization: Bearer {}\r\nContent-Length: {}", set.secure.admin, file.len());
-    write!(stream, "POST /api/definitions HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n\r\n{file}")?;
-    BufReader::new(stream).read_line(&mut status)?;
-    ensure!(status.starts_with("HTTP/1.1 200"), "{status}");
+    });
+    send(set, management, "POST /api/definitions", &file)?;
     set.run("user describe @md5").map(drop)
 }
 

@@ -321,6 +321,7 @@ fn administration() -> Vec<Rule> {
         rule("v1.Control/RaiseFeatureLevel", &["manage:cluster"], Passes, &v1::RaiseFeatureLevelRequest { level: 1 }),
         rule("v1.Users/ApplyUser", &["manage:cluster"], Succeeds, &v1::ApplyUserRequest { user: Some(user), ..Default::default() }),
         rule("v1.Users/DescribeUser", &["describe:cluster"], Succeeds, &v1::DescribeUserRequest { name: "carol".into() }),
+        rule("v1.Users/CheckRoutes", &["describe:cluster"], Succeeds, &v1::CheckRoutesRequest { name: "carol".into(), ..Default::default() }),
         rule("v1.Users/ListUsers", &["describe:cluster"], Succeeds, &()),
         rule("v1.Users/DeleteUser", &["manage:cluster"], Succeeds, &v1::DeleteUserRequest { name: "carol".into(), ..Default::default() }),
         rule("v1.Users/WhoAmI", &[], Open, &()),

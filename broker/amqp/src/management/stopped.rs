@@ -1,0 +1,17 @@
+//! Shows which routes a revocation has stopped. RabbitMQ has no such state, so the fields exist only while a route is stopped.
+
+use serde_json::Value;
+use tidemill_broker_core::api::OwnerInfo;
+
+/// Why the route with this owner is stopped, if it is.
+pub(super) fn reason(owner: Option<OwnerInfo>) -> Option<String> {
+    owner?.stopped
+}
+
+/// Adds the field `key` to an object, if its route is stopped.
+pub(super) fn mark(mut object: Value, key: &str, reason: Option<&str>) -> Value {
+    if let Some(reason) = reason {
+        object[key] = reason.into();
+    }
+    object
+}

@@ -1,0 +1,174 @@
+//! Decides whether a route works, as a pure function of the users. `docs/protocol/exchanges.md` gives the reasons.
+
+use std::{collections::HashMap, fmt, sync::Arc};
+
+use tidemill_routing::{Basis, Owner, Terms};
+use tidemill_types::{ErrorCode, user::UserName};
+
+use super::{chain::Answers, need::Needs};
+use crate::access::known_user::KnownUser;
+use crate::{
+    access::administrator::stored_name,
+    error::{RequestError, quoted},
+};
+
+/// The terms of an owner about whom nothing more is known than that its request was allowed.
+pub(super) const UNKNOWN_TERMS: Terms = Terms { source: Basis::Manage, destination: Basis::Manage };
+
+/// Why a route moves no messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// This broker's copy of the users is older than the route, so the owner may have the grants.
+    Unknown,
+    /// The owner was deleted below feature level 17.
+    Deleted {
+        user: String,
+    },
+    Lacks {
+        user: String,
+        grant: String,
+    },
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unknown => f.write_str("this broker has not read its owner's grants yet"),
+            Self::Deleted { user } => write!(f, "its owner {} was deleted", quoted(user)),
+            Self::Lacks { user, grant } => write!(f, "its owner {} lacks the grant {grant}", quoted(user)),
+        }
+    }
+}
+
+impl Stop {
+    /// The error is retryable only for [`Self::Unknown`].
+    pub(crate) fn error(&self, route: &dyn fmt::Display) -> RequestError {
+        let code = if *self == Self::Unknown { ErrorCode::NotReady } else { ErrorCode::PermissionDenied };
+        RequestError::new(code, format!("{route} is stopped: {self}"))
+    }
+}
+
+/// The side of a route on which its owner would use access that it has lost on the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Side {
+    /// The owner reads what the route delivers.
+    Downstream,
+    /// The owner writes what the route takes.
+    Upstream,
+}
+
+/// Whether an owner with these grants can use a side of the route.
+pub(crate) type Reaches<'a> = &'a mut dyn FnMut(Owner<'_>, &KnownUser, Side) -> bool;
+
+/// One version of the users. Each has the grants that it inherits, and its ID.
+#[derive(Default)]
+pub(in crate::access) struct UserTable {
+    pub(in crate::access) version: u64,
+    pub(in crate::access) users: HashMap<UserName, (Arc<KnownUser>, Arc<str>)>,
+}
+
+impl UserTable {
+    fn find(&self, owner: Owner<'_>) -> Option<&KnownUser> {
+        let (user, id) = self.users.get(stored_name(owner.user))?;
+        (owner.id == Some(&**id)).then_some(&**user)
+    }
+}
+
+/// The users on whom routes depend.
+#[derive(Default)]
+pub(crate) struct Owners {
+    current: UserTable,
+    /// The users when the feature level reached 17, or `None` below it.
+    pub(in crate::access) at_upgrade: Option<Arc<UserTable>>,
+    pub(super) answers: Answers,
+}
+
+/// The rule below feature level 17: the owner must be able to set the route up again.
+fn require_setup(owner: Owner<'_>, user: Option<&KnownUser>, needs: Needs<'_>) -> Result<(), Stop> {
+    let name = || stored_name(owner.user).to_owned();
+    let user = user.ok_or_else(|| Stop::Deleted { user: name() })?;
+    needs.unmet(user).map_or(Ok(()), |need| Err(Stop::Lacks { user: name(), grant: need.grant() }))
+}
+
+impl Owners {
+    pub(in crate::access) fn new(current: UserTable, at_upgrade: Option<Arc<UserTable>>) -> Self {
+        Self { current, at_upgrade, answers: Answers::default() }
+    }
+
+    /// Whether a stored user has ever existed. No route can stop otherwise.
+    pub(crate) fn has_users(&self) -> bool {
+        self.current.version > 0
+    }
+
+    /// Whether the owner is known to have been deleted.
+    pub(crate) fn is_deleted(&self, owner: &str) -> bool {
+        let owner = Owner::parse(owner);
+        owner.id.is_some() && self.current.version >= owner.version && self.current.find(owner).is_none()
+    }
+
+    /// Fails while the route would give its owner access that the owner has lost.
+    pub(crate) fn check(&self, owner: &str, needs: Needs<'_>, reaches: Reaches<'_>) -> Result<(), Stop> {
+        self.with_user(owner, |owner, user| self.decide(owner, user, needs, reaches))
+    }
+
+    /// Fails unless the owner exists and has all these grants.
+    pub(crate) fn check_grants(&self, owner: &str, needs: Needs<'_>) -> Result<(), Stop> {
+        self.with_user(owner, |owner, user| require_setup(owner, user, needs))
+    }
+
+    /// An owner without an ID cannot lose access. A copy that is older than the route cannot tell whether it has.
+    fn with_user(
+        &self,
+        owner: &str,
+        decide: impl FnOnce(Owner<'_>, Option<&KnownUser>) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
+        let owner = Owner::parse(owner);
+        if owner.id.is_none() {
+            return Ok(());
+        }
+        let user = self.current.find(owner);
+        if self.current.version >= owner.version {
+            decide(owner, user)
+        } else if user.is_some() {
+            decide(owner, user).map_err(|_| Stop::Unknown)
+        } else {
+            Err(Stop::Unknown)
+        }
+    }
+
+    fn decide(
+        &self,
+        owner: Owner<'_>,
+        user: Option<&KnownUser>,
+        needs: Needs<'_>,
+        reaches: Reaches<'_>,
+    ) -> Result<(), Stop> {
+        let terms = match (owner.terms, &self.at_upgrade) {
+            (Some(terms), _) => terms,
+            (None, None) => return require_setup(owner, user, needs),
+            _ if user.is_some_and(|user| needs.are_held(user) && needs.unmet(user).is_none()) => {
+                return Ok(());
+            }
+            // An older broker has set it up after the upgrade.
+            (None, Some(earlier)) if owner.version > earlier.version => UNKNOWN_TERMS,
+            (None, Some(earlier)) => match earlier.find(owner) {
+                Some(then) if needs.unmet(then).is_none() => needs.terms(then),
+                Some(_) if user.is_none() => return Ok(()),
+                // It was stopped at the upgrade, which must not restart it.
+                _ => return require_setup(owner, user, needs),
+            },
+        };
+        let Some(user) = user else { return Ok(()) };
+        for (end, basis, side) in [
+            (needs.sources, terms.source, Side::Downstream),
+            (needs.destinations, terms.destination, Side::Upstream),
+        ] {
+            if let Some(lost) = end.iter().find(|need| need.is_lost(basis, user))
+                && reaches(owner, user, side)
+            {
+                return Err(Stop::Lacks { user: user.name.to_string(), grant: lost.grant() });
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,100 @@
+//! Tells which routes of a user are stopped, and which ones a change of the user would stop or restart.
+
+use futures::future::BoxFuture;
+use tidemill_types::user::{Grant, Quotas, Secret, UserCredentials, UserName, UserRecord};
+
+use super::Exchanges;
+use crate::{
+    access::{Permission, RequestContext, Resource, Stop, authorize, owner_name},
+    api::{RouteCheck, UserChange},
+    error::RequestError,
+};
+
+/// Only its grants matter: a new user owns no route, but all users inherit from a new user `*`.
+fn new_user(name: &UserName, grants: Vec<Grant>) -> UserRecord {
+    UserRecord {
+        name: name.clone(),
+        version: 0,
+        identities: Vec::new(),
+        grants,
+        quotas: Quotas::default(),
+        credential: UserCredentials::None,
+        signing_key: Secret([0; 32]),
+        claim: None,
+    }
+}
+
+fn apply(change: UserChange, name: &UserName, users: &mut Vec<UserRecord>) {
+    match (change, users.iter().position(|user| user.name == *name)) {
+        (UserChange::Grants(grants), Some(at)) => users[at].grants = grants,
+        (UserChange::Grants(grants), None) => users.push(new_user(name, grants)),
+        (UserChange::Deletion, _) => users.retain(|user| user.name != *name),
+    }
+}
+
+impl Exchanges {
+    /// The routes that `change` would stop and restart. Without a change, the user's routes that are stopped now. The user `*`
+    /// stands for all users. It changes nothing.
+    ///
+    /// # Errors
+    /// The caller may not describe the cluster, or the quorum is unavailable.
+    pub fn check_routes<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a UserName,
+        change: Option<UserChange>,
+    ) -> BoxFuture<'a, Result<RouteCheck, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::User(name.as_str()))?;
+            if self.catalog.access().owners().is_none() {
+                return Ok(RouteCheck::default());
+            }
+            let mut check = match change {
+                Some(change) => self.effect_of(ctx, name, change).await?,
+                None => self.stopped_now(name).await?,
+            };
+            let kinds = [Resource::Topic(""), Resource::Group(""), Resource::Exchange("")];
+            if !kinds.into_iter().all(|kind| ctx.may_describe_all(kind)) {
+                check.stopped.examples.clear();
+                check.restarted.examples.clear();
+            }
+            Ok(check)
+        })
+    }
+
+    async fn stopped_now(&self, name: &UserName) -> Result<RouteCheck, RequestError> {
+        self.catalog.access().refresh_users().await?;
+        let routes = self.stopped_routes().await;
+        let stopped = if name.is_everyone() { Some(&routes.all) } else { routes.by_user.get(name.as_str()) };
+        Ok(RouteCheck { stopped: stopped.cloned().unwrap_or_default(), ..RouteCheck::default() })
+    }
+
+    async fn effect_of(
+        &self,
+        ctx: &RequestContext,
+        name: &UserName,
+        change: UserChange,
+    ) -> Result<RouteCheck, RequestError> {
+        self.metadata.refresh_metadata(ctx).await?;
+        let [before, after] = self.catalog.access().owners_around(|users| apply(change, name, users)).await?;
+        let mut check = RouteCheck::default();
+        self.visit_routes(&mut |table, route| {
+            if !name.is_everyone() && route.owner().map(owner_name) != Some(name.as_str()) {
+                return;
+            }
+            let stop = |owners| {
+                self.catalog
+                    .check_route_with(owners, table, route)
+                    .err()
+                    .filter(|stop| *stop != Stop::Unknown)
+            };
+            match (stop(&before), stop(&after)) {
+                (None, Some(stop)) => check.stopped.add(|| format!("{route}: {stop}")),
+                (Some(stop), None) => check.restarted.add(|| format!("{route}: {stop}")),
+                _ => {}
+            }
+        })
+        .await;
+        Ok(check)
+    }
+}

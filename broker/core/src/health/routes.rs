@@ -1,0 +1,22 @@
+//! Routes that a revocation has stopped.
+
+use super::{
+    Diagnostics,
+    finding::{Finding, Subject},
+};
+use crate::api::RouteSummary;
+
+impl Diagnostics {
+    /// One finding for each owner. It names no route, because the caller may not be allowed to describe its ends.
+    pub(super) async fn stopped_routes(&self) -> Vec<Finding> {
+        let finding = |(user, routes): (&String, &RouteSummary)| {
+            let noun = if routes.count == 1 { "route" } else { "routes" };
+            let text = format!(
+                "has {} stopped {noun} of user {user}; see `tidemill user routes {user} --stopped`",
+                routes.count
+            );
+            Finding::new("RoutesStopped", Subject::Cluster, text)
+        };
+        self.exchanges.stopped_routes().await.by_user.iter().map(finding).collect()
+    }
+}
