@@ -1,7 +1,7 @@
 //! Virtual hosts and their policies.
 
 pub use tidemill_queue::policy::{EXACT_TTL_MS, QUORUM_DELIVERY_LIMIT};
-pub use tidemill_routing::policy::{Applied, Pattern};
+pub use tidemill_routing::policy::{Applied, NAME_STEPS, Pattern, Scratch};
 use tidemill_types::ErrorCode;
 pub use tidemill_types::policy::{
     ApplyTo, HostAction, HostChange, InvalidPolicy, Policy, PolicyKey, PolicyKind, PolicyRecord, QueueType,
@@ -9,6 +9,28 @@ pub use tidemill_types::policy::{
 };
 
 use crate::error::RequestError;
+
+/// How new policies would let an existing queue or stream lose more messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicyEffect {
+    /// Its stored name.
+    pub queue: String,
+    /// Its new policies.
+    pub policies: Applied,
+    /// The keys that would remove more than they do now. It is not empty.
+    pub stricter: Vec<&'static str>,
+    /// The number of its messages, if a new length limit would remove some of them at once.
+    pub over_limit: Option<u64>,
+    /// Its new options. A stream has the defaults.
+    pub options: tidemill_queue::Options,
+    /// Whether it is a temporary queue.
+    pub is_temporary: bool,
+}
+
+/// Whether the limit `new` is below `old`. `None` is no limit.
+pub(crate) fn is_lower(new: Option<u64>, old: Option<u64>) -> bool {
+    new.is_some_and(|new| old.is_none_or(|old| new < old))
+}
 
 impl From<InvalidPolicy> for RequestError {
     fn from(error: InvalidPolicy) -> Self {

@@ -8,6 +8,7 @@ use tidemill_types::{
     meta::{
         Command, ControlAction, ControlCommand, ControlReply, Rejection, Reply, RoutingChange, RoutingDone,
     },
+    policy::Policy,
 };
 
 use super::Exchanges;
@@ -55,14 +56,21 @@ impl Batchable for RoutingChanges {
                 binding.size() + replaces.as_ref().map_or(0, |old| old.size())
             }
             RoutingChange::Unbind(binding) => binding.size(),
-            // The limits of its fields keep it below this.
-            RoutingChange::VirtualHost(_) => 16 << 10,
+            // The limits of its other fields keep them below this.
+            RoutingChange::VirtualHost(change) => {
+                (16 << 10) + change.action.policies().iter().map(policy_size).sum::<usize>()
+            }
             RoutingChange::ApplyBindings { claim, bindings, .. }
             | RoutingChange::ApplyQueueBindings { claim, bindings, .. } => {
                 claim_size(claim) + bindings.iter().map(|binding| binding.size()).sum::<usize>()
             }
         }
     }
+}
+
+fn policy_size(policy: &Policy) -> usize {
+    let pairs: usize = policy.definition.iter().map(|(key, value)| 4 + key.len() + value.len()).sum();
+    16 + policy.name.len() + policy.pattern.len() + pairs
 }
 
 fn undecided(action: &str, error: &MetaError) -> RequestError {

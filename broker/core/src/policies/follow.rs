@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The next round continues one that takes longer.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
 /// Queues that change at once. They share commands to the quorum.
-const CONCURRENCY: usize = 256;
+pub(super) const CONCURRENCY: usize = 256;
 
 type Step<'a> = BoxFuture<'a, Result<(), RequestError>>;
 

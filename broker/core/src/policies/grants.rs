@@ -18,6 +18,9 @@ use crate::{
 };
 
 pub(super) fn authorize_change(ctx: &RequestContext, change: &HostChange) -> Result<(), RequestError> {
+    if matches!(change.action, HostAction::PutPolicies(_)) {
+        change.parts().try_for_each(|part| authorize_change(ctx, &part))?;
+    }
     if let HostAction::PutPolicy(Policy { kind: PolicyKind::Operator, .. })
     | HostAction::DeletePolicy(PolicyKind::Operator, _) = &change.action
     {
@@ -29,7 +32,10 @@ pub(super) fn authorize_change(ctx: &RequestContext, change: &HostChange) -> Res
         .map_err(|error| ctx.queue_denial(Manage, &format!("{prefix}*"), error))?;
     [Group, Topic, Exchange].into_iter().try_for_each(|kind| ctx.require_all(Manage, kind, prefix))?;
     let HostAction::PutPolicy(Policy { definition, .. }) = &change.action else { return Ok(()) };
-    let stored = |name: &str| scoped_name(host_namespace(&change.host), name);
+    let stored = |name: &str| {
+        ctx.note_declared_name(host_namespace(&change.host), name);
+        scoped_name(host_namespace(&change.host), name)
+    };
     if let Some(alternate) = definition.get("alternate-exchange").filter(|name| !name.is_empty()) {
         ctx.require_all(Read, Exchange, prefix)?;
         ctx.require(Write, Exchange, &stored(alternate))?;

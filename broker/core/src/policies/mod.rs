@@ -5,6 +5,8 @@
 
 mod follow;
 mod grants;
+mod owner;
+mod sets;
 
 use std::sync::Arc;
 
@@ -20,11 +22,8 @@ use tidemill_types::{
 pub(crate) use self::follow::run;
 use crate::{
     access::{Permission, RequestContext, Resource, Work, permits, require_caller},
-    api::{
-        OwnerInfo,
-        policies::{
-            Applied, HostAction, HostChange, Pattern, PolicyRecord, QueueType, Target, VirtualHostRecord,
-        },
+    api::policies::{
+        Applied, HostAction, HostChange, Pattern, Policy, PolicyRecord, QueueType, Target, VirtualHostRecord,
     },
     error::RequestError,
     exchanges::Exchanges,
@@ -49,15 +48,32 @@ fn touched_by(hosts: &VirtualHosts, change: &HostChange) -> VirtualHosts {
         HostAction::Configure(_) => Vec::new(),
         HostAction::Delete { .. } => old.policies.clone(),
         HostAction::DeletePolicy(kind, name) => old.policy(*kind, name).cloned().into_iter().collect(),
-        HostAction::PutPolicy(policy) => {
-            let new = Arc::new(PolicyRecord { policy: policy.clone(), owner: None, managed_by: None });
-            old.policy(policy.kind, &policy.name).cloned().into_iter().chain([new]).collect()
+        HostAction::PutPolicy(_) | HostAction::PutPolicies(_) => {
+            let versions = |policy: &Policy| {
+                let new = Arc::new(PolicyRecord { policy: policy.clone(), owner: None, managed_by: None });
+                old.policy(policy.kind, &policy.name).cloned().into_iter().chain([new])
+            };
+            change.action.policies().iter().flat_map(versions).collect()
         }
     };
     let record = VirtualHostRecord { name: change.host.clone(), policies, ..VirtualHostRecord::default() };
     let mut touched = VirtualHosts::default();
     touched.set(&change.host, Some(Arc::new(record)));
     touched
+}
+
+/// Checks the fields of a change, and the caller's grants.
+fn admit(ctx: &RequestContext, change: &HostChange) -> Result<(), RequestError> {
+    require_caller(ctx)?;
+    change.check()?;
+    grants::authorize_change(ctx, change)?;
+    for policy in change.action.policies() {
+        Pattern::for_names(&policy.pattern).map_err(|why| {
+            let allowed = "a regular expression in PCRE's syntax";
+            RequestError::field(ErrorCode::InvalidArgument, "pattern", &why.to_string(), allowed)
+        })?;
+    }
+    Ok(())
 }
 
 impl Policies {
@@ -114,15 +130,8 @@ impl Policies {
         })
     }
 
-    /// What the caller may know about the owner of a policy. Its queues and exchanges show whether the owner lacks a grant.
-    #[must_use]
-    pub fn owner_of(&self, ctx: &RequestContext, record: &PolicyRecord) -> Option<OwnerInfo> {
-        let (catalog, owner) = (self.queues.catalog(), record.owner.as_deref());
-        catalog.describe_owner(ctx, owner, catalog.access().check_owner(owner, &[]))
-    }
-
     /// Changes a virtual host or a policy, and returns once that is in effect on every broker. With `dry_run` it only returns what
-    /// it would do. The caller becomes the owner of a policy that it sets.
+    /// it would do. The caller becomes the owner of a policy that it sets, unless it repeats one that works.
     ///
     /// # Errors
     /// An invalid field, a length limit that would drop messages, `FEATURE_LEVEL_TOO_LOW`, or `TOPIC_CLAIMED` if a manifest manages
@@ -134,26 +143,21 @@ impl Policies {
         dry_run: bool,
     ) -> BoxFuture<'a, Result<RoutingDone, RequestError>> {
         Box::pin(async move {
-            require_caller(ctx)?;
-            change.check()?;
-            grants::authorize_change(ctx, &change)?;
+            admit(ctx, &change)?;
             let (ctx, action, prefix) =
                 (&with_retry_deadline(ctx), change.to_string(), host_prefix(&change.host));
-            match &mut change.action {
-                HostAction::PutPolicy(policy) => {
-                    let allowed = "a regular expression without backreferences or look-around, except a leading ^(?!..)";
-                    Pattern::new(&policy.pattern, false).map_err(|why| {
-                        RequestError::field(ErrorCode::InvalidArgument, "pattern", &why, allowed)
-                    })?;
-                }
-                HostAction::Delete { with_operator_policies } => {
-                    *with_operator_policies = permits(ctx, Permission::Manage, Resource::Cluster);
-                }
-                HostAction::Configure(_) | HostAction::DeletePolicy(..) => {}
+            if let HostAction::Delete { with_operator_policies } = &mut change.action {
+                *with_operator_policies = permits(ctx, Permission::Manage, Resource::Cluster);
             }
             self.metadata.check_level(ctx, "policies and stored virtual hosts", POLICIES_LEVEL).await?;
-            change.owner = self.queues.catalog().new_owner(ctx).await?;
+            for policy in change.action.policies() {
+                let level = tidemill_routing::policy::pattern_level(&policy.pattern);
+                self.metadata.check_level(ctx, "patterns with look-around or back references", level).await?;
+            }
+            let level = change.action.needed_level();
+            self.metadata.check_level(ctx, "changes of several policies in one step", level).await?;
             let touched = self.check_effect(ctx, &action, &change).await?;
+            self.choose_owner(ctx, &mut change).await?;
             let affects_queues = !dry_run && !matches!(change.action, HostAction::Configure(_));
             let done = self
                 .exchanges

@@ -166,6 +166,20 @@ impl Streams {
         })
     }
 
+    /// Checks that [`Self::declare_stream`] could create a stream, as far as this broker knows. It changes nothing.
+    ///
+    /// # Errors
+    /// `PERMISSION_DENIED`, or `QUEUE_EXISTS` if a queue or a topic has the name.
+    pub fn check_new_stream(&self, ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
+        ctx.require_queue(Permission::Manage, name)?;
+        authorize(ctx, Permission::Create, Resource::Topic(name))?;
+        if self.catalog.definition(&group_name(name)?).is_ok() || self.metadata.topic_id_of(name).is_some() {
+            let why = format!("cannot create stream {name}: a queue or a topic has this name");
+            return Err(RequestError::new(ErrorCode::QueueExists, why));
+        }
+        Ok(())
+    }
+
     /// The state of a stream that this broker knows. Its available messages are the offsets that it keeps, and its consumers
     /// are not counted.
     ///

@@ -7,9 +7,9 @@ use tidemill_types::{
     user::{UserName, UserRecord, rabbitmq::RabbitAccess},
 };
 
-use super::{Intent, Users, unknown_user};
+use super::{Intent, Users, check_owner};
 use crate::{
-    access::{Permission, RequestContext},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{RabbitPassword, RabbitUser},
     error::RequestError,
 };
@@ -33,6 +33,23 @@ fn set_password(user: &mut UserRecord, new: &RabbitPassword) -> Result<(), Reque
     Ok(())
 }
 
+/// Gives a new user the state of `new`, and fails if a stored one has another.
+fn import(user: &mut UserRecord, new: &RabbitUser) -> Result<(), RequestError> {
+    let before = user.credential.clone();
+    if !before.rabbitmq().is_some_and(|access| access.is_declared_like(&new.access)) {
+        user.credential.set_rabbitmq(new.access.clone());
+    }
+    set_password(user, &new.password)?;
+    let difference = match before.rabbitmq() {
+        _ if !is_stored(user) || before == user.credential => return Ok(()),
+        None => "and is not from RabbitMQ",
+        Some(access) if access.is_declared_like(&new.access) => "with another password",
+        Some(_) => "with other tags or permissions",
+    };
+    let why = format!("user \"{}\" exists {difference}, and an import changes no user", new.name);
+    Err(RequestError::new(ErrorCode::UserExists, why))
+}
+
 impl Users {
     /// Creates a user with all its permissions in one step. Returns false if it exists in this state.
     ///
@@ -44,21 +61,31 @@ impl Users {
         new: &'a RabbitUser,
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
-            let edit = |user: &mut UserRecord| {
-                let before = user.credential.clone();
-                user.credential.set_rabbitmq(new.access.clone());
-                set_password(user, &new.password)?;
-                let difference = match before.rabbitmq() {
-                    _ if !is_stored(user) || before == user.credential => return Ok(()),
-                    None => "and is not from RabbitMQ",
-                    Some(access) if *access == new.access => "with another password",
-                    Some(_) => "with other tags or permissions",
-                };
-                let why = format!("user \"{}\" exists {difference}, and an import changes no user", new.name);
-                Err(RequestError::new(ErrorCode::UserExists, why))
-            };
+            let edit = |user: &mut UserRecord| import(user, new);
             let before = self.edit_or_create(ctx, Permission::Alter, &new.name, None, Intent::Create, &edit);
             Ok(before.await?.is_none())
+        })
+    }
+
+    /// Returns what [`Self::import_rabbitmq_user`] would, and changes nothing.
+    ///
+    /// # Errors
+    /// As that, except for the limits of the cluster.
+    pub fn check_rabbitmq_user<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        new: &'a RabbitUser,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Alter, Resource::User(new.name.as_str()))?;
+            self.metadata
+                .check_level(ctx, "users and permissions from RabbitMQ", RabbitAccess::LEVEL)
+                .await?;
+            let stored = self.stored_user(ctx, &new.name).await?;
+            self.check_built_in_name(ctx, &new.name, stored.as_ref(), Intent::Create).await?;
+            let Some(mut user) = stored else { return Ok(true) };
+            check_owner(&user, None)?;
+            import(&mut user, new).map(|()| false)
         })
     }
 
@@ -80,13 +107,16 @@ impl Users {
                 let mut access = access_of(user);
                 edit(&mut access);
                 match password {
-                    RabbitPassword::Keep if !is_stored(user) => return Err(unknown_user(name)),
+                    RabbitPassword::Keep if !is_stored(user) => return Err(self.not_stored(name)),
                     RabbitPassword::Keep if access == access_of(user) => return Ok(()),
                     _ => user.credential.set_rabbitmq(access),
                 }
                 set_password(user, password)
             };
-            Ok(self.edit_user(ctx, Permission::Alter, name, None, &edit).await?.as_ref().map(access_of))
+            let has_password = matches!(password, RabbitPassword::Plain(_) | RabbitPassword::Hash(_));
+            let intent = if has_password { Intent::Create } else { Intent::Change };
+            let before = self.edit_or_create(ctx, Permission::Alter, name, None, intent, &edit).await?;
+            Ok(before.as_ref().map(access_of))
         })
     }
 }

@@ -12,7 +12,7 @@ pub(crate) fn level_of_changes(changes: &[RoutingChange]) -> u32 {
         RoutingChange::DeclareExchange { config, .. } | RoutingChange::ApplyExchange { config, .. } => {
             config.kind.needed_level()
         }
-        RoutingChange::VirtualHost(_) => tidemill_types::policy::POLICIES_LEVEL,
+        RoutingChange::VirtualHost(change) => change.action.needed_level(),
         _ => EXCHANGES_LEVEL,
     };
     changes.iter().map(level).fold(EXCHANGES_LEVEL, u32::max)

@@ -45,6 +45,20 @@ pub(crate) fn sample() -> Command {
     Command::Control(ControlCommand { epoch: None, action: ControlAction::ChangeRouting(changes) })
 }
 
+/// Sets the policies of these changes in one step.
+fn put_all(changes: Vec<RoutingChange>) -> Command {
+    let policy = |change: RoutingChange| match change {
+        RoutingChange::VirtualHost(change) => change.action.policies()[0].clone(),
+        other => panic!("{other:?}"),
+    };
+    let all = change("shop", HostAction::PutPolicies(changes.into_iter().map(policy).collect()));
+    Command::Control(ControlCommand { epoch: None, action: ControlAction::ChangeRouting(vec![all]) })
+}
+
+pub(crate) fn sample_set() -> Command {
+    put_all(vec![put("c", 0), put("a", 1)])
+}
+
 pub(crate) fn at_level(level: u32) -> Cluster {
     let mut c = Cluster::empty();
     c.lead(Command::Init { cluster: CLUSTER });
@@ -96,4 +110,16 @@ fn a_full_virtual_host_can_only_replace_its_policies() {
     assert!(results[512].as_ref().unwrap_err().to_string().contains("at most 512 policies"));
     let stored = policies(&c.state);
     assert_eq!((stored.len(), stored[0].as_str()), (512, "0 1*"));
+}
+
+#[test]
+fn a_set_of_policies_needs_its_level_and_is_stored_whole_or_not_at_all() {
+    let mut c = at_level(16);
+    assert_eq!(c.no(SessionId::NONE, sample_set()), Rejection::FeatureLevel { needed: 17, level: 16 });
+    c.control(ControlAction::RaiseFeatureLevel { level: 17 });
+    c.lead(put_all(vec![put("b", 0), put("", 0)]));
+    c.lead(put_all((0..=512).map(|n| put(&n.to_string(), 0)).collect()));
+    assert!(policies(&c.state).is_empty());
+    c.lead(sample_set());
+    assert_eq!(policies(&c.state), ["a 1*", "c 0*"]);
 }

@@ -104,6 +104,13 @@ pub fn changed_host(
             }
             (Some(host), if found.is_ok() { RoutingDone::Changed } else { RoutingDone::Created })
         }
+        HostAction::PutPolicies(_) => {
+            let mut new = old.cloned();
+            for part in change.parts() {
+                new = changed_host(new.as_ref(), &part)?.0;
+            }
+            (new, RoutingDone::Changed)
+        }
         HostAction::DeletePolicy(kind, name) => {
             if let Ok(at) = find(*kind, name) {
                 check_policy_manager(change, &host.policies.remove(at))?;

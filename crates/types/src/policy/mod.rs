@@ -15,6 +15,8 @@ use crate::Settings;
 
 /// The feature level from which the quorum stores virtual hosts and policies.
 pub const POLICIES_LEVEL: u32 = 16;
+/// The feature level from which the quorum stores several policies in one step.
+pub const POLICY_SETS_LEVEL: u32 = 17;
 /// The name of the default virtual host.
 pub const DEFAULT_HOST: &str = "/";
 /// The longest pattern or description, in bytes.
@@ -181,6 +183,26 @@ pub enum HostAction {
     PutPolicy(Policy),
     /// Deletes the policy with this kind and name, if it exists.
     DeletePolicy(PolicyKind, String),
+    /// Creates or replaces all of these policies, or none. Requires feature level 17.
+    PutPolicies(Vec<Policy>),
+}
+
+impl HostAction {
+    /// The policies that it creates or replaces.
+    #[must_use]
+    pub fn policies(&self) -> &[Policy] {
+        match self {
+            Self::PutPolicy(policy) => std::slice::from_ref(policy),
+            Self::PutPolicies(policies) => policies,
+            Self::Configure(_) | Self::Delete { .. } | Self::DeletePolicy(..) => &[],
+        }
+    }
+
+    /// The feature level from which every voter can decode it.
+    #[must_use]
+    pub fn needed_level(&self) -> u32 {
+        if matches!(self, Self::PutPolicies(_)) { POLICY_SETS_LEVEL } else { POLICIES_LEVEL }
+    }
 }
 
 impl HostChange {
@@ -189,6 +211,16 @@ impl HostChange {
     pub fn new(host: &str, action: HostAction) -> Self {
         let host = if host.is_empty() { DEFAULT_HOST } else { host }.to_owned();
         Self { host, action, managed_by: None, owner: None }
+    }
+
+    /// One change for each policy that it creates or replaces.
+    pub fn parts(&self) -> impl Iterator<Item = Self> {
+        self.action.policies().iter().map(|policy| Self {
+            host: self.host.clone(),
+            action: HostAction::PutPolicy(policy.clone()),
+            managed_by: self.managed_by.clone(),
+            owner: self.owner.clone(),
+        })
     }
 
     /// Checks every field, except for the syntax of a pattern.
@@ -216,6 +248,7 @@ impl HostChange {
                     .try_for_each(|(key, value)| PolicyKey::of(policy.kind, key)?.check(value))
             }
             HostAction::DeletePolicy(_, name) => check_name("name", name),
+            HostAction::PutPolicies(_) => self.parts().try_for_each(|part| part.check()),
         }
     }
 }
@@ -227,6 +260,7 @@ impl std::fmt::Display for HostChange {
             HostAction::Delete { .. } => f.write_str("delete"),
             HostAction::PutPolicy(policy) => write!(f, "set {} {:?} of", policy.kind.as_str(), policy.name),
             HostAction::DeletePolicy(kind, name) => write!(f, "delete {} {name:?} of", kind.as_str()),
+            HostAction::PutPolicies(_) => f.write_str("set the policies of"),
         }?;
         write!(f, " virtual host {:?}", self.host)
     }

@@ -10,14 +10,14 @@ use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Settings};
 use super::{QueueAdmin, stored::exists};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize_or_manage, require_caller},
-    api::{DeclaredName, QueueDeclaration, QueueSpec, QueueState},
+    api::{DeclaredName, QueueDeclaration, QueueInfo, QueueSpec, QueueState},
     error::{RequestError, quoted},
     limits::MAX_MESSAGE_CEILING,
     names::{check_not_generated, group_name},
     queues::{
         calls::wire::Inspected,
         catalog::{
-            definition::{Definition, parse_options},
+            definition::{Definition, parse_options, validate},
             grants::authorize_config,
             temporary::locked,
         },
@@ -131,6 +131,41 @@ impl QueueAdmin {
             let attempt = move |_: bool| self.try_declare(ctx, declared, is_given);
             RetryPolicy::IDEMPOTENT.run(ctx.deadline, self.node.stopping(), attempt).await
         })
+    }
+
+    /// Checks the declaration of a queue with a given name, as far as this broker knows, and changes nothing. Returns the queue,
+    /// or `None` if the declaration would create it.
+    ///
+    /// # Errors
+    /// As [`Self::declare_queue`], except for the limits of the cluster and of tenants.
+    pub fn check_declaration(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        declaration: &QueueDeclaration,
+    ) -> Result<Option<QueueInfo>, RequestError> {
+        require_caller(ctx)?;
+        let name = group_name(name)?;
+        let denial = |error| ctx.queue_denial(Permission::Manage, name.as_str(), error);
+        ctx.require_queue(Permission::Describe, name.as_str()).map_err(denial)?;
+        let settings = settings(declaration)?;
+        if let Ok(queue) = self.catalog.definition(&name) {
+            let current = &queue.record.config.settings;
+            if current.get(keys::DECLARED_DURABLE).is_some() {
+                queue.check_owner(ctx)?;
+                compare(&name, current, &settings)?;
+            }
+            return Ok(Some(queue.info_for(ctx, &self.catalog)));
+        }
+        ctx.require_queue(Permission::Manage, name.as_str())?;
+        let config = GroupConfig { mode: GroupMode::Queue, settings, ..GroupConfig::default() };
+        validate(&name, &config)?;
+        authorize_config(ctx, &name, None, &config)?;
+        authorize_or_manage(ctx, Permission::Manage, Resource::Topic(name.as_str()))?;
+        if self.metadata.mirror().table().group(&name).is_some() {
+            return Err(exists(&name, "a consumer group has this name"));
+        }
+        Ok(None)
     }
 
     fn try_declare<'a>(

@@ -10,6 +10,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     api::QueueInfo,
     error::RequestError,
+    names::group_name,
 };
 
 impl Catalog {
@@ -25,6 +26,21 @@ impl Catalog {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(name))?;
             Ok(self.find_queue(ctx, name).await?.info_for(ctx, self))
+        })
+    }
+
+    /// As [`Self::queue_info`], with every change that was made before the call.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, or the quorum is unavailable.
+    pub fn current_queue_info<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(name))?;
+            Ok(self.current_definition(ctx, &group_name(name)?).await?.info_for(ctx, self))
         })
     }
 

@@ -17,7 +17,7 @@ use super::{
 use crate::{access::RequestContext, error::RequestError};
 
 /// A queue on other topics has no policies, because those topics need not belong to its virtual host.
-pub(super) fn resolve(hosts: &VirtualHosts, name: &GroupName, settings: &Settings) -> Resolved {
+pub(in crate::queues) fn resolve(hosts: &VirtualHosts, name: &GroupName, settings: &Settings) -> Resolved {
     let (name, target) = (name.as_str(), Target::Queue(policy::queue_type(settings)));
     match GeneratedName::parse(name) {
         Some(generated) if generated.sharing != Sharing::Reply => {

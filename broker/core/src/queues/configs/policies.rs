@@ -1,7 +1,7 @@
 //! Changes stored queues for their policies, by the rules for any change of their settings.
 
 use futures::future::BoxFuture;
-use tidemill_queue::{Options, keys};
+use tidemill_queue::{Length, Options, Overflow, keys};
 use tidemill_routing::policy::VirtualHosts;
 use tidemill_types::{
     ErrorCode, GroupName,
@@ -9,7 +9,34 @@ use tidemill_types::{
 };
 
 use super::{GroupConfigs, change::ATTEMPTS};
-use crate::{access::RequestContext, error::RequestError, queues::catalog::policy::with_policies};
+use crate::{
+    access::RequestContext,
+    api::policies::{PolicyEffect, is_lower},
+    error::RequestError,
+    queues::{
+        calls::requests::Measure,
+        catalog::policy::{resolve, with_policies},
+    },
+};
+
+/// The length above which a queue removes messages that it has accepted.
+fn kept_length(options: &Options) -> Length {
+    if options.on_overflow() == Some(Overflow::DropHead) { options.length_limit() } else { Length::UNLIMITED }
+}
+
+/// The keys of a policy by which `new` removes messages that `old` keeps.
+fn stricter_keys(old: &Options, new: &Options) -> Vec<&'static str> {
+    let deliveries = |options: &Options| options.max_deliveries.map(u64::from);
+    let keys = [
+        ("message-ttl", is_lower(new.ttl_ms, old.ttl_ms)),
+        ("expires", is_lower(new.expires_ms, old.expires_ms)),
+        ("max-length", kept_length(new).messages < kept_length(old).messages),
+        ("max-length-bytes", kept_length(new).bytes < kept_length(old).bytes),
+        ("delivery-limit", is_lower(deliveries(new), deliveries(old))),
+        ("dead-letter-exchange", old.has_dead_letters() && !new.has_dead_letters()),
+    ];
+    keys.into_iter().filter(|(_, is_stricter)| *is_stricter).map(|(key, _)| key).collect()
+}
 
 impl GroupConfigs {
     /// Fails if the policies in `hosts` would drop messages that the stored queue `name` has now.
@@ -26,6 +53,40 @@ impl GroupConfigs {
                 Err(error) if error.code() == ErrorCode::UnknownQueue => Ok(()),
                 checked => checked,
             }
+        })
+    }
+
+    /// What the policies in `hosts` would do to the stored or temporary queue `name`, if it could lose more messages.
+    pub(crate) fn policy_effect<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        hosts: &'a VirtualHosts,
+    ) -> BoxFuture<'a, Result<Option<PolicyEffect>, RequestError>> {
+        Box::pin(async move {
+            let Ok(queue) = self.catalog.definition(name) else { return Ok(None) };
+            let settings = &queue.record.config.settings;
+            let options = Options::stored(&with_policies(hosts, name, settings));
+            let stricter = stricter_keys(&queue.options, &options);
+            if stricter.is_empty() {
+                return Ok(None);
+            }
+            let mut over_limit: Option<u64> = None;
+            if !kept_length(&queue.options).fits(kept_length(&options)) {
+                let length = match self.calls.call_queue(ctx, name, Measure).await {
+                    Err(error) if error.code() == ErrorCode::UnknownQueue => return Ok(None),
+                    measured => measured?.length,
+                };
+                over_limit = (!length.fits(kept_length(&options))).then_some(length.messages);
+            }
+            Ok(Some(PolicyEffect {
+                queue: name.to_string(),
+                policies: resolve(hosts, name, settings).applied(),
+                stricter,
+                over_limit,
+                options,
+                is_temporary: queue.is_temporary(),
+            }))
         })
     }
 

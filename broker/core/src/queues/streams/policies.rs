@@ -3,13 +3,20 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tidemill_queue::Options;
 use tidemill_routing::policy::VirtualHosts;
 use tidemill_types::{
     ErrorCode, GroupName, Settings, TopicConfig, TopicRecord, meta::Command, policy::max_age_ms,
 };
 
 use super::{Streams, info};
-use crate::{access::RequestContext, error::RequestError, limits::MAX_MS, queues::configs::change::ATTEMPTS};
+use crate::{
+    access::RequestContext,
+    api::policies::{PolicyEffect, is_lower},
+    error::RequestError,
+    limits::MAX_MS,
+    queues::configs::change::ATTEMPTS,
+};
 
 /// The stream's own limits, while a policy replaces them.
 const OWN_AGE: &str = "annotation.stream.own.retention.ms";
@@ -45,9 +52,7 @@ impl Streams {
         let current = self.catalog.virtual_hosts();
         let config =
             with_policy(topic.config.clone(), &info(&topic, hosts.unwrap_or(&current)).policies.definition);
-        let is_claimed =
-            self.metadata.mirror().table().topic_control(topic.id).is_some_and(|c| c.claim.is_some());
-        if is_claimed || config == topic.config {
+        if self.is_claimed(&topic) || config == topic.config {
             return Ok(None);
         }
         self.admin.check_queues(ctx, &topic.name, Some(&topic), (1, &config)).await?;
@@ -62,6 +67,31 @@ impl Streams {
         hosts: &'a VirtualHosts,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move { self.plan(ctx, name, Some(hosts)).await.map(drop) })
+    }
+
+    /// What the policies in `hosts` would do to the stream with this name, if they lower its retention.
+    pub(crate) fn policy_effect(&self, name: &GroupName, hosts: &VirtualHosts) -> Option<PolicyEffect> {
+        let topic = self.catalog.stream(name).ok()?;
+        let policies = info(&topic, hosts).policies;
+        let new = with_policy(topic.config.clone(), &policies.definition);
+        let age = |config: &TopicConfig| config.retention_ms.map(i64::cast_unsigned);
+        let mut stricter: Vec<&'static str> = Vec::new();
+        stricter.extend(is_lower(age(&new), age(&topic.config)).then_some("max-age"));
+        stricter.extend(
+            is_lower(new.retention_bytes, topic.config.retention_bytes).then_some("max-length-bytes"),
+        );
+        (!stricter.is_empty() && !self.is_claimed(&topic)).then(|| PolicyEffect {
+            queue: name.to_string(),
+            policies,
+            stricter,
+            over_limit: None,
+            options: Options::default(),
+            is_temporary: false,
+        })
+    }
+
+    fn is_claimed(&self, topic: &TopicRecord) -> bool {
+        self.metadata.mirror().table().topic_control(topic.id).is_some_and(|c| c.claim.is_some())
     }
 
     /// Updates the stream with this name, if there is one. No grant is checked.
