@@ -1,22 +1,36 @@
 //! The operations of a [`Topology`] on queues of the type `stream`, with RabbitMQ's errors.
 
 use tidemill_amqp_wire::{Exception, ReplyCode, Value, methods::QueueDeclare};
-use tidemill_broker_core::api::{QueueState, queue_keys::DECLARED_ARGUMENT};
+use tidemill_broker_core::{
+    RequestError,
+    api::{QueueInfo, QueueState, queue_keys::DECLARED_ARGUMENT},
+};
 use tidemill_types::{ErrorCode, Settings, TopicName};
 
 use crate::{
     Topology,
     arguments::{
-        queue_settings,
+        queue_declaration, queue_settings,
         stream::{FILTER_SIZE, stream_arguments, stream_retention},
     },
     exceptions::{exception, inequivalent, queue_exception},
     names::RESERVED_PREFIX,
+    topology::check_unreserved,
 };
 
 const QUEUE_TYPE: &str = "x-queue-type";
 const STREAM: &str = "stream";
 const CLASSIC: &str = "classic";
+
+/// Fails if `stream` was declared with other arguments than `received`.
+fn compare(label: &str, received: &Settings, stream: &QueueInfo) -> Result<(), Exception> {
+    let current: Settings = stream.declared_arguments().collect();
+    let mut names = received.iter().chain(current.iter()).map(|(argument, _)| argument);
+    match names.find(|name| *name != FILTER_SIZE && received.get(name) != current.get(name)) {
+        Some(name) => Err(inequivalent(name, label, received.get(name), current.get(name))),
+        None => Ok(()),
+    }
+}
 
 impl Topology<'_> {
     /// The topic of the stream with this name, if there is one that the caller may describe.
@@ -72,11 +86,32 @@ impl Topology<'_> {
             }
             _ => failed(error),
         })?;
-        let current: Settings = state.info.declared_arguments().collect();
-        let mut names = received.iter().chain(current.iter()).map(|(argument, _)| argument);
-        match names.find(|name| *name != FILTER_SIZE && received.get(name) != current.get(name)) {
-            Some(name) => Err(inequivalent(name, label, received.get(name), current.get(name))),
-            None => Ok(Some(state)),
+        compare(label, &received, &state.info)?;
+        Ok(Some(state))
+    }
+
+    /// Checks the declaration of a queue or a stream, and changes nothing. Returns it, or `None` if it would be created.
+    pub(crate) fn check_queue(self, method: &QueueDeclare) -> Result<Option<QueueInfo>, Exception> {
+        let queues = self.broker.queues();
+        let stored = &self.vhost.queue(&method.queue);
+        let label = &self.vhost.label("queue", &method.queue);
+        let failed = |error: RequestError| queue_exception(&error, self.vhost, &method.queue);
+        check_unreserved("queue", &method.queue)?;
+        let kind = method.arguments.get(QUEUE_TYPE).and_then(Value::as_str).unwrap_or(CLASSIC);
+        match queues.streams().known_stream(self.ctx, stored) {
+            Some(_) if kind != STREAM => Err(inequivalent(QUEUE_TYPE, label, Some(kind), Some(STREAM))),
+            Some(stream) => {
+                compare(label, &stream_arguments(self.vhost, method)?, &stream)?;
+                Ok(Some(stream))
+            }
+            None if kind == STREAM => {
+                stream_arguments(self.vhost, method)?;
+                queues.streams().check_new_stream(self.ctx, stored).map(|()| None).map_err(failed)
+            }
+            None => {
+                let declaration = queue_declaration(self.vhost, method)?;
+                queues.admin().check_declaration(self.ctx, stored, &declaration).map_err(failed)
+            }
         }
     }
 

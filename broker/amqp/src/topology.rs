@@ -68,11 +68,22 @@ pub struct BindingSpec<'a> {
     pub arguments: &'a Table,
 }
 
-fn check_unreserved(kind: &str, name: &str) -> Result<(), Exception> {
+pub(crate) fn check_unreserved(kind: &str, name: &str) -> Result<(), Exception> {
     if name.starts_with(RESERVED_PREFIX) {
         return Err(access_refused(format!("{kind} name '{name}' contains reserved prefix 'amq.*'")));
     }
     Ok(())
+}
+
+/// The declaration with its virtual host's `default` type, if it has no type and could have another than `classic`.
+pub(crate) fn with_default_type(method: &QueueDeclare, default: QueueType) -> Option<QueueDeclare> {
+    let is_lasting = method.durable && !method.exclusive && !method.auto_delete && !method.queue.is_empty();
+    (is_lasting && default != QueueType::Classic && method.arguments.get("x-queue-type").is_none()).then(
+        || QueueDeclare {
+            arguments: method.arguments.clone().with("x-queue-type", default.as_str()),
+            ..method.clone()
+        },
+    )
 }
 
 impl<'a> Topology<'a> {
@@ -85,9 +96,12 @@ impl<'a> Topology<'a> {
         method: &'a QueueDeclare,
     ) -> BoxFuture<'a, Result<(String, QueueState), Exception>> {
         Box::pin(async move {
-            let typed = self.with_default_type(method);
+            let typed =
+                with_default_type(method, self.broker.policies().default_queue_type(self.vhost.name()));
             let method = typed.as_ref().unwrap_or(method);
             let (queues, name) = (self.broker.queues(), &method.queue);
+            self.note_name(name);
+            self.note_argument(&method.arguments, "x-dead-letter-exchange");
             if let Some(state) = self.declare_stream(method).await? {
                 return Ok((name.clone(), state));
             }
@@ -108,25 +122,13 @@ impl<'a> Topology<'a> {
         })
     }
 
-    /// The declaration with the virtual host's default type, if it has no type and could have another than `classic`.
-    fn with_default_type(self, method: &QueueDeclare) -> Option<QueueDeclare> {
-        let is_lasting =
-            method.durable && !method.exclusive && !method.auto_delete && !method.queue.is_empty();
-        let default = self.broker.policies().default_queue_type(self.vhost.name());
-        (is_lasting && default != QueueType::Classic && method.arguments.get("x-queue-type").is_none()).then(
-            || QueueDeclare {
-                arguments: method.arguments.clone().with("x-queue-type", default.as_str()),
-                ..method.clone()
-            },
-        )
-    }
-
     /// Deletes a queue if it exists, and returns the number of messages that were waiting in it.
     ///
     /// # Errors
     /// The exception that closes the channel.
     pub fn delete_queue(self, method: &'a QueueDelete) -> BoxFuture<'a, Result<u64, Exception>> {
         Box::pin(async move {
+            self.note_name(&method.queue);
             if self.delete_stream(&method.queue).await? {
                 return Ok(0);
             }
@@ -146,6 +148,7 @@ impl<'a> Topology<'a> {
     pub fn purge_queue(self, name: &'a str) -> BoxFuture<'a, Result<u64, Exception>> {
         Box::pin(async move {
             let stored = self.vhost.queue(name);
+            self.note_name(name);
             self.refuse_stream(name, "queue.purge").await?;
             let purged = self.broker.queues().consumers().purge_waiting(self.ctx, &stored).await;
             purged.map_err(|error| queue_exception(&error, self.vhost, name))
@@ -157,6 +160,15 @@ impl<'a> Topology<'a> {
     /// # Errors
     /// The exception that closes the channel.
     pub fn declare_exchange(self, method: &'a ExchangeDeclare) -> BoxFuture<'a, Result<bool, Exception>> {
+        self.declare_or_check_exchange(method, false)
+    }
+
+    /// As [`Self::declare_exchange`]. With `dry_run` it only returns what that would do.
+    pub(crate) fn declare_or_check_exchange(
+        self,
+        method: &'a ExchangeDeclare,
+        dry_run: bool,
+    ) -> BoxFuture<'a, Result<bool, Exception>> {
         Box::pin(async move {
             let (exchanges, name) = (self.broker.exchanges(), self.exchange_name(&method.exchange)?);
             let failed = |error: RequestError| exchange_exception(&error, self.vhost, &method.exchange);
@@ -177,9 +189,15 @@ impl<'a> Topology<'a> {
                     .map_err(failed);
             }
             check_unreserved("exchange", &method.exchange)?;
+            self.note_argument(&method.arguments, "alternate-exchange");
             let config = exchange_config(self.vhost, method)?;
-            let error = match exchanges.declare_exchange(self.ctx, &name, config).await {
-                Ok((_, is_created)) => return Ok(is_created),
+            let declared = if dry_run {
+                exchanges.check_exchange(self.ctx, &name, config).await
+            } else {
+                exchanges.declare_exchange(self.ctx, &name, config).await.map(|(_, is_created)| is_created)
+            };
+            let error = match declared {
+                Ok(is_created) => return Ok(is_created),
                 Err(error) => error,
             };
             if error.has_subcode(Subcode::EXCHANGE_EXISTS)
@@ -194,6 +212,15 @@ impl<'a> Topology<'a> {
             }
             Err(failed(error))
         })
+    }
+
+    /// Whether this broker knows an exchange that the caller may describe, and that `method` matches.
+    pub(crate) fn has_exchange(self, method: &ExchangeDeclare) -> bool {
+        let stored = self.vhost.exchange(&method.exchange);
+        self.ctx.permits(Permission::Describe, ResourceKind::Exchange, &stored)
+            && self.broker.exchanges().find_exchange(self.ctx, &stored).is_some_and(|current| {
+                compare_exchanges(self.vhost, method, &declared_exchange(&current).1).is_ok()
+            })
     }
 
     /// Deletes an exchange if it exists.
@@ -223,11 +250,24 @@ impl<'a> Topology<'a> {
             if let BindingTarget::Exchange(name) = spec.target {
                 self.provide_exchange(name).await?;
             }
-            let binding = self.binding(spec).await?;
+            let binding = self.binding(spec, None).await?;
             let bound = self.broker.exchanges().bind(self.ctx, binding, None).await;
             bound
                 .map(|done| done == RoutingDone::Created)
                 .map_err(|error| self.binding_exception(&error, spec))
+        })
+    }
+
+    /// Checks a binding from an exchange of this kind, and changes nothing. Its ends need not exist.
+    pub(crate) fn check_binding(
+        self,
+        spec: BindingSpec<'a>,
+        kind: ExchangeKind,
+    ) -> BoxFuture<'a, Result<(), Exception>> {
+        Box::pin(async move {
+            let binding = self.binding(spec, Some(kind)).await?;
+            let checked = self.broker.exchanges().check_binding(self.ctx, &binding, kind).await;
+            checked.map_err(|error| self.binding_exception(&error, spec))
         })
     }
 
@@ -237,7 +277,7 @@ impl<'a> Topology<'a> {
     /// The exception that closes the channel.
     pub fn unbind(self, spec: BindingSpec<'a>) -> BoxFuture<'a, Result<(), Exception>> {
         Box::pin(async move {
-            let binding = match self.binding(spec).await {
+            let binding = match self.binding(spec, None).await {
                 Err(missing) if missing.code == ReplyCode::NotFound => return Ok(()),
                 found => found?,
             };
@@ -260,15 +300,30 @@ impl<'a> Topology<'a> {
         })
     }
 
+    /// Call it before a request about this queue or exchange, because permissions apply to the name that the client uses.
+    pub(crate) fn note_name(self, name: &str) {
+        self.ctx.note_declared_name(self.vhost.namespace(), name);
+    }
+
+    fn note_argument(self, arguments: &Table, key: &str) {
+        if let Some(name) = arguments.get(key).and_then(|value| value.as_str()) {
+            self.note_name(name);
+        }
+    }
+
     fn exchange_name(self, name: &str) -> Result<ExchangeName, Exception> {
+        self.note_name(name);
         if name.is_empty() {
             return Err(access_refused("operation not permitted on the default exchange"));
         }
         ExchangeName::new(&self.vhost.exchange(name)).map_err(|error| precondition_failed(error.to_string()))
     }
 
-    async fn binding(self, spec: BindingSpec<'_>) -> Result<Binding, Exception> {
+    /// `kind` is that of the source, which is looked up without it.
+    async fn binding(self, spec: BindingSpec<'_>, kind: Option<ExchangeKind>) -> Result<Binding, Exception> {
         let source = self.exchange_name(spec.source)?;
+        let (BindingTarget::Queue(target) | BindingTarget::Exchange(target)) = spec.target;
+        self.note_name(target);
         let destination = match spec.target {
             BindingTarget::Queue(name) if name.starts_with(REPLY_TO) => {
                 return Err(access_refused("a direct reply-to queue cannot be bound"));
@@ -281,7 +336,10 @@ impl<'a> Topology<'a> {
             },
             BindingTarget::Exchange(name) => Destination::Exchange(self.exchange_name(name)?),
         };
-        let kind = self.source_kind(source.as_str()).await;
+        let kind = match kind {
+            Some(kind) => Ok(kind),
+            None => self.source_kind(source.as_str()).await,
+        };
         let filter = match kind.map_err(|error| exchange_exception(&error, self.vhost, spec.source))? {
             ExchangeKind::Headers => header_filter(spec.arguments)?,
             ExchangeKind::Direct

@@ -8,7 +8,7 @@ import amqp
 import logins
 import pytest
 from cluster import WAIT_LIMIT_SECONDS
-from logins import EVERYTHING, OPERATIONS, USERS, connects, hashed, login
+from logins import EVERYTHING, OPERATIONS, connects, hashed, login
 from management_api import DURABLE, has, message, start_secure, taking
 
 EXPORT = json.loads((Path(__file__).parent / "rabbitmq_definitions.json").read_text())
@@ -23,7 +23,7 @@ def create_user(tmp_path_factory):
 @pytest.fixture(scope="module")
 def api(create_user):
     api = create_user("importer", "--allow=manage:cluster")
-    assert api.expect(200, "POST definitions", EXPORT)["users"] == {"created": len(USERS), "existing": 0}
+    assert api.expect(200, "POST definitions", EXPORT)["users"] == {"created": len(EXPORT["users"]), "existing": 0}
     return api
 
 
@@ -45,10 +45,10 @@ def test_scenario(api, scenario):
 
 def test_an_import_lists_what_it_leaves_out_and_no_response_has_a_hash(api):
     report = api.expect(200, "POST definitions", EXPORT)
-    assert report["users"] == {"created": 0, "existing": len(USERS)}
+    assert report["users"] == {"created": 0, "existing": len(EXPORT["users"])}
     listed = {entry["name"] for entry in report["skipped"] if entry["kind"] != "global parameter"}
-    assert listed == {"guest", "regional", "numbered"}
-    assert {entry["name"] for entry in report["changed"] if entry["kind"] == "user"} == {"importer", "ops", "reader"}
+    assert listed == {"guest", "regional"}
+    assert {entry["name"] for entry in report["changed"] if entry["kind"] == "user"} == {"guest", "ops", "reader"}
     assert report["stored"]["policies"] == len(EXPORT["policies"])
     responses = json.dumps([report, api.get("users"), api.get("definitions")])
     assert not any(user["password_hash"] in responses for user in EXPORT["users"])
@@ -101,6 +101,34 @@ def test_permissions_mean_what_they_mean_on_rabbitmq(api, user, expected):
     assert logins.allowed(api, user, "orders.1") == expected
 
 
+def test_an_expression_applies_to_the_declared_name(api, create_user):
+    user = create_user("picky", "--allow=describe:topic:unrelated")
+    api.expect(201, "PUT permissions/shop/picky", dict.fromkeys(EVERYTHING, r"^[a-z]+:\d+(?<!0)$"))
+    api.expect(201, "PUT queues/shop/jobs:10", DURABLE)
+    with user.connect(virtual_host="shop") as connection:
+        channel = connection.channel()
+        logins.declare(channel, "jobs:1", arguments={"x-dead-letter-exchange": "later:1"})
+        channel.exchange_declare("events:1", "fanout")
+        channel.queue_bind("jobs:1", "events:1")
+        channel.basic_publish(amqp.Message("job"), "events:1")
+        assert logins.take(channel, "jobs:1").body == "job"
+        with pytest.raises(amqp.NotFound):
+            connection.channel().basic_get("jobs:2")
+        for name in ["jobs:10", "jobs_1"]:
+            with pytest.raises(amqp.AccessRefused):
+                connection.channel().basic_get(name)
+    assert "not closed" in api.expect(400, "PUT permissions/shop/picky", EVERYTHING | {"read": "(a"})["reason"]
+
+
+def test_an_inactive_permission_is_shown_and_can_be_written_back(api):
+    permission = {"user": "broken", "vhost": "shop"} | EVERYTHING | {"read": "(a"}
+    api.expect(200, "POST definitions", file_of("broken") | {"permissions": [permission]})
+    stored = api.get("permissions/shop/broken")
+    assert stored == permission | {"tidemill_inactive": ["read"]}
+    api.expect(204, "PUT permissions/shop/broken", stored)
+    assert api.get("permissions/shop/broken") == stored
+
+
 def test_a_binding_routes_although_its_owner_may_not_send_to_the_queue(api):
     api.expect(201, "PUT queues/shop/orders.bound", DURABLE)
     with login(api, "binder").connect(virtual_host="shop") as connection:
@@ -131,7 +159,8 @@ def test_an_import_opens_no_topic_of_another_protocol(api, create_user):
     create_user.cli("topic", "create", "payments")
     try:
         assert "would reach topic 'payments'" in imported("wide", ".*")
-        assert "may not match names" in imported("narrow", "^order_svc.*")
+        assert "would reach topic 'payments'" in imported("letters", "^[a-z]+$")
+        assert "would reach" not in imported("narrow", "^order_svc.*")
         assert [connects(login(api, name), "/") for name in ("wide", "narrow")] == [False, True]
         api.expect(400, "PUT permissions/typo/wide", EVERYTHING)
         api.expect(201, "PUT permissions/%2F/wide", EVERYTHING)
@@ -151,7 +180,6 @@ def test_grants_and_denials_stay_and_apply(api, create_user):
 
 def test_a_user_is_imported_whole_or_not_at_all(api):
     for file, reason in [
-        (file_of("admin"), "built-in"),
         (file_of("*"), "all users"),
         (file_of("a b"), "user name"),
         (file_of("bad", password_hash="c2hvcnQ="), "password_hash"),
@@ -165,6 +193,13 @@ def test_a_user_is_imported_whole_or_not_at_all(api):
     assert "topic_permissions[0].user" in error["reason"]
     api.expect(200, "POST definitions/shop", file_of("bad"))
     api.expect(404, "GET users/bad")
+
+
+def test_the_default_password_of_guest_is_not_imported(api):
+    guest = replace(api, user="guest", password="guest")
+    assert not connects(guest, "shop")
+    api.expect(204, "PUT users/guest", api.get("users/guest") | {"password": "guest"})
+    assert connects(guest, "shop")
 
 
 def test_an_empty_password_is_never_accepted(api):

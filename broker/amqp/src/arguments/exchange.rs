@@ -92,6 +92,11 @@ pub fn exchange_config(vhost: &VirtualHost, method: &ExchangeDeclare) -> Result<
     })
 }
 
+/// Whether another protocol has given an exchange a delay header that AMQP cannot declare.
+pub(crate) fn has_own_delay_header(config: &ExchangeConfig) -> bool {
+    config.delay_header.as_deref().is_some_and(|header| header != DELAY_HEADER)
+}
+
 /// The virtual host of an exchange, and the method that declares it.
 #[must_use]
 pub fn declared_exchange(exchange: &ExchangeRecord) -> (VirtualHost, ExchangeDeclare) {

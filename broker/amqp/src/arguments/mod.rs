@@ -16,7 +16,7 @@ use tidemill_amqp_wire::{Exception, MAX_SHORT_STRING, Table, Value};
 use tidemill_broker_core::limits::MAX_TIME_TO_LIVE_MS;
 
 pub(crate) use self::consumer::consumer_spec;
-pub(crate) use self::exchange::{ON_REFUSAL_ARGUMENT, POLICY_ALTERNATE_KEY};
+pub(crate) use self::exchange::{ON_REFUSAL_ARGUMENT, POLICY_ALTERNATE_KEY, has_own_delay_header};
 pub(crate) use self::hash::HASH_ARGUMENTS;
 pub(crate) use self::queue::{lifted_limits, queue_settings};
 pub use self::{

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use axum::http::StatusCode;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 use tidemill_amqp_wire::methods::QueueDelete;
@@ -120,10 +121,11 @@ pub(super) async fn store(
     call: Call<'_>,
     vhost: &VirtualHost,
     config: VirtualHostConfig,
+    dry_run: bool,
 ) -> Result<bool, RequestError> {
     let (core, plain) = (call.broker.policies(), VirtualHostConfig::default());
     let is_plain = config == plain;
-    match core.change(call.ctx, HostChange::new(vhost.name(), HostAction::Configure(config)), false).await {
+    match core.change(call.ctx, HostChange::new(vhost.name(), HostAction::Configure(config)), dry_run).await {
         Err(error)
             if is_plain
                 && matches!(error.code(), ErrorCode::PermissionDenied | ErrorCode::FeatureLevelTooLow) =>
@@ -150,7 +152,16 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
             return Err(ApiError::invalid(unsupported, "false"));
         }
     }
-    Ok(Reply::stored(store(call, &input.vhost(), parse(&input.body)?).await?))
+    let config = parse(&input.body)?;
+    // Only a response has this field. Writing one back must not store a virtual host that exists through its queues.
+    if !input.body["cluster_state"].is_null() {
+        match find(call, &input.vhost()).await {
+            Ok(current) if current.config == config => return Ok(Reply::no_content()),
+            Err(error) if error.status != StatusCode::NOT_FOUND => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(Reply::stored(store(call, &input.vhost(), config, false).await?))
 }
 
 /// As in RabbitMQ, its queues and exchanges go with it. The record goes last, so a request that fails can be repeated.

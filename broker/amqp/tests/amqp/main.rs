@@ -9,6 +9,7 @@ mod consuming;
 mod dead_letters;
 mod declaring;
 mod harness;
+mod imports;
 mod limits;
 mod management;
 mod memory;

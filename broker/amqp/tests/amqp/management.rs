@@ -11,10 +11,10 @@ use tidemill_amqp_wire::{Table, methods::*};
 use crate::{client::*, harness::*};
 
 /// `guest:guest`
-const GUEST: &str = "Authorization: Basic Z3Vlc3Q6Z3Vlc3Q=";
+pub(crate) const GUEST: &str = "Authorization: Basic Z3Vlc3Q6Z3Vlc3Q=";
 
 /// Sends a method with its target, a further header and a body. Returns the status and the JSON, or null without any.
-fn request(node: &Node, line: &str, header: &str, body: &str) -> (u16, Value) {
+pub(crate) fn request(node: &Node, line: &str, header: &str, body: &str) -> (u16, Value) {
     let mut socket = TcpStream::connect(node.management).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     let head = format!("Host: test\r\nConnection: close\r\nContent-Length: {}\r\n{header}", body.len());
@@ -26,20 +26,20 @@ fn request(node: &Node, line: &str, header: &str, body: &str) -> (u16, Value) {
     (head.split(' ').nth(1).unwrap().parse().unwrap(), json)
 }
 
-fn get(node: &Node, target: &str) -> Value {
+pub(crate) fn get(node: &Node, target: &str) -> Value {
     let (status, json) = request(node, &format!("GET {target}"), GUEST, "");
     assert_eq!(status, 200, "{json}");
     json
 }
 
-fn import(node: &Node, target: &str, file: &Value) -> Value {
+pub(crate) fn import(node: &Node, target: &str, file: &Value) -> Value {
     let (status, report) = request(node, &format!("POST {target}"), GUEST, &file.to_string());
     assert_eq!(status, 200, "{report}");
     report
 }
 
 /// These fields of each item, as one text.
-fn rows(list: &Value, fields: &[&str]) -> Vec<String> {
+pub(crate) fn rows(list: &Value, fields: &[&str]) -> Vec<String> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let row = |item: &Value| fields.iter().map(|field| text(&item[*field])).collect::<Vec<_>>().join(" ");
     list.as_array().unwrap().iter().map(row).collect()
@@ -150,7 +150,7 @@ fn definitions() -> Value {
             policy("all", r"^(?!amq\.).*", 0, json!({ "max-length": 2, "ha-mode": "all" })),
             policy("work", "^work$", 1, json!({ "dead-letter-exchange": "dead", "message-ttl": 70_000, "overflow": "up" })),
             policy("spill", "^Orders", 1, json!({ "alternate-exchange": "dead" })),
-            policy("odd", "a(?=b)", 1, json!({})),
+            policy("odd", "a(", 0, json!({})),
             policy("idle", "^nothing", 1, json!({})),
             policy("replay", "^events$", 1, json!({ "max-length": 5 })),
         ],
@@ -181,11 +181,11 @@ fn an_import_stores_policies_and_reports_all_that_it_skips() {
         "parameter shovel move federation, shovels",
         "policy all these keys have no effect: ha-mode",
         "policy work invalid definition.overflow",
-        "policy odd not imported: pattern: look-around",
         "exchange hash not imported: unknown exchange type 'x-modulus-hash'",
         "queue work these arguments have no effect: x-queue-mode",
         "queue reply not imported: it would be a temporary queue",
-        "user guest not imported: RabbitMQ accepts guest only",
+        "policy odd not imported: pattern",
+        "user guest not imported: invalid password_hash",
     ];
     let skipped = rows(&report["skipped"], &["kind", "name", "reason"]);
     assert_eq!(skipped.len(), expected.len(), "{skipped:#?}");

@@ -19,7 +19,7 @@ def servers(tmp_path_factory):
         rabbitmq, tidemill = Api(amqp, management), create_user("importer", "--allow=manage:cluster")
         logins.set_up(rabbitmq)
         report = tidemill.expect(200, "POST definitions", rabbitmq.get("definitions"))
-        assert report["users"]["created"] == len(logins.USERS)
+        assert report["users"]["created"] == len([*logins.USERS, "guest"])
         yield rabbitmq, tidemill
 
 
@@ -33,7 +33,7 @@ def test_both_pass(servers, scenario):
 def test_decisions_differ_only_where_the_import_has_reported_it(servers, user):
     for name in NAMES:
         there, here = (logins.allowed(api, user, name) for api in servers)
-        lost = {"regional": {"publish-eu"}, "numbered": there}.get(user, set())
+        lost = {"regional": {"publish-eu"}}.get(user, set())
         assert here == there - lost, name
     there, here = (logins.login(api, user) for api in servers)
     policy = {"pattern": "^none$", "definition": {"max-length": 1}}

@@ -77,6 +77,9 @@ pub(in crate::management) fn export<'a>(
         let mut known: HashMap<Destination, Named> = HashMap::new();
         for queue in call.broker.queues().catalog().list_queues(call.ctx).await? {
             let (vhost, mut method) = declared_queue(&queue);
+            if !has_name(("queue", &queue.name), (&vhost, &method.queue), selected, &mut skipped)? {
+                continue;
+            }
             // Otherwise an import would give it the default type.
             if call.broker.policies().default_queue_type(vhost.name()) != QueueType::Classic
                 && method.arguments.get("x-queue-type").is_none()
@@ -99,6 +102,10 @@ pub(in crate::management) fn export<'a>(
         }
         for exchange in call.broker.exchanges().list_exchanges(call.ctx).await? {
             let (vhost, method) = declared_exchange(&exchange.record);
+            let stored = exchange.record.name.as_str();
+            if !has_name(("exchange", stored), (&vhost, &method.exchange), selected, &mut skipped)? {
+                continue;
+            }
             if covers(selected, &vhost) && built_in_exchange(&method.exchange).is_none() {
                 add(&mut exchanges, exchange_definition(&vhost, &method))?;
             }
@@ -169,16 +176,14 @@ fn binding_definition(
     if is_topic && target.is_none() {
         return Err("RabbitMQ has no topics");
     }
+    if target.is_none() && binding.destination.name().matches("--").count() > 1 {
+        return Err("AMQP has no name for its destination");
+    }
     let target = target.ok_or("temporary queues are not exported")?;
     if target.vhost.prefix() != source.vhost.prefix() {
         return Err("it leads to another virtual host");
     }
-    let mut arguments = from_table(&binding_table(&binding.arguments));
-    if source.is_headers_exchange && !expresses(&arguments, &binding.filter) {
-        // Another protocol has created the binding.
-        let derived = filter_arguments(&binding.filter).filter(|derived| expresses(derived, &binding.filter));
-        arguments = derived.ok_or("RabbitMQ can only test whether a header exists or has one value")?;
-    }
+    let arguments = exported_arguments(binding, source.is_headers_exchange)?;
     Ok(json!({
         "source": source.name,
         "vhost": source.vhost.name(),
@@ -187,6 +192,34 @@ fn binding_definition(
         "routing_key": binding.key,
         "arguments": arguments,
     }))
+}
+
+/// The arguments that give an imported binding the conditions of `binding`.
+pub(super) fn exported_arguments(
+    binding: &Binding,
+    is_from_headers_exchange: bool,
+) -> Result<Value, &'static str> {
+    let arguments = from_table(&binding_table(&binding.arguments));
+    if !is_from_headers_exchange || expresses(&arguments, &binding.filter) {
+        return Ok(arguments);
+    }
+    // Another protocol has created the binding.
+    let derived = filter_arguments(&binding.filter).filter(|derived| expresses(derived, &binding.filter));
+    derived.ok_or("RabbitMQ can only test whether a header exists or has one value")
+}
+
+/// Whether AMQP can name a queue or an exchange. If not, it is added to `skipped`, because an import would create a second one.
+fn has_name(
+    (kind, stored): (&str, &str),
+    (vhost, name): (&VirtualHost, &str),
+    selected: Option<&VirtualHost>,
+    skipped: &mut JsonList,
+) -> Result<bool> {
+    let has_name = vhost.exchange(name) == stored;
+    if !has_name && covers(selected, vhost) {
+        skipped.try_push(&skipped_entry(kind, Some(vhost), name, "AMQP has no name for it"))?;
+    }
+    Ok(has_name)
 }
 
 /// Whether a binding that is imported with these arguments gets the conditions of `filter`.

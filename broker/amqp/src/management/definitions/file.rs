@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     BindingSpec, BindingTarget, VirtualHost,
+    arguments::queue_declaration,
     management::{
         error::{ApiError, Result},
         json::to_table,
@@ -46,12 +47,24 @@ pub(super) struct QueueEntry {
     pub(super) queue_type: String,
 }
 
+impl QueueEntry {
+    pub(super) fn stored_name(&self) -> String {
+        self.vhost.queue(&self.method.queue)
+    }
+
+    pub(super) fn is_temporary(&self) -> bool {
+        self.queue_type != "stream"
+            && queue_declaration(&self.vhost, &self.method)
+                .is_ok_and(|declaration| declaration.is_temporary())
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct BindingEntry {
     pub(super) vhost: VirtualHost,
     source: String,
     destination: String,
-    is_to_queue: bool,
+    pub(super) is_to_queue: bool,
     key: String,
     arguments: Table,
 }
@@ -62,6 +75,18 @@ impl BindingEntry {
         let target =
             if self.is_to_queue { BindingTarget::Queue(name) } else { BindingTarget::Exchange(name) };
         BindingSpec { source: &self.source, target, key: &self.key, arguments: &self.arguments }
+    }
+
+    pub(super) fn stored_source(&self) -> String {
+        self.vhost.exchange(&self.source)
+    }
+
+    pub(super) fn stored_destination(&self) -> String {
+        if self.is_to_queue {
+            self.vhost.queue(&self.destination)
+        } else {
+            self.vhost.exchange(&self.destination)
+        }
     }
 
     /// Its name in a report.
@@ -180,7 +205,8 @@ impl<'a> Entry<'a> {
     }
 
     fn add_policy(self, kind: PolicyKind, hosts: &mut Hosts, report: &mut Report) -> Result<()> {
-        let fields = if kind == PolicyKind::Operator { &self.fields["value"] } else { self.fields };
+        let is_nested = kind == PolicyKind::Operator || self.section == SKIPPED_SECTION;
+        let fields = if is_nested { &self.fields["value"] } else { self.fields };
         let added = hosts.add_policy(self.vhost()?, (kind, &self.text("name")?), fields, report);
         added.map_err(|error| self.invalid(&error.field, &error.allowed))
     }
@@ -259,7 +285,7 @@ impl File {
             let is_imported = matches!(section, "vhosts" | "exchanges" | "queues" | "bindings" | "policies");
             let is_checked = selected.is_some() && matches!(section, "metadata" | "limits");
             match value {
-                _ if is_empty(value) || is_checked || section == SKIPPED_SECTION => {}
+                _ if is_empty(value) || is_checked || (section == SKIPPED_SECTION && !value.is_array()) => {}
                 _ if selected.is_none() && super::users::SECTIONS.contains(&section) => {}
                 Value::Array(entries) => {
                     for (index, fields) in entries.iter().enumerate() {
@@ -274,6 +300,12 @@ impl File {
                 _ => {}
             }
         }
+        // Operator policies are in another section.
+        if file.hosts.policies().count() > 2 * MAX_POLICIES {
+            let reason =
+                format!("a file can have at most {} policies of both kinds: split it", 2 * MAX_POLICIES);
+            return Err(ApiError::too_large(reason));
+        }
         Ok(file)
     }
 
@@ -287,6 +319,12 @@ impl File {
             "parameters" if entry.fields["component"] == OPERATOR_POLICY => {
                 entry.add_policy(PolicyKind::Operator, &mut self.hosts, report)?;
             }
+            // An export has its policies without keys here, because RabbitMQ refuses them. They still hide lower ones.
+            SKIPPED_SECTION if entry.fields["value"].is_object() => {
+                let kind = PolicyKind::of(entry.fields["kind"] == PolicyKind::Operator.as_str());
+                entry.add_policy(kind, &mut self.hosts, report)?;
+            }
+            SKIPPED_SECTION => {}
             _ => entry.skip(report),
         }
         Ok(())

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_broker_core::api::{TopicQuery, queue_keys::DECLARED_DURABLE};
+use tidemill_broker_core::{
+    Expressions,
+    api::{TopicQuery, queue_keys::DECLARED_DURABLE},
+};
 use tidemill_types::user::{Permission, ResourceKind, rabbitmq::RabbitAccess};
 
 use super::file::QueueEntry;
@@ -40,9 +43,12 @@ impl ForeignTopics {
     /// The first one that `access` could read, write or manage.
     pub(super) fn reached_by(&self, access: &RabbitAccess) -> Option<&str> {
         let uses = [Permission::Read, Permission::Write, Permission::Manage];
+        let expressions = Expressions::of(access);
         self.0.iter().map(String::as_str).find(|name| {
-            access.binds_to(name)
-                || uses.iter().any(|permission| access.allows(*permission, ResourceKind::Topic, name))
+            access.binds_to(&expressions, name)
+                || uses
+                    .iter()
+                    .any(|permission| access.allows(&expressions, *permission, ResourceKind::Topic, name))
         })
     }
 }

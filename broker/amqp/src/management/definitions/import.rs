@@ -1,50 +1,41 @@
-//! `POST /api/definitions`. It declares each definition as a client would, so repeating an import is harmless.
+//! `POST /api/definitions`. It leaves what exists as it is, so repeating an import is harmless.
+//!
+//! The order of the steps keeps messages safe even if the import ends after any of them:
+//!
+//! 1. The settings of virtual hosts, because they give new queues their type.
+//! 2. Exchanges, queues, and the bindings that dead letters and unrouted messages need.
+//! 3. Policies, in one step for each virtual host.
+//! 4. The other bindings, so that they bring no message to a queue that lacks its policy.
+//! 5. Users, so that no application logs in before the rest exists.
 
 use futures::future::{BoxFuture, join_all};
 use serde_json::Value;
-use tidemill_amqp_wire::{Exception, ReplyCode, Table, methods::ExchangeDeclare};
-use tidemill_broker_core::{
-    Deadline,
-    api::{policies::PolicyKey, queue_keys::DECLARED_DURABLE},
-};
-use tidemill_types::user::UserName;
+use tidemill_amqp_wire::{Exception, ReplyCode};
 
 use super::{
-    differences,
-    file::{BindingEntry, File, QueueEntry},
+    dead_letters::DeadLetterPaths,
+    file::{BindingEntry, File},
+    known_bindings::KnownBindings,
+    policy_set,
     report::{Kind, Report},
+    steps::{self, Imported, Progress, Step},
     users::Users,
 };
 use crate::{
-    Topology, VirtualHost,
-    arguments::{compare_exchanges, declared_exchange, queue_declaration},
-    exceptions::{is_transient, precondition_failed},
+    VirtualHost,
+    exceptions::is_transient,
     management::{
-        CONCURRENCY, Call, TIMEOUT,
+        CONCURRENCY, Call,
         error::{ApiError, Result},
     },
 };
 
-/// The arguments of a queue that have an effect, besides those that a policy can set.
-const OWN_QUEUE_ARGUMENTS: [&str; 4] =
-    ["x-queue-type", "x-stream-max-segment-size-bytes", "x-max-priority", "x-single-active-consumer"];
-
-/// A definition that exists now.
-struct Imported {
-    is_created: bool,
-    /// Why parts of it were left out.
-    skipped: Vec<String>,
-    /// How it differs from the file.
-    changed: Vec<String>,
-}
-
-type Step<'a> = BoxFuture<'a, Result<Imported, Exception>>;
-
-/// Definitions of one kind that are imported at once, each with its virtual host and its name.
-#[derive(Default)]
-struct Batch<'a> {
-    names: Vec<(&'a VirtualHost, String)>,
-    steps: Vec<Step<'a>>,
+/// One request to import a file.
+#[derive(Clone, Copy)]
+pub(super) struct Import<'a> {
+    pub(super) call: Call<'a>,
+    /// It only reports what it would do.
+    pub(super) dry_run: bool,
 }
 
 /// Whether an error concerns the cluster instead of one definition.
@@ -59,36 +50,35 @@ pub(super) fn stopped(what: &str, error: Exception) -> ApiError {
     ApiError::new(status, format!("the import stopped at {what}: {reason}. {advice}"))
 }
 
-impl<'a> Batch<'a> {
-    fn push(&mut self, vhost: &'a VirtualHost, name: String, step: Step<'a>) {
-        self.names.push((vhost, name));
-        self.steps.push(step);
-    }
-
-    async fn run(self, kind: Kind, report: &mut Report) -> Result<()> {
-        let outcomes = join_all(self.steps).await;
-        for ((vhost, name), outcome) in self.names.into_iter().zip(outcomes) {
-            let reasons = match outcome {
-                Ok(imported) => {
-                    report.count(kind, imported.is_created);
-                    for reason in &imported.changed {
-                        report.change(kind.as_str(), vhost, &name, reason);
-                    }
-                    imported.skipped
-                }
-                Err(error) if stops_import(&error) => {
-                    return Err(stopped(&vhost.label(kind.as_str(), &name), error));
-                }
-                Err(error) => vec![format!("not imported: {}", error.text)],
-            };
-            for reason in reasons {
-                report.skip(kind.as_str(), Some(vhost), &name, &reason);
+/// Adds the outcome of a step to the report, and returns whether the definition exists now.
+fn record(
+    (kind, vhost, name): (Kind, &VirtualHost, &str),
+    outcome: Result<Imported, Exception>,
+    report: &mut Report,
+) -> Result<bool> {
+    match outcome {
+        Ok(imported) => {
+            report.count(kind, vhost, name, imported.is_created);
+            for reason in &imported.changed {
+                report.change(kind.as_str(), vhost, name, reason);
             }
+            for reason in &imported.skipped {
+                report.skip(kind.as_str(), Some(vhost), name, reason);
+            }
+            Ok(true)
         }
-        // Definitions that are refused at once never wait.
-        tokio::task::yield_now().await;
-        Ok(())
+        Err(error) if stops_import(&error) => Err(stopped(&vhost.label(kind.as_str(), name), error)),
+        Err(error) => {
+            report.skip(kind.as_str(), Some(vhost), name, &format!("not imported: {}", error.text));
+            Ok(false)
+        }
     }
+}
+
+async fn run(steps: Vec<Step<'_>>) -> Vec<Result<Imported, Exception>> {
+    // Definitions that exist or are refused at once never wait.
+    tokio::task::yield_now().await;
+    join_all(steps).await
 }
 
 /// Imports `document`, into the virtual host `selected` if there is one, and returns the report.
@@ -96,113 +86,80 @@ pub(in crate::management) fn import<'a>(
     call: Call<'a>,
     selected: Option<&'a VirtualHost>,
     document: Value,
+    dry_run: bool,
 ) -> BoxFuture<'a, Result<String>> {
     Box::pin(async move {
-        let mut report = Report::default();
+        let import = Import { call, dry_run };
+        let mut report = Report::new(dry_run);
         let file = File::parse(&document, selected, &mut report)?;
         let users = selected.is_none().then_some(document).map(Users::parse).transpose()?;
-        file.hosts.import(call, &mut report).await?;
-        for chunk in file.exchanges.chunks(CONCURRENCY) {
-            let mut batch = Batch::default();
-            for (vhost, method) in chunk {
-                batch.push(vhost, method.exchange.clone(), exchange(call, vhost, method));
-            }
-            batch.run(Kind::Exchange, &mut report).await?;
-        }
-        for chunk in file.queues.chunks(CONCURRENCY) {
-            let mut batch = Batch::default();
-            for entry in chunk {
-                batch.push(&entry.vhost, entry.method.queue.clone(), queue(call, entry));
-            }
-            batch.run(Kind::Queue, &mut report).await?;
-        }
-        for chunk in file.bindings.chunks(CONCURRENCY) {
-            let mut batch = Batch::default();
-            for entry in chunk {
-                batch.push(&entry.vhost, entry.label(), binding(call, entry));
-            }
-            batch.run(Kind::Binding, &mut report).await?;
-        }
-        // Last, so that no application logs in before its policies and bindings exist.
-        users.unwrap_or_default().import(call, &file.queues, &mut report).await?;
-        let caller = call.ctx.principal().profile().name;
-        if UserName::new(&caller).is_ok() {
-            let reason = "it owns the imported bindings, alternates and dead-letter routes, which stop if it is deleted or loses its grants";
-            report.note_user(&caller, reason);
-        }
+        let mut progress = Progress::default();
+        Box::pin(file.hosts.import_settings(import, &mut progress, &mut report)).await?;
+        Box::pin(import.exchanges_and_queues(&file, &mut progress, &mut report)).await?;
+
+        let known = Box::pin(KnownBindings::read(call, &file.bindings)).await?;
+        let mut paths = Box::pin(DeadLetterPaths::read(call, &file)).await?;
+        let (early, late): (Vec<&BindingEntry>, Vec<&BindingEntry>) =
+            file.bindings.iter().partition(|entry| paths.includes(entry));
+        let failed = Box::pin(import.bindings(&early, &known, &progress, &mut report)).await?;
+        paths.note_outcome(&file, &progress, &early, &failed, &mut report);
+        Box::pin(policy_set::import(import, &file.hosts, &paths, &mut report)).await?;
+        Box::pin(import.bindings(&late, &known, &progress, &mut report)).await?;
+
+        Box::pin(users.unwrap_or_default().import(import, &file.queues, &mut report)).await?;
         Ok(report.render())
     })
 }
 
-impl Imported {
-    /// Reports the `arguments` that are in none of the lists of `effective` ones.
-    fn new(is_created: bool, arguments: &Table, effective: &[&[&str]]) -> Self {
-        let names = arguments.0.iter().map(|(name, _)| name.as_str());
-        let ignored: Vec<&str> =
-            names.filter(|name| !effective.iter().any(|list| list.contains(name))).collect();
-        let reason =
-            (!ignored.is_empty()).then(|| format!("these arguments have no effect: {}", ignored.join(", ")));
-        Self { is_created, skipped: reason.into_iter().collect(), changed: Vec::new() }
+impl Import<'_> {
+    async fn exchanges_and_queues(
+        self,
+        file: &File,
+        progress: &mut Progress,
+        report: &mut Report,
+    ) -> Result<()> {
+        for chunk in file.exchanges.chunks(CONCURRENCY) {
+            let steps = chunk.iter().map(|(vhost, method)| steps::exchange(self, vhost, method)).collect();
+            let outcomes = run(steps).await;
+            for ((vhost, method), outcome) in chunk.iter().zip(outcomes) {
+                if record((Kind::Exchange, vhost, &method.exchange), outcome, report)? {
+                    progress.add_exchange(vhost, method);
+                }
+            }
+        }
+        for chunk in file.queues.chunks(CONCURRENCY) {
+            let steps = chunk
+                .iter()
+                .map(|entry| steps::queue(self, entry, progress.queue_type(self, &entry.vhost)))
+                .collect();
+            let outcomes = run(steps).await;
+            for (entry, outcome) in chunk.iter().zip(outcomes) {
+                if record((Kind::Queue, &entry.vhost, &entry.method.queue), outcome, report)? {
+                    progress.queues.insert(entry.stored_name());
+                }
+            }
+        }
+        Ok(())
     }
-}
 
-fn exchange<'a>(call: Call<'a>, vhost: &'a VirtualHost, method: &'a ExchangeDeclare) -> Step<'a> {
-    Box::pin(async move {
-        let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
-        let topology = Topology { broker: call.broker, vhost, ctx: &ctx };
-        let is_created = topology.declare_exchange(method).await?;
-        let mut imported = Imported::new(
-            is_created,
-            &method.arguments,
-            &[
-                &["alternate-exchange", "x-delayed-type", crate::arguments::ON_REFUSAL_ARGUMENT],
-                &crate::arguments::HASH_ARGUMENTS,
-            ],
-        );
-        imported.changed = differences::common(vhost, &method.exchange, method.durable);
-        // A declaration needs only the type of an exchange that a resource manages.
-        if let Some(current) = call.broker.exchanges().find_exchange(&ctx, &vhost.exchange(&method.exchange))
-            && let Err(difference) = compare_exchanges(vhost, method, &declared_exchange(&current).1)
-        {
-            imported.skipped.push(format!("it keeps its own configuration: {}", difference.text));
+    /// Returns the bindings that were refused.
+    async fn bindings<'b>(
+        self,
+        entries: &[&'b BindingEntry],
+        known: &KnownBindings,
+        progress: &Progress,
+        report: &mut Report,
+    ) -> Result<Vec<&'b BindingEntry>> {
+        let mut failed: Vec<&BindingEntry> = Vec::new();
+        for chunk in entries.chunks(CONCURRENCY) {
+            let steps = chunk.iter().map(|entry| steps::binding(self, entry, known, progress)).collect();
+            let outcomes = run(steps).await;
+            for (entry, outcome) in chunk.iter().zip(outcomes) {
+                if !record((Kind::Binding, &entry.vhost, &entry.label()), outcome, report)? {
+                    failed.push(*entry);
+                }
+            }
         }
-        Ok(imported)
-    })
-}
-
-fn queue<'a>(call: Call<'a>, entry: &'a QueueEntry) -> Step<'a> {
-    Box::pin(async move {
-        let QueueEntry { vhost, method, queue_type } = entry;
-        let mut method = method.clone();
-        let is_stream = queue_type == "stream";
-        if !matches!(queue_type.as_str(), "classic" | "quorum") {
-            method.arguments.insert("x-queue-type", queue_type.as_str().into());
-        }
-        if !is_stream && queue_declaration(vhost, &method)?.is_temporary() {
-            return Err(precondition_failed("it would be a temporary queue, which its clients declare"));
-        }
-        let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
-        let (_, state) = Topology { broker: call.broker, vhost, ctx: &ctx }.declare_queue(&method).await?;
-        let is_policy_key =
-            |name: &&str| name.strip_prefix("x-").and_then(PolicyKey::find).is_some_and(|key| key.has_effect);
-        let shared: Vec<&str> =
-            method.arguments.0.iter().map(|(name, _)| name.as_str()).filter(is_policy_key).collect();
-        let mut imported = Imported::new(state.created, &method.arguments, &[&shared, &OWN_QUEUE_ARGUMENTS]);
-        let has_type = state.info.declared_arguments().any(|(name, _)| name == "x-queue-type");
-        if has_type || state.info.settings.get(DECLARED_DURABLE).is_some() {
-            imported.changed = differences::of_queue(entry, has_type);
-        } else if method.auto_delete || !method.arguments.0.is_empty() {
-            imported.skipped = vec!["it was not created through AMQP, and keeps its own settings".to_owned()];
-        }
-        Ok(imported)
-    })
-}
-
-fn binding<'a>(call: Call<'a>, entry: &'a BindingEntry) -> Step<'a> {
-    Box::pin(async move {
-        let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
-        let topology = Topology { broker: call.broker, vhost: &entry.vhost, ctx: &ctx };
-        let is_created = topology.bind(entry.spec()).await?;
-        Ok(Imported { is_created, skipped: Vec::new(), changed: Vec::new() })
-    })
+        Ok(failed)
+    }
 }

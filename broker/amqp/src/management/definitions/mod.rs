@@ -1,13 +1,18 @@
 //! Exports and imports RabbitMQ's `definitions.json`. Both report what they leave out.
 
+mod dead_letters;
 mod differences;
 mod export;
 mod file;
 mod foreign;
 mod import;
+mod known_bindings;
 mod policy;
+mod policy_set;
 mod report;
+mod steps;
 mod users;
+mod withheld;
 
 pub(super) use self::{
     export::{exchange_definition, export, queue_definition, versions},

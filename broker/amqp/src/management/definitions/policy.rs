@@ -1,24 +1,20 @@
 //! The virtual hosts and policies of a definitions file. An operator policy is one of its parameters.
 
-use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use tidemill_broker_core::{
     Deadline, RequestError,
-    api::{
-        exchanges::RoutingDone,
-        policies::{
-            HostAction, HostChange, InvalidPolicy, Policy, PolicyKey, PolicyKind, VirtualHostConfig,
-            VirtualHostRecord,
-        },
-    },
+    api::policies::{InvalidPolicy, Policy, PolicyKey, PolicyKind, VirtualHostConfig, VirtualHostRecord},
     limits::{MAX_DELIVERIES, MAX_TIME_TO_LIVE_MS},
 };
 use tidemill_types::ErrorCode;
 
 use super::{
-    import::{stopped, stops_import},
+    import::{Import, stopped, stops_import},
     report::{Report, skipped_entry},
+    steps::Progress,
+    withheld::needed_key,
 };
 use crate::{
     VirtualHost,
@@ -33,22 +29,26 @@ pub(super) const OPERATOR_POLICY: &str = "operator_policy";
 #[derive(Debug, Default)]
 pub(super) struct Hosts {
     settings: Vec<(VirtualHost, VirtualHostConfig)>,
-    policies: Vec<(VirtualHost, Policy)>,
+    /// By virtual host, kind and name. As in RabbitMQ, a later entry replaces an earlier one.
+    policies: BTreeMap<(String, PolicyKind, String), (VirtualHost, PolicyEntry)>,
 }
 
-/// Reports a definition that was refused, unless the error concerns the whole cluster.
-fn refused(
-    report: &mut Report,
-    kind: &str,
-    vhost: &VirtualHost,
-    name: &str,
-    error: &RequestError,
-) -> Result<()> {
+/// A policy of the file.
+#[derive(Debug)]
+pub(super) struct PolicyEntry {
+    /// It lacks the keys that are unknown or invalid.
+    pub(super) policy: Policy,
+    pub(super) has_invalid_key: bool,
+    /// Why it is unsafe without them.
+    pub(super) refusal: Option<String>,
+}
+
+/// The reason to report for the definition `what`, unless the error concerns the whole cluster.
+pub(super) fn refusal(what: &str, error: &RequestError) -> Result<String> {
     if error.code() != ErrorCode::FeatureLevelTooLow && stops_import(&exception(error)) {
-        return Err(stopped(&vhost.label(kind, name), exception(error)));
+        return Err(stopped(what, exception(error)));
     }
-    report.skip(kind, Some(vhost), name, &format!("not imported: {error}"));
-    Ok(())
+    Ok(error.to_string())
 }
 
 fn is_lifted(key: &str, value: &str) -> bool {
@@ -75,8 +75,11 @@ impl Hosts {
     ) -> Result<(), InvalidPolicy> {
         let (policy, errors) = policies::parse(kind, name, fields)?;
         let mut skip = |reason: String| report.skip(kind.as_str(), Some(&vhost), name, &reason);
+        let refusal = needed_key(&policy, &errors).map(ToString::to_string);
+        let mut has_invalid_key = false;
         // The other errors are about unknown keys.
         for error in errors.iter().filter(|error| error.field.starts_with("definition.")) {
+            has_invalid_key = true;
             skip(error.to_string());
         }
         let keys = fields["definition"].as_object().into_iter().flatten().map(|(key, _)| key.as_str());
@@ -93,46 +96,49 @@ impl Hosts {
                 &format!("{key} is above the maximum, so it sets no limit"),
             );
         }
-        self.policies.push((vhost, policy));
+        let identity = (vhost.name().to_owned(), kind, name.to_owned());
+        self.policies.insert(identity, (vhost, PolicyEntry { policy, has_invalid_key, refusal }));
         Ok(())
     }
 
-    /// Stores all of them. They replace those with the same names.
-    pub(super) async fn import(mut self, call: Call<'_>, report: &mut Report) -> Result<()> {
-        let stored = call.broker.policies().virtual_hosts(call.ctx).await?;
-        let find = |vhost: &VirtualHost| stored.iter().find(|host| host.name == vhost.name());
-        for (vhost, config) in self.settings {
+    pub(super) fn policies(&self) -> impl Iterator<Item = &(VirtualHost, PolicyEntry)> {
+        self.policies.values()
+    }
+
+    /// Stores the settings of the virtual hosts. It also brings this broker's view of the metadata up to date.
+    pub(super) async fn import_settings(
+        &self,
+        import: Import<'_>,
+        progress: &mut Progress,
+        report: &mut Report,
+    ) -> Result<()> {
+        let call = import.call;
+        let existing = vhosts::all(call).await?;
+        for (vhost, config) in &self.settings {
             let ctx = &call.ctx.with_deadline(Deadline::within(TIMEOUT));
-            let differs = find(&vhost).is_some_and(|old| old.config != config);
-            let outcome = vhosts::store(Call { ctx, ..call }, &vhost, config).await;
-            report.vhosts += u64::from(outcome.is_ok());
-            match outcome {
-                Ok(_) if differs => {
-                    report.change(
-                        "vhost",
-                        &vhost,
-                        vhost.name(),
-                        "it existed, and its settings were replaced",
-                    );
+            let old = existing.iter().find(|host| host.name == vhost.name());
+            if old.is_none_or(|old| old.config != *config) {
+                let outcome =
+                    vhosts::store(Call { ctx, ..call }, vhost, config.clone(), import.dry_run).await;
+                match outcome {
+                    Ok(_) if old.is_some() => {
+                        report.change(
+                            "vhost",
+                            vhost,
+                            vhost.name(),
+                            "it existed, and its settings were replaced",
+                        );
+                    }
+                    Ok(_) => report.create("vhost", Some(vhost), vhost.name()),
+                    Err(error) => {
+                        let reason = refusal(&vhost.label("vhost", vhost.name()), &error)?;
+                        report.skip("vhost", Some(vhost), vhost.name(), &format!("not imported: {reason}"));
+                        continue;
+                    }
                 }
-                Ok(_) => {}
-                Err(error) => refused(report, "vhost", &vhost, vhost.name(), &error)?,
             }
-            tokio::task::yield_now().await;
-        }
-        // In this order, no queue has a policy for a moment that a later one hides.
-        self.policies.sort_by_key(|(_, policy)| (policy.kind, Reverse(policy.priority), policy.name.clone()));
-        for (vhost, policy) in self.policies {
-            let (ctx, kind, name) =
-                (&call.ctx.with_deadline(Deadline::within(TIMEOUT)), policy.kind.as_str(), &policy.name);
-            let change = HostChange::new(vhost.name(), HostAction::PutPolicy(policy.clone()));
-            let outcome = call.broker.policies().change(ctx, change, false).await;
-            report.policies += u64::from(outcome.is_ok());
-            match outcome {
-                Ok(RoutingDone::Changed) => report.change(kind, &vhost, name, "it existed, and was replaced"),
-                Ok(_) => {}
-                Err(error) => refused(report, kind, &vhost, name, &error)?,
-            }
+            report.vhosts += 1;
+            progress.queue_types.insert(vhost.name().to_owned(), config.default_queue_type);
             tokio::task::yield_now().await;
         }
         Ok(())
@@ -151,7 +157,9 @@ pub(super) fn export(
             if policy.definition.is_empty() {
                 let (vhost, reason) =
                     (VirtualHost::new(&host.name), "RabbitMQ refuses a policy without keys");
-                skipped.try_push(&skipped_entry(policy.kind.as_str(), Some(&vhost), &policy.name, reason))?;
+                let mut entry = skipped_entry(policy.kind.as_str(), Some(&vhost), &policy.name, reason);
+                entry["value"] = policies::content(policy);
+                skipped.try_push(&entry)?;
             } else if policy.kind == PolicyKind::Regular {
                 add(&mut regular, policies::render(&host.name, policy))?;
             } else {

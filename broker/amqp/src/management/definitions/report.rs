@@ -34,6 +34,9 @@ pub(super) struct Report {
     existing_users: u64,
     pub(super) vhosts: u64,
     pub(super) policies: u64,
+    /// Only a dry run has this list.
+    would_create: Option<JsonList>,
+    at_risk: JsonList,
     changed: JsonList,
     skipped: JsonList,
 }
@@ -44,12 +47,34 @@ pub(super) fn skipped_entry(kind: &str, vhost: Option<&VirtualHost>, name: &str,
 }
 
 impl Report {
-    pub(super) fn count(&mut self, kind: Kind, is_created: bool) {
+    pub(super) fn new(dry_run: bool) -> Self {
+        Self { would_create: dry_run.then(JsonList::default), ..Self::default() }
+    }
+
+    /// Names a new definition, if this is a dry run.
+    pub(super) fn create(&mut self, kind: &str, vhost: Option<&VirtualHost>, name: &str) {
+        if let Some(list) = &mut self.would_create {
+            list.push(&json!({ "kind": kind, "vhost": vhost.map(VirtualHost::name), "name": name }));
+        }
+    }
+
+    /// Adds a queue that can lose messages.
+    pub(super) fn warn(&mut self, vhost: &VirtualHost, queue: &str, reason: &str) {
+        self.at_risk.push(&skipped_entry("queue", Some(vhost), queue, reason));
+    }
+
+    pub(super) fn count(&mut self, kind: Kind, vhost: &VirtualHost, name: &str, is_created: bool) {
+        if is_created {
+            self.create(kind.as_str(), Some(vhost), name);
+        }
         let counts = if is_created { &mut self.created } else { &mut self.existing };
         counts[kind as usize] += 1;
     }
 
-    pub(super) fn count_user(&mut self, is_created: bool) {
+    pub(super) fn count_user(&mut self, name: &str, is_created: bool) {
+        if is_created {
+            self.create("user", None, name);
+        }
         let count = if is_created { &mut self.created_users } else { &mut self.existing_users };
         *count += 1;
     }
@@ -73,6 +98,9 @@ impl Report {
         let mut head = json!({ "created": counts(self.created), "existing": counts(self.existing) });
         head["users"] = json!({ "created": self.created_users, "existing": self.existing_users });
         head["stored"] = json!({ "vhosts": self.vhosts, "policies": self.policies });
-        with_lists(&head, vec![("changed", self.changed), ("skipped", self.skipped)])
+        head["dry_run"] = self.would_create.is_some().into();
+        let mut lists = vec![("changed", self.changed), ("skipped", self.skipped), ("at_risk", self.at_risk)];
+        lists.extend(self.would_create.map(|list| ("would_create", list)));
+        with_lists(&head, lists)
     }
 }

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use serde_json::Value;
-use tidemill_broker_core::{Deadline, api::RabbitUser};
+use tidemill_broker_core::{
+    Deadline,
+    api::{RabbitPassword, RabbitUser},
+};
 use tidemill_types::{
     ErrorCode,
-    user::{
-        Permission, ResourceKind,
-        rabbitmq::{NameSet, RabbitAccess},
-    },
+    user::{Permission, ResourceKind, rabbitmq::RabbitAccess},
 };
 
-use super::{file::QueueEntry, foreign::ForeignTopics, report::Report};
+use super::{file::QueueEntry, foreign::ForeignTopics, import::Import, report::Report};
 use crate::{
     VirtualHost,
     management::{
@@ -26,6 +26,9 @@ use crate::{
 
 /// The sections that this module reads.
 pub(super) const SECTIONS: [&str; 3] = ["users", "permissions", "topic_permissions"];
+
+/// The name and the password of the user that a new RabbitMQ server has.
+const GUEST: &str = "guest";
 
 /// What the tags allow on RabbitMQ, and not here.
 const TAG_NOTES: [(&str, &str); 3] = [
@@ -66,24 +69,14 @@ impl PermissionEntry {
             effect
         } else {
             let host = read::permission(vhost, fields, &mut narrowed)?;
-            if [&host.configure, &host.write, &host.read].into_iter().any(may_miss_sanitised_names) {
-                let reason = "it may not match names with other characters than letters, digits, . _ and single dashes";
-                report.change("permission", vhost, user, reason);
-            }
             access.hosts.insert(vhost.prefix().to_owned(), host);
-            "allows fewer names or none".to_owned()
+            "matches nothing".to_owned()
         };
         for (field, expected) in narrowed {
             self.skip(user, &format!("{field} {effect}: expected {expected}"), report);
         }
         Ok(())
     }
-}
-
-/// Only the start of such a name is known, up to its first `_`.
-fn may_miss_sanitised_names(names: &NameSet) -> bool {
-    let mut open = names.included.iter().filter(|pattern| pattern.contains(['*', '?']));
-    open.any(|pattern| pattern.trim_end_matches('*').contains(['_', '*', '?']))
 }
 
 impl Entries {
@@ -95,6 +88,17 @@ impl Entries {
             RabbitAccess { tags: read::tags(fields)?.unwrap_or_default(), ..RabbitAccess::default() };
         let mut user =
             RabbitUser { name: read::login_name(name)?, password: read::password(fields)?, access };
+        if user.password == RabbitPassword::Keep {
+            return Err(ApiError::invalid(
+                "password_hash",
+                "a hash instead of the placeholder that Tidemill returns",
+            ));
+        }
+        // RabbitMQ accepts this login only from its own machine, and Tidemill has no such restriction.
+        let has_default_password = name == GUEST && user.password.is(GUEST);
+        if has_default_password {
+            user.password = RabbitPassword::Keep;
+        }
         let limits = fields.0["limits"].as_object().filter(|limits| !limits.is_empty());
         if limits.is_some_and(|limits| limits.values().any(|limit| *limit == 0)) {
             return Err(ApiError::bad_request("a limit of 0 locks it out of RabbitMQ"));
@@ -118,6 +122,10 @@ impl Entries {
             );
             report.skip("permission", Some(&root), name, &reason);
             user.access.hosts.remove(root.prefix());
+        }
+        if has_default_password {
+            let reason = "its default password is not imported, because it would work from any machine: set one with PUT /api/users/guest";
+            report.skip("user", None, name, reason);
         }
         let of_tags = TAG_NOTES.iter().filter(|(tag, _)| user.access.tags.iter().any(|own| own == tag));
         for note in
@@ -182,10 +190,11 @@ impl Users {
 
     pub(super) async fn import(
         self,
-        call: Call<'_>,
+        import: Import<'_>,
         queues: &[QueueEntry],
         report: &mut Report,
     ) -> Result<()> {
+        let call = import.call;
         let mut foreign = ForeignTopics::default();
         if !self.0.is_empty() && call.ctx.may_change_users() {
             let ctx = &call.ctx.with_deadline(Deadline::within(TIMEOUT));
@@ -194,7 +203,7 @@ impl Users {
         let all: Vec<_> = self.0.into_iter().collect();
         for chunk in all.chunks(CONCURRENCY) {
             let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
-            // Others must not make the broker translate expressions.
+            // Others must not make the broker compile expressions.
             let admitted = ctx.require(Permission::Alter, ResourceKind::Cluster, "");
             let mut valid = Vec::new();
             for (name, entries) in chunk {
@@ -207,8 +216,15 @@ impl Users {
                     Err(error) => entries.skip(name, &error.reason, report),
                 }
             }
-            let steps: Vec<_> =
-                valid.iter().map(|(user, _)| call.broker.users().import_rabbitmq_user(&ctx, user)).collect();
+            let users = call.broker.users();
+            let mut steps = Vec::new();
+            for (user, _) in &valid {
+                steps.push(if import.dry_run {
+                    users.check_rabbitmq_user(&ctx, user)
+                } else {
+                    users.import_rabbitmq_user(&ctx, user)
+                });
+            }
             for (outcome, (user, entries)) in join_all(steps).await.into_iter().zip(&valid) {
                 match outcome {
                     Ok(is_created) => count(user, is_created, report),
@@ -237,7 +253,7 @@ fn is_refusal(code: ErrorCode) -> bool {
 }
 
 fn count(user: &RabbitUser, is_created: bool, report: &mut Report) {
-    report.count_user(is_created);
+    report.count_user(user.name.as_str(), is_created);
     let root = VirtualHost::new("/");
     if user.access.hosts.contains_key(root.prefix()) {
         let reason = "vhost '/' will include the topics, groups and queues that other protocols create later";

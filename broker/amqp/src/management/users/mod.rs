@@ -1,11 +1,17 @@
-//! Users in RabbitMQ's form. No response has a password hash.
+//! Users in RabbitMQ's form. No response has a password hash, but a placeholder that keeps the password.
 
 mod expression;
 pub(super) mod permissions;
 pub(super) mod read;
+mod wildcards;
 
+use axum::http::StatusCode;
 use serde_json::{Value, json};
-use tidemill_broker_core::{RequestError, api::UserInfo, quoted};
+use tidemill_broker_core::{
+    RequestError,
+    api::{RabbitPassword, UserInfo},
+    quoted,
+};
 use tidemill_types::{
     ErrorCode,
     user::{Grant, Permission, UserName, rabbitmq::RabbitAccess},
@@ -85,12 +91,27 @@ fn has_no_access(user: &UserInfo) -> bool {
         && user.rabbitmq.iter().all(|access| access.hosts.is_empty())
 }
 
+fn shown_tags(user: &UserInfo) -> Vec<String> {
+    user.rabbitmq.as_ref().map_or_else(|| implied_tags(&user.spec.grants), |access| access.tags.clone())
+}
+
+/// The user that a `PUT` would change, if it exists and the caller may change users.
+async fn current(call: Call<'_>, input: &Input) -> Result<Option<UserInfo>> {
+    if !call.ctx.may_change_users() {
+        return Ok(None);
+    }
+    match find(call, input).await {
+        Err(error) if error.status == StatusCode::NOT_FOUND => Ok(None),
+        found => found.map(Some),
+    }
+}
+
 fn describe(user: &UserInfo) -> Value {
     json!({
         "name": user.spec.name.as_str(),
-        "tags": user.rabbitmq.as_ref().map_or_else(|| implied_tags(&user.spec.grants), |access| access.tags.clone()),
-        // Some clients require these two fields.
-        "password_hash": "",
+        "tags": shown_tags(user),
+        // Tools write a user back with this field, and an empty one removes the password.
+        "password_hash": user.password_id.as_ref().map(|id| format!("{}{id}", read::PLACEHOLDER)).unwrap_or_default(),
         "hashing_algorithm": "rabbit_password_hashing_sha256",
         "limits": {},
         "tidemill_grants": user.spec.grants.iter().map(Grant::to_string).collect::<Vec<_>>(),
@@ -115,6 +136,19 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
     let name = read::login_name(input.path("user"))?;
     let (password, tags) = (read::password(input.fields())?, read::tags(input.fields())?);
     let tags = tags.ok_or_else(|| ApiError::invalid("tags", "a list or a string, which may be empty"))?;
+    if call.ctx.may_change_users() && matches!(password, RabbitPassword::Keep | RabbitPassword::Remove) {
+        let user = current(call, &input).await?;
+        let password_id = user.as_ref().and_then(|user| user.password_id.as_deref());
+        let keeps_password = password_id == read::placeholder(input.fields());
+        if password == RabbitPassword::Keep && !keeps_password {
+            let reason = "password_hash stands for a password that this user does not have now: read the user again, or set a password";
+            return Err(ApiError::bad_request(reason));
+        }
+        // Storing the tags that only describe a user of another protocol would subject it to RabbitMQ's rules.
+        if keeps_password && user.as_ref().is_some_and(|user| shown_tags(user) == tags) {
+            return Ok(Reply::no_content());
+        }
+    }
     let edit = |access: &mut RabbitAccess| access.tags.clone_from(&tags);
     let before = call.broker.users().edit_rabbitmq_user(call.ctx, &name, &password, &edit).await;
     Ok(Reply::stored(before.map_err(user_error)?.is_none()))

@@ -8,7 +8,7 @@ use tidemill_types::{
     user::rabbitmq::{HostPermission, RabbitAccess, TopicPermission},
 };
 
-use super::{each_user, find, name, read, user_error};
+use super::{current, each_user, find, name, read, user_error};
 use crate::{
     VirtualHost,
     management::{
@@ -24,6 +24,8 @@ use crate::{
 const LISTS: &[&str] = &["permissions", "users/{user}/permissions", "vhosts/{vhost}/permissions"];
 const TOPIC_LISTS: &[&str] =
     &["topic-permissions", "users/{user}/topic-permissions", "vhosts/{vhost}/topic-permissions"];
+/// Lists the fields of a permission that match nothing until they are set again.
+const INACTIVE: &str = "tidemill_inactive";
 const ONE: &str = "permissions/{vhost}/{user}";
 const TOPICS: &str = "topic-permissions/{vhost}/{user}";
 const ONE_TOPIC: &str = "topic-permissions/{vhost}/{user}/{exchange}";
@@ -51,14 +53,20 @@ fn selects_topic(input: &Input, topic: &TopicPermission) -> bool {
 }
 
 fn permissions(user: &UserInfo, input: &Input) -> Vec<Value> {
-    let describe = |HostPermission { host, configure, write, read }: &HostPermission| {
-        json!({
+    let describe = |permission: &HostPermission| {
+        let HostPermission { host, configure, write, read } = permission;
+        let mut entry = json!({
             "user": user.spec.name.as_str(),
             "vhost": host,
             "configure": configure.expression,
             "write": write.expression,
             "read": read.expression,
-        })
+        });
+        let inactive = permission.inactive();
+        if !inactive.is_empty() {
+            entry[INACTIVE] = inactive.into();
+        }
+        entry
     };
     let all = user.rabbitmq.iter().flat_map(|access| access.hosts.values());
     all.filter(|permission| selects(input, "vhost", &permission.host)).map(describe).collect()
@@ -135,9 +143,27 @@ async fn store(
     }
 }
 
+/// Whether a `PUT` has the expressions that are stored. An import may have stored ones that a `PUT` refuses.
+async fn is_repeated(
+    call: Call<'_>,
+    input: &Input,
+    entries: fn(&UserInfo, &Input) -> Vec<Value>,
+) -> Result<bool> {
+    let is_same = |stored: &Value| {
+        let fields = ["configure", "exchange", "write", "read"];
+        fields.iter().all(|field| stored[field].is_null() || stored[field] == input.body[field])
+    };
+    Ok(current(call, input).await?.is_some_and(|user| entries(&user, input).iter().any(is_same)))
+}
+
 async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
     let (vhost, mut narrowed) = (input.vhost(), Vec::new());
     let new = read::permission(&vhost, input.fields(), &mut narrowed)?;
+    // Setting a permission again activates it, but writing back what a `GET` has returned changes nothing.
+    let keeps_stored = !narrowed.is_empty() || !input.body[INACTIVE].is_null();
+    if keeps_stored && is_repeated(call, &input, permissions).await? {
+        return Ok(Reply::no_content());
+    }
     let edit = |access: &mut RabbitAccess| drop(access.hosts.insert(vhost.prefix().to_owned(), new.clone()));
     Ok(Reply::stored(!store(call, &input, narrowed, &edit).await?.hosts.contains_key(vhost.prefix())))
 }
@@ -145,6 +171,9 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
 async fn put_topic(call: Call<'_>, input: Input) -> Result<Reply> {
     let (vhost, mut narrowed) = (input.vhost(), Vec::new());
     let new = read::topic_permission(&vhost, input.fields(), &mut narrowed)?;
+    if is_repeated(call, &input, topics).await? {
+        return Ok(Reply::no_content());
+    }
     let edit =
         |access: &mut RabbitAccess| drop(access.topics.insert(vhost.exchange(&new.exchange), new.clone()));
     let before = store(call, &input, narrowed, &edit).await?;

@@ -17,6 +17,8 @@ use crate::{
     },
 };
 
+/// A response has this and the public ID of the password in place of its hash. It is not Base64, so no server takes it for one.
+pub(super) const PLACEHOLDER: &str = "tidemill-password:";
 const MAX_TAGS: usize = 32;
 /// Each hash function with the end of its name, and the length of its result.
 const HASHINGS: [(RabbitHashing, &str, usize); 3] = [
@@ -26,17 +28,14 @@ const HASHINGS: [(RabbitHashing, &str, usize); 3] = [
 ];
 
 /// The fields that allow less than on RabbitMQ, each with what was expected.
-pub(in crate::management) type Narrowed = Vec<(&'static str, &'static str)>;
+pub(in crate::management) type Narrowed = Vec<(&'static str, String)>;
 
 /// The name of a user that gets a password.
 pub(in crate::management) fn login_name(name: &str) -> Result<UserName> {
-    let reason = match name {
-        "guest" => "RabbitMQ accepts guest only from its own machine, and Tidemill has no such restriction",
-        "admin" => "admin is the built-in administrator",
-        "*" => "* stands for all users",
-        _ => return Ok(UserName::new(name).map_err(RequestError::from)?),
-    };
-    Err(ApiError::bad_request(format!("{reason}: use another name")))
+    if name == "*" {
+        return Err(ApiError::bad_request("* stands for all users: use another name"));
+    }
+    Ok(UserName::new(name).map_err(RequestError::from)?)
 }
 
 /// A list, or the text with commas of older versions. `None` if the field is absent.
@@ -53,12 +52,20 @@ pub(in crate::management) fn tags(fields: Fields<'_>) -> Result<Option<Vec<Strin
     Ok(Some(tags.into_iter().map(str::trim).filter(|tag| !tag.is_empty()).map(str::to_owned).collect()))
 }
 
+/// The ID of the password for which `password_hash` stands, if that field is from a response.
+pub(in crate::management) fn placeholder(fields: Fields<'_>) -> Option<&str> {
+    fields.0["password_hash"].as_str()?.strip_prefix(PLACEHOLDER)
+}
+
+/// A [`placeholder`] keeps the password, unless there is a new one.
 pub(in crate::management) fn password(fields: Fields<'_>) -> Result<RabbitPassword> {
     let plain = match &fields.0["password"] {
         Value::Null => None,
         other => Some(other.as_str().ok_or_else(|| ApiError::invalid("password", "a string"))?),
     };
-    match (plain, fields.optional_text("password_hash")?) {
+    let is_placeholder = placeholder(fields).is_some();
+    match (plain, fields.optional_text("password_hash")?.filter(|_| !is_placeholder)) {
+        (None | Some(""), _) if is_placeholder => Ok(RabbitPassword::Keep),
         (None | Some(""), None | Some("")) => Ok(RabbitPassword::Remove),
         (Some(text), None | Some("")) => {
             Ok(RabbitPassword::Plain(Password::new(text).map_err(RequestError::from)?))
@@ -90,7 +97,7 @@ fn hash(text: &str, algorithm: Option<&str>) -> Result<RabbitHash> {
     Ok(RabbitHash { function: found.ok_or_else(invalid)?.0, salt: *salt, digest: Secret(digest.to_vec()) })
 }
 
-/// Translates the expression in `field`, as names of `vhost` or else as routing keys.
+/// Reads the expression in `field`, as names of `vhost` or else as routing keys.
 fn name_set(
     fields: Fields<'_>,
     field: &'static str,
