@@ -93,3 +93,23 @@ def test_log_append_time_replaces_the_timestamps(cluster, name):
 def test_debezium_heartbeat_topics_are_not_reserved(cluster, name):
     cluster.write(f"__debezium-heartbeat.{name}", [b"beat"])
     assert error_of(cluster.admin.create_topics([NewTopic(f"__{name}", 1)])).code() == KafkaError.TOPIC_EXCEPTION
+
+
+@pytest.mark.filterwarnings("ignore:alter_configs")
+@pytest.mark.parametrize("kind", ["topic", "group"])
+def test_a_configuration_that_is_written_back_stays_the_same(cluster, name, kind):
+    def described():
+        (entries,) = succeed(cluster.admin.describe_configs([ConfigResource(kind, name)]))
+        return {key: (entry.value, entry.source, entry.is_default) for key, entry in entries.items()}
+
+    # Kafka's API cannot set such a lease, or no delivery limit.
+    cluster.cli("queue", "create", name, "--lease=500ms")
+    before = described()
+    everything = {key: value for key, (value, *_) in before.items()}
+    own = {key: value for key, (value, source, _) in before.items() if source != 5}
+    for values in [everything, own]:
+        succeed(cluster.admin.alter_configs([ConfigResource(kind, name, values)]))
+        assert described() == before
+    key = {"topic": "max.message.bytes", "group": "share.partition.max.record.locks"}[kind]
+    succeed(cluster.admin.alter_configs([ConfigResource(kind, name, everything | {key: "4096"})]))
+    assert [changed for changed, entry in described().items() if entry != before[changed]] == [key]

@@ -1,6 +1,7 @@
 """Managing queues and dead letters, over both protocols."""
 
 import json
+import re
 import uuid
 
 from cluster import wait_until
@@ -58,6 +59,21 @@ def test_invalid_names_and_attributes_change_nothing(sqs, create):
     with fails("InvalidAttributeName"):
         queue.attributes("Colour")
     assert queue.attributes() == before
+
+
+def test_attributes_that_are_written_back_change_nothing(cluster, sqs):
+    name = f"q-{uuid.uuid4().hex}"
+    cluster.cli("topic", "create", f"{name}-dead")
+    cluster.cli("queue", "create", name, "--lease=1500ms", "--delay=1h", f"--dead-letter={name}-dead")
+    queue = Queue(sqs, name, sqs.get_queue_url(QueueName=name)["QueueUrl"])
+    before = cluster.cli_json("queue", "describe", name)["settings"]
+    is_read_only = re.compile("Approximate.*|.*Timestamp|QueueArn").fullmatch
+    attributes = {key: value for key, value in queue.attributes().items() if not is_read_only(key)}
+    queue.set_queue_attributes(Attributes=attributes)
+    assert cluster.cli_json("queue", "describe", name)["settings"] == before
+    queue.set_queue_attributes(Attributes=attributes | {"VisibilityTimeout": "7"})
+    after = cluster.cli_json("queue", "describe", name)["settings"]
+    assert after == before | {"queue.lease.ms": "7000", "sqs.modified": after["sqs.modified"]}
 
 
 def test_lists_have_pages(sqs):

@@ -219,9 +219,12 @@ async fn alter_one(
     }
     let current = topics::unclaimed(call, Permission::Configure, &resource.name).await?.config;
     let entries = topic_entries(call, &current);
-    let reset = entries.iter().filter(|(_, e)| replaces && e.is_set && !e.read_only);
+    let repeated = repeated_keys(&entries, &resource.configs);
+    let reset = entries
+        .iter()
+        .filter(|(key, e)| replaces && e.is_set && !e.read_only && !repeated.contains(key.as_str()));
     let mut given: Vec<(String, Option<String>)> = reset.map(|(key, _)| (key.clone(), None)).collect();
-    for change in &resource.configs {
+    for change in resource.configs.iter().filter(|change| !repeated.contains(change.name.as_str())) {
         let old = entries.get(&change.name).map_or("", |e| e.value.as_str());
         given.push((change.name.clone(), new_value(change, old)?));
     }
@@ -235,6 +238,29 @@ async fn alter_one(
         admin.alter_topic(&call.ctx, &resource.name, None, &changes).await?;
     }
     Ok(())
+}
+
+/// The keys for which `changes` only write back what [`describe`] returns, so that they must stay as they are.
+///
+/// As on Kafka, setting a key to its default makes that value the topic's own, unless the request names every key.
+fn repeated_keys<'a>(entries: &'a BTreeMap<String, Entry>, changes: &[ConfigChange]) -> BTreeSet<&'a str> {
+    let mut is_same: BTreeMap<&str, bool> = BTreeMap::new();
+    for change in changes {
+        if let Some((key, entry)) = entries.get_key_value(&change.name) {
+            *is_same.entry(key).or_insert(true) &=
+                change.operation == SET && change.value.as_ref() == Some(&entry.value);
+        }
+    }
+    let names_all = |is_set: bool| {
+        entries.iter().all(|(key, e)| e.read_only || e.is_set != is_set || is_same.contains_key(key.as_str()))
+    };
+    // Some keys depend on each other, so the topic's own are left out only if none is reset.
+    let names_own = names_all(true);
+    let names_every = names_own && names_all(false);
+    let is_repeated = |(key, e): &(&String, &Entry)| {
+        is_same.get(key.as_str()) == Some(&true) && (e.read_only || names_every || (e.is_set && names_own))
+    };
+    entries.iter().filter(is_repeated).map(|(key, _)| key.as_str()).collect()
 }
 
 fn items(list: &str) -> BTreeSet<&str> {

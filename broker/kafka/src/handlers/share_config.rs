@@ -7,7 +7,10 @@ use tidemill_broker_core::{
     quoted,
 };
 use tidemill_kafka_wire::Code;
-use tidemill_types::{ErrorCode, StartAt, TopicName, user::Permission};
+use tidemill_types::{
+    ErrorCode, StartAt, TopicName,
+    user::{Permission, ResourceKind},
+};
 
 use super::share_groups::{HEARTBEAT_INTERVAL_MS, group};
 use crate::{call::Call, codes::Refusal, topic_config::Entry};
@@ -32,7 +35,10 @@ fn fixed() -> [(&'static str, String); 4] {
 pub(super) async fn describe(call: &Call, id: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
     call.check_group(Permission::Describe, id)?;
     call.check_group(Permission::Inspect, id)?;
-    let config = call.broker.queues().share_groups().share_config(&call.ctx, &group(id)?).await?;
+    Ok(entries(&call.broker.queues().share_groups().share_config(&call.ctx, &group(id)?).await?))
+}
+
+fn entries(config: &ShareConfig) -> BTreeMap<String, Entry> {
     let (options, defaults) = (QueueOptions::stored(&config.settings), QueueOptions::default());
     let start = match config.start_at {
         StartAt::Earliest => "earliest".to_owned(),
@@ -53,7 +59,7 @@ pub(super) async fn describe(call: &Call, id: &str) -> Result<BTreeMap<String, E
     ];
     let own = own.map(|(key, value, is_set)| (key, Entry { value, is_set, read_only: false }));
     let all = own.into_iter().chain(fixed().map(|(key, value)| (key, Entry::fixed(value))));
-    Ok(all.map(|(key, entry)| (key.to_owned(), entry)).collect())
+    all.map(|(key, entry)| (key.to_owned(), entry)).collect()
 }
 
 enum Change {
@@ -122,8 +128,15 @@ pub(super) async fn alter(
 ) -> Result<(), Refusal> {
     let name = group(id)?;
     call.check_group(Permission::Configure, id)?;
+    // Other APIs can set values that a request cannot, and writing those back must change nothing.
+    let mut last: BTreeMap<&str, Option<&str>> =
+        changes.iter().map(|(key, value)| (key.as_str(), value.as_deref())).collect();
+    if call.ctx.permits(Permission::Describe, ResourceKind::Group, name.as_str()) {
+        let current = entries(&call.broker.queues().share_groups().share_config(&call.ctx, &name).await?);
+        last.retain(|key, value| current.get(*key).is_none_or(|entry| *value != Some(entry.value.as_str())));
+    }
     let changes =
-        changes.iter().map(|(key, value)| translate(key, value.as_deref())).collect::<Result<Vec<_>, _>>()?;
+        last.into_iter().map(|(key, value)| translate(key, value)).collect::<Result<Vec<_>, _>>()?;
     if validate_only {
         return Ok(());
     }

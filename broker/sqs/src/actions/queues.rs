@@ -41,7 +41,7 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
     let fifo = attributes.iter().find(|(name, _)| name == "FifoQueue");
     let fifo = fifo.map_or(Ok(false), |(name, value)| queue_attributes::boolean(name, value))?;
     address::check_name(&name, fifo)?;
-    if name.starts_with("__") {
+    if tidemill_types::TopicName::is_internal_name(&name) {
         return Err(SqsError::invalid(
             "QueueName",
             &name,
@@ -98,12 +98,25 @@ fn with(mut settings: Settings, changes: &[Change]) -> Settings {
 
 pub(super) async fn set_attributes(call: &Call, params: &mut Params) -> Result<Value> {
     let queue = call.queue(params).await?;
-    let attributes = params.string_map("Attributes")?;
+    let mut attributes = params.string_map("Attributes")?;
     if attributes.is_empty() {
         return Err(SqsError::missing("Attributes"));
     }
+    let queue = call.broker.queues().catalog().current_queue_info(&call.ctx, &queue.name).await?;
+    // An attribute only approximates a setting of another protocol. For example, a queue without a TTL shows 14 days.
+    let current = render(&queue.settings, queue.fifo, &call.endpoint);
+    let is_repeated = |(name, value): &(String, String)| current.get(name) == Some(value);
+    let repeats_redrive = attributes.iter().any(|pair| pair.0 == "RedrivePolicy" && is_repeated(pair));
+    attributes.retain(|pair| !is_repeated(pair));
     let mut changes = changes(call, &queue.name, queue.fifo, attributes).await?;
-    changes.push((MODIFIED.to_owned(), Some((now_ms() / 1_000).to_string())));
+    if !changes.is_empty() {
+        changes.push((MODIFIED.to_owned(), Some((now_ms() / 1_000).to_string())));
+    }
+    // Naming the destination again resumes dead-lettering that has stopped.
+    if repeats_redrive {
+        let topic = queue.settings.get(queue_keys::DEAD_LETTER_TOPIC).map(str::to_owned);
+        changes.insert(0, (queue_keys::DEAD_LETTER_TOPIC.to_owned(), topic));
+    }
     call.configure(&queue, &changes).await
 }
 

@@ -143,7 +143,10 @@ pub(super) async fn set_attribute(call: &Call, params: &mut Params) -> Result<Va
     let (name, value) =
         (params.required("AttributeName")?, params.string("AttributeValue")?.unwrap_or_default());
     let mut settings = topic.config.settings.clone();
-    attributes::set_for_topic(&mut settings, &name, &value)?;
+    // A default that is written back stays one.
+    if attributes::of_topic(&settings).get(&name).and_then(Value::as_str) != Some(value.as_str()) {
+        attributes::set_for_topic(&mut settings, &name, &value)?;
+    }
     configure(call, &topic, settings).await?;
     Ok(Value::Null)
 }
