@@ -30,6 +30,12 @@ pub fn scoped_name(namespace: &str, name: &str) -> String {
     if is_plain(name, room) { prefix + name } else { prefix + &sanitised(name, room) }
 }
 
+/// Whether [`scoped_name`] changes this name in some namespace.
+#[must_use]
+pub fn may_be_sanitised(name: &str) -> bool {
+    !is_plain(name, TopicName::MAX_LEN - MAX_NAMESPACE_LEN - SEPARATOR.len())
+}
+
 /// Whether a stored name belongs to no other namespace than the root.
 #[must_use]
 pub fn is_in_root_namespace(name: &str) -> bool {

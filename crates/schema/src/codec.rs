@@ -143,6 +143,11 @@ impl Schema {
         Ok(framed)
     }
 
+    /// Names a pattern of a JSON schema that cannot be checked, and why. Validation rejects every value that it applies to.
+    pub fn unsupported_pattern(&self) -> Option<&str> {
+        if let Parsed::Json(parsed) = &self.0 { parsed.unsupported_pattern() } else { None }
+    }
+
     /// An estimate of the memory that the parsed schema and its references hold, for limiting a cache.
     pub fn memory_bytes(&self) -> usize {
         match &self.0 {

@@ -70,6 +70,10 @@ impl Budget {
         Self(input_bytes.saturating_mul(STEPS_PER_BYTE).saturating_add(BASE_STEPS))
     }
 
+    pub(crate) fn steps_left(&mut self) -> &mut usize {
+        &mut self.0
+    }
+
     /// After one failure, every further step fails too.
     #[inline]
     pub(crate) fn spend(&mut self, steps: usize) -> Result<(), DataError> {

@@ -39,6 +39,7 @@ impl Channel {
             content.body = Bytes::copy_from_slice(&content.body);
         }
         let message = message::encode(&self.connection.client.vhost, &method, &content)?;
+        self.connection.topology(ctx).note_name(&method.exchange);
         if method.exchange.starts_with(RESERVED_PREFIX) {
             self.provide_exchange(ctx, &method.exchange, &message).await?;
         }

@@ -170,9 +170,13 @@ impl Channel {
             // Nobody would get the messages, but their deliveries would count.
             Method::BasicConsume(_) | Method::BasicGet(_) if connection.is_abandoned() => return Ok(None),
             Method::BasicConsume(consume) => {
+                topology.note_name(&consume.queue);
                 BasicConsumeOk { consumer_tag: self.consume(caller, consume).await? }.into()
             }
-            Method::BasicGet(get) => return self.get(caller, get).await.map(|()| None),
+            Method::BasicGet(get) => {
+                topology.note_name(&get.queue);
+                return self.get(caller, get).await.map(|()| None);
+            }
             Method::BasicCancel(cancel) => {
                 if let Some(deliveries) = &mut self.deliveries {
                     deliveries.cancel(&cancel.consumer_tag, ctx.deadline).await?;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use serde_json::{Value, json};
-use tidemill_broker_core::api::policies::Pattern;
+use tidemill_broker_core::api::policies::{NAME_STEPS, Pattern, Scratch};
 use tidemill_broker_core::quoted;
 
 use super::{
@@ -14,6 +14,9 @@ use super::{
 /// These are RabbitMQ's.
 const DEFAULT_PAGE_SIZE: usize = 100;
 pub(super) const MAX_PAGE_SIZE: usize = 500;
+const MAX_FILTER_BYTES: usize = 1024;
+/// The items of a list share the steps of its filter, so that a long list cannot multiply the limit for one name.
+const STEPS_PER_ITEM: usize = 2048;
 
 /// The parameters of a request for one page.
 pub(super) struct Paging {
@@ -43,7 +46,13 @@ impl Paging {
         let size = number("page_size", 1..=MAX_PAGE_SIZE)?.unwrap_or(DEFAULT_PAGE_SIZE);
         let name = text("name").unwrap_or_default();
         let pattern = if text("use_regex") == Some("true") { name.to_owned() } else { regex::escape(name) };
-        let filter = Pattern::new(&pattern, true)
+        if name.len() > MAX_FILTER_BYTES {
+            return Err(ApiError::bad_request(format!(
+                "invalid name {}: it is longer than {MAX_FILTER_BYTES} bytes",
+                quoted(name)
+            )));
+        }
+        let filter = Pattern::for_names(&format!("(?i){pattern}"))
             .map_err(|why| ApiError::bad_request(format!("invalid name {}: {why}", quoted(name))))?;
         Ok(Some(Self { page, size, filter }))
     }
@@ -58,7 +67,13 @@ impl Page {
     ) -> Result<Self> {
         let Some(Paging { page, size, filter }) = paging else { return Ok(Self(None)) };
         let total = items.len();
-        items.retain(|item| filter.matches(name(item)));
+        let mut steps = NAME_STEPS + total * STEPS_PER_ITEM;
+        let mut scratch = Scratch::default();
+        let matches: std::result::Result<Vec<bool>, _> =
+            items.iter().map(|item| filter.matches(name(item), &mut steps, &mut scratch)).collect();
+        let mut matches =
+            matches.map_err(|why| ApiError::bad_request(format!("invalid name: {why}")))?.into_iter();
+        items.retain(|_| matches.next() == Some(true));
         let (filtered, start) = (items.len(), (page - 1) * size);
         let pages = filtered.div_ceil(*size);
         if start > filtered {

@@ -61,6 +61,10 @@ impl Service {
             Call { broker, ctx, rates: &self.rates, node: &self.node, listeners: &self.listeners, session };
         let query = head.uri.query().unwrap_or_default().to_owned();
         let input = Input { parameters, query, headers: head.headers.clone(), body };
+        let vhost = input.vhost();
+        for placeholder in ["name", "queue", "exchange", "source"] {
+            call.topology(&vhost).note_name(input.path(placeholder));
+        }
         let reply = (route.handler)(call, input).await?;
         meter.charge_response(reply.text.len());
         let mut response = Response::new(charged(session.memory(), reply.text, reply.charge).await?.into());

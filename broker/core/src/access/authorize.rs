@@ -7,7 +7,7 @@ use tidemill_types::{
     user::{Grant, NamePattern, ResourceKind, UserRecord},
 };
 
-use super::{RequestContext, principal::Kind};
+use super::{RequestContext, known_user::KnownUser, principal::Kind};
 use crate::error::{RequestError, quoted};
 
 /// The transactional ids of atomic publishes start with this. All users share them, so only a grant on the cluster matches.
@@ -40,7 +40,7 @@ impl<'a> Resource<'a> {
         }
     }
 
-    pub(super) fn is_granted(self, user: &UserRecord, permission: Permission) -> bool {
+    pub(super) fn is_granted(self, user: &KnownUser, permission: Permission) -> bool {
         let (permission, kind, name) = self.needed(permission);
         user.allows(permission, kind, name)
     }
@@ -128,10 +128,14 @@ fn decide(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) 
             if resource.is_generated_queue() {
                 return Ok(());
             }
-            let (permission, kind, _) = resource.needed(permission);
+            let (permission, kind, name) = resource.needed(permission);
+            let reason = user
+                .explain_refusal(permission, kind, name)
+                .map(|why| format!(": {why}"))
+                .unwrap_or_default();
             let target = if kind == ResourceKind::Cluster { Resource::Cluster } else { resource }.label();
             denied(format!(
-                "user {} lacks the grant {}:{target}",
+                "user {} lacks the grant {}:{target}{reason}",
                 quoted(user.name.as_str()),
                 permission.basic().as_str()
             ))
@@ -374,7 +378,8 @@ mod tests {
         for name in ["a", "*", &format!("amq.gen-@7.x{:032x}", 1)] {
             let error = authorize_or_manage(&ctx, Permission::Write, Resource::Topic(name)).unwrap_err();
             assert_eq!(error.to_string(), "user \"app\" is denied by deny:write:topic:a*");
-            assert!(!ctx.meets(&[crate::access::Need::write_or_manage(Resource::Topic(name))]));
+            let destinations = [crate::access::Need::write_or_manage(Resource::Topic(name))];
+            assert!(!ctx.meets(crate::access::Needs { destinations: &destinations, ..Default::default() }));
         }
         assert!(!ctx.is_unrestricted(ResourceKind::Topic) && ctx.is_unrestricted(ResourceKind::Transaction));
     }

@@ -241,7 +241,7 @@ mod tests {
             let account = user.metered().unwrap();
             let (passed, ()) = tokio::join!(passes(&user, 1, Patience::Unlimited), async {
                 tokio::time::sleep(Duration::from_millis(9_900)).await;
-                account.update(UserRecord { quotas: bytes_in(raised), ..(*account.record()).clone() });
+                account.update(UserRecord { quotas: bytes_in(raised), ..(**account.record()).clone() });
             });
             assert_eq!(passed, Ok(100));
         }

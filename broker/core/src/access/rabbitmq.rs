@@ -1,10 +1,10 @@
-//! The checks in which RabbitMQ's permissions differ from grants. `UserRecord::allows` decides everything else.
+//! The checks in which RabbitMQ's permissions differ from grants. `KnownUser::allows` decides everything else.
 
 use tidemill_types::user::{ResourceKind, is_allowed, rabbitmq::RabbitAccess};
 
 use super::{
-    Permission, RequestContext, Resource, authorize, authorize_or_manage, deny, principal::Kind,
-    require_caller,
+    Permission, RequestContext, Resource, authorize, authorize_or_manage, deny, known_user::KnownUser,
+    principal::Kind, require_caller,
 };
 use crate::error::RequestError;
 
@@ -14,21 +14,21 @@ impl RequestContext {
         &self,
         permissions: &[Permission],
         resource: Resource<'_>,
-        question: &dyn Fn(&RabbitAccess) -> bool,
+        question: &dyn Fn(&RabbitAccess, &KnownUser) -> bool,
     ) -> Option<bool> {
         let Kind::User(caller) = &self.principal.0 else { return None };
         let (user, (kind, name)) = (caller.account.record(), resource.in_grants());
         let access = user.credential.rabbitmq()?;
         let is_granted =
             permissions.iter().any(|permission| is_allowed(&user.grants, *permission, kind, name));
-        (!is_granted && !resource.is_generated_queue()).then(|| question(access))
+        (!is_granted && !resource.is_generated_queue()).then(|| question(access, &user))
     }
 
     /// Whether the caller has RabbitMQ's `configure` on the resource instead of `manage`. That does not let it move messages.
     pub(super) fn only_configures(&self, resource: Resource<'_>) -> bool {
         let (kind, name) = resource.in_grants();
-        self.ask_rabbitmq(&[Permission::Manage], resource, &|access| {
-            access.allows(Permission::Manage, kind, name)
+        self.ask_rabbitmq(&[Permission::Manage], resource, &|access, user| {
+            access.allows(user, Permission::Manage, kind, name)
         }) == Some(true)
     }
 
@@ -42,9 +42,9 @@ impl RequestContext {
     pub(crate) fn authorize_destination(&self, resource: Resource<'_>) -> Result<(), RequestError> {
         let (kind, name) = resource.in_grants();
         require_caller(self)?;
-        match self
-            .ask_rabbitmq(&[Permission::Write, Permission::Manage], resource, &|access| access.binds_to(name))
-        {
+        match self.ask_rabbitmq(&[Permission::Write, Permission::Manage], resource, &|access, user| {
+            access.binds_to(user, name)
+        }) {
             None => authorize_or_manage(self, Permission::Write, resource),
             Some(true) => self.require_not_denied(Permission::Write, resource),
             Some(false) => Err(deny(self, Permission::Write, kind, "the destination of this binding")),
@@ -57,8 +57,8 @@ impl RequestContext {
         source: &str,
         destination: &str,
     ) -> Result<(), RequestError> {
-        let is_refused = |access: &RabbitAccess| {
-            Resource::Group(destination).is_generated_queue() && !access.uses_generated_queues(source)
+        let is_refused = |access: &RabbitAccess, user: &KnownUser| {
+            Resource::Group(destination).is_generated_queue() && !access.uses_generated_queues(user, source)
         };
         if self.ask_rabbitmq(&[Permission::Read], Resource::Exchange(source), &is_refused) == Some(true) {
             return Err(deny(self, Permission::Read, ResourceKind::Exchange, "queues named amq.gen-*"));
@@ -84,7 +84,8 @@ impl RequestContext {
     /// # Errors
     /// `PERMISSION_DENIED`.
     pub fn require_management_tag(&self) -> Result<(), RequestError> {
-        if self.ask_rabbitmq(&[Permission::Describe], Resource::Cluster, &RabbitAccess::uses_management)
+        if self
+            .ask_rabbitmq(&[Permission::Describe], Resource::Cluster, &|access, _| access.uses_management())
             == Some(false)
         {
             let what = "the management API, or the tag management";

@@ -47,7 +47,7 @@ async fn apply_one(
         };
     for change in &changes {
         if let tidemill_client::PolicyChange::Set(policy) = change
-            && let Err(why) = tidemill_routing::policy::Pattern::new(&policy.pattern, false)
+            && let Err(why) = tidemill_routing::policy::Pattern::for_names(&policy.pattern)
         {
             return Ok(Done::Refused("InvalidSpec".to_owned(), format!("{change}: invalid pattern: {why}")));
         }

@@ -7,6 +7,7 @@ use tidemill_cli_common::{
     connect::{self, failed},
     error::CliError,
     global::Global,
+    output,
     table::{self, Output, Row},
 };
 use tidemill_client::{ErrorCode, Schemas, v1};
@@ -36,6 +37,12 @@ pub struct RegisterArgs {
 
 pub(super) fn run(global: &Global, args: &RegisterArgs) -> Result<(), CliError> {
     let set = args.reading.load(&File::read(&args.file)?, &args.subject)?;
+    // The cluster reports the errors of a schema that does not parse.
+    output::warn(set.entries.iter().filter_map(|entry| {
+        let schema = set.parse(entry).ok()?;
+        let pattern = schema.unsupported_pattern()?;
+        Some(format!("{}: validation will reject every value that needs {pattern}", entry.at))
+    }));
     connect::run(global, |client| async move {
         let schemas = client.schemas();
         if set.entries.len() > 1 {

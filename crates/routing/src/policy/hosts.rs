@@ -3,12 +3,13 @@
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
-    sync::{Arc, OnceLock},
+    sync::{Arc, Once, OnceLock},
 };
 
+use tidemill_pattern::PatternError;
 use tidemill_types::{
     Settings,
-    policy::{PolicyKind, PolicyRecord, Target, VirtualHostRecord},
+    policy::{Policy, PolicyKind, PolicyRecord, Target, VirtualHostRecord},
 };
 
 use super::{Pattern, Resolved, host_namespace, host_prefix};
@@ -19,27 +20,53 @@ pub const NAME_KEY: &str = "amqp.name";
 /// The setting with the virtual host, unless that is the default one.
 pub const VIRTUAL_HOST_KEY: &str = "amqp.vhost";
 
-/// A pattern is compiled at its first use, because most that follow the metadata never match a name.
-type Compiled = Arc<OnceLock<Result<Pattern, String>>>;
+#[derive(Debug)]
+struct Compiled {
+    /// It is compiled at its first use, because most that follow the metadata never match a name.
+    pattern: OnceLock<Result<Pattern, PatternError>>,
+    warning: Once,
+}
+
+impl Compiled {
+    fn new() -> Arc<Self> {
+        Arc::new(Self { pattern: OnceLock::new(), warning: Once::new() })
+    }
+
+    /// `None` if it is unknown whether the policy's pattern matches.
+    fn matches(&self, policy: &Policy, name: &str) -> Option<bool> {
+        let result = match self.pattern.get_or_init(|| Pattern::for_names(&policy.pattern)) {
+            Ok(pattern) => pattern.matches_name(name).map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+        };
+        if let Err(error) = &result {
+            self.warning.call_once(|| {
+                let message =
+                    "cannot match a policy's pattern, so neither it nor a policy of lower priority applies";
+                tracing::warn!(policy = ?policy.name, ?name, %error, "{message}");
+            });
+        }
+        result.ok()
+    }
+}
 
 #[derive(Debug)]
 struct Host {
     record: Arc<VirtualHostRecord>,
     /// In order of precedence.
-    policies: Vec<(Arc<PolicyRecord>, Compiled)>,
+    policies: Vec<(Arc<PolicyRecord>, Arc<Compiled>)>,
 }
 
 impl Host {
     fn resolve(&self, name: &str, target: Target) -> Resolved {
         let first = |kind: PolicyKind| {
-            let found = self.policies.iter().find(|(record, compiled)| {
+            for (record, compiled) in &self.policies {
                 let policy = &record.policy;
-                let pattern = || compiled.get_or_init(|| Pattern::new(&policy.pattern, false)).as_ref();
-                policy.kind == kind
-                    && policy.covers(target)
-                    && pattern().is_ok_and(|pattern| pattern.matches(name))
-            });
-            found.map(|(record, _)| record.clone())
+                // An unknown result ends the search: this policy may exempt the name from a limit that deletes messages.
+                if policy.kind == kind && policy.covers(target) && compiled.matches(policy, name)? {
+                    return Some(record.clone());
+                }
+            }
+            None
         };
         let namespace = host_namespace(&self.record.name).to_owned();
         Resolved { namespace, regular: first(PolicyKind::Regular), operator: first(PolicyKind::Operator) }
@@ -59,7 +86,8 @@ impl VirtualHosts {
         let known = old.iter().flat_map(|old| &old.policies);
         let known: BTreeMap<_, _> =
             known.map(|(old, compiled)| (&old.policy.pattern, compiled.clone())).collect();
-        let compiled = |new: &PolicyRecord| known.get(&new.policy.pattern).cloned().unwrap_or_default();
+        let compiled =
+            |new: &PolicyRecord| known.get(&new.policy.pattern).cloned().unwrap_or_else(Compiled::new);
         let mut policies: Vec<_> = record.policies.iter().map(|new| (new.clone(), compiled(new))).collect();
         // The sort is stable, so equal priorities stay in order of name.
         policies.sort_by_key(|(record, _)| Reverse(record.policy.priority));

@@ -2,15 +2,16 @@
 
 mod change;
 mod hosts;
-mod pattern;
+mod level;
 mod resolved;
 
+pub use tidemill_pattern::{NAME_STEPS, OutOfSteps, Pattern, Scratch};
 use tidemill_types::policy::DEFAULT_HOST;
 
 pub use self::{
     change::changed_host,
     hosts::{NAME_KEY, VIRTUAL_HOST_KEY, VirtualHosts},
-    pattern::Pattern,
+    level::pattern_level,
     resolved::{Applied, Resolved},
 };
 

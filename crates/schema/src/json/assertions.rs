@@ -3,25 +3,26 @@
 use std::cmp::Ordering::Equal;
 use std::collections::BTreeSet;
 
+use tidemill_pattern::Scratch;
+
 use super::evaluate::Outcome;
 use super::failure::Reason;
 use super::model::{Bound, Check, Node, Parsed, Rule, Types};
 use super::number::{self, Exact};
-use super::pattern::Matcher;
 use super::tokens::{Json, Kind, append, quote};
 use crate::data::Budget;
 
 pub(super) struct Assertions<'a> {
     schema: &'a Parsed,
     budget: Budget,
-    matcher: Matcher,
+    scratch: Scratch,
     /// Values in the spelling that all equal values share.
     canonical: String,
 }
 
 impl<'a> Assertions<'a> {
     pub(super) fn new(schema: &'a Parsed, budget: Budget) -> Self {
-        Self { schema, budget, matcher: Matcher::default(), canonical: String::new() }
+        Self { schema, budget, scratch: Scratch::default(), canonical: String::new() }
     }
 
     pub(super) fn spend(&mut self, steps: usize, value: Json<'a>) -> Outcome<'a> {
@@ -56,9 +57,9 @@ impl<'a> Assertions<'a> {
     }
 
     pub(super) fn is_match(&mut self, pattern: usize, value: Json<'a>) -> Outcome<'a, bool> {
-        let automaton =
+        let pattern =
             self.schema.patterns[pattern].as_ref().map_err(|why| Reason::Unsupported(why).at(value))?;
-        let found = self.matcher.is_match(automaton, value.text(), &mut self.budget);
+        let found = pattern.matches(value.text(), self.budget.steps_left(), &mut self.scratch);
         found.map_err(|_| Reason::TooMuchWork.at(value))
     }
 

@@ -8,7 +8,6 @@ mod codec;
 mod compare;
 mod constraints;
 pub(crate) mod document;
-mod ecma;
 mod evaluate;
 mod failure;
 mod keywords;

@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use regex_automata::nfa::thompson::NFA;
 use serde_json::{Number, Value};
+use tidemill_pattern::Pattern;
 
 use super::number::Exact;
 use super::tokens::Kind;
@@ -23,8 +23,8 @@ pub(super) const UNSPECIFIED: NodeId = NodeId(2);
 /// A schema with those of its references.
 pub(crate) struct Parsed {
     pub(super) nodes: Vec<Node>,
-    /// The automaton of each regular expression, or why there is none.
-    pub(super) patterns: Vec<Result<NFA, String>>,
+    /// Each regular expression, or why it cannot be checked.
+    pub(super) patterns: Vec<Result<Pattern, String>>,
     pub(super) root: NodeId,
     pub(super) canonical: String,
     pub(super) text: String,
@@ -39,14 +39,20 @@ impl Parsed {
         &self.text
     }
 
+    pub(crate) fn unsupported_pattern(&self) -> Option<&str> {
+        self.patterns.iter().find_map(|pattern| pattern.as_ref().err()).map(String::as_str)
+    }
+
     /// An estimate, in which a node's cost stands for its texts and children.
     pub(crate) fn memory_bytes(&self) -> usize {
         let nodes = self.nodes.iter().map(|node| match node.rule {
             Rule::Enum(..) | Rule::Required(_) | Rule::Properties { .. } => 384 + 96 * node.cost,
             _ => 64 * node.cost,
         });
-        let patterns =
-            self.patterns.iter().map(|pattern| pattern.as_ref().map_or_else(String::len, NFA::memory_usage));
+        let patterns = self
+            .patterns
+            .iter()
+            .map(|pattern| pattern.as_ref().map_or_else(String::len, Pattern::memory_bytes));
         let texts = self.canonical.capacity() + self.text.capacity();
         texts + self.nodes.capacity() * size_of::<Node>() + nodes.chain(patterns).sum::<usize>()
     }

@@ -72,6 +72,8 @@ fn patterns_have_their_ecma_meaning() {
         (r"^[^]$|[]", "\n", "ab"),
         (r"^(?<x>\p{Lu})\cJ\ud83d\ude00", "É\n😀", "é\n😀"),
         (r"^.{1,1000}$", &"a".repeat(1000), &"a".repeat(1001)),
+        (r"^(?!\s*$).+", "x", " \t"),
+        (r"^(.)\1$", "éé", "ée"),
         (r"^(a+)+$", "aa", &nest("a", "!", "", 5000)),
     ] {
         let schema = parse(&json!({"pattern": pattern}));
@@ -94,8 +96,8 @@ fn invalid_patterns_are_refused() {
 fn what_cannot_be_checked_registers_but_never_passes() {
     let many: Vec<_> = (0..8).map(|n| json!({"pattern": format!("|{n}{}", "(?:)".repeat(5000))})).collect();
     for (schema, why) in [
-        (json!({"pattern": "(?!a)"}), "look-around"),
-        (json!({"pattern": r"(a)\1"}), "back reference"),
+        (json!({"pattern": "(?<!a+)"}), "look-behind of variable length"),
+        (json!({"pattern": r"\1(a)"}), "later or missing group"),
         (json!({"pattern": "((a{999}){999}){999}"}), "it needs more than"),
         (json!({"pattern": nest("(", "a", ")", 2000)}), "nested groups"),
         (json!({"pattern": nest("", "(ab", "|ab", 5000) + "){20000}"}), "it needs more than"),
@@ -107,6 +109,13 @@ fn what_cannot_be_checked_registers_but_never_passes() {
             assert_error(&parse(&outer), r#""a""#, why);
         }
     }
+}
+
+#[test]
+fn a_pattern_that_cannot_be_checked_is_known_in_advance() {
+    assert_eq!(parse(&json!({"patternProperties": {"^(?!x)": {}}})).unsupported_pattern(), None);
+    let schema = parse(&json!({"patternProperties": {"(?<!a+)": {}}}));
+    assert!(schema.unsupported_pattern().unwrap().contains("`(?<!a+)`"));
 }
 
 #[test]

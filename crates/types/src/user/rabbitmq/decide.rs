@@ -1,12 +1,14 @@
 //! What RabbitMQ's tags and permissions allow.
 
-use super::{HostPermission, RabbitAccess};
+use super::{HostPermission, NameMatcher, NameSet, RabbitAccess};
 use crate::user::{Permission, ResourceKind};
 
 /// The default exchange in a permission. Whoever may write to it can send to every queue.
 const DEFAULT_EXCHANGE: &str = "amq.default";
 /// RabbitMQ's generated queue names start with this.
 const GENERATED: &str = "amq.gen-";
+/// Such a name as RabbitMQ generates it. Those of Tidemill have other characters, which an expression does not expect.
+const GENERATED_EXAMPLE: &str = "amq.gen-Aa0-Bb1_Cc2Dd3Ee4Ff5Gg";
 /// Stands for every name of a virtual host.
 const ALL: &str = "*";
 
@@ -27,7 +29,7 @@ impl RabbitAccess {
 
     /// The permission in the virtual host of a stored name, and the rest of the name.
     ///
-    /// Internal topics and generated queue names have no prefix, but do not belong to the virtual host `/`.
+    /// No declared name is stored with a leading `__` or as a generated one, so those do not belong to the virtual host `/`.
     fn locate<'a>(&self, stored: &'a str) -> Option<(&HostPermission, &'a str)> {
         let (prefix, name) = stored.split_at(stored.find("--").map_or(0, |at| at + 2));
         let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
@@ -35,21 +37,35 @@ impl RabbitAccess {
         self.hosts.get(prefix).filter(|_| is_declared || name == ALL).map(|host| (host, name))
     }
 
+    /// The permission that applies to the resource with this stored name.
+    #[must_use]
+    pub fn permission_for(&self, kind: ResourceKind, stored: &str) -> Option<&HostPermission> {
+        let applies = matches!(kind, ResourceKind::Topic | ResourceKind::Group | ResourceKind::Exchange);
+        self.locate(stored).filter(|_| applies).map(|(host, _)| host)
+    }
+
     /// Whether it allows `permission` on the resource with this stored name.
     #[must_use]
-    pub fn allows(&self, permission: Permission, kind: ResourceKind, stored: &str) -> bool {
+    pub fn allows(
+        &self,
+        matcher: &dyn NameMatcher,
+        permission: Permission,
+        kind: ResourceKind,
+        stored: &str,
+    ) -> bool {
         let is_queue = matches!(kind, ResourceKind::Topic | ResourceKind::Group);
         let Some((host, name)) = self.locate(stored).filter(|_| is_queue || kind == ResourceKind::Exchange)
         else {
             return false;
         };
-        let sends = || is_queue && host.write.contains(DEFAULT_EXCHANGE);
+        let contains = |names: &NameSet| names.contains_stored(matcher, &host.host, stored, name);
+        let sends = || is_queue && host.write.contains_declared(matcher, DEFAULT_EXCHANGE);
         let names = match permission.basic() {
             Permission::Describe if name == ALL => return self.sets_policies(),
             Permission::Describe => {
-                let is_named =
-                    [&host.configure, &host.write, &host.read].iter().any(|names| names.contains(name));
-                return is_named || sends() || self.uses_management();
+                return self.uses_management()
+                    || [&host.configure, &host.write, &host.read].into_iter().any(contains)
+                    || sends();
             }
             Permission::Write if is_queue => return sends(),
             Permission::Write => &host.write,
@@ -66,20 +82,26 @@ impl RabbitAccess {
             let is_closed = self.topics.values().any(|topic| topic.host == host.host && closes(topic));
             return self.sets_policies() && names.contains_all("") && !is_closed;
         }
-        names.contains(name) && !self.topics.get(stored).is_some_and(closes)
+        contains(names) && !self.topics.get(stored).is_some_and(closes)
     }
 
     /// Whether the queue or exchange with this stored name may be the destination of the user's bindings.
     #[must_use]
-    pub fn binds_to(&self, stored: &str) -> bool {
-        self.locate(stored).is_some_and(|(host, name)| name != ALL && host.write.contains(name))
+    pub fn binds_to(&self, matcher: &dyn NameMatcher, stored: &str) -> bool {
+        self.locate(stored).is_some_and(|(host, name)| {
+            name != ALL && host.write.contains_stored(matcher, &host.host, stored, name)
+        })
     }
 
     /// Whether the user may declare, bind and read queues with generated names in the virtual host of `stored`.
     #[must_use]
-    pub fn uses_generated_queues(&self, stored: &str) -> bool {
+    pub fn uses_generated_queues(&self, matcher: &dyn NameMatcher, stored: &str) -> bool {
+        let has_generated = |names: &NameSet| {
+            names.contains_all(GENERATED)
+                || (names.is_evaluated() && matcher.matches(&names.expression, GENERATED_EXAMPLE))
+        };
         self.locate(stored).is_some_and(|(host, _)| {
-            [&host.configure, &host.write, &host.read].iter().all(|names| names.contains_all(GENERATED))
+            [&host.configure, &host.write, &host.read].into_iter().all(has_generated)
         })
     }
 

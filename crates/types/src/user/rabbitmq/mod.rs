@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::names::NameSet;
+pub use self::names::{NameMatcher, NameSet};
 use super::{InvalidUser, Secret};
 
 /// The hash function of one of RabbitMQ's password hashes.
@@ -54,6 +54,18 @@ pub struct HostPermission {
     pub read: NameSet,
 }
 
+impl HostPermission {
+    fn sets(&self) -> [(&'static str, &NameSet); 3] {
+        [("configure", &self.configure), ("write", &self.write), ("read", &self.read)]
+    }
+
+    /// The fields that match nothing until they are set again, because their expression was not supported when they were stored.
+    #[must_use]
+    pub fn inactive(&self) -> Vec<&'static str> {
+        self.sets().into_iter().filter(|(_, names)| names.is_inactive()).map(|(field, _)| field).collect()
+    }
+}
+
 /// The routing keys that a user may use with one exchange. Keys are not checked, so less than all of them means none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicPermission {
@@ -81,8 +93,32 @@ pub struct RabbitAccess {
 impl RabbitAccess {
     /// The feature level from which the quorum stores it.
     pub const LEVEL: u32 = 16;
+    /// The feature level from which it can have expressions that no wildcards stand for.
+    pub const EXPRESSIONS_LEVEL: u32 = 17;
     /// Maximum of [`Self::bytes`].
     pub const MAX_BYTES: usize = 128 << 10;
+
+    fn sets(&self) -> impl Iterator<Item = &NameSet> {
+        self.hosts.values().flat_map(HostPermission::sets).map(|(_, names)| names)
+    }
+
+    /// The expressions that its decisions pass to a [`NameMatcher`].
+    pub fn evaluated_expressions(&self) -> impl Iterator<Item = &str> {
+        self.sets().filter(|names| names.is_evaluated()).map(|names| names.expression.as_str())
+    }
+
+    pub(super) fn needed_level(&self) -> u32 {
+        if self.sets().any(NameSet::lacks_wildcards) { Self::EXPRESSIONS_LEVEL } else { Self::LEVEL }
+    }
+
+    /// Whether both were set with the same tags and expressions, whichever version has stored them.
+    #[must_use]
+    pub fn is_declared_like(&self, other: &Self) -> bool {
+        self.tags == other.tags
+            && self.topics == other.topics
+            && self.hosts.keys().eq(other.hosts.keys())
+            && self.sets().map(|names| &names.expression).eq(other.sets().map(|names| &names.expression))
+    }
 
     /// The size of its texts, with their lengths.
     #[must_use]
@@ -106,8 +142,13 @@ impl RabbitAccess {
         let uses = |write: &NameSet, read: &NameSet| {
             format!("write '{}' read '{}'", write.expression, read.expression)
         };
-        let hosts = self.hosts.values().map(|HostPermission { host, configure, write, read }| {
-            format!("vhost {host}: configure '{}' {}", configure.expression, uses(write, read))
+        let hosts = self.hosts.values().map(|permission| {
+            let HostPermission { host, configure, write, read } = permission;
+            let line = format!("vhost {host}: configure '{}' {}", configure.expression, uses(write, read));
+            match permission.inactive().join(", ").as_str() {
+                "" => line,
+                fields => format!("{line} (inactive until it is set again: {fields})"),
+            }
         });
         let topics = self.topics.values().map(|TopicPermission { host, exchange, write, read }| {
             format!("vhost {host}, keys of {exchange}: {}", uses(write, read))

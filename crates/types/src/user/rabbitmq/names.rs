@@ -2,12 +2,27 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Stored names without their virtual host's prefix. In a pattern, `*` stands for any text and `?` for one character.
+/// In [`NameSet::included`], it says that the expression decides. As a pattern, it matches no stored name.
+const EVALUATED: &str = "~";
+/// A sanitised name with this many bytes before its hash may have been cut.
+const SHORTEST_CUT: usize = 160;
+
+/// Runs regular expressions on the names that clients have declared.
+pub trait NameMatcher {
+    /// The name that is stored as `stored` in the virtual host `host`, if it is known and differs from that.
+    fn declared_name(&self, host: &str, stored: &str) -> Option<String>;
+
+    /// Whether `expression` is known to match `name`.
+    fn matches(&self, expression: &str, name: &str) -> bool;
+}
+
+/// The names that a regular expression matches. The patterns are for stored names without their virtual host's prefix. In them, `*`
+/// stands for any text and `?` for one character.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NameSet {
-    /// The regular expression as it was set. It is only shown.
+    /// The regular expression as it was set.
     pub expression: String,
-    /// A name must match one of these patterns.
+    /// A name must match one of these patterns. If the last is `~`, the expression decides, and older brokers use the others.
     pub included: Vec<String>,
     /// It must match none of these.
     pub excluded: Vec<String>,
@@ -41,8 +56,64 @@ fn start_of_sanitised(name: &str) -> Option<&str> {
     readable.split('_').next().filter(|_| is_hash)
 }
 
+/// Whether a stored name can stand for another name than itself.
+fn may_be_sanitised(name: &str) -> bool {
+    let readable = name.rsplit_once('.').map_or("", |(readable, _)| readable);
+    start_of_sanitised(name).is_some()
+        && (readable.contains('_') || readable.len() >= SHORTEST_CUT || matches!(readable, "" | "." | ".."))
+}
+
 impl NameSet {
-    /// Whether the expression surely matches the declared name of which `name` is the stored form.
+    /// Lets the expression decide. A set without this mark keeps the meaning of its patterns, so an upgrade does not widen it.
+    #[must_use]
+    pub fn evaluated(mut self) -> Self {
+        if !self.contains_all("") {
+            self.included.push(EVALUATED.to_owned());
+        }
+        self
+    }
+
+    pub(super) fn is_evaluated(&self) -> bool {
+        self.included.last().is_some_and(|last| last == EVALUATED)
+    }
+
+    pub(super) fn lacks_wildcards(&self) -> bool {
+        self.included == [EVALUATED]
+    }
+
+    /// Whether the expression is one of RabbitMQ's two ways to write that no name is allowed.
+    #[must_use]
+    pub fn is_meant_to_be_empty(&self) -> bool {
+        matches!(self.expression.as_str(), "" | "^$")
+    }
+
+    pub(super) fn is_inactive(&self) -> bool {
+        self.included.is_empty() && !self.is_meant_to_be_empty()
+    }
+
+    /// Whether it contains the name that a client has declared.
+    pub(super) fn contains_declared(&self, matcher: &dyn NameMatcher, name: &str) -> bool {
+        if self.is_evaluated() { matcher.matches(&self.expression, name) } else { self.contains(name) }
+    }
+
+    /// Whether it contains the object with this stored name. `name` is that without the prefix of the virtual host `host`.
+    pub(super) fn contains_stored(
+        &self,
+        matcher: &dyn NameMatcher,
+        host: &str,
+        stored: &str,
+        name: &str,
+    ) -> bool {
+        if !self.is_evaluated() || !may_be_sanitised(name) {
+            return self.contains_declared(matcher, name);
+        }
+        match matcher.declared_name(host, stored) {
+            Some(declared) => matcher.matches(&self.expression, &declared),
+            None => self.contains(name),
+        }
+    }
+
+    /// Whether the patterns surely match the declared name of which `name` is the stored form, whichever that is.
     #[must_use]
     pub fn contains(&self, name: &str) -> bool {
         let any = |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, name));
@@ -67,9 +138,14 @@ impl NameSet {
 
     /// Whether it surely contains every name of `other`.
     pub(super) fn covers(&self, other: &Self) -> bool {
-        self.contains_all("")
-            || (other.included.iter().all(|pattern| self.included.contains(pattern))
-                && self.excluded.iter().all(|pattern| other.excluded.contains(pattern)))
+        if self.contains_all("") || other.included.is_empty() {
+            return true;
+        }
+        if self.lacks_wildcards() || other.lacks_wildcards() {
+            return self.is_evaluated() && self.expression == other.expression;
+        }
+        other.included.iter().all(|pattern| self.included.contains(pattern))
+            && self.excluded.iter().all(|pattern| other.excluded.contains(pattern))
     }
 
     pub(super) fn texts(&self) -> impl Iterator<Item = &String> {
