@@ -23,7 +23,7 @@ pub(crate) fn group_id(name: &GroupName) -> String {
 
 /// Whether a topic is one of Tidemill's own. Their formats are not Kafka's, so they are hidden.
 pub(crate) fn is_internal(topic: &str) -> bool {
-    topic.starts_with("__") && TopicName::new(topic).is_ok_and(|name| name.is_internal())
+    TopicName::is_internal_name(topic) && TopicName::new(topic).is_ok()
 }
 
 /// A topic's 128-bit id: half of the cluster id, then the topic id.

@@ -51,8 +51,17 @@ impl TopicName {
     /// Names that begin with two underscores belong to the system, except those that Debezium uses for its heartbeats.
     #[must_use]
     pub fn is_internal(&self) -> bool {
-        self.0.starts_with("__") && !self.0.starts_with("__debezium")
+        Self::is_internal_name(&self.0)
     }
+
+    /// As [`Self::is_internal`], for a text that may not be a valid name. This is the only definition of an internal topic.
+    #[must_use]
+    pub fn is_internal_name(name: &str) -> bool {
+        name.starts_with("__") && !name.starts_with(Self::DEBEZIUM_PREFIX)
+    }
+
+    /// The only names that start with two underscores and are not internal.
+    pub const DEBEZIUM_PREFIX: &'static str = "__debezium";
 }
 
 impl fmt::Display for TopicName {

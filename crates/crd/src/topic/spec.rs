@@ -48,7 +48,7 @@ pub struct TopicSpec {
     /// Name of the topic. Defaults to the name of this object. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249)))]
-    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self != '.' && self != '..' && !self.startsWith('__')")
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self != '.' && self != '..' && (!self.startsWith('__') || self.startsWith('__debezium'))")
         .message("a topic name must not be '.' or '..', and names that start with two underscores are reserved")))]
     pub topic_name: Option<String>,
     /// Number of partitions. It can only be increased.

@@ -116,9 +116,9 @@ fn name_of(object_name: &str, spec: &TopicSpec) -> Result<String, Refused> {
         || !characters
         || name == "."
         || name == ".."
-        || name.starts_with("__")
+        || tidemill_types::TopicName::is_internal_name(name)
     {
-        let why = "must have 1 to 249 characters from a-z, A-Z, 0-9, '.', '_' and '-', must not be '.' or '..', and must not start with two underscores";
+        let why = "must have 1 to 249 characters from a-z, A-Z, 0-9, '.', '_' and '-', must not be '.' or '..', and must not start with two underscores, except for __debezium";
         return Err(invalid("spec.topicName", why));
     }
     Ok(name.to_owned())

@@ -40,7 +40,7 @@ fn said(kind: &str, new: &Value, old: Option<&Value>) -> Vec<String> {
     rules.into_iter().map(|v| format!("{}: {}", v.field, v.message)).collect()
 }
 
-const NAME: &str = "spec.topicName: must have 1 to 249 characters from a-z, A-Z, 0-9, '.', '_' and '-', must not be '.' or '..', and must not start with two underscores";
+const NAME: &str = "spec.topicName: must have 1 to 249 characters from a-z, A-Z, 0-9, '.', '_' and '-', must not be '.' or '..', and must not start with two underscores, except for __debezium";
 const TOPIC: &str = "spec.topics: a topic name must have 1 to 249 characters from a-z, A-Z, 0-9, '.', '_' and '-', and must not be '.' or '..'";
 const STATIC: &str =
     "spec.assignment.static: each entry must be TOPIC/PARTITION, with a topic from spec.topics";

@@ -5,8 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{DENY, Denied, InvalidUser, MAX_TEXT};
+use crate::TopicName;
 
-/// Internal topics start with this.
+/// A pattern must start with this to match an internal topic.
 const INTERNAL_PREFIX: &str = "__";
 /// The name in a grant on the cluster that does not extend to its topics, groups and transactional ids.
 const CLUSTER_ITSELF: &str = "self";
@@ -312,9 +313,18 @@ impl Grant {
             return includes || self.permission == Permission::Manage;
         }
         let is_hidden = kind == ResourceKind::Topic
-            && name.starts_with(INTERNAL_PREFIX)
+            && TopicName::is_internal_name(name)
             && !self.pattern.text().starts_with(INTERNAL_PREFIX);
         includes && self.kind == kind && self.pattern.matches(name) && !is_hidden
+    }
+
+    /// Whether it applies to this topic only from [`WILDCARDS_LEVEL`](super::WILDCARDS_LEVEL).
+    #[must_use]
+    pub fn widens_to(&self, topic: &str) -> bool {
+        self.kind == ResourceKind::Topic
+            && topic.starts_with(INTERNAL_PREFIX)
+            && !self.pattern.text().starts_with(INTERNAL_PREFIX)
+            && self.allows(Permission::Describe, ResourceKind::Topic, topic)
     }
 
     /// Whether this grant allows everything that `other` allows.

@@ -28,6 +28,8 @@ pub const USERS_LEVEL: u32 = 10;
 pub const PASSWORDS_LEVEL: u32 = 12;
 /// The feature level from which there are denials, the user `*`, certificate subjects and all operations on `cluster:self`.
 pub const DENIALS_LEVEL: u32 = 16;
+/// The feature level from which a grant on `*` covers every topic that is not internal. Below it, it covers none that starts with `__`.
+pub const WILDCARDS_LEVEL: u32 = 17;
 /// The name of the user whose grants and denials apply to all users.
 pub const EVERYONE: &str = "*";
 /// Maximum number of users in a cluster.
@@ -182,20 +184,11 @@ pub struct UserRecord {
 }
 
 impl UserRecord {
-    /// Whether a grant or a permission from RabbitMQ allows `permission` on the named resource, and no denial refuses it.
-    /// The name of the cluster is ignored.
-    #[must_use]
-    pub fn allows(&self, permission: Permission, kind: ResourceKind, name: &str) -> bool {
-        is_allowed(&self.grants, permission, kind, name)
-            || (self.credential.rabbitmq().is_some_and(|access| access.allows(permission, kind, name))
-                && !self.grants.iter().any(|grant| grant.denies(permission, kind, name)))
-    }
-
     /// The feature level from which the quorum can store this record.
     #[must_use]
     pub fn needed_level(&self) -> u32 {
-        if self.credential.rabbitmq().is_some() {
-            return rabbitmq::RabbitAccess::LEVEL;
+        if let Some(access) = self.credential.rabbitmq() {
+            return access.needed_level();
         }
         if self.grants.iter().any(|grant| grant.kind == ResourceKind::Subject) {
             return crate::schema::SCHEMAS_LEVEL;

@@ -62,6 +62,7 @@ fn cluster_grants_apply_to_everything() {
 fn a_wildcard_does_not_match_internal_topics() {
     for text in ["read:topic:*", "read:topic:_*"] {
         assert!(!one(text).allows(Read, Topic, "__consumer_offsets"));
+        assert!(one(text).allows(Read, Topic, "__debezium-heartbeat.shop"));
     }
     assert!(one("read:topic:__*").allows(Read, Topic, "__consumer_offsets"));
 }
