@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     /// Whether the server accepts `password`.
-    fn accepts(hash: ScramHash, keys: ScramKeys, password: &str) -> bool {
+    fn accepts(hash: ScramHash, keys: &ScramKeys, password: &str) -> bool {
         let config = SASLConfig::with_credentials(None, "app".to_owned(), password.to_owned()).unwrap();
         let mut client = SASLClient::new(config).start_suggested(&[mechanism(hash).mechanism]).unwrap();
         let (mut first, mut last) = (Vec::new(), Vec::new());
@@ -171,7 +171,7 @@ mod tests {
         let (exchange, challenge) =
             ClientFirst::parse(&first).unwrap().challenge(hash, keys.clone()).unwrap();
         client.step(Some(&challenge), &mut last).unwrap();
-        let own = exchange.proof(&last).unwrap().verify(hash, &keys);
+        let own = exchange.proof(&last).unwrap().verify(hash, keys);
         let signature = exchange.finish(&last).unwrap();
         assert_eq!(own, signature, "a proof is checked as the library checks it");
         let Some(signature) = signature else { return false };
@@ -187,8 +187,8 @@ mod tests {
             assert_eq!((fake.iterations, fake.salt.len()), (real.iterations, real.salt.len()));
             assert_eq!(fake.salt, decoy(hash, b"key", "app").unwrap().salt);
             assert_ne!(fake.salt, decoy(hash, b"key", "other").unwrap().salt);
-            assert!(accepts(hash, real.clone(), "right"));
-            assert!(!accepts(hash, real, "wrong") && !accepts(hash, fake, "right"));
+            assert!(accepts(hash, &real, "right"));
+            assert!(!accepts(hash, &real, "wrong") && !accepts(hash, &fake, "right"));
         }
     }
 

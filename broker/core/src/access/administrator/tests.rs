@@ -9,20 +9,24 @@ use super::*;
 use crate::{
     access::{Access, Credentials, RequestContext, accounts::Key, metrics::AccessMetrics},
     config::{AuthMode, BrokerConfig},
-    node::test_support::{TempPath, system},
 };
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 const PASSWORD: &str = "from-kafka";
 const CLIENT: Peer = Peer::Client(None);
 
+fn system() -> RequestContext {
+    RequestContext::system(Deadline::NONE)
+}
+
 /// A broker with the stored user `admin`, which may read one topic.
 fn broker(has_built_in: bool) -> Access {
-    let file = TempPath::unused();
-    std::fs::write(file.as_str(), TOKEN).unwrap();
-    let auth_admin_token_file = has_built_in.then(|| file.as_str().into());
+    let file = std::env::temp_dir().join(format!("tidemill-test-{}", uuid::Uuid::new_v4()));
+    std::fs::write(&file, TOKEN).unwrap();
+    let auth_admin_token_file = has_built_in.then(|| file.display().to_string());
     let config = BrokerConfig { auth_admin_token_file, ..BrokerConfig::default() };
     let mut access = Access::new(&config, &AccessMetrics::default()).unwrap();
+    std::fs::remove_file(file).unwrap();
     access.mode = AuthMode::Required;
     let mut credential = UserCredentials::None;
     password::set(&mut credential, &Password::new(PASSWORD).unwrap()).unwrap();
