@@ -16,21 +16,14 @@ from support import BINARY, CLIENTS, Queue
 
 
 def pytest_addoption(parser):
-    parser.addoption(
-        "--full",
-        action="store_true",
-        help="include kombu's tests that depend on timing",
-    )
+    parser.addoption("--full", action="store_true", help="include kombu's tests that depend on timing")
 
 
 @contextmanager
 def running(*args, http):
     with subprocess.Popen([BINARY, *args, f"--http={http}"]) as process:
         try:
-            wait_until(
-                f"tidemill {args[0]}",
-                lambda: process.poll() is not None or is_ready(http),
-            )
+            wait_until(f"tidemill {args[0]}", lambda: process.poll() is not None or is_ready(http))
             assert process.returncode is None
             yield process
         finally:
@@ -59,12 +52,7 @@ def cluster(environment, tmp_path_factory):
     grpc, http, sqs = free_addresses(3)
     os.environ["AWS_ENDPOINT_URL"] = f"http://{sqs}"
     data = tmp_path_factory.mktemp("data")
-    flags = [
-        f"--data-dir={data}",
-        f"--listen={grpc}",
-        "--bookies=1",
-        "--set=broker.memory-bytes=128MiB",
-    ]
+    flags = [f"--data-dir={data}", f"--listen={grpc}", "--bookies=1", "--set=broker.memory-bytes=128MiB"]
     with running("up", *flags, f"--sqs={sqs}", http=http):
         cluster = Cluster(BINARY, data, [grpc])
         cluster.sqs, cluster.http = sqs, http
@@ -76,19 +64,8 @@ def second_broker(cluster):
     """Start another broker with a public URL, and return the address of its SQS listener and its process."""
     grpc, http, sqs = free_addresses(3)
     meta = json.loads((cluster.data_dir / "up.json").read_text())["ports"]["meta-0"]
-    flags = [
-        f"--meta=127.0.0.1:{meta}",
-        f"--listen={grpc}",
-        "--name=broker-1",
-        "--max-copies=1",
-    ]
-    with running(
-        "broker",
-        *flags,
-        f"--sqs-listen={sqs}",
-        "--sqs-public-url=https://sqs.test",
-        http=http,
-    ) as process:
+    flags = [f"--meta=127.0.0.1:{meta}", f"--listen={grpc}", "--name=broker-1", "--max-copies=1"]
+    with running("broker", *flags, f"--sqs-listen={sqs}", "--sqs-public-url=https://sqs.test", http=http) as process:
         yield sqs, process
 
 
@@ -97,13 +74,8 @@ def sessions(environment, tmp_path_factory):
     """A botocore session for each protocol."""
     models = tmp_path_factory.mktemp("models")
     (models / "sqs").mkdir()
-    (models / "sqs/2012-11-05").symlink_to(
-        CLIENTS / "query/botocore/data/sqs/2012-11-05"
-    )
-    sessions = {
-        "json": botocore.session.get_session(),
-        "query": botocore.session.get_session(),
-    }
+    (models / "sqs/2012-11-05").symlink_to(CLIENTS / "query/botocore/data/sqs/2012-11-05")
+    sessions = {"json": botocore.session.get_session(), "query": botocore.session.get_session()}
     sessions["query"].set_config_variable("data_path", str(models))
     return sessions
 
@@ -125,10 +97,7 @@ def connect(cluster, sessions):
     """Return a function that creates a client. It does not validate, so that bad input reaches the broker."""
 
     def connect(protocol, address=cluster.sqs, attempts=10):
-        config = Config(
-            parameter_validation=False,
-            retries={"total_max_attempts": attempts, "mode": "standard"},
-        )
+        config = Config(parameter_validation=False, retries={"total_max_attempts": attempts, "mode": "standard"})
         client = boto3.Session(botocore_session=sessions[protocol]).client(
             "sqs", endpoint_url=f"http://{address}", config=config
         )
@@ -151,17 +120,9 @@ def create(sqs):
         name = f"q-{uuid.uuid4().hex}" + (".fifo" if fifo else "")
         attributes = {"VisibilityTimeout": 3600, **attributes}
         if fifo:
-            attributes = {
-                "FifoQueue": "true",
-                "ContentBasedDeduplication": "true",
-                **attributes,
-            }
+            attributes = {"FifoQueue": "true", "ContentBasedDeduplication": "true", **attributes}
         attributes = {name: str(value) for name, value in attributes.items()}
-        return Queue(
-            sqs,
-            name,
-            sqs.create_queue(QueueName=name, Attributes=attributes)["QueueUrl"],
-        )
+        return Queue(sqs, name, sqs.create_queue(QueueName=name, Attributes=attributes)["QueueUrl"])
 
     return create
 
@@ -171,10 +132,7 @@ def connect_sns(cluster, sessions):
     """Return a function that creates an SNS client. It does not validate, so that bad input reaches the broker."""
 
     def client(address=cluster.sqs, attempts=10):
-        config = Config(
-            parameter_validation=False,
-            retries={"total_max_attempts": attempts, "mode": "standard"},
-        )
+        config = Config(parameter_validation=False, retries={"total_max_attempts": attempts, "mode": "standard"})
         session = boto3.Session(botocore_session=sessions["json"])
         return session.client("sns", endpoint_url=f"http://{address}", config=config)
 

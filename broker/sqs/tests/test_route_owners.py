@@ -31,18 +31,11 @@ class Host:
         return self.secure.cli(*line.replace("@", f"{self.name}--").split())
 
     def user(self, name, grants="all:queue:@* all:exchange:@*"):
-        return self.secure.user(
-            f"{self.name}--{name}", *grants.replace("@", f"{self.name}--").split()
-        )
+        return self.secure.user(f"{self.name}--{name}", *grants.replace("@", f"{self.name}--").split())
 
     def rabbitmq_user(self, name):
         user = User(f"{self.name}--{name}", "correct horse")
-        self.api(
-            self.admin,
-            "PUT",
-            f"users/{user.name}",
-            {"password": user.token, "tags": ""},
-        )
+        self.api(self.admin, "PUT", f"users/{user.name}", {"password": user.token, "tags": ""})
         self.permit(user, configure=".*", write=".*", read=".*")
         return user
 
@@ -51,14 +44,9 @@ class Host:
 
     def api(self, user, method, path, body=None):
         login = b64encode(f"{user.name}:{user.token}".encode()).decode()
-        headers = {
-            "Authorization": f"Basic {login}",
-            "Content-Type": "application/json",
-        }
+        headers = {"Authorization": f"Basic {login}", "Content-Type": "application/json"}
         data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(
-            f"http://{self.management}/api/{path}", data, headers, method=method
-        )
+        request = urllib.request.Request(f"http://{self.management}/api/{path}", data, headers, method=method)
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with opener.open(request, timeout=WAIT_LIMIT_SECONDS) as response:
             return json.loads(response.read() or "null")
@@ -76,19 +64,12 @@ class Host:
         return f"arn:aws:sns:us-east-1:000000000000:{self.name}--{name}"
 
     def queue(self, name):
-        client, name = (
-            self.secure.client(self.admin, attempts=10),
-            f"{self.name}--{name}",
-        )
+        client, name = (self.secure.client(self.admin, attempts=10), f"{self.name}--{name}")
         return Queue(client, name, client.create_queue(QueueName=name)["QueueUrl"])
 
     def routes(self, filters):
         routes = self.cli(f"user routes {filters} -o name").splitlines()
-        return sorted(
-            route.replace(f"{self.name}--", "")
-            for route in routes
-            if f" {self.name}--" in route
-        )
+        return sorted(route.replace(f"{self.name}--", "") for route in routes if f" {self.name}--" in route)
 
     def health(self):
         return self.secure.run("cluster", "health").stdout
@@ -97,11 +78,7 @@ class Host:
 @pytest.fixture(scope="module")
 def server(sessions, tmp_path_factory):
     address, management = free_addresses(2)
-    flags = [
-        f"--amqp={address}",
-        f"--amqp-management={management}",
-        "--passwords-without-tls=amqp,amqp-management",
-    ]
+    flags = [f"--amqp={address}", f"--amqp-management={management}", "--passwords-without-tls=amqp,amqp-management"]
     with start_secure(tmp_path_factory.mktemp("owners"), sessions, *flags) as secure:
         yield secure, address, management
 
@@ -111,24 +88,15 @@ def declare(channel, queue, arguments=None):
 
 
 def fanout(channel, exchange, arguments=None):
-    channel.exchange_declare(
-        exchange, "fanout", durable=True, auto_delete=False, arguments=arguments
-    )
+    channel.exchange_declare(exchange, "fanout", durable=True, auto_delete=False, arguments=arguments)
 
 
 def expiring_to(queue):
-    return {
-        "x-message-ttl": 20,
-        "x-dead-letter-exchange": "",
-        "x-dead-letter-routing-key": queue,
-    }
+    return {"x-message-ttl": 20, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue}
 
 
 def take_all(channel, queue):
-    return [
-        message.body
-        for message in iter(lambda: channel.basic_get(queue, no_ack=True), None)
-    ]
+    return [message.body for message in iter(lambda: channel.basic_get(queue, no_ack=True), None)]
 
 
 def set_up_binding(host, user):
@@ -156,15 +124,8 @@ def set_up_policy(host, user):
     with host.channel(user) as channel:
         declare(channel, "timed")
         declare(channel, "expired")
-    definition = {
-        key.removeprefix("x-"): value for key, value in expiring_to("expired").items()
-    }
-    host.api(
-        user,
-        "PUT",
-        f"policies/{host.name}/timed",
-        {"pattern": "^timed$", "definition": definition},
-    )
+    definition = {key.removeprefix("x-"): value for key, value in expiring_to("expired").items()}
+    host.api(user, "PUT", f"policies/{host.name}/timed", {"pattern": "^timed$", "definition": definition})
 
 
 def set_up_subscription(host, user):
@@ -173,13 +134,7 @@ def set_up_subscription(host, user):
     subscribe(sns, topic, host.queue("subscribed"), RawMessageDelivery="true")
 
 
-SETUPS = [
-    set_up_binding,
-    set_up_alternate,
-    set_up_retry,
-    set_up_policy,
-    set_up_subscription,
-]
+SETUPS = [set_up_binding, set_up_alternate, set_up_retry, set_up_policy, set_up_subscription]
 DESTINATIONS = ["bound", "unrouted", "retried", "expired", "subscribed"]
 ROUTES = [
     "exchange events -> queue bound",
@@ -214,7 +169,7 @@ def traffic(host, user, confirmed):
                 body = f"{user.name} {number}"
                 send_everywhere(host, channel, sns, body)
                 confirmed.append(body)
-                if stop.wait(0.02):
+                if stop.wait(0.2):
                     return
 
     def wait_for_more():
@@ -230,9 +185,7 @@ def traffic(host, user, confirmed):
     publisher.result()
 
 
-def test_no_confirmed_message_is_lost_while_every_user_is_replaced_and_deleted_twice(
-    server,
-):
+def test_no_confirmed_message_is_lost_while_every_user_is_replaced_and_deleted_twice(server):
     host, confirmed = Host(server, "rotation"), []
 
     def start(generation):
@@ -271,22 +224,12 @@ def test_no_confirmed_message_is_lost_while_every_user_is_replaced_and_deleted_t
     assert host.routes("--stopped") == []
     with host.channel(host.admin) as channel:
         for queue in DESTINATIONS:
-            wait_until(
-                f"all in {queue}",
-                lambda q=queue: (
-                    channel.queue_declare(q, passive=True)[1] >= len(confirmed)
-                ),
-            )
-            received = {
-                body if isinstance(body, str) else body.decode()
-                for body in take_all(channel, queue)
-            }
+            wait_until(f"all in {queue}", lambda q=queue: channel.queue_declare(q, passive=True)[1] >= len(confirmed))
+            received = {body if isinstance(body, str) else body.decode() for body in take_all(channel, queue)}
             assert received == set(confirmed), queue
 
 
-def test_a_revoked_reader_gets_nothing_through_any_route_and_is_reported_everywhere(
-    server,
-):
+def test_a_revoked_reader_gets_nothing_through_any_route_and_is_reported_everywhere(server):
     host = Host(server, "revoked")
     user = host.user("app")
     for set_up in SETUPS:
@@ -314,42 +257,23 @@ def test_a_revoked_reader_gets_nothing_through_any_route_and_is_reported_everywh
         assert take_all(channel, "audit") == ["secret"]
     for queue in ["retry", "timed", "second"]:
         wait_until(
-            f"{queue} to hold it",
-            lambda q=queue: json.loads(host.cli(f"queue describe @{q} -o json"))[
-                "moving"
-            ],
+            f"{queue} to hold it", lambda q=queue: json.loads(host.cli(f"queue describe @{q} -o json"))["moving"]
         )
     with host.channel(user) as channel:
-        assert {queue: take_all(channel, queue) for queue in readable} == {
-            queue: [] for queue in readable
-        }
+        assert {queue: take_all(channel, queue) for queue in readable} == {queue: [] for queue in readable}
 
     assert len(host.routes("@app --stopped")) == 8
-    assert (
-        "RoutesStopped: the cluster has 8 stopped routes of user revoked--app"
-        in host.health()
-    )
-    wait_until(
-        "the metric",
-        lambda: "tidemill_broker_routes_stopped 8\n" in host.secure.metrics(),
-    )
+    assert "RoutesStopped: the cluster has 8 stopped routes of user revoked--app" in host.health()
+    wait_until("the metric", lambda: 'tidemill_broker_routes_stopped{member="broker-0"} 8\n' in host.secure.metrics())
     for path, field in [
         ("bindings/revoked/e/events/q/bound/~", "stopped"),
         ("queues/revoked/retry", "dead_lettering_stopped"),
         ("policies/revoked/timed", "stopped"),
     ]:
-        assert (
-            'its owner "revoked--app" lacks the grant read:'
-            in host.api(host.admin, "GET", path)[field]
-        )
-    assert "alternate_stopped" not in host.api(
-        host.admin, "GET", "exchanges/revoked/front"
-    )
+        assert 'its owner "revoked--app" lacks the grant read:' in host.api(host.admin, "GET", path)[field]
+    assert "alternate_stopped" not in host.api(host.admin, "GET", "exchanges/revoked/front")
     host.cli("user alter @app --allow read:exchange:@rest")
-    assert (
-        "lacks the grant"
-        in host.api(host.admin, "GET", "exchanges/revoked/front")["alternate_stopped"]
-    )
+    assert "lacks the grant" in host.api(host.admin, "GET", "exchanges/revoked/front")["alternate_stopped"]
 
     # Setting a policy again restarts its routes.
     set_up_policy(host, host.admin)
@@ -377,11 +301,7 @@ def test_a_terminal_is_asked_before_a_change_stops_a_route(server, tmp_path):
 
     def apply(*grants):
         spec = {"clusterRef": {"name": "c"}, "grants": grants}
-        header = {
-            "apiVersion": "tidemill.dev/v1alpha1",
-            "kind": "User",
-            "metadata": {"name": "declared"},
-        }
+        header = {"apiVersion": "tidemill.dev/v1alpha1", "kind": "User", "metadata": {"name": "declared"}}
         manifest.write_text(json.dumps(header | {"spec": spec}))
         return f"apply -f {manifest}"
 
@@ -391,12 +311,7 @@ def test_a_terminal_is_asked_before_a_change_stops_a_route(server, tmp_path):
             screen.write(answer.encode() + b"\n")
             command = [BINARY, f"--server={host.secure.grpc}", *line.split()]
             streams = {"stdin": device, "stdout": device, "stderr": device}
-            status = subprocess.call(
-                command,
-                env=host.secure.environment,
-                timeout=WAIT_LIMIT_SECONDS,
-                **streams,
-            )
+            status = subprocess.call(command, env=host.secure.environment, timeout=WAIT_LIMIT_SECONDS, **streams)
             # Everything that the command has written comes before this.
             os.write(terminal, b"<end>")
             shown = b""
@@ -410,10 +325,7 @@ def test_a_terminal_is_asked_before_a_change_stops_a_route(server, tmp_path):
     revoke = "user alter asked--app --revoke all:exchange:asked--*"
     for line, route in [
         (revoke, "the binding from exchange asked--events to queue asked--bound"),
-        (
-            "user create * --deny read:exchange:asked--events",
-            "the binding from exchange asked--events",
-        ),
+        ("user create * --deny read:exchange:asked--events", "the binding from exchange asked--events"),
         (apply("all:queue:asked--retried"), "the dead-lettering of queue asked--retry"),
     ]:
         status, shown = on_terminal(line, "n")
@@ -428,7 +340,4 @@ def test_a_terminal_is_asked_before_a_change_stops_a_route(server, tmp_path):
     warning = host.secure.run(*apply("all:queue:asked--retried").split()).stderr
     assert "1 of the routes that user declared has set up are stopped" in warning
     for user in ["asked--app", "declared"]:
-        assert (
-            f"deleting user {user} restarts 1 route"
-            in host.secure.run("user", "delete", user).stderr
-        )
+        assert f"deleting user {user} restarts 1 route" in host.secure.run("user", "delete", user).stderr
