@@ -271,6 +271,9 @@ async fn write_recover_and_read_over_grpc() {
     for h in handles {
         h.await.unwrap();
     }
+    // An add that reached the slowest bookie after its fence would stop the writer early.
+    super::writing::until("all replicas", || c.bookies.iter().all(|b| b.holds(w.ledger()).len() == 300))
+        .await;
     let record = c.meta.record(w.ledger());
     assert!(client.read_lac(&record).await.unwrap() >= EntryId(-1));
     let Recovered::Decided(end) = client.recover(w.ledger()).await.unwrap() else { panic!("closed") };

@@ -104,7 +104,7 @@ impl Transport for FakeTransport {
                     ReadAnswer::Negative(_) => break,
                 }
             }
-            let piece = RunPiece { bytes: entries.join(&[0_u8; 8][..]).into(), gap: 8 };
+            let piece = RunPiece::from(Bytes::from(entries.concat()));
             Ok(Vec::from_iter((!entries.is_empty()).then_some(piece)))
         }
         .boxed()
