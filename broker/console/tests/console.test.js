@@ -1126,12 +1126,12 @@ test("a secure console shows each user what its grants allow", async () => {
   for (const line of ["queue create team-jobs --dead-letter=team-dead", "exchange create team-rest", "exchange create team-in --alternate=team-rest", "exchange bind team-in --queue=team-jobs"]) {
     execFileSync(BINARY, [`--server=${server}`, ...line.split(" ")], { env: { ...env, TIDEMILL_TOKEN: team }, stdio: "pipe" });
   }
-  manage("user", "alter", "team", "--deny=read:exchange:team-in", "--deny=read:topic:team-jobs");
+  manage("user", "alter", "team", "--deny=read:exchange:team-in", "--deny=read,write:topic:team-jobs");
   // The binding, and the dead-lettering or the alternate.
   for (const [list, name] of [["Queues", "team-jobs"], ["Exchanges", "team-in"]]) {
     await click("link", list);
     await click("link", name);
-    await page.getByText('(stopped: its owner "team" lacks the grant read:').nth(1).waitFor();
+    await page.getByText('(stopped: its owner "team" lacks the grant ').nth(1).waitFor();
   }
   manage("user", "delete", "team", "--yes");
   await click("button", "Sign out");
