@@ -79,7 +79,7 @@ fn e3_brokers_that_are_cut_off_from_the_leader_go_through_a_follower() {
         c.sim.partition_oneway(leader, BROKERS[2]);
         c.assert_survives(RECOVERY);
         assert_eq!(c.roles()[0], leader);
-        assert!(c.metric(leader, "brokers_attending") < 3);
+        c.until("the leader closes their connections", 30, |c| c.metric(leader, "brokers_attending") < 3);
         BROKERS.into_iter().for_each(|broker| c.sim.repair(broker, leader));
         c.until("the brokers return to the leader", RECOVERY, |c| c.metric(leader, "brokers_attending") == 3);
     });
