@@ -64,7 +64,7 @@ def test_writing_everything_back_changes_nothing(api, create_user):
     topic = {"user": "imported", "vhost": "shop", "exchange": "events", "write": r"^eu\.", "read": ".*"}
     file = {
         "users": [{"name": "imported", "tags": ["team"]} | hashed("old")],
-        "permissions": [{"user": "imported", "vhost": "shop"} | EVERYTHING],
+        "permissions": [{"user": "imported", "vhost": vhost} | EVERYTHING for vhost in ["shop", "unused"]],
         "topic_permissions": [topic],
         "policies": [
             {"vhost": "shop", "name": "empty", "pattern": "^none", "definition": {"federation-upstream": "a"}}

@@ -114,6 +114,7 @@ impl Hosts {
     ) -> Result<()> {
         let call = import.call;
         let existing = vhosts::all(call).await?;
+        let stored = call.broker.policies().virtual_hosts(call.ctx).await?;
         for (vhost, config) in &self.settings {
             let ctx = &call.ctx.with_deadline(Deadline::within(TIMEOUT));
             let old = existing.iter().find(|host| host.name == vhost.name());
@@ -121,7 +122,7 @@ impl Hosts {
                 let outcome =
                     vhosts::store(Call { ctx, ..call }, vhost, config.clone(), import.dry_run).await;
                 match outcome {
-                    Ok(_) if old.is_some() => {
+                    Ok(_) if stored.iter().any(|host| host.name == vhost.name()) => {
                         report.change(
                             "vhost",
                             vhost,

@@ -121,9 +121,10 @@ mod tests {
             Policy { kind: PolicyKind::Operator, ..policy("cap", 0, "max-length") },
         ];
         assert_eq!(kept(&policies, &[]), ["higher", "a-tie-won", "harmless", "cap"]);
-        // One would hide a stored policy, and the other would replace one.
-        let stored = [policy("old", -1, "overflow"), policy("higher", 6, "overflow")];
-        assert_eq!(kept(&policies, &stored.each_ref()), ["a-tie-won", "cap"]);
+        // `harmless` would hide this one, and `cap` needs the dead-letter exchange of `harmless`.
+        assert_eq!(kept(&policies, &[&policy("old", -1, "overflow")]), ["higher", "a-tie-won"]);
+        // `higher` would replace this one, and is needed to hide `a-tie-won`.
+        assert_eq!(kept(&policies, &[&policy("higher", 6, "overflow")]), ["harmless", "cap"]);
     }
 
     #[test]

@@ -164,6 +164,11 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
     if keeps_stored && is_repeated(call, &input, permissions).await? {
         return Ok(Reply::no_content());
     }
+    // Its virtual host need not exist, and a manifest may manage its user.
+    let access = current(call, &input).await?.and_then(|user| user.rabbitmq);
+    if access.is_some_and(|access| access.hosts.get(vhost.prefix()) == Some(&new)) {
+        return Ok(Reply::no_content());
+    }
     let edit = |access: &mut RabbitAccess| drop(access.hosts.insert(vhost.prefix().to_owned(), new.clone()));
     Ok(Reply::stored(!store(call, &input, narrowed, &edit).await?.hosts.contains_key(vhost.prefix())))
 }
