@@ -9,7 +9,9 @@ use tidemill_types::user::{
 
 use crate::credential;
 
-pub(crate) fn matches(hash: &RabbitHash, password: &str) -> bool {
+/// Whether `hash` is that of `password`.
+#[must_use]
+pub fn matches(hash: &RabbitHash, password: &str) -> bool {
     let salted = [&hash.salt, password.as_bytes()].concat();
     let computed = match hash.function {
         RabbitHashing::Sha256 => digest(&SHA256, &salted).as_ref().to_vec(),
