@@ -1,5 +1,6 @@
 """Consumers that are behind get small batches merged, and see the same records."""
 
+import re
 import struct
 from pathlib import Path
 
@@ -86,3 +87,31 @@ def test_a_mirror_and_a_topic_that_refuses_get_the_stored_batches(backlog, name)
     assert batches(partition, "tidemill-mirror-default") == stored
     backlog.cluster.cli("topic", "alter", name, "--config", "fetch.merge.batches=false")
     wait_until("the stored batches", lambda: batches(partition) == stored)
+
+
+def flip(bookie, value):
+    """Flip a bit of a value in the segments of a bookie."""
+    for segment in bookie.glob("*.seg"):
+        with segment.open("r+b") as file:
+            if (at := file.read(8 << 20).find(value)) >= 0:
+                file.seek(at)
+                file.write(bytes([value[0] ^ 4]))
+                return
+    pytest.fail(f"{bookie} does not store {value}")
+
+
+def test_a_flipped_bit_in_a_stored_entry_reaches_no_consumer(tmp_path):
+    values = [f"value-{n:02}".encode() for n in range(SERIES)]
+    with start(tmp_path) as cluster:
+        cluster.create("t")
+        cluster.write("t", values, batch_num_messages=1)
+    # After a restart, neither the broker nor the bookie has the records in memory.
+    with start(tmp_path) as cluster:
+        partition = Partition(cluster, "t", offset=SERIES)
+        flip(tmp_path / "bookie-0", values[40])
+        received, error = [], 0
+        while not error and len(received) < SERIES:
+            error, _, _, records = partition.fetch(len(received))
+            received += re.findall(rb".alue-\d\d", records)
+        assert error
+        assert received == values[: min(len(received), 40)]

@@ -67,7 +67,7 @@ class Connection:
 class Partition(Connection):
     """A connection to the leader of partition 0 of a topic."""
 
-    def __init__(self, cluster, topic):
+    def __init__(self, cluster, topic, offset=0):
         def leader():
             metadata = cluster.admin.list_topics(topic, timeout=WAIT)
             partition = metadata.topics[topic].partitions.get(0)
@@ -76,7 +76,7 @@ class Partition(Connection):
         wait_until("a leader", leader)
         super().__init__(f"{leader().host}:{leader().port}")
         self.topic, self.prefix = topic, len(one_partition(topic))
-        wait_until("the partition to open", lambda: self.fetch(0)[0] == 0)
+        wait_until("the partition to open", lambda: self.fetch(offset)[0] == 0)
 
     def send_produce(self, records, acks=-1, correlation=1):
         body = struct.pack(">hhi", -1, acks, 60_000) + one_partition(self.topic) + struct.pack(">i", len(records))

@@ -84,10 +84,6 @@ impl Cluster {
         c
     }
 
-    pub(crate) fn bookie_dir(&self, index: usize) -> std::path::PathBuf {
-        self._dir.path().join(format!("bookie-{index}"))
-    }
-
     pub(crate) fn config(&self, name: &str) -> BrokerConfig {
         BrokerConfig {
             listen: "127.0.0.1:0".parse().unwrap(),

@@ -56,13 +56,12 @@ fn append(log: &mut Log, kind: Kind, contents: &[Content]) {
     let mut builder = BatchBuilder::new(Limits::DEFAULT);
     for (timestamp, key, value_bytes, header) in contents {
         let timestamp = if matches!(kind, Kind::NoTimestamp) { -1 } else { *timestamp };
-        let provenance = if matches!(kind, Kind::Marked) { Provenance::Client } else { Provenance::Broker };
         let value = value_bytes.map(|n| vec![end.to_le_bytes()[0]; n]);
-        let headers: Vec<_> = header
-            .iter()
-            .map(|byte| HeaderRef { key: "h", value: Some(std::slice::from_ref(byte)) })
-            .collect();
-        builder.append_as(provenance, timestamp, key.as_deref(), value.as_deref(), &headers).unwrap();
+        let given =
+            header.as_ref().map(|byte| HeaderRef { key: "h", value: Some(std::slice::from_ref(byte)) });
+        let copied = HeaderRef { key: "tidemill-deaths", value: None };
+        let headers = Vec::from_iter(if matches!(kind, Kind::Marked) { Some(copied) } else { given });
+        builder.append_as(Provenance::Client, timestamp, key.as_deref(), value.as_deref(), &headers).unwrap();
     }
     if matches!(kind, Kind::Compacted) {
         builder.append(NOW, None, Some(b"removed"), &[]).unwrap();
@@ -179,7 +178,7 @@ fn a_batch_that_is_not_plain_stays_as_it_is_between_merged_ones() {
         append(&mut log, after, &[content(NOW - 9, 5)]);
         append(&mut log, Kind::Plain, &[content(NOW - 900, 5)]);
         let sent = merged(&log);
-        assert_eq!((sent.len(), &sent[1]), (3, &log[3]), "{kind:?}");
+        assert_eq!((sent.len(), sent.get(1)), (3, Some(&log[3])), "{kind:?}");
         assert_eq!(decoded(&sent), decoded(&log), "{kind:?}");
     }
 }
