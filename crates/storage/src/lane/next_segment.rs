@@ -102,7 +102,7 @@ impl Core {
         let Some(active) = &self.active else { return Ok(()) };
         let len = active.segment.len.load(Ordering::Relaxed);
         let is_started = self.next.running.is_some() || self.next.ready.is_some();
-        if is_started || active.data_end < len / 4 * 3 || now < self.next.retry_at {
+        if is_started || self.open_bytes() > len / 4 || now < self.next.retry_at {
             return Ok(());
         }
         // Every group takes at least one block, so the active segment cannot reach this number.

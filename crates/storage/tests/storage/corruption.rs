@@ -35,11 +35,15 @@ fn filled(seed: u64, lanes: usize) -> Bench {
     bench
 }
 
+/// The segments that the control file lists. A prepared one is not among them.
 fn files(bench: &Bench, dir: &str) -> Vec<(PathBuf, u64)> {
+    let control = read_all(&bench.disk, &Path::new(dir).join("control"), 1 << 20).unwrap().unwrap();
+    let name = |row: &[u8]| format!("{:08x}.seg", u32::from_be_bytes(row[..4].try_into().unwrap()));
+    let listed: Vec<String> = control[36..control.len() - 4].chunks(21).map(name).collect();
     let items = bench.disk.list(Path::new(dir)).unwrap();
     items
         .into_iter()
-        .filter(|i| i.name.ends_with(".seg"))
+        .filter(|i| listed.contains(&i.name))
         .map(|i| (Path::new(dir).join(i.name), i.len))
         .collect()
 }

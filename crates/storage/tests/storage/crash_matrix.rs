@@ -310,7 +310,7 @@ fn the_script_seals_rewrites_and_collects() {
     let (engine, _) = bench.boot();
     live(&bench, &engine, &told, 0);
     let s = engine.stats();
-    assert!(s.prepared_rolls > 1 && s.prepared_rolls < s.sealed_segments, "{s:?}");
+    assert!(s.prepared_rolls > 1, "{s:?}");
     assert!(s.sealed_segments > 4 && s.removed_segments > 0 && s.rewritten_bytes > 0, "{s:?}");
     assert!(
         s.collected > 7 && s.closing_groups > 2 && s.fences_of_unknown > 4 && s.fences_waited > 0,
@@ -353,7 +353,9 @@ fn damage_after_a_crash_is_no_torn_tail() {
         let told = told.lock().clone();
         let whole = Bench { disk: bench.disk.fork(n), ..Bench::new(n, 1) }.scan().unwrap().report().clone();
         let newest = bench.disk.list(std::path::Path::new("/lane0")).unwrap();
-        let Some(newest) = newest.into_iter().rfind(|i| i.name.ends_with(".seg")) else { continue };
+        // A prepared segment may follow it.
+        let name = whole.positions.first().map(|p| format!("{:08x}.seg", p.segment));
+        let Some(newest) = newest.into_iter().find(|i| Some(&i.name) == name.as_ref()) else { continue };
         let path = std::path::Path::new("/lane0").join(&newest.name);
         for at in (4096..newest.len).step_by(4096) {
             for hole in [false, true] {

@@ -70,7 +70,7 @@ fn the_file_is_given_back_before_the_disk_counts_as_full() {
     let bench = Bench::new(1, 1);
     let (engine, _) = bench.boot();
     let next = write_until(&engine, 0, || is_prepared(&bench, &engine));
-    leave_free(&bench, 0);
+    leave_free(&bench, bench.config.segment_bytes / 2);
     bench.clock.advance(Duration::from_secs(2));
     engine.step();
     assert!(!is_prepared(&bench, &engine));
