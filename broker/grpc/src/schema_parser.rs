@@ -34,6 +34,12 @@ fn parse(source: &SchemaSource) -> Result<Schema, String> {
 impl SchemaParser for Parser {
     fn parse(&self, source: &SchemaSource) -> Result<SchemaForms, String> {
         let schema = parse(source)?;
+        if let Some(pattern) = schema.unsupported_pattern() {
+            tracing::warn!(
+                ?pattern,
+                "validation will reject every value that needs this pattern of a JSON schema"
+            );
+        }
         Ok(SchemaForms {
             canonical: schema.canonical().to_owned(),
             text: schema.text().to_owned(),

@@ -379,7 +379,9 @@ spec:
                 - message: >-
                     a topic name must not be '.' or '..', and names that start with two underscores
                     are reserved
-                  rule: self != '.' && self != '..' && (!self.startsWith('__') || self.startsWith('__debezium'))
+                  rule: >-
+                    self != '.' && self != '..' && (!self.startsWith('__') ||
+                    self.startsWith('__debezium'))
             required:
             - clusterRef
             type: object

@@ -128,11 +128,8 @@ fn decide(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) 
             if resource.is_generated_queue() {
                 return Ok(());
             }
-            let (permission, kind, name) = resource.needed(permission);
-            let reason = user
-                .explain_refusal(permission, kind, name)
-                .map(|why| format!(": {why}"))
-                .unwrap_or_default();
+            let reason = ctx.refusal_reason(permission, resource);
+            let (permission, kind, _) = resource.needed(permission);
             let target = if kind == ResourceKind::Cluster { Resource::Cluster } else { resource }.label();
             denied(format!(
                 "user {} lacks the grant {}:{target}{reason}",

@@ -5,7 +5,7 @@ use std::{
     ops::Deref,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -27,6 +27,8 @@ pub(crate) struct ClusterView {
     pub(super) metadata: OnceLock<MetaMirror>,
     /// Whether the cluster is known to have [`WILDCARDS_LEVEL`].
     has_wildcards_level: AtomicBool,
+    /// A user with a higher version has been set since the cluster reached that level.
+    pub(super) users_version_at_upgrade: AtomicU64,
 }
 
 impl ClusterView {
@@ -91,15 +93,18 @@ impl KnownUser {
             return true;
         }
         let has_level = self.cluster.has_wildcards_level.load(Ordering::Relaxed);
+        let is_from_before_upgrade =
+            self.version <= self.cluster.users_version_at_upgrade.load(Ordering::Relaxed);
         if has_level
+            && is_from_before_upgrade
             && permission.basic() != Permission::Describe
             && !self.has_logged_wildcard.swap(true, Ordering::Relaxed)
         {
             let user = self.name.as_str();
-            tracing::info!(
+            tracing::warn!(
                 user,
                 ?topic,
-                "a grant on all topics covers this topic, because it is not internal"
+                "since the upgrade, this user's grant on all topics also covers this topic"
             );
         }
         has_level
@@ -243,7 +248,7 @@ mod tests {
 
     #[test]
     fn a_match_that_runs_out_of_steps_grants_nothing_and_says_so() {
-        let user = reader(stored_by_older_version("^(?!(a|a)*b)").evaluated());
+        let user = reader(stored_by_older_version("^(?!(a|aa)*b)").evaluated());
         let name = format!("shop--{}", "a".repeat(40));
         assert!(user.allows(Read, Group, "shop--aa"));
         assert!(!user.allows(Read, Group, &name));

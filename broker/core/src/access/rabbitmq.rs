@@ -66,6 +66,14 @@ impl RequestContext {
         Ok(())
     }
 
+    /// What to append to a denial if a permission from RabbitMQ has not allowed the request although its expression may match.
+    pub(crate) fn refusal_reason(&self, permission: Permission, resource: Resource<'_>) -> String {
+        let Kind::User(caller) = &self.principal.0 else { return String::new() };
+        let (kind, name) = resource.in_grants();
+        let reason = caller.account.record().explain_refusal(permission, kind, name);
+        reason.map(|why| format!(": {why}")).unwrap_or_default()
+    }
+
     /// Whether the caller may change users. Nothing is audited.
     #[must_use]
     pub fn may_change_users(&self) -> bool {

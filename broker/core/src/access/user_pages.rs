@@ -1,6 +1,9 @@
 //! Reads whole tables of users from the metadata quorum.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tidemill_meta_client::MetaClient;
 use tidemill_routing::TERMS_LEVEL;
@@ -85,6 +88,9 @@ pub(super) async fn read_users_at_upgrade(
     // Only a restore changes them.
     let query: PageQuery = |after, unless_version| ControlQuery::UsersAtUpgrade { after, unless_version };
     let changed = read_pages(quorum, query, known.as_ref().map(|table| table.version)).await?;
+    if let Some((version, _)) = &changed {
+        cluster.users_version_at_upgrade.store(*version, Ordering::Relaxed);
+    }
     Ok(changed.map(|(version, users)| Arc::new(table_of(version, users, cluster))).or(known))
 }
 

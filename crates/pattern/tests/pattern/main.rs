@@ -91,7 +91,7 @@ fn every_kind_of_work_counts_as_steps() {
     let text = "a".repeat(2000);
     for pattern in [
         "a{1000}b",
-        "^(a|a)*(?=b)",
+        "^(a|aa)*(?=b)",
         "(?=.*b)",
         // The library alone would count no backtrack for these look-aheads.
         "^(?:(?=(?:(?=(?:(?=.*$).)*$).)*$).)*$",

@@ -39,9 +39,10 @@ impl RequestContext {
         {
             return error;
         }
+        let reason = self.refusal_reason(permission, Resource::Group(queue));
         let name: String = queue.chars().take(256).flat_map(char::escape_debug).collect();
         let (user, permission) = (quoted(self.principal.name()), permission.as_str());
-        let why = format!("user {user} lacks the grant {permission}:queue:{name}");
+        let why = format!("user {user} lacks the grant {permission}:queue:{name}{reason}");
         RequestError::new(ErrorCode::PermissionDenied, why)
     }
 }
