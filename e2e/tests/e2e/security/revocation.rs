@@ -96,7 +96,9 @@ fn a_queue_keeps_its_dead_letters_while_its_owner_may_not_read_its_topic() -> Re
         json!([seen["owner"], seen["stopped"]]),
         json!([null, "its owner lacks a grant or was deleted"])
     );
-    wait_until("the log line", || Ok(secure.cluster.logs().contains("revocations have stopped routes")))?;
+    wait_until("the log line", || {
+        Ok(secure.cluster.warnings().iter().any(|line| line.contains("revocations have stopped routes")))
+    })?;
 
     admin.run("user alter team --allow read:topic:payments")?;
     assert_eq!(team.await_message("team-dead")?, "secret\n");

@@ -1,5 +1,5 @@
 //! Data in the formats of feature level 17 opens whole: the users at the upgrade, the terms of owners, a stored user `admin`, sets
-//! of policies, RabbitMQ's permissions as regular expressions, and topics whose batches are not merged.
+//! of policies, policies and RabbitMQ's permissions with any regular expression, and topics whose batches are not merged.
 //!
 //! The fixture continues that of level 16, because only an upgraded cluster has users from before. It adds the same objects twice.
 //! One set is in the snapshot of the metadata, and the other only in the log after it.
@@ -58,6 +58,7 @@ fn data_of_feature_level_17_opens_whole() -> Result<()> {
         assert_eq!(set.counts("@-q1")?, "accepted=1 available=1");
         assert_eq!(set.json("queue describe @-q1")?["policySettings"], json!({ "queue.max.length": "5" }));
         assert_eq!(set.run(&format!("policy list --vhost {prefix} -o name"))?.lines().count(), 2);
+        assert_ne!(set.json("queue describe @-qx")?["policySettings"]["queue.max.length"], "5");
         let token = set.run("user rotate @rabbit -o token")?;
         assert_eq!(set.run_as(token.trim(), "queue receive @-q1 --wait 30s -o value", "")?, "message\n");
         assert!(set.run_as(token.trim(), "queue receive @-qx", "").is_err());
@@ -74,7 +75,7 @@ fn data_of_feature_level_17_opens_whole() -> Result<()> {
 fn record_rabbitmq(set: &Set<'_>, management: SocketAddr) -> Result<()> {
     let vhost = set.prefix;
     let user = format!("{vhost}-rabbit");
-    let policy = |name: &str, limit: u32| json!({ "vhost": vhost, "name": name, "pattern": "^q", "priority": limit, "definition": { "max-length": limit } });
+    let policy = |name: &str, limit: u32| json!({ "vhost": vhost, "name": name, "pattern": "^q.(?<!x)", "priority": limit, "definition": { "max-length": limit } });
     let permit = |read: &str| json!([{ "user": user, "vhost": vhost, "configure": "", "write": "^q1$", "read": read }]);
     let file = json!({
         "vhosts": [{ "name": vhost }],
