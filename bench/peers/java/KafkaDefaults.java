@@ -3,7 +3,6 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.Properties;
 import java.util.UUID;
 import java.util.concurrent.CompletionService;
@@ -13,6 +12,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.stream.IntStream;
@@ -42,7 +42,7 @@ final class KafkaDefaults {
     /** How long each producer's transactions last, or 0 for none. */
     private final long transactionNanos;
     private volatile boolean ended;
-    /** When the replay that runs during the writes began and ended. */
+    /** When the replay began and ended. */
     private volatile long replayBegin = Long.MAX_VALUE, replayEnd = Long.MAX_VALUE;
 
     private record Totals(long records, double seconds, double serverCpuSeconds) {}
@@ -120,6 +120,7 @@ final class KafkaDefaults {
         Latencies before = new Latencies(), during = new Latencies();
         long measured = System.nanoTime() + settings.number("warmupMs", 0) * 1_000_000;
         for (var consumer : consumers) tasks.submit(() -> follow(consumer, Long.MAX_VALUE, Long.MAX_VALUE, new Latencies()));
+        AtomicBoolean hasReplayed = new AtomicBoolean();
         List<Future<Void>> sending = new ArrayList<>();
         for (var producer : producers) {
             Writer writer = new Writer(producer);
@@ -129,7 +130,7 @@ final class KafkaDefaults {
                 done.accept(failure);
             }), settings);
             sending.add(tasks.submit(() -> {
-                sender.run(() -> replayEnd != Long.MAX_VALUE || stopped.getAsBoolean());
+                sender.run(() -> hasReplayed.get() || stopped.getAsBoolean());
                 sender.requireNoFailure();
                 return null;
             }));
@@ -137,7 +138,7 @@ final class KafkaDefaults {
         Thread.sleep(settings.number("warmupMs", 0) + settings.number("beforeMs", 0));
         Totals replay = replay(replayed);
         Future<Void> early = tasks.poll();
-        replayEnd = System.nanoTime();
+        hasReplayed.set(true);
         if (early != null) {
             early.get();
             throw new Exception("the writes ended before the replay");
@@ -202,22 +203,29 @@ final class KafkaDefaults {
         return report(replay(topic), new Latencies(), new Latencies());
     }
 
+    /** Each pass has its own consumer, because one that has reached the end would first wait for its pending fetches. */
     private Totals replay(String replayed) throws Exception {
         List<String> changes = new ArrayList<>();
         if (settings.size("kernelBuffer", 0) != 0) changes.addAll(List.of("receive.buffer.bytes", "-1"));
         if (transactionNanos > 0) changes.addAll(List.of("isolation.level", "read_committed"));
-        try (var consumer = consumer(changes.toArray(String[]::new))) {
-            List<TopicPartition> all = IntStream.range(0, partitions).mapToObj(n -> new TopicPartition(replayed, n)).toList();
-            Map<TopicPartition, Long> ends = consumer.endOffsets(all);
-            consumer.assign(all);
-            long stored = ends.values().stream().mapToLong(Long::longValue).sum(), records = 0;
-            double cpu = serverCpuSeconds();
-            long begin = replayBegin = System.nanoTime();
+        List<TopicPartition> all = IntStream.range(0, partitions).mapToObj(n -> new TopicPartition(replayed, n)).toList();
+        List<KafkaConsumer<byte[], byte[]>> consumers = new ArrayList<>();
+        try {
+            long stored = 0, records = 0;
             for (int pass = 0; pass < settings.size("passes", 1); pass++) {
+                var consumer = consumer(changes.toArray(String[]::new));
+                consumers.add(consumer);
+                stored = consumer.endOffsets(all).values().stream().mapToLong(Long::longValue).sum();
+                consumer.assign(all);
                 all.forEach(partition -> consumer.seek(partition, 0));
-                records += readOnce(consumer, stored);
             }
-            return finished(records, begin, cpu);
+            double cpu = serverCpuSeconds();
+            replayBegin = System.nanoTime();
+            for (var consumer : consumers) records += readOnce(consumer, stored);
+            replayEnd = System.nanoTime();
+            return finished(records, replayBegin, cpu);
+        } finally {
+            consumers.forEach(KafkaConsumer::close);
         }
     }
 

@@ -170,8 +170,8 @@ fn with_longest_pause<T>(work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Re
 /// The time in syncs that took longer than [`SLOW_SYNC`], from the bookies' metrics. Each counts with the lower bound of its bucket.
 fn slow_sync_seconds(metrics: &str) -> f64 {
     let bucket = |line: &str| -> Option<(f64, f64)> {
-        let (bound, count) =
-            line.strip_prefix("tidemill_bookie_fsync_seconds_bucket{le=\"")?.split_once("\"} ")?;
+        let (_, rest) = line.strip_prefix("tidemill_bookie_fsync_seconds_bucket{")?.split_once("le=\"")?;
+        let (bound, count) = rest.split_once("\"} ")?;
         Some((bound.parse().ok()?, count.parse().ok()?))
     };
     let buckets: Vec<(f64, f64)> = metrics.lines().filter_map(bucket).collect();
@@ -188,7 +188,9 @@ mod tests {
     #[test]
     fn slow_syncs_are_summed_over_the_bookies() {
         let bookie = [("0.004096", 90), ("0.008192", 95), ("0.016384", 97), ("+Inf", 98)]
-            .map(|(bound, count)| format!("tidemill_bookie_fsync_seconds_bucket{{le=\"{bound}\"}} {count}\n"))
+            .map(|(bound, count)| {
+                format!("tidemill_bookie_fsync_seconds_bucket{{member=\"b\",le=\"{bound}\"}} {count}\n")
+            })
             .concat();
         assert!((slow_sync_seconds(&bookie.repeat(2)) - 2.0 * (2.0 * 0.008_192 + 0.016_384)).abs() < 1e-9);
     }

@@ -261,7 +261,7 @@ impl Members {
 /// Whether brokers that own these numbers of partitions have all `total`, and each has about as many as the others.
 fn are_shared(owned: &[f64], total: f64) -> bool {
     let most = owned.iter().copied().fold(0.0, f64::max);
-    owned.iter().sum::<f64>() >= total && owned.iter().all(|count| *count >= 0.75 * most)
+    owned.iter().sum::<f64>() >= total && owned.iter().all(|count| *count >= (0.75 * most).min(most - 1.0))
 }
 
 fn wait_until(
@@ -326,6 +326,7 @@ mod tests {
     #[test]
     fn restarted_brokers_need_not_get_the_same_partitions() {
         assert!(are_shared(&[34.0, 33.0, 33.0], 100.0) && are_shared(&[31.0, 35.0, 34.0], 100.0));
+        assert!(are_shared(&[3.0, 3.0, 2.0], 8.0) && !are_shared(&[4.0, 4.0, 0.0], 8.0));
         assert!(!are_shared(&[33.0, 33.0, 33.0], 100.0) && !are_shared(&[50.0, 50.0, 0.0], 100.0));
     }
 
