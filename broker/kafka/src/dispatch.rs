@@ -156,9 +156,9 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::ListPartitionReassignments => run_list(call, body, reassignments::list, cluster_bytes),
         ApiKey::ElectLeaders => run_list(call, body, elections::elect, election_bytes),
         ApiKey::DescribeQuorum => run(call, body, quorum::describe),
-        ApiKey::DescribeClientQuotas => run(call, body, quotas::describe),
+        ApiKey::DescribeClientQuotas => run_list(call, body, quotas::describe, user_bytes),
         ApiKey::AlterClientQuotas => run(call, body, quotas::alter),
-        ApiKey::DescribeUserScramCredentials => run(call, body, scram::describe),
+        ApiKey::DescribeUserScramCredentials => run_list(call, body, scram::describe, user_bytes),
         ApiKey::AlterUserScramCredentials => run(call, body, scram::alter),
         ApiKey::DescribeAcls => run_list(call, body, acls::describe, cluster_bytes),
         ApiKey::CreateAcls => run_acl_change(call, body, acls::create),
@@ -241,6 +241,10 @@ where
 
 fn cluster_bytes<R>(call: &Call, _: &R) -> usize {
     call.broker.metadata().listing_bytes()
+}
+
+fn user_bytes<R>(_: &Call, _: &R) -> usize {
+    tidemill_broker_core::Users::PAGE_BYTES
 }
 
 fn election_bytes(call: &Call, request: &ElectLeadersRequest) -> usize {

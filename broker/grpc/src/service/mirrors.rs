@@ -5,7 +5,7 @@ use tidemill_proto::v1::{self, mirrors_server::Mirrors};
 use tidemill_types::Offset;
 use tonic::Request;
 
-use super::dispatch::{Reply, call_admin};
+use super::dispatch::{Reply, call_admin, call_admin_list, object_list_bytes};
 use crate::convert::{mirror, optional};
 
 /// The service.
@@ -30,7 +30,7 @@ impl Mirrors for MirrorsService {
     }
 
     async fn list_mirrors(&self, request: Request<v1::ListMirrorsRequest>) -> Reply<v1::ListMirrorsResponse> {
-        call_admin(&self.0, request, |broker, ctx, _| async move {
+        call_admin_list(&self.0, request, object_list_bytes, |broker, ctx, _| async move {
             let all = broker.mirrors().list_mirrors(&ctx).await?;
             Ok(v1::ListMirrorsResponse { mirrors: all.iter().map(mirror::summary).collect() })
         })
