@@ -247,7 +247,11 @@ impl Users {
             let after = change(before.as_ref())?;
             after.check()?;
             if after.needed_level() > USERS_LEVEL {
-                let what = if after.credential.rabbitmq().is_some() {
+                let what = if after.needed_level()
+                    == tidemill_types::user::rabbitmq::RabbitAccess::EXPRESSIONS_LEVEL
+                {
+                    "permissions with such regular expressions"
+                } else if after.credential.rabbitmq().is_some() {
                     "users and permissions from RabbitMQ"
                 } else if after.grants.iter().any(|g| g.kind == tidemill_types::user::ResourceKind::Subject) {
                     "grants on subjects"

@@ -25,6 +25,7 @@ mod reply;
 mod route;
 mod server;
 mod service;
+mod stopped;
 mod transfer;
 mod users;
 mod vhosts;

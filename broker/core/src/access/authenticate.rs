@@ -117,6 +117,7 @@ impl Access {
 
     /// Keeps the users and the issuers' keys current. It never returns.
     pub(crate) async fn run(self: Arc<Self>, quorum: MetaClient) {
+        self.accounts.cluster.metadata.get_or_init(|| quorum.view());
         tokio::join!(self.accounts.follow(quorum), self.verifier.keep_fresh());
     }
 
