@@ -111,7 +111,9 @@ fn check_changelog(text: &str) -> Result<()> {
     let releases: Vec<&str> = text.split("\n## ").skip(1).collect();
     ensure!(!releases.is_empty(), "the changelog has no release");
     for release in releases {
-        let (name, count) = (release.lines().next().unwrap_or_default(), words(release));
+        let name = release.lines().next().unwrap_or_default();
+        // `Upgrading` must list every changed meaning, so it has no limit.
+        let count: usize = release.split("\n### ").skip(2).map(words).sum();
         ensure!(count <= RELEASE_WORDS, "{name} has {count} words, more than {RELEASE_WORDS}");
         let first = release.lines().find(|line| line.starts_with("### "));
         ensure!(first == Some("### Upgrading"), "{name} must begin with the section `Upgrading`");
@@ -177,8 +179,9 @@ fn violations_are_detected() {
     assert!(check_each_page(["docs/glossary.md".to_owned()], 10).is_ok());
     let release =
         |sections: &str, length: usize| format!("# Log\n## 1.0.0\n{sections}\n{}", "a ".repeat(length));
-    assert!(check_changelog(&release("### Upgrading", RELEASE_WORDS - 3)).is_ok());
-    assert!(check_changelog(&release("### Upgrading", RELEASE_WORDS - 2)).is_err());
+    assert!(check_changelog(&release("### Upgrading", 2 * RELEASE_WORDS)).is_ok());
+    assert!(check_changelog(&release("### Upgrading\n### Added", RELEASE_WORDS - 1)).is_ok());
+    assert!(check_changelog(&release("### Upgrading\n### Added", RELEASE_WORDS)).is_err());
     assert!(check_changelog(&release("### Added\n### Upgrading", 1)).is_err());
     assert!(mentions_feature_levels("From [Feature\nlevel](a.md) 9"));
     assert!(!mentions_feature_levels("`admin feature-level raise` and `FEATURE_LEVEL_TOO_LOW`"));
