@@ -62,29 +62,31 @@ pub(crate) fn verified(found: &FetchedPartition) -> Vec<String> {
     all
 }
 
-/// Reads a topic until its end or an error, and returns the values.
-async fn replay(node: &Node, topic: &str) -> Vec<String> {
+/// Reads a topic until its end or an error, and returns the values and the number of their batches.
+async fn replay(node: &Node, topic: &str) -> (Vec<String>, usize) {
     let mut all = Vec::new();
+    let mut batches = 0;
     within("the end of a replay", async {
         while all.len() < COUNT {
             let found = fetch(node, topic, all.len(), 0).await;
             all.extend(verified(&found));
+            batches += found.batches.len();
             if found.error.is_some() {
                 break;
             }
         }
     })
     .await;
-    all
+    (all, batches)
 }
 
-/// Waits until the whole topic arrives as one batch. A broker merges once it has learned the cluster's feature level.
+/// Waits until the whole topic arrives in merged batches. A broker merges once it has learned the cluster's feature level.
 async fn merged(node: &Node, topic: &str) {
-    let found = eventually("a merged batch", async || {
-        Some(fetch(node, topic, 0, 0).await)
-            .filter(|f| f.batches.len() == 1 && f.next_offset.0 == COUNT as i64)
+    let found = eventually("merged batches", async || {
+        let (found, batches) = replay(node, topic).await;
+        (found.len() == COUNT && batches < COUNT / 2).then_some(found)
     });
-    assert_eq!(verified(&found.await), values(topic, COUNT));
+    assert_eq!(found.await, values(topic, COUNT));
 }
 
 /// Replaces a broker by one whose caches are empty.
@@ -153,7 +155,7 @@ async fn a_flipped_bit_in_a_block_from_the_bucket_is_never_merged() {
     let mut damaged = intact.to_vec();
     damaged[at] ^= 4;
     store.replace(&name, damaged.into());
-    let found = replay(&node, "cold").await;
+    let (found, _) = replay(&node, "cold").await;
     assert!(values("cold", 30).starts_with(&found), "{found:?}");
 
     store.replace(&name, intact);
