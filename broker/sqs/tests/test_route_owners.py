@@ -30,6 +30,11 @@ class Host:
     def cli(self, line):
         return self.secure.cli(*line.replace("@", f"{self.name}--").split())
 
+    def warnings(self, line):
+        finished = self.secure.run(*line.replace("@", f"{self.name}--").split())
+        assert finished.returncode == 0, finished.stderr
+        return finished.stderr
+
     def user(self, name, grants="all:queue:@* all:exchange:@*"):
         return self.secure.user(f"{self.name}--{name}", *grants.replace("@", f"{self.name}--").split())
 
@@ -332,6 +337,11 @@ def test_a_terminal_is_asked_before_a_change_stops_a_route(server, tmp_path):
         assert status != 0
         assert f"this stops {route}" in shown
         assert "stops 1 route" in shown
+    for preview, status in [("apply --dry-run", 0), ("diff", 1)]:
+        finished = host.secure.run(*apply("all:queue:asked--retried").replace("apply", preview, 1).split())
+        assert finished.returncode == status
+        assert "this stops the dead-lettering of queue asked--retry" in finished.stderr
+        assert "stops" not in finished.stdout
     assert host.routes("--stopped") == []
 
     status, shown = on_terminal("user alter asked--app --allow read:topic:other", "n")
@@ -341,3 +351,72 @@ def test_a_terminal_is_asked_before_a_change_stops_a_route(server, tmp_path):
     assert "1 of the routes that user declared has set up are stopped" in warning
     for user in ["asked--app", "declared"]:
         assert f"deleting user {user} restarts 1 route" in host.secure.run("user", "delete", user).stderr
+
+
+def test_a_policy_for_a_topic_outside_its_virtual_host_is_reported_as_stopped_without_its_author(server):
+    host = Host(server, "outside")
+    host.cli("topic create elsewhere")
+    host.cli("queue create @expired --topic elsewhere")
+    host.cli("queue create @timed")
+    definition = {key.removeprefix("x-"): value for key, value in expiring_to("expired").items()}
+    policy = {"pattern": "^timed$", "definition": definition}
+    host.api(host.user("author", "manage:cluster"), "PUT", "policies/outside/timed", policy)
+    assert host.routes("--stopped") == []
+
+    assert "deleting user outside--author stops 1 route" in host.warnings("user delete @author")
+    assert len(host.routes("@author --stopped")) == 1
+    assert "1 stopped route of user outside--author" in host.health()
+    for path, field in [("queues/outside/timed", "dead_lettering_stopped"), ("policies/outside/timed", "stopped")]:
+        assert "was deleted" in host.api(host.admin, "GET", path)[field]
+
+    host.cli("queue send @timed waiting")
+    host.api(host.admin, "PUT", "policies/outside/timed", policy)
+    assert host.routes("--stopped") == []
+    with host.channel(host.admin) as channel:
+        wait_until("the dead letter", lambda: take_all(channel, "expired"))
+
+
+def test_a_route_that_completes_a_chain_warns_of_the_route_that_it_stops(server, tmp_path):
+    host = Host(server, "chain")
+    user = host.user("app")
+    with host.channel(user) as channel:
+        for exchange in ["source", "middle", "open"]:
+            fanout(channel, exchange)
+        channel.exchange_bind("middle", "source")
+    host.cli("queue create @between")
+    host.cli("exchange bind @middle --queue @between")
+    host.cli("user alter @app --revoke all:queue:@* --revoke all:exchange:@* --allow read:exchange:@open")
+    manifest = tmp_path / "exchange.json"
+    header = {"apiVersion": "tidemill.dev/v1alpha1", "kind": "Exchange", "metadata": {"name": "chain--middle"}}
+    spec = {"clusterRef": {"name": "c"}, "type": "Fanout", "alternate": "chain--open", "adoption": "Take"}
+    manifest.write_text(json.dumps(header | {"spec": spec}))
+
+    def assert_stops(line):
+        assert "this has stopped the binding from exchange chain--source to" in host.warnings(line)
+
+    for change, undo in [
+        ("exchange bind @middle --exchange @open", "exchange unbind @middle --exchange @open"),
+        ("exchange alter @middle --alternate @open", "exchange alter @middle --alternate="),
+        ("queue alter @between --dead-letter-exchange @open", "queue alter @between --set queue.dead.letter.exchange="),
+        ("policy set p ^between$ dead-letter-exchange=open --vhost chain", "policy delete p --vhost chain"),
+    ]:
+        assert_stops(change)
+        assert "stopped" not in host.warnings(undo)
+    assert_stops(f"apply -f {manifest}")
+    assert host.warnings("exchange bind @middle --exchange @open") == ""
+
+    # Without the destination, the route stops when its owner can write into the chain. The broker caches that answer.
+    host.cli("user alter @app --revoke read:exchange:@open --allow read:exchange:@source --allow write:exchange:@in")
+    host.cli("exchange create @in --type fanout")
+    assert_stops("exchange bind @in --exchange @source")
+    host.cli("user delete @app")
+
+
+def test_a_revocation_warns_that_routes_without_an_owner_continue(server):
+    host = Host(server, "unowned")
+    set_up_binding(host, host.user("old"))
+    host.user("new")
+    host.cli("user delete @old")
+    for change in ["--revoke all:exchange:@*", "--deny read:exchange:@events"]:
+        assert "`tidemill user routes --unowned`" in host.warnings(f"user alter @new {change}")
+    assert host.warnings("user alter @new --revoke deny:read:exchange:@events --allow read:topic:other") == ""

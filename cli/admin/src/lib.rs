@@ -18,6 +18,7 @@ pub mod ledger;
 pub mod manifest;
 pub mod metadata;
 pub mod mirror;
+mod newly_stopped;
 mod no_effect;
 pub mod offload;
 mod owner;

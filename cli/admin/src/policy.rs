@@ -19,7 +19,7 @@ use tidemill_types::{
     text::escape,
 };
 
-use crate::confirm::Confirm;
+use crate::{confirm::Confirm, newly_stopped::StoppedBefore};
 
 /// Below `tidemill policy`.
 #[derive(Debug, Subcommand)]
@@ -136,6 +136,7 @@ async fn execute(client: Client, command: PolicyCommand) -> Result<(), CliError>
             let (label, definition) = (policy.label(), definition.into_iter().collect());
             let policy = v1::Policy { pattern, apply_to, priority, definition, ..policy.message() };
             let missing = missing_names(&client, &policy).await?;
+            let stopped = StoppedBefore::read_if(!dry_run, &client).await;
             exchanges.change_policy(PolicyChange::Set(policy), dry_run).await.map_err(|e| {
                 match failed(&e) {
                     error if error.why.contains("an integer") => {
@@ -145,6 +146,7 @@ async fn execute(client: Client, command: PolicyCommand) -> Result<(), CliError>
                 }
             })?;
             output::warn(missing);
+            stopped.warn_of_new(&client).await;
             output::print(&format!("{label} set{}\n", if dry_run { " (dry run)" } else { "" }))
         }
         PolicyCommand::List { vhost, output } => {
@@ -162,7 +164,10 @@ async fn execute(client: Client, command: PolicyCommand) -> Result<(), CliError>
             confirm
                 .ask(format!("this deletes {label}, and its queues lose its limits and dead-letter exchange"))
                 .await?;
+            // A policy of a lower priority can set up routes instead.
+            let stopped = StoppedBefore::read(&client).await;
             exchanges.change_policy(change, false).await.map_err(|e| failed(&e))?;
+            stopped.warn_of_new(&client).await;
             output::print(&format!("{label} deleted\n"))
         }
     }

@@ -58,6 +58,8 @@ struct Search {
     owners: Arc<Owners>,
     revision: Revision,
     ended: Instant,
+    /// Whether it has used no answer for an earlier revision.
+    is_exact: bool,
 }
 
 /// The last search for stopped routes, and its result.
@@ -74,7 +76,7 @@ impl Exchanges {
         let mut reported = self.known_stopped_routes();
         loop {
             tokio::time::sleep(POLL).await;
-            let stopped = self.find_stopped(RECHECK).await;
+            let stopped = self.find_stopped(Some(RECHECK)).await;
             let RouteSummary { count, examples } = &stopped.all;
             self.node.metrics().exchanges.stopped.set(i64::try_from(*count).unwrap_or(i64::MAX));
             if stopped.all != reported.all {
@@ -93,7 +95,12 @@ impl Exchanges {
 
     /// The routes that are stopped according to this broker's copy of the users.
     pub(crate) async fn stopped_routes(&self) -> Arc<StoppedRoutes> {
-        Box::pin(self.find_stopped(POLL)).await
+        Box::pin(self.find_stopped(Some(POLL))).await
+    }
+
+    /// As [`Self::stopped_routes`], with the effect of every change in the mirror. Each change costs the next call a search.
+    pub(super) async fn exact_stopped_routes(&self) -> Arc<StoppedRoutes> {
+        Box::pin(self.find_stopped(None)).await
     }
 
     /// The routes that were stopped a few seconds ago.
@@ -101,7 +108,8 @@ impl Exchanges {
         self.monitor.result.lock().clone()
     }
 
-    async fn find_stopped(&self, max_age: Duration) -> Arc<StoppedRoutes> {
+    /// Without `max_age`, the result is exact.
+    async fn find_stopped(&self, max_age: Option<Duration>) -> Arc<StoppedRoutes> {
         let mut last = self.monitor.search.lock().await;
         let known = self.known_stopped_routes();
         let owners = self.catalog.access().owners();
@@ -110,6 +118,7 @@ impl Exchanges {
         };
         let revision = self.metadata.mirror().table().last_change();
         let is_current = |last: &Search| {
+            let Some(max_age) = max_age else { return last.is_exact && last.revision == revision };
             if known.all.count > 0 || owners.has_lost_access() {
                 last.ended.elapsed() < max_age
             } else {
@@ -119,6 +128,10 @@ impl Exchanges {
         if last.as_ref().is_some_and(|last| Arc::ptr_eq(&last.owners, &owners) && is_current(last)) {
             return known;
         }
+        let is_exact = max_age.is_none();
+        if is_exact {
+            owners.forget_older_answers(revision);
+        }
         let mut stopped = StoppedRoutes::default();
         self.visit_routes(&mut |table, route| match self.catalog.check_route_with(&owners, table, route) {
             Ok(()) | Err(Stop::Unknown) => {}
@@ -127,7 +140,7 @@ impl Exchanges {
         .await;
         let stopped = Arc::new(stopped);
         *self.monitor.result.lock() = stopped.clone();
-        *last = Some(Search { owners, revision, ended: Instant::now() });
+        *last = Some(Search { owners, revision, ended: Instant::now(), is_exact });
         stopped
     }
 

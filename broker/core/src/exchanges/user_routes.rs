@@ -51,7 +51,7 @@ impl Exchanges {
             }
             let mut check = match change {
                 Some(change) => self.effect_of(ctx, name, change).await?,
-                None => self.stopped_now(name).await?,
+                None => self.stopped_now(ctx, name).await?,
             };
             let kinds = [Resource::Topic(""), Resource::Group(""), Resource::Exchange("")];
             if !kinds.into_iter().all(|kind| ctx.may_describe_all(kind)) {
@@ -62,11 +62,16 @@ impl Exchanges {
         })
     }
 
-    async fn stopped_now(&self, name: &UserName) -> Result<RouteCheck, RequestError> {
+    /// The answer for all users is exact, because clients compare it before and after a change of a route.
+    async fn stopped_now(&self, ctx: &RequestContext, name: &UserName) -> Result<RouteCheck, RequestError> {
         self.catalog.access().refresh_users().await?;
-        let routes = self.stopped_routes().await;
-        let stopped = if name.is_everyone() { Some(&routes.all) } else { routes.by_user.get(name.as_str()) };
-        Ok(RouteCheck { stopped: stopped.cloned().unwrap_or_default(), ..RouteCheck::default() })
+        let stopped = if name.is_everyone() {
+            self.metadata.refresh_metadata(ctx).await?;
+            self.exact_stopped_routes().await.all.clone()
+        } else {
+            self.stopped_routes().await.by_user.get(name.as_str()).cloned().unwrap_or_default()
+        };
+        Ok(RouteCheck { stopped, ..RouteCheck::default() })
     }
 
     async fn effect_of(

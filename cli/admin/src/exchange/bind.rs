@@ -7,11 +7,11 @@ use tidemill_cli_common::{
     output,
     values::{joined_pairs, key_value},
 };
-use tidemill_client::{Exchanges, v1};
+use tidemill_client::{Client, Exchanges, v1};
 use tidemill_types::exchange::{Binding, HeaderCondition, HeaderFilter};
 
 use super::show;
-use crate::{confirm::Confirm, no_effect};
+use crate::{confirm::Confirm, newly_stopped::StoppedBefore, no_effect};
 
 /// Where a binding leads.
 #[derive(Debug, Args)]
@@ -81,9 +81,12 @@ fn in_order(mut filter: HeaderFilter) -> HeaderFilter {
     filter
 }
 
-pub(super) async fn bind(exchanges: &Exchanges, args: BindingArgs) -> Result<(), CliError> {
+pub(super) async fn bind(client: &Client, args: BindingArgs) -> Result<(), CliError> {
     let binding = args.binding()?;
+    let exchanges = client.exchanges();
+    let stopped = StoppedBefore::read(client).await;
     let is_new = exchanges.bind(v1::Binding::from(&binding)).await.map_err(|e| failed(&e))?;
+    stopped.warn_of_new(client).await;
     if !binding.key.is_empty() {
         output::warn(match exchanges.describe(binding.source.as_str()).await {
             Ok(exchange) => no_effect::of_binding(&binding, &exchange.config.unwrap_or_default().kind),

@@ -19,7 +19,10 @@ use tidemill_routing::ON_REFUSAL;
 use tidemill_types::exchange::HASH_HEADER;
 
 use self::bind::{BindingArgs, DestinationArgs};
-use crate::confirm::{self, Confirm};
+use crate::{
+    confirm::{self, Confirm},
+    newly_stopped::StoppedBefore,
+};
 
 /// The commands that manage exchanges.
 #[derive(Debug, Subcommand)]
@@ -198,7 +201,9 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
                     .filter_map(|(key, value)| Some((key.to_owned(), value?)))
                     .collect(),
             };
+            let stopped = StoppedBefore::read(&client).await;
             let created = exchanges.create(&name, config).await.map_err(|e| failed(&e))?;
+            stopped.warn_of_new(&client).await;
             if !created.created {
                 output::note(&format!("note: exchange {name} already exists"));
             }
@@ -229,7 +234,9 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             let (config, version) = (Some(config), Some(stored.version));
             let request =
                 v1::ApplyExchangeRequest { name: name.clone(), config, version, ..Default::default() };
+            let stopped = StoppedBefore::read(&client).await;
             exchanges.apply(request).await.map_err(|e| failed(&e))?;
+            stopped.warn_of_new(&client).await;
             show::definition(output, &describe(&exchanges, &name).await?)
         }
         Request::List { search, output } => {
@@ -240,7 +247,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
         Request::Describe { name, output } => {
             show::describe(&exchanges, output, &show::find(&exchanges, &host.scoped(&name)).await?).await
         }
-        Request::Bind(binding) => bind::bind(&exchanges, binding).await,
+        Request::Bind(binding) => bind::bind(&client, binding).await,
         Request::Unbind { binding, all, confirm } => bind::unbind(&exchanges, binding, all, confirm).await,
         Request::Bindings { name, to, output } => {
             let mut found =

@@ -21,7 +21,7 @@ use super::{
     topics::{self, Done},
     users, warnings,
 };
-use crate::confirm::Confirm;
+use crate::{confirm::Confirm, newly_stopped::StoppedBefore};
 
 /// Applies what it can and reports refusals at the end, but applies nothing if a Schema is refused. Without `confirm`, it never asks.
 pub(super) async fn apply(
@@ -58,6 +58,10 @@ pub(super) async fn apply(
             confirm.ask(last).await?;
         }
     }
+    if dry_run {
+        output::warn(Box::pin(users::preview(client, manifests)).await);
+    }
+    let stopped = StoppedBefore::read_if(!dry_run && manifests.iter().any(may_have_routes), client).await;
     let mut done = Box::pin(policies::apply(client, manifests, dry_run)).await?;
     done.extend(Box::pin(schemas::apply(client, manifests, dry_run)).await?);
     done.extend(topics::apply(client, plans, dry_run, wait).await?);
@@ -73,9 +77,16 @@ pub(super) async fn apply(
     if !dry_run {
         Box::pin(take_over::apply(client, &done)).await?;
     }
+    stopped.warn_of_new(client).await;
     print(&done, dry_run, form)?;
     note_paused(&done);
     refusals(&done, dry_run)
+}
+
+/// Whether it can hold a policy, an alternate, dead-lettering or a binding.
+fn may_have_routes(manifest: &Manifest) -> bool {
+    matches!(manifest.kind(), Kind::Cluster | Kind::ConsumerGroup | Kind::Exchange)
+        || manifest.desired_bindings().is_some_and(|desired| !desired.bindings.is_empty())
 }
 
 /// Names the objects that were skipped.

@@ -32,6 +32,7 @@ pub(super) async fn diff(client: &Client, manifests: &[Manifest]) -> Result<(), 
     done.extend(Box::pin(policies::apply(client, manifests, true)).await.map_err(of_diff)?);
     done.extend(users::apply(client, manifests, true).await.map_err(of_diff)?);
     Box::pin(bindings::apply(client, &mut done, true)).await.map_err(of_diff)?;
+    output::warn(Box::pin(users::preview(client, manifests)).await);
     apply::note_paused(&done);
     let mut text = String::new();
     for (m, d) in &done {

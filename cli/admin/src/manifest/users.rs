@@ -1,5 +1,7 @@
 //! Users. There are no delegations without Kubernetes, because whoever applies a User manages the whole cluster.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_cli_common::{
     connect::{failed, lookup_failed},
@@ -143,7 +145,7 @@ fn affects_routes(desired: &Desired, stored: Option<&v1::User>) -> bool {
     stored.map_or(desired.user.name == EVERYONE, |stored| stored.grants != desired.user.grants)
 }
 
-/// The routes that applying the users would stop or restart, for a confirmation.
+/// The routes that applying the users would stop or restart.
 pub(super) async fn preview(client: &Client, manifests: &[Manifest]) -> Vec<String> {
     let mut lines = Vec::new();
     for (_, desired) in users_of(manifests) {
@@ -173,16 +175,29 @@ pub(super) async fn apply<'a>(
     manifests: &'a [Manifest],
     dry_run: bool,
 ) -> Result<Vec<(&'a Manifest, Done)>, CliError> {
+    let has_revoked = &AtomicBool::new(false);
     let one = |(m, desired): (&'a Manifest, &'a Desired)| async move {
-        apply_one(client, desired, dry_run).await.or_else(|e| refusal(&e)).map(|done| (m, done))
+        apply_one(client, desired, dry_run, has_revoked).await.or_else(|e| refusal(&e)).map(|done| (m, done))
     };
-    stream::iter(users_of(manifests)).map(one).buffered(AT_ONCE).try_collect().await
+    let done = stream::iter(users_of(manifests)).map(one).buffered(AT_ONCE).try_collect().await;
+    if has_revoked.load(Ordering::Relaxed) {
+        Box::pin(routes::warn_of_unowned(client)).await;
+    }
+    done
 }
 
-async fn apply_one(client: &Client, desired: &Desired, dry_run: bool) -> Result<Done, ClientError> {
+/// Sets `has_revoked` if it takes access from the user.
+async fn apply_one(
+    client: &Client,
+    desired: &Desired,
+    dry_run: bool,
+    has_revoked: &AtomicBool,
+) -> Result<Done, ClientError> {
     let users = client.users();
     let current = stored(&users, desired).await?;
     let may_stop_routes = affects_routes(desired, current.as_ref());
+    let grants = current.as_ref().map(|stored| stored.grants.as_slice()).unwrap_or_default();
+    let revokes = may_stop_routes && routes::revokes(grants, &desired.user.grants);
     let keeps_secrets = current.as_ref().is_none_or(|stored| desired.keeps_secrets(stored));
     let done = match current {
         None => Done::Created,
@@ -203,6 +218,7 @@ async fn apply_one(client: &Client, desired: &Desired, dry_run: bool) -> Result<
         ..Default::default()
     };
     let user = users.apply(request).await?.user.unwrap_or_default();
+    has_revoked.fetch_or(revokes, Ordering::Relaxed);
     if may_stop_routes {
         Box::pin(routes::warn_of_stopped(client, &user.name)).await;
     }

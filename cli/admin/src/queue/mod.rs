@@ -32,6 +32,7 @@ use self::{
 };
 use crate::{
     confirm::{self, Confirm},
+    newly_stopped::StoppedBefore,
     no_effect::{self, Config},
     stats::{self, QueueListArgs, View},
 };
@@ -181,7 +182,9 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
         Request::Create(args) => {
             host.refuse("queue create", "begin the name with")?;
             let (form, request) = (args.output, args.request()?);
+            let stopped = StoppedBefore::read(&client).await;
             let queue = queues.create(request.clone()).await.map_err(|e| failed(&e))?;
+            stopped.warn_of_new(&client).await;
             warn_of_unused(&client, &request.settings, &queue).await;
             output::warn(no_effect::without_bucket(&client, &Config::new(&request.topic_config)).await);
             show::definition(form, &queue)
@@ -193,7 +196,9 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
                     .help("`tidemill queue alter --help` lists the settings"));
             }
             confirm_losses(&client, &name, &changes, confirm).await?;
+            let stopped = StoppedBefore::read(&client).await;
             let queue = queues.alter(&name, changes.clone()).await.map_err(|e| failed(&e))?;
+            stopped.warn_of_new(&client).await;
             warn_of_unused(&client, &changes, &queue).await;
             show::definition(output, &queue)
         }

@@ -200,9 +200,6 @@ async fn execute(
         };
         users.apply(request).await.map_err(|e| failed(&e))
     };
-    let describe = async |name: &str| {
-        users.describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))
-    };
     match command {
         UserCommand::Create { name, additions, confirm, output, .. } => {
             let mut user = v1::User { name, ..v1::User::default() };
@@ -215,14 +212,18 @@ async fn execute(
             if affects_routes {
                 Box::pin(route_effects::confirm_grants(&client, &user, confirm)).await?;
             }
+            let revokes = affects_routes && routes::revokes(&[], &user.grants);
             let applied = apply(user, action, None).await?;
             if affects_routes {
                 Box::pin(routes::warn_of_stopped(&client, EVERYONE)).await;
             }
+            if revokes {
+                Box::pin(routes::warn_of_unowned(&client)).await;
+            }
             show::with_secrets(applied, output, quiet)
         }
         UserCommand::Update { name, additions, removals, confirm, output, .. } => {
-            let before = describe(&name).await?;
+            let before = describe(&client, &name).await?;
             let mut user = before.clone();
             removals.remove_from(&mut user)?;
             additions.add_to(&mut user);
@@ -234,9 +235,13 @@ async fn execute(
             if affects_routes {
                 Box::pin(route_effects::confirm_grants(&client, &user, confirm)).await?;
             }
+            let revokes = routes::revokes(&before.grants, &user.grants);
             let user = apply(user, removals.credential(), Some(before)).await?.user.unwrap_or_default();
             if affects_routes {
                 Box::pin(routes::warn_of_stopped(&client, &name)).await;
+            }
+            if revokes {
+                Box::pin(routes::warn_of_unowned(&client)).await;
             }
             if (password.is_some() || remove_password) && !user.credential_id.is_empty() {
                 output::note(&format!(
@@ -248,7 +253,7 @@ async fn execute(
             show::one(&user, output)
         }
         UserCommand::Rotate { name, confirm, output } => {
-            let user = describe(&name).await?;
+            let user = describe(&client, &name).await?;
             if !user.credential_id.is_empty() || !user.password_id.is_empty() {
                 confirm.ask(format!("this revokes the current {} of user {name}", secrets(&user))).await?;
             }
@@ -262,21 +267,28 @@ async fn execute(
         UserCommand::Routes { name, stopped, unowned, output } => {
             Box::pin(routes::list(&client, name.as_deref(), (stopped, unowned), output)).await
         }
-        UserCommand::Delete { name, yes } => {
-            output::warn(Box::pin(route_effects::of_deletion(&client, &name)).await);
-            if !yes && confirm::is_interactive() {
-                describe(&name).await?;
-                confirm::ask_async(format!("this deletes user {name} and disconnects its clients")).await?;
-            }
-            let mut deleted = users.delete(&name, None).await;
-            if deleted.as_ref().is_err_and(|e| e.code == Some(ErrorCode::UserClaimed))
-                && let Some(claim) = describe(&name).await?.claim.filter(is_manifest)
-            {
-                deleted = users.delete(&name, Some(claim.owner.as_str())).await;
-            }
-            deleted.map_err(|e| failed(&e))?;
-            Box::pin(routes::warn_of_stopped(&client, &name)).await;
-            output::print(&format!("user {name} deleted\n"))
-        }
+        UserCommand::Delete { name, yes } => Box::pin(delete(&client, &name, yes)).await,
     }
+}
+
+async fn describe(client: &Client, name: &str) -> Result<v1::User, CliError> {
+    client.users().describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))
+}
+
+async fn delete(client: &Client, name: &str, yes: bool) -> Result<(), CliError> {
+    let users = client.users();
+    output::warn(Box::pin(route_effects::of_deletion(client, name)).await);
+    if !yes && confirm::is_interactive() {
+        describe(client, name).await?;
+        confirm::ask_async(format!("this deletes user {name} and disconnects its clients")).await?;
+    }
+    let mut deleted = users.delete(name, None).await;
+    if deleted.as_ref().is_err_and(|e| e.code == Some(ErrorCode::UserClaimed))
+        && let Some(claim) = describe(client, name).await?.claim.filter(is_manifest)
+    {
+        deleted = users.delete(name, Some(claim.owner.as_str())).await;
+    }
+    deleted.map_err(|e| failed(&e))?;
+    Box::pin(routes::warn_of_stopped(client, name)).await;
+    output::print(&format!("user {name} deleted\n"))
 }

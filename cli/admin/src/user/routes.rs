@@ -8,7 +8,7 @@ use tidemill_cli_common::{
     table::{self, Output, Row},
 };
 use tidemill_client::{Client, ErrorCode, v1};
-use tidemill_types::user::EVERYONE;
+use tidemill_types::user::{DENY, EVERYONE};
 
 use crate::{exchange::show as exchanges, owner, queue};
 
@@ -125,4 +125,22 @@ pub(crate) async fn warn_of_stopped(client: &Client, user: &str) {
             Some(format!("cannot check for stopped routes; run `tidemill user routes{argument} --stopped`"))
         }
     });
+}
+
+/// Whether a change of a user's grants removes one or adds a denial.
+pub(crate) fn revokes(before: &[String], after: &[String]) -> bool {
+    before.iter().any(|grant| !grant.starts_with(DENY) && !after.contains(grant))
+        || after.iter().any(|grant| grant.starts_with(DENY) && !before.contains(grant))
+}
+
+/// Warns after a revocation if some routes have no owner, because the user may still have access through them.
+pub(crate) async fn warn_of_unowned(client: &Client) {
+    let found = match fetch(client).await {
+        Ok(routes) if routes.iter().all(|route| !route.owner.unowned) => return,
+        Ok(_) => "some exist",
+        Err(_) => "the check for them failed",
+    };
+    output::warn([format!(
+        "revocations do not stop routes without an owner, and {found}; `tidemill user routes --unowned` lists them"
+    )]);
 }

@@ -129,6 +129,11 @@ impl Owners {
         is_found
     }
 
+    /// Makes the next checks search again, unless their answers are for this revision of the routes.
+    pub(crate) fn forget_older_answers(&self, revision: Revision) {
+        self.answers.0.lock().retain(|_, answer| answer.revision == revision);
+    }
+
     /// Whether a check has met an owner who has lost access. Only then can a change of one route stop another.
     pub(crate) fn has_lost_access(&self) -> bool {
         !self.answers.0.lock().is_empty()

@@ -20,7 +20,7 @@ pub(super) const UNKNOWN_TERMS: Terms = Terms { source: Basis::Manage, destinati
 pub(crate) enum Stop {
     /// This broker's copy of the users is older than the route, so the owner may have the grants.
     Unknown,
-    /// The owner was deleted below feature level 17.
+    /// The owner was deleted below feature level 17, or wrote a policy whose dead letters leave its virtual host.
     Deleted {
         user: String,
     },

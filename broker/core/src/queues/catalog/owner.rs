@@ -1,13 +1,14 @@
 //! The owner of a queue's dead-lettering. The broker moves dead letters as itself, so it checks that this gives the user who set
 //! it up no access that the user has lost. Workers need no owner, because each of their requests is authorized.
 
+use tidemill_meta_client::MetaTable;
 use tidemill_queue::{Options, keys, policy::has_policy_route};
 use tidemill_routing::{Basis, Owner, Terms, namespace_prefix, prefix_of};
 use tidemill_types::{GroupConfig, GroupMode, GroupName, Settings};
 
 use super::{Catalog, definition::Definition, flows::StoredFlows, reach::is_same_route, route::OwnedRoute};
 use crate::{
-    access::{Need, Needs, RequestContext, Resource, Stop},
+    access::{Need, Needs, Owners, RequestContext, Resource, Stop},
     api::{OwnerInfo, ShareConfig},
     error::RequestError,
 };
@@ -144,28 +145,39 @@ impl Catalog {
         queue: &Definition,
         topic: &str,
     ) -> Result<(), RequestError> {
+        let Some(owners) = self.access.owners() else { return Ok(()) };
         let route = queue.route();
-        let Some((owner, owners)) = route.owner().map(Owner::parse).zip(self.access.owners()) else {
-            return Ok(());
-        };
+        let table = self.metadata.mirror().table();
+        self.check_other_topic(&owners, &table, route, topic).map_err(|stop| stop.error(&route))
+    }
+
+    /// As [`Self::check_dead_letter_topic_owner`], with these users. `table` is the mirror's.
+    pub(super) fn check_other_topic(
+        &self,
+        owners: &Owners,
+        table: &MetaTable,
+        route: OwnedRoute<'_>,
+        topic: &str,
+    ) -> Result<(), Stop> {
+        let OwnedRoute::DeadLetters(_, settings, options) = route else { return Ok(()) };
+        let Some(owner) = route.owner().map(Owner::parse) else { return Ok(()) };
         let destinations = [Need::write_or_manage(Resource::Topic(topic))];
         let needs = Needs { destinations: &destinations, ..Needs::default() };
-        let prefix = namespace_prefix(queue.options.dead_letter_namespace.as_deref().unwrap_or_default());
-        // The author of a policy was authorized only for its virtual host.
-        if has_policy_route(&queue.record.config.settings) && prefix_of(topic) != prefix {
-            return owners.check_grants(&owner.to_string(), needs).map_err(|stop| stop.error(&route));
+        let prefix = namespace_prefix(options.dead_letter_namespace.as_deref().unwrap_or_default());
+        // The author of a policy was authorized only for its virtual host, and nothing records what else it could write to. If
+        // its deletion let the dead letters pass, it could fill any topic that it may read.
+        if has_policy_route(settings) && prefix_of(topic) != prefix {
+            return owners.check_grants(&owner.to_string(), needs);
         }
         // The stored basis is that of the queue's name. For this topic, `manage` may have been enough.
         let terms = owner.terms.map(|terms| match terms.destination {
             Basis::Grant => Terms { destination: Basis::Manage, ..terms },
             Basis::Manage | Basis::RabbitMq => terms,
         });
-        let table = self.metadata.mirror().table();
-        let flows = StoredFlows::new(&self.metadata, &table);
-        let checked = owners.check(&Owner { terms, ..owner }.to_string(), needs, &mut |owner, user, side| {
-            owners.reaches(owner, user, side, route.ends(&table, side), &flows)
-        });
-        checked.map_err(|stop| stop.error(&route))
+        let flows = StoredFlows::new(&self.metadata, table);
+        owners.check(&Owner { terms, ..owner }.to_string(), needs, &mut |owner, user, side| {
+            owners.reaches(owner, user, side, route.ends(table, side), &flows)
+        })
     }
 
     pub(super) fn describe_queue_owner(&self, ctx: &RequestContext, queue: &Definition) -> Option<OwnerInfo> {

@@ -11,7 +11,11 @@ use tidemill_types::{
     policy::{PolicyRecord, Target},
 };
 
-use super::{definition::topic_names, grants::default_exchange_queues, policy::resolve};
+use super::{
+    definition::{dead_letter_queue, topic_names},
+    grants::default_exchange_queues,
+    policy::resolve,
+};
 use crate::{
     access::{Need, Needs, Permission, Place, Resource, Side},
     names::without_secret,
@@ -150,6 +154,18 @@ impl<'a> OwnedRoute<'a> {
                 }
             }
         }
+    }
+
+    /// The topic to which the default exchange writes all of its dead letters, if that is not named like their queue. Without a
+    /// dead-letter key, each message chooses its own queue.
+    pub(super) fn other_topic(self, table: &MetaTable) -> Option<String> {
+        let Self::DeadLetters(_, _, options) = self else { return None };
+        if options.dead_letter_exchange.as_deref() != Some("") {
+            return None;
+        }
+        let queue = GroupName::new(&dead_letter_queue(options, options.dead_letter_key.as_deref()?)).ok()?;
+        let topic = first_topic(table, &queue);
+        (topic != queue.as_str()).then(|| topic.to_owned())
     }
 
     /// The policy that has set it up, if one has.

@@ -63,7 +63,8 @@ impl Catalog {
             owners.check(owner, needs, &mut |owner, user, side| {
                 owners.reaches(owner, user, side, route.ends(table, side), &flows)
             })
-        })
+        })?;
+        route.other_topic(table).map_or(Ok(()), |topic| self.check_other_topic(owners, table, route, &topic))
     }
 
     /// Whether the route is stopped or has no owner. Only then does repeating its declaration take it over.
