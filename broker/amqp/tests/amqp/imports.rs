@@ -205,3 +205,94 @@ fn an_export_keeps_a_policy_that_only_hides_another() {
     import(&node, "/api/definitions/copy", &get(&node, PATH));
     assert_eq!(rows(&get(&node, "/api/policies/copy"), &["name"]), ["keep", "ttl"]);
 }
+
+/// Imports `file` after a dry run, and returns what both have skipped.
+fn skipped_by_both(node: &Node, vhost: &str, file: &Value) -> Vec<String> {
+    let planned = import(node, &format!("/api/definitions/{vhost}?dry_run=true"), file);
+    let done = import(node, &format!("/api/definitions/{vhost}"), file);
+    let names = |report: &Value| rows(&report["skipped"], &["kind", "name"]);
+    assert_eq!(names(&planned), names(&done));
+    assert_eq!(planned["at_risk"], done["at_risk"]);
+    reasons(&done, "skipped")
+}
+
+fn queue_names(node: &Node, vhost: &str) -> Vec<String> {
+    rows(&get(node, &format!("/api/queues/{vhost}?disable_stats=true")), &["name"])
+}
+
+#[test]
+fn a_new_queue_with_a_limit_needs_its_dead_letter_route() {
+    let (_cluster, node) = start();
+    let expiring = |name: &str, exchange: &str| json!({ "name": name, "arguments": { "x-message-ttl": 1, "x-dead-letter-exchange": exchange } });
+    let file = json!({
+        "exchanges": [{ "name": "odd", "type": "x-modulus-hash" }, { "name": "next", "type": "fanout" }],
+        "queues": [
+            expiring("first", "next"),
+            expiring("second", "odd"),
+            // RabbitMQ drops these dead letters too.
+            expiring("careless", "absent"),
+            { "name": "unlimited", "arguments": { "x-dead-letter-exchange": "odd" } },
+        ],
+        "bindings": [bound("next", "queue", "second"), bound("amq.topic", "queue", "first")],
+    });
+    let skipped = skipped_by_both(&node, "shop", &file);
+    let expected = [
+        "odd not imported",
+        "first not imported: its limit could delete messages: dead-letter exchange 'next'",
+        "second not imported: its limit could delete messages: dead-letter exchange 'odd'",
+        "next to queue second with key '' not imported",
+        "amq.topic to queue first with key '' not imported",
+    ];
+    assert_eq!(skipped.len(), expected.len(), "{skipped:#?}");
+    assert!(skipped.iter().zip(expected).all(|(row, start)| row.starts_with(start)), "{skipped:#?}");
+    assert_eq!(queue_names(&node, "shop"), ["careless", "unlimited"]);
+    assert_eq!(rows(&import(&node, PATH, &file)["at_risk"], &["name"]), ["unlimited"]);
+}
+
+#[test]
+fn a_new_queue_with_a_limit_needs_the_policy_that_keeps_its_messages() {
+    let (_cluster, node) = start();
+    let file = |pattern: &str, definition: Value| {
+        json!({
+            "policies": [policy("keep", pattern, 0, definition)],
+            "exchanges": [{ "name": "dead", "type": "fanout" }],
+            "queues": [
+                { "name": "parked" },
+                { "name": "aging", "arguments": { "x-message-ttl": 1 } },
+                { "name": "bounded", "arguments": { "x-max-length": 1 } },
+            ],
+            "bindings": [bound("dead", "queue", "parked")],
+        })
+    };
+    let dead_letters = json!({ "dead-letter-exchange": "dead" });
+    let skipped = skipped_by_both(&node, "shop", &file("(", dead_letters.clone()));
+    assert!(skipped[0].contains("policy 'keep', which may set its dead-letter-exchange"), "{skipped:?}");
+    assert_eq!(queue_names(&node, "shop"), ["parked"]);
+    skipped_by_both(&node, "full", &file("(", json!({ "overflow": "reject-publish" })));
+    assert_eq!(queue_names(&node, "full"), ["aging", "parked"]);
+
+    assert!(skipped_by_both(&node, "shop", &file("^(aging|bounded)$", dead_letters)).is_empty());
+    assert_eq!(queue_names(&node, "shop"), ["aging", "bounded", "parked"]);
+}
+
+#[test]
+fn a_limit_policy_needs_the_dead_letter_routes_of_its_queues() {
+    let (_cluster, node) = start();
+    let mut file = json!({
+        "policies": [
+            policy("other", "^mail", 1, json!({ "message-ttl": 1 })),
+            policy("ttl", ".*", 0, json!({ "message-ttl": 1 })),
+        ],
+        "exchanges": [{ "name": "odd", "type": "x-modulus-hash" }],
+        "queues": [{ "name": "orders", "arguments": { "x-dead-letter-exchange": "odd" } }],
+    });
+    // The second file does not have the queue, which exists by then.
+    for _ in 0..2 {
+        let skipped = skipped_by_both(&node, "shop", &file);
+        let reason = "ttl not imported: its limit could delete messages in queue 'orders'";
+        assert!(skipped[1].starts_with(reason), "{skipped:?}");
+        assert_eq!(stored_policies(&node), ["other ^mail"]);
+        assert_eq!(queue_names(&node, "shop"), ["orders"]);
+        file["queues"] = json!([]);
+    }
+}

@@ -1,7 +1,7 @@
 //! The paths that dead letters take through a file's exchanges. A dead letter that reaches no queue is dropped, so these paths
 //! must be complete before a policy sends messages along them. All names are stored ones.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use tidemill_amqp_wire::{Table, Value};
 use tidemill_broker_core::{
@@ -10,12 +10,14 @@ use tidemill_broker_core::{
         exchanges::scoped_name,
         policies::{Policy, PolicyEffect},
     },
+    names::is_generated_queue_name,
 };
 use tidemill_types::Subcode;
 
 use super::{
     file::{BindingEntry, File},
-    report::Report,
+    import::{Import, Plan},
+    queue_rules::{Queue, Rules},
     steps::Progress,
 };
 use crate::{
@@ -35,6 +37,10 @@ pub(super) struct DeadLetterPaths {
     incomplete: HashSet<String>,
     /// Whether each queue of the file was imported, except for temporary ones.
     queues: HashMap<String, bool>,
+    /// The file's queues, except for temporary ones and streams, by virtual host.
+    pub(super) file_queues: BTreeMap<String, Vec<Queue>>,
+    /// The queues that exist, by virtual host.
+    stored_queues: HashMap<String, Vec<Queue>>,
 }
 
 fn argument<'a>(arguments: &'a Table, name: &str) -> Option<&'a str> {
@@ -56,8 +62,12 @@ fn closure<'a>(mut start: Vec<&'a str>, links: impl Iterator<Item = (&'a str, &'
 }
 
 impl DeadLetterPaths {
-    /// Call it when the file's queues are imported.
-    pub(super) async fn read(call: Call<'_>, file: &File) -> Result<Self> {
+    /// Call it when the settings of the virtual hosts are imported.
+    pub(super) async fn read(import: Import<'_>, plan: &Plan<'_>, progress: &Progress) -> Result<Self> {
+        let call = import.call;
+        let file = plan.file;
+        let mut file_queues: BTreeMap<String, Vec<Queue>> = BTreeMap::new();
+        let mut stored_queues: HashMap<String, Vec<Queue>> = HashMap::new();
         let mut links: Vec<(String, String)> = Vec::new();
         let mut start: Vec<String> = Vec::new();
         for (vhost, method) in &file.exchanges {
@@ -74,20 +84,36 @@ impl DeadLetterPaths {
         for entry in &file.queues {
             let exchange = argument(&entry.method.arguments, "x-dead-letter-exchange");
             start.extend(exchange.map(|name| entry.vhost.exchange(name)));
+            if !entry.is_temporary() {
+                let queue = Queue::of_entry(entry, progress.queue_type(import, &entry.vhost));
+                file_queues.entry(entry.vhost.name().to_owned()).or_default().extend(queue);
+            }
+        }
+        for host in &plan.stored_hosts {
+            let vhost = VirtualHost::new(&host.name);
+            let names = host
+                .policies
+                .iter()
+                .filter_map(|record| record.policy.definition.get("dead-letter-exchange"));
+            start.extend(names.map(|name| vhost.exchange(name)));
         }
         for (vhost, entry) in file.hosts.policies() {
             let names =
                 ["dead-letter-exchange", "alternate-exchange"].map(|key| entry.policy.definition.get(key));
             start.extend(names.into_iter().flatten().map(|name| vhost.exchange(name)));
         }
-        if !file.bindings.is_empty() {
+        if !file.bindings.is_empty() || file.hosts.policies().next().is_some() {
             let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
             let queues = call.broker.queues().catalog().list_all_queues(&ctx).await?;
             start.extend(queues.iter().filter_map(|queue| queue.options.dead_letter_exchange.clone()));
+            for info in queues.iter().filter(|info| !is_generated_queue_name(&info.name)) {
+                let queue = Queue::of_stored(info);
+                stored_queues.entry(queue.vhost.name().to_owned()).or_default().push(queue);
+            }
         }
         let forward = links.iter().map(|(from, to)| (from.as_str(), to.as_str()));
         let reachable = closure(start.iter().map(String::as_str).collect(), forward);
-        Ok(Self { links, reachable, ..Self::default() })
+        Ok(Self { links, reachable, file_queues, stored_queues, ..Self::default() })
     }
 
     pub(super) fn includes(&self, binding: &BindingEntry) -> bool {
@@ -101,7 +127,6 @@ impl DeadLetterPaths {
         progress: &Progress,
         included: &[&BindingEntry],
         failed: &[&BindingEntry],
-        report: &mut Report,
     ) {
         let mut temporary: HashSet<String> = HashSet::new();
         for entry in &file.queues {
@@ -123,19 +148,20 @@ impl DeadLetterPaths {
         self.incomplete = closure(gaps.iter().map(String::as_str).collect(), backward);
         self.bound = included.iter().filter(is_lasting).map(|entry| entry.stored_source()).collect();
         self.bound.extend(self.links.iter().map(|(from, _)| from.clone()));
+    }
 
-        for entry in file.queues.iter().filter(|entry| progress.queues.contains(&entry.stored_name())) {
-            let own = |name: &str| argument(&entry.method.arguments, name);
-            if let Some(gap) =
-                self.gap(&entry.vhost, own("x-dead-letter-exchange"), own("x-dead-letter-routing-key"))
-            {
-                report.warn(
-                    &entry.vhost,
-                    &entry.method.queue,
-                    &format!("its dead letters may be dropped: {gap}"),
-                );
-            }
+    /// The queues of a virtual host whose dead letters may take an incomplete path. It is empty if all paths are complete.
+    pub(super) fn suspects(&self, vhost: &VirtualHost) -> Vec<&Queue> {
+        if self.incomplete.is_empty() && self.queues.values().all(|is_imported| *is_imported) {
+            return Vec::new();
         }
+        let lists = [self.file_queues.get(vhost.name()), self.stored_queues.get(vhost.name())];
+        lists.into_iter().flatten().flatten().collect()
+    }
+
+    /// What is missing of the file's path for the dead letters of a queue.
+    pub(super) fn gap_of_queue(&self, vhost: &VirtualHost, rules: &Rules<'_>) -> Option<String> {
+        self.gap(vhost, rules.text("dead-letter-exchange"), rules.text("dead-letter-routing-key"))
     }
 
     /// What is missing of the file's path for the dead letters of `policy`.

@@ -9,8 +9,10 @@ mod import;
 mod known_bindings;
 mod policy;
 mod policy_set;
+mod queue_rules;
 mod report;
 mod steps;
+mod unsafe_queues;
 mod users;
 mod withheld;
 

@@ -51,7 +51,7 @@ pub(super) fn refusal(what: &str, error: &RequestError) -> Result<String> {
     Ok(error.to_string())
 }
 
-fn is_lifted(key: &str, value: &str) -> bool {
+pub(super) fn is_lifted(key: &str, value: &str) -> bool {
     value.parse::<u64>().is_ok_and(|limit| match key {
         "delivery-limit" => limit >= u64::from(MAX_DELIVERIES),
         "message-ttl" | "expires" | "consumer-timeout" => limit > MAX_TIME_TO_LIVE_MS,

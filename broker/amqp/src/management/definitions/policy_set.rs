@@ -1,22 +1,23 @@
 //! Imports the policies of each virtual host as one set, and reports the queues that can lose messages by it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use tidemill_broker_core::{
     Deadline, RequestError,
-    api::policies::{Policy, PolicyEffect, PolicyKind},
+    api::policies::{Policy, PolicyEffect, PolicyKind, VirtualHostRecord},
 };
 
 use super::{
     dead_letters::DeadLetterPaths,
-    import::Import,
-    policy::{Hosts, PolicyEntry, refusal},
+    import::{Import, Plan},
+    policy::{PolicyEntry, refusal},
+    queue_rules::Ranking,
     report::Report,
     withheld::{Candidate, withhold},
 };
 use crate::{
     Topology, VirtualHost,
-    management::{TIMEOUT, error::Result, policies},
+    management::{CONCURRENCY, TIMEOUT, error::Result, policies},
     message::ClientNames,
 };
 
@@ -28,28 +29,42 @@ struct PolicySet<'a> {
     paths: &'a DeadLetterPaths,
 }
 
+/// The policies of a file that were not imported, each as its [`identity`].
+pub(super) type Refused = HashSet<(String, &'static str, String)>;
+
+pub(super) fn identity(host: &str, policy: &Policy) -> (String, &'static str, String) {
+    (host.to_owned(), policy.kind.as_str(), policy.name.clone())
+}
+
+pub(super) fn stored_policies<'a>(hosts: &'a [VirtualHostRecord], name: &str) -> Vec<&'a Policy> {
+    let records = hosts.iter().filter(|host| host.name == name).flat_map(|host| &host.policies);
+    records.map(|record| &record.policy).collect()
+}
+
 pub(super) async fn import(
     import: Import<'_>,
-    hosts: &Hosts,
+    plan: &Plan<'_>,
     paths: &DeadLetterPaths,
     report: &mut Report,
-) -> Result<()> {
+) -> Result<Refused> {
     let mut by_host: BTreeMap<&str, Vec<&PolicyEntry>> = BTreeMap::new();
-    for (vhost, entry) in hosts.policies() {
+    for (vhost, entry) in plan.file.hosts.policies() {
         by_host.entry(vhost.name()).or_default().push(entry);
     }
+    let mut refused = Refused::new();
     if by_host.is_empty() {
-        return Ok(());
+        return Ok(refused);
     }
+    // Policies may have changed while the queues were created.
     let ctx = import.call.ctx.with_deadline(Deadline::within(TIMEOUT));
     let stored_hosts = import.call.broker.policies().virtual_hosts(&ctx).await?;
     for (name, entries) in by_host {
         let vhost = VirtualHost::new(name);
-        let records = stored_hosts.iter().filter(|host| host.name == name).flat_map(|host| &host.policies);
-        let stored: Vec<&Policy> = records.map(|record| &record.policy).collect();
-        Box::pin(PolicySet { import, vhost: &vhost, paths }.import(&entries, &stored, report)).await?;
+        let stored = stored_policies(&stored_hosts, name);
+        let set = PolicySet { import, vhost: &vhost, paths };
+        refused.extend(Box::pin(set.import(&entries, &stored, report)).await?);
     }
-    Ok(())
+    Ok(refused)
 }
 
 fn accepted(candidates: &[Candidate<'_>]) -> Vec<Policy> {
@@ -57,7 +72,12 @@ fn accepted(candidates: &[Candidate<'_>]) -> Vec<Policy> {
 }
 
 impl PolicySet<'_> {
-    async fn import(self, entries: &[&PolicyEntry], stored: &[&Policy], report: &mut Report) -> Result<()> {
+    async fn import(
+        self,
+        entries: &[&PolicyEntry],
+        stored: &[&Policy],
+        report: &mut Report,
+    ) -> Result<Refused> {
         let mut candidates: Vec<Candidate<'_>> = Vec::new();
         for entry in entries {
             // Storing it again could give its routes a new owner.
@@ -70,7 +90,7 @@ impl PolicySet<'_> {
             candidates.push(candidate);
             tokio::task::yield_now().await;
         }
-        match self.store(&mut candidates).await? {
+        match self.store(&mut candidates, stored).await? {
             Ok(effects) => self.report_effects(&effects, report).await?,
             Err(error) => {
                 let reason = refusal(&format!("the policies of vhost '{}'", self.vhost.name()), &error)?;
@@ -79,10 +99,12 @@ impl PolicySet<'_> {
                 }
             }
         }
+        let mut refused = Refused::new();
         for Candidate { policy, refusal, .. } in &candidates {
             let kind = policy.kind.as_str();
             if let Some(reason) = refusal {
                 report.skip(kind, Some(self.vhost), &policy.name, &format!("not imported: {reason}"));
+                refused.insert(identity(self.vhost.name(), policy));
                 continue;
             }
             report.policies += 1;
@@ -92,7 +114,31 @@ impl PolicySet<'_> {
                 report.create(kind, Some(self.vhost), &policy.name);
             }
         }
-        Ok(())
+        Ok(refused)
+    }
+
+    /// Refuses the candidates that give a limit to a queue whose dead-letter route is incomplete. Returns whether there were any.
+    async fn refuse_limits(self, candidates: &mut [Candidate<'_>], stored: &[&Policy]) -> bool {
+        let accepted = candidates.iter().filter(|one| one.refusal.is_none());
+        let ranking = Ranking::new(stored, accepted.map(|one| one.policy).collect());
+        let mut has_refused = false;
+        for chunk in self.paths.suspects(self.vhost).chunks(CONCURRENCY) {
+            for queue in chunk {
+                let rules = ranking.rules(queue);
+                let Some(gap) = self.paths.gap_of_queue(self.vhost, &rules) else { continue };
+                let limiting = rules.limiting_policies();
+                for candidate in &mut *candidates {
+                    if candidate.refusal.is_none() && limiting.contains(&candidate.policy) {
+                        let name = &queue.name;
+                        candidate.refusal =
+                            Some(format!("its limit could delete messages in queue '{name}': {gap}"));
+                        has_refused = true;
+                    }
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+        has_refused
     }
 
     /// Why a policy is refused, whatever the others are.
@@ -109,6 +155,7 @@ impl PolicySet<'_> {
     async fn store(
         self,
         candidates: &mut [Candidate<'_>],
+        stored: &[&Policy],
     ) -> Result<Result<Vec<PolicyEffect>, RequestError>> {
         let call = self.import.call;
         // Each round refuses at least one more candidate.
@@ -117,6 +164,9 @@ impl PolicySet<'_> {
             let policies = accepted(candidates);
             if policies.is_empty() {
                 return Ok(Ok(Vec::new()));
+            }
+            if self.refuse_limits(candidates, stored).await {
+                continue;
             }
             let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
             let effects =
@@ -134,9 +184,9 @@ impl PolicySet<'_> {
             }
             if is_safe {
                 let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
-                let stored =
+                let outcome =
                     call.broker.policies().put_all(&ctx, self.vhost.name(), policies, self.import.dry_run);
-                return Ok(stored.await.map(|()| effects));
+                return Ok(outcome.await.map(|()| effects));
             }
         }
     }

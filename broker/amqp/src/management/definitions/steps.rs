@@ -48,7 +48,7 @@ pub(super) struct Imported {
 pub(super) type Step<'a> = BoxFuture<'a, Result<Imported, Exception>>;
 
 /// What the earlier steps have imported. In a dry run, the cluster does not have it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Progress {
     /// The default queue types, by virtual host.
     pub(super) queue_types: HashMap<String, QueueType>,

@@ -16,6 +16,10 @@ fn has_any(policy: &Policy, keys: &[&str]) -> bool {
     keys.iter().any(|key| policy.definition.get(key).is_some())
 }
 
+pub(super) fn has_safeguard(policy: &Policy) -> bool {
+    has_any(policy, &SAFEGUARDS)
+}
+
 /// The first of the `errors` about keys without which `policy` would remove more messages than with them.
 pub(super) fn needed_key<'a>(policy: &Policy, errors: &'a [InvalidPolicy]) -> Option<&'a InvalidPolicy> {
     let is_needed = |key: &PolicyKey| match key.name {
@@ -53,7 +57,7 @@ impl<'a> Candidate<'a> {
             policy,
             refusal: None,
             has_limit: has_any(policy, &LIMITS),
-            has_safeguard: has_invalid_key || has_any(policy, &SAFEGUARDS),
+            has_safeguard: has_invalid_key || has_safeguard(policy),
             covers: QueueType::ALL.map(|of| policy.covers(Target::Queue(of))),
             replaces_stored: stored.iter().any(|old| old.kind == policy.kind && old.name == policy.name),
             hides_stored: stored.iter().any(|old| outranks(policy, old)),
