@@ -6,6 +6,7 @@ from datetime import datetime
 from urllib.parse import quote
 
 import pytest
+from cluster import wait_until
 from logins import EVERYTHING, connects, hashed
 from management_api import DURABLE, message, start_secure
 
@@ -120,6 +121,61 @@ def test_an_edit_keeps_the_password_and_a_change_ends_it(api, create_user):
     assert "read the user again" in api.expect(400, "PUT users/edited", read)["reason"]
     api.expect(204, "PUT users/edited", api.get("users/edited") | {"password_hash": ""})
     assert not connects(second, "shop")
+
+
+def test_an_empty_hash_ends_a_token_that_serves_as_the_password(api, create_user):
+    user = replace(api, user="robot", password=create_user.cli("user", "create", "robot", *SHOP, "-o", "token").strip())
+    read = api.get("users/robot")
+    earlier_release = {key: value for key, value in read.items() if key != "tidemill_has_token"} | {"password_hash": ""}
+    for body in [read, earlier_release, {"tags": read["tags"]}]:
+        api.expect(204, "PUT users/robot", body)
+        assert api.get("users/robot") == read
+    api.expect(204, "PUT users/robot", read | {"tags": ["monitoring"]})
+    assert connects(user, "shop")
+
+    api.expect(204, "PUT users/robot", {"password_hash": "", "tags": "management"})
+    assert not connects(user, "shop")
+    assert api.get("users/robot") == read | {"password_hash": "", "tidemill_has_token": False}
+
+
+def test_writing_back_resumes_no_stopped_route(api, create_user):
+    sources = ["all:exchange:halt--source", "all:queue:halt--source*"]
+    grants = [*sources, "all:exchange:halt--own", "all:queue:halt--own"]
+    owner = create_user("owner", *(f"--allow={grant}" for grant in grants))
+    author = create_user("author", "--allow=all:exchange:halt--*", "--allow=all:queue:halt--*")
+    owner.expect(201, "PUT exchanges/halt/own", DURABLE | {"type": "fanout"})
+    owner.expect(201, "PUT queues/halt/own", DURABLE)
+    owner.expect(201, "PUT exchanges/halt/source", DURABLE | {"arguments": {"alternate-exchange": "own"}})
+    owner.expect(201, "PUT queues/halt/source", DURABLE | {"arguments": {"x-dead-letter-exchange": "own"}})
+    owner.expect(201, "POST bindings/halt/e/own/q/own", {})
+    owner.expect(201, "POST bindings/halt/e/source/q/own", {})
+    owner.expect(201, "PUT queues/halt/source2", DURABLE)
+    author.expect(201, "PUT policies/halt/dead", {"pattern": "^source2", "definition": {"dead-letter-exchange": "own"}})
+    create_user.cli("user", "alter", "owner", *(f"--revoke={grant}" for grant in sources))
+    create_user.cli("user", "alter", "author", "--deny=write:exchange:halt--own")
+    routes = {
+        "PUT exchanges/halt/source": "alternate_stopped",
+        "PUT queues/halt/source": "dead_lettering_stopped",
+        "PUT policies/halt/dead": "stopped",
+        "POST bindings/halt/e/source/q/own": "stopped",
+    }
+
+    def read(line):
+        found = api.get(line.split()[1])
+        return found[0] if isinstance(found, list) else found
+
+    for line, mark in routes.items():
+        wait_until(f"{mark} for {line}", lambda line=line, mark=mark: mark in read(line))
+    before = stored_state(create_user.cli)
+    for line in routes:
+        assert api.request(line, read(line))[0] < 300
+    assert stored_state(create_user.cli) == before
+    assert all(mark in read(line) for line, mark in routes.items())
+    for line, mark in routes.items():
+        body = read(line)
+        del body[mark]
+        assert api.request(line, body)[0] < 300
+        wait_until(f"no {mark} for {line}", lambda line=line, mark=mark: mark not in read(line))
 
 
 @pytest.mark.parametrize("name", ["admin", "guest"])

@@ -217,7 +217,7 @@ pub(super) fn canonical_arguments(arguments: &Table) -> Value {
 /// protocol, and creating it from its description would then add a second one.
 async fn shown_alike(call: Call<'_>, input: &Input, key: &str, arguments: &Table) -> Result<Option<Binding>> {
     let stored_source = input.vhost().exchange(input.path("source"));
-    if arguments.0.is_empty()
+    if (arguments.0.is_empty() && !stopped::is_marked(&input.body, "stopped"))
         || !call.ctx.permits(Permission::Describe, ResourceKind::Exchange, &stored_source)
     {
         return Ok(None);
@@ -244,7 +244,9 @@ async fn create(call: Call<'_>, input: Input) -> Result<Reply> {
     };
     let key = if let Some(binding) = shown_alike(call, &input, key, arguments).await? {
         let key = properties_key(key, &binding.arguments);
-        call.broker.exchanges().bind(call.ctx, binding, None).await?;
+        if !stopped::is_marked(&input.body, "stopped") {
+            call.broker.exchanges().bind(call.ctx, binding, None).await?;
+        }
         key
     } else {
         let spec = BindingSpec { source: named(input.path("source")), target, key, arguments };

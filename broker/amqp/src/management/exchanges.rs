@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use axum::http::StatusCode;
 use serde_json::Value;
 use tidemill_amqp_wire::{
     ReplyCode,
@@ -135,6 +136,9 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
         arguments: fields.table("arguments")?,
         ..ExchangeDeclare::default()
     };
+    if stopped::is_marked(&input.body, "alternate_stopped") && is_stored_as(call, &input, &method).await? {
+        return Ok(Reply::no_content());
+    }
     let vhost = input.vhost();
     match call.topology(&vhost).declare_exchange(&method).await {
         // An exchange of another protocol can have options that no declaration expresses.
@@ -147,9 +151,17 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
     }
 }
 
-async fn is_shown_as(call: Call<'_>, input: &Input, method: &ExchangeDeclare) -> bool {
+/// Whether the exchange exists and is shown as `method`.
+async fn is_stored_as(call: Call<'_>, input: &Input, method: &ExchangeDeclare) -> Result<bool> {
     let definition = |method: &ExchangeDeclare| exchange_definition(&input.vhost(), method);
-    find(call, input).await.is_ok_and(|(_, shown, _)| definition(&shown) == definition(method))
+    match find(call, input).await {
+        Err(error) if error.status == StatusCode::NOT_FOUND => Ok(false),
+        found => Ok(definition(&found?.1) == definition(method)),
+    }
+}
+
+async fn is_shown_as(call: Call<'_>, input: &Input, method: &ExchangeDeclare) -> bool {
+    is_stored_as(call, input, method).await.unwrap_or(false)
 }
 
 async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {

@@ -182,6 +182,10 @@ async fn put(call: Call<'_>, input: Input, kind: PolicyKind) -> Result<Reply> {
     let host = hosts.iter().find(|host| host.name == input.vhost().name());
     let stored = host.and_then(|host| host.policy(kind, &policy.name));
     if let Some(stored) = stored.filter(|stored| reads_the_same(&stored.policy, &policy)) {
+        if stopped::is_marked(&input.body, "stopped") {
+            call.broker.policies().check_policy(call.ctx, input.path("vhost"), &stored.policy)?;
+            return Ok(Reply::no_content());
+        }
         policy = stored.policy.clone();
     } else if policy.definition.is_empty() {
         return Err(ApiError::invalid("definition", "an object with at least one key"));

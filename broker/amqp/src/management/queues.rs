@@ -1,5 +1,6 @@
 //! Lists, declares, purges and deletes queues, including streams.
 
+use axum::http::StatusCode;
 use serde_json::Value;
 use tidemill_amqp_wire::{
     Value as Field,
@@ -159,6 +160,11 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
         arguments: fields.table("arguments")?,
         ..QueueDeclare::default()
     };
+    if stopped::is_marked(&input.body, "dead_lettering_stopped")
+        && is_stored_as(call, &input, &method).await?
+    {
+        return Ok(Reply::no_content());
+    }
     // A response shows a classic queue's type only in this field, and writing it back must not ask for the default type.
     if input.body["type"] == "classic"
         && method.arguments.get("x-queue-type").is_none()
@@ -168,6 +174,15 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
     }
     let (_, state) = call.topology(&input.vhost()).declare_queue(&method).await?;
     Ok(Reply::stored(state.created))
+}
+
+/// Whether the queue exists and is shown as `method`.
+async fn is_stored_as(call: Call<'_>, input: &Input, method: &QueueDeclare) -> Result<bool> {
+    let definition = |method: &QueueDeclare| queue_definition(&input.vhost(), method);
+    match find(call, input).await {
+        Err(error) if error.status == StatusCode::NOT_FOUND => Ok(false),
+        found => Ok(definition(&declared_queue(&found?.info).1) == definition(method)),
+    }
 }
 
 async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {

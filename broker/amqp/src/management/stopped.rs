@@ -15,3 +15,9 @@ pub(super) fn mark(mut object: Value, key: &str, reason: Option<&str>) -> Value 
     }
     object
 }
+
+/// Whether the body of a request was read while its route was stopped. If it equals the stored object, it must change nothing,
+/// although repeating a declaration would otherwise take the route over and resume it.
+pub(super) fn is_marked(body: &Value, key: &str) -> bool {
+    !body[key].is_null()
+}

@@ -14,7 +14,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::{
     ErrorCode,
-    user::{Grant, Permission, UserName, rabbitmq::RabbitAccess},
+    user::{Grant, Permission, ScramHash, UserName, rabbitmq::RabbitAccess},
 };
 
 use super::{
@@ -28,6 +28,11 @@ use super::{
 };
 
 const ONE: &[&str] = &["users/{user}"];
+
+/// Responses of earlier releases lack this field, and have an empty `password_hash` for every user.
+const HAS_TOKEN: &str = "tidemill_has_token";
+/// From this feature level, every broker returns a placeholder for a token.
+const PLACEHOLDER_LEVEL: u32 = 17;
 
 pub(super) const ROUTES: &[Route] = &[
     Route::get("WhoAmI", &["whoami"], |call, _| Box::pin(async move { Ok(who_am_i(call).into()) })),
@@ -106,16 +111,22 @@ async fn current(call: Call<'_>, input: &Input) -> Result<Option<UserInfo>> {
     }
 }
 
+/// The public name of what the user logs in with. A user without a chosen password has its token as one.
+fn password_id(user: &UserInfo) -> Option<&str> {
+    user.password_id.as_deref().or(user.credential_id.as_deref())
+}
+
 fn describe(user: &UserInfo) -> Value {
     json!({
         "name": user.spec.name.as_str(),
         "tags": shown_tags(user),
         // Tools write a user back with this field, and an empty one removes the password.
-        "password_hash": user.password_id.as_ref().map(|id| format!("{}{id}", read::PLACEHOLDER)).unwrap_or_default(),
+        "password_hash": password_id(user).map(|id| format!("{}{id}", read::PLACEHOLDER)).unwrap_or_default(),
         "hashing_algorithm": "rabbit_password_hashing_sha256",
         "limits": {},
         "tidemill_grants": user.spec.grants.iter().map(Grant::to_string).collect::<Vec<_>>(),
         "tidemill_has_imported_hash": user.has_imported_hash,
+        HAS_TOKEN: user.credential_id.is_some(),
     })
 }
 
@@ -132,26 +143,48 @@ async fn list(call: Call<'_>, input: Input, is_listed: fn(&UserInfo) -> bool) ->
     Ok(page.render(list).into())
 }
 
+/// Whether a request has an empty `password_hash` that its client has chosen, and not read from an earlier release.
+async fn clears_password(call: Call<'_>, input: &Input) -> Result<bool> {
+    let is_old_response = !input.body["tidemill_grants"].is_null() && input.body[HAS_TOKEN].is_null();
+    if input.body["password_hash"] != "" || is_old_response {
+        return Ok(false);
+    }
+    Ok(call.broker.admin().feature_level(call.ctx).await?.level >= PLACEHOLDER_LEVEL)
+}
+
 async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
     let name = read::login_name(input.path("user"))?;
     let (password, tags) = (read::password(input.fields())?, read::tags(input.fields())?);
     let tags = tags.ok_or_else(|| ApiError::invalid("tags", "a list or a string, which may be empty"))?;
+    let mut ends_token = false;
+    let mut needs_edit = true;
     if call.ctx.may_change_users() && matches!(password, RabbitPassword::Keep | RabbitPassword::Remove) {
         let user = current(call, &input).await?;
-        let password_id = user.as_ref().and_then(|user| user.password_id.as_deref());
-        let keeps_password = password_id == read::placeholder(input.fields());
-        if password == RabbitPassword::Keep && !keeps_password {
+        let is_current = user.as_ref().and_then(password_id) == read::placeholder(input.fields());
+        if password == RabbitPassword::Keep && !is_current {
             let reason = "password_hash stands for a password that this user does not have now: read the user again, or set a password";
             return Err(ApiError::bad_request(reason));
         }
-        // Storing the tags that only describe a user of another protocol would subject it to RabbitMQ's rules.
-        if keeps_password && user.as_ref().is_some_and(|user| shown_tags(user) == tags) {
-            return Ok(Reply::no_content());
+        if let Some(user) = user {
+            let has_only_token = user.password_id.is_none() && user.credential_id.is_some();
+            ends_token = has_only_token && clears_password(call, &input).await?;
+            // Storing the tags that only describe a user of another protocol would subject it to RabbitMQ's rules.
+            needs_edit = shown_tags(&user) != tags || !(is_current || has_only_token);
         }
     }
-    let edit = |access: &mut RabbitAccess| access.tags.clone_from(&tags);
-    let before = call.broker.users().edit_rabbitmq_user(call.ctx, &name, &password, &edit).await;
-    Ok(Reply::stored(before.map_err(user_error)?.is_none()))
+    let users = call.broker.users();
+    let mut is_created = false;
+    if needs_edit {
+        let edit = |access: &mut RabbitAccess| access.tags.clone_from(&tags);
+        let before = users.edit_rabbitmq_user(call.ctx, &name, &password, &edit).await;
+        is_created = before.map_err(user_error)?.is_none();
+    }
+    if ends_token {
+        // A token is the password of this mechanism, and removing that ends it everywhere.
+        let ctx = users.continued(call.ctx);
+        users.set_passwords(&ctx, &name, &[(ScramHash::Sha512, None)]).await.map_err(user_error)?;
+    }
+    Ok(Reply::stored(is_created))
 }
 
 async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
