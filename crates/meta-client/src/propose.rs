@@ -57,7 +57,7 @@ pub(crate) async fn propose(inner: &Inner, request: &Request) -> Result<Result<R
                 return Err(unsettled.map_or(e, |why| MetaError::OutcomeUnknown { why }));
             }
         };
-        if !backoff.pause().await {
+        if !inner.quorum.retries.pause(&mut backoff).await {
             return Err(match unsettled {
                 Some(why) => MetaError::OutcomeUnknown { why },
                 None => MetaError::Unavailable { why: last },

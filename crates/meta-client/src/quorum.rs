@@ -11,6 +11,7 @@ use tonic::transport::Channel;
 
 use crate::{
     link::{Connection, Link, SLOW_FACTOR},
+    retry::RetryTurns,
     routes::{Route, Routes},
 };
 
@@ -28,6 +29,7 @@ pub(crate) struct Quorum {
     /// For connecting, and for a member that shows no sign of life.
     timeout: Duration,
     state: Arc<Mutex<State>>,
+    pub(crate) retries: Arc<RetryTurns>,
 }
 
 #[derive(Debug)]
@@ -53,7 +55,7 @@ pub(crate) struct NotConnected {
 impl Quorum {
     pub(crate) fn new(addresses: Vec<String>, timeout: Duration, dialer: net::Dialer) -> Self {
         let state = State { routes: Routes::new(addresses), links: BTreeMap::new() };
-        Self { dialer, timeout, state: Arc::new(Mutex::new(state)) }
+        Self { dialer, timeout, state: Arc::new(Mutex::new(state)), retries: Arc::new(RetryTurns::new()) }
     }
 
     /// See [`Routes::route`].
@@ -91,6 +93,7 @@ impl Quorum {
     /// See [`Routes::served`].
     pub(crate) fn served(&self, address: &str, forwarded_to: Option<&str>) {
         self.state.lock().routes.served(address, forwarded_to);
+        self.retries.served();
     }
 
     /// See [`Routes::hint`].

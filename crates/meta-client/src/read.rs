@@ -49,7 +49,7 @@ pub(crate) async fn read(inner: &Inner, query: &Query) -> Result<(Answer, Progre
             Try::Again(why) => why,
             Try::Refused(e) => return Err(e),
         };
-        if !backoff.pause().await {
+        if !inner.quorum.retries.pause(&mut backoff).await {
             return Err(MetaError::Unavailable { why });
         }
     }
