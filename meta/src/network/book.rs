@@ -15,6 +15,9 @@ use crate::{MetaStartError, config::is_address, types::NodeId};
 
 /// Ceiling of the file of overrides.
 const MAX_FILE: u64 = 64 << 10;
+/// Elections notice a dead member much sooner. Closing the connection to one that is only slow would discard the entries and votes
+/// that it is working on.
+const PING_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(8);
 /// Overrides that are kept.
 const MAX_OVERRIDES: usize = 64;
 
@@ -95,8 +98,8 @@ impl AddressBook {
         if let Some(c) = self.inner.channels.read().get(address) {
             return Ok(c.clone());
         }
-        let channel = net::Dialer::to(tidemill_types::role::Role::Meta)
-            .lazy(&net::endpoint(address).map_err(|e| e.to_string())?);
+        let endpoint = net::endpoint(address).map_err(|e| e.to_string())?.keep_alive_timeout(PING_TIMEOUT);
+        let channel = net::Dialer::to(tidemill_types::role::Role::Meta).lazy(&endpoint);
         self.inner.channels.write().insert(address.to_owned(), channel.clone());
         Ok(channel)
     }
