@@ -12,7 +12,7 @@ use tidemill_runtime::{
 };
 use tidemill_types::MemberId;
 use tokio::sync::{Semaphore, oneshot};
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use crate::{
     MetaConfig, MetaStartError,
@@ -154,13 +154,17 @@ pub fn start_on<'a>(
         let (router, switch) = server::build(&node, raft_service).await?;
         // Before anybody can ask.
         sup.health().waits_for(&server::health_key(&node), "waiting for contact with the metadata quorum");
+        let callers = TaskTracker::new();
         // Everything that hears of a term is there before the first one can begin.
-        sup.spawn_until_stop("meta elections", crate::elections::run(raft.clone(), node.log.vote_writes()));
+        sup.spawn_until_stop(
+            "meta elections",
+            callers.track_future(crate::elections::run(raft.clone(), node.log.vote_writes())),
+        );
         raft.run();
-        sup.spawn_until_stop("meta leader check", checking);
-        sup.spawn_until_stop("meta duties", lead::run(node.clone()));
-        sup.spawn_until_stop("meta cluster id", keep_cluster(node.clone()));
-        sup.spawn_until_stop("meta ticks", crate::ticks::run(raft.clone()));
+        sup.spawn_until_stop("meta leader check", callers.track_future(checking));
+        sup.spawn_until_stop("meta duties", callers.track_future(lead::run(node.clone())));
+        sup.spawn_until_stop("meta cluster id", callers.track_future(keep_cluster(node.clone())));
+        sup.spawn_until_stop("meta ticks", callers.track_future(crate::ticks::run(raft.clone())));
         sup.spawn_until_stop("meta health", server::keep_health(node.clone(), switch));
         sup.spawn_until_stop("meta raft", watch_raft(node.clone()));
         let serving = CancellationToken::new();
@@ -169,7 +173,7 @@ pub fn start_on<'a>(
         let stopped = CancellationToken::new();
         let handle =
             MetaHandle { addr, id: node.member, stop: sup.token().clone(), stopped: stopped.clone() };
-        let life = Life { node, raft, serving, server, closed: opened.closed };
+        let life = Life { node, raft, callers, serving, server, closed: opened.closed };
         let done = stopped.drop_guard();
         supervisor.spawn("meta", async move {
             life.run(sup).await;
@@ -287,6 +291,8 @@ async fn watch_raft(node: Arc<Node>) {
 struct Life {
     node: Arc<Node>,
     raft: Raft,
+    /// The background tasks that call Raft, which logs an error for a call after its shutdown.
+    callers: TaskTracker,
     serving: CancellationToken,
     server: tokio::task::JoinHandle<()>,
     closed: oneshot::Receiver<()>,
@@ -300,6 +306,8 @@ impl Life {
             lead::hand_over(&self.node).await;
         }
         self.serving.cancel();
+        self.callers.close();
+        self.callers.wait().await;
         if let Err(e) = self.raft.shutdown().await {
             tracing::warn!(error = %e, "Raft did not shut down cleanly");
         }
