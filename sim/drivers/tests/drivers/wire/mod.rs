@@ -160,6 +160,9 @@ async fn recovery_fences_the_writer_and_keeps_what_was_acknowledged() {
     let writer = w.client.open_writer(w.create(&[0, 1, 2]).await);
     let mut events = writer.events();
     append(&writer, 200).await;
+    // An add that reached the slowest bookie after its fence would stop the writer early.
+    let has_all = |bookie: &Bookie| bookie.metric("adds_total") >= 200.0;
+    until("all replicas", async || w.bookies.iter().flatten().all(has_all).then_some(())).await;
     let other = LedgerClient::new(w.meta.clone(), LedgerConfig::new(w.quorum.cluster));
     let Recovered::Decided(end) = soon("recovery", other.recover(writer.ledger())).await.unwrap() else {
         panic!("closed")
