@@ -227,7 +227,7 @@ async fn a_publisher_over_its_quota_is_blocked_until_it_is_within_it() -> Result
 }
 
 #[tokio::test]
-async fn a_shared_exchange_skips_a_full_queue_and_declarations_take_stopped_routes_over() -> Result<()> {
+async fn a_shared_exchange_skips_a_full_queue_and_declarations_take_unowned_routes_over() -> Result<()> {
     let (secure, address) = start(Vec::new())?;
     let declare = |token: &str| -> Result<()> {
         let mut client = Client::new(tls_stream(address, &secure.ca_file())?);
@@ -254,12 +254,12 @@ async fn a_shared_exchange_skips_a_full_queue_and_declarations_take_stopped_rout
         Ok(())
     };
     let cli = |args: &[&str]| anyhow::Ok(secure.cli(&secure.admin, args, b"")?.ok()?.stdout);
-    let stopped = || anyhow::Ok(cli(&["user", "routes", "--stopped", "-o", "name"])?.lines().count());
+    let routes = |flag| anyhow::Ok(cli(&["user", "routes", flag, "-o", "name"])?.lines().count());
     for _ in 0..2 {
         declare(&secure.user("app", &["all:queue:*", "all:exchange:*"]).await?)?;
-        assert_eq!(stopped()?, 0);
+        assert_eq!([routes("--stopped")?, routes("--unowned")?], [0, 0]);
         cli(&["user", "delete", "app", "--yes"])?;
-        assert_eq!(stopped()?, 4);
+        assert_eq!([routes("--stopped")?, routes("--unowned")?], [0, 4]);
     }
     Ok(())
 }
