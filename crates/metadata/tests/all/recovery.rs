@@ -170,9 +170,30 @@ fn the_denials_for_all_users_are_restored() {
     assert_eq!(users::get(&with_its_own.state, "app").unwrap().grants, grants);
 }
 
+/// Whether a grant or a stored permission from RabbitMQ lets the user read a topic.
+fn may_read(user: &tidemill_types::user::UserRecord, topic: &str) -> bool {
+    use tidemill_types::user::{Permission::Read, ResourceKind::Topic, is_allowed, rabbitmq::NameMatcher};
+    struct NoExpressions;
+    impl NameMatcher for NoExpressions {
+        fn declared_name(&self, _: &str, _: &str) -> Option<String> {
+            None
+        }
+
+        fn matches(&self, _: &str, _: &str) -> bool {
+            false
+        }
+    }
+    is_allowed(&user.grants, Read, Topic, topic)
+        || (user
+            .credential
+            .rabbitmq()
+            .is_some_and(|access| access.allows(&NoExpressions, Read, Topic, topic))
+            && !user.grants.iter().any(|grant| grant.denies(Read, Topic, topic)))
+}
+
 #[test]
 fn a_user_from_rabbitmq_is_restored_and_reaches_only_its_virtual_host() {
-    use tidemill_types::user::{Permission, ResourceKind, rabbitmq::RabbitAccess};
+    use tidemill_types::user::rabbitmq::RabbitAccess;
     let raise =
         |c: &mut Cluster| drop(c.control(ControlAction::RaiseFeatureLevel { level: RabbitAccess::LEVEL }));
     let mut old = Cluster::new();
@@ -182,17 +203,13 @@ fn a_user_from_rabbitmq_is_restored_and_reaches_only_its_virtual_host() {
     let user = users::get(&import(&old.state, raise).state, "rabbit").unwrap();
     assert_eq!(user.credential, users::from_rabbitmq().credential);
     for name in ["jobs", "shop--jobs", "__offsets", "amq.gen-@7.x1", "*", ""] {
-        assert_eq!(
-            tidemill_types::user::is_allowed(&user.grants, Permission::Read, ResourceKind::Topic, name),
-            name == "jobs",
-            "{name}"
-        );
+        assert_eq!(may_read(&user, name), name == "jobs", "{name}");
     }
 }
 
 #[test]
 fn a_restored_user_without_room_for_its_denials_loses_its_permissions_from_rabbitmq() {
-    use tidemill_types::user::{DENIALS_LEVEL, Grant, MAX_GRANTS, Permission, ResourceKind, UserRecord};
+    use tidemill_types::user::{DENIALS_LEVEL, Grant, MAX_GRANTS, UserRecord};
     let deny_all = |c: &mut Cluster, grants| {
         c.control(ControlAction::RaiseFeatureLevel { level: DENIALS_LEVEL });
         c.control(users::put(UserRecord { grants, ..users::plain("*") }));
@@ -203,12 +220,7 @@ fn a_restored_user_without_room_for_its_denials_loses_its_permissions_from_rabbi
     old.control(users::put(UserRecord { grants, ..users::from_rabbitmq() }));
     old.state.prepare_restore("s3://old", Vec::new());
     let user = users::get(&import(&old.state, |c| deny_all(c, Vec::new())).state, "rabbit").unwrap();
-    assert!(!tidemill_types::user::is_allowed(
-        &user.grants,
-        Permission::Read,
-        ResourceKind::Topic,
-        "payroll"
-    ));
+    assert!(!may_read(&user, "payroll"));
 }
 
 #[test]

@@ -163,7 +163,7 @@ fn exchanges_need_their_feature_level() {
 fn a_consistent_hash_exchange_needs_its_feature_level_also_in_a_restore() {
     let config = ExchangeConfig { kind: ExchangeKind::ConsistentHash, ..ExchangeConfig::default() };
     let changes = vec![apply("x", config, None, Adoption::Fail), bind("x", topic(), "3")];
-    let mut old = Cluster::controlled();
+    let mut old = Cluster::new();
     old.control(ControlAction::RaiseFeatureLevel { level: 16 });
     done(&mut old, changes.clone());
     assert!(refused(&mut old, bind("x", topic(), "1000001")).to_string().contains("a weight"));
