@@ -39,6 +39,8 @@ pub mod shutdown;
 #[cfg(feature = "server")]
 pub mod telemetry;
 #[cfg(feature = "server")]
+mod timer_queue;
+#[cfg(feature = "server")]
 pub mod work;
 pub mod world;
 
@@ -51,4 +53,5 @@ pub use self::{
     pace::Pace,
     shutdown::Supervisor,
     telemetry::Metrics,
+    timer_queue::TimerQueue,
 };
