@@ -41,7 +41,8 @@ pub async fn serve<I, S>(
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send,
 {
-    let mut settings = settings(max_streams, defaults::KEEP_ALIVE);
+    // The clients send frequent pings of their own, so these only have to free the connections of those that have gone.
+    let mut settings = settings(max_streams, defaults::CLIENT_KEEP_ALIVE);
     settings.keep_alive_timeout(defaults::BUSY_PING_TIMEOUT);
     let (open, ending) = (TaskTracker::new(), CancellationToken::new());
     {

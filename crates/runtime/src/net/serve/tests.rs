@@ -173,6 +173,6 @@ async fn silent_peer_is_kept(for_clients: bool) -> Duration {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_peer_is_disconnected_when_its_ping_times_out() {
-    assert_eq!(silent_peer_is_kept(false).await.as_secs(), 62);
+    assert_eq!(silent_peer_is_kept(false).await.as_secs(), 80);
     assert_eq!(silent_peer_is_kept(true).await.as_secs(), 40);
 }
