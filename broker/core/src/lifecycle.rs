@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use tidemill_ledger::{LedgerClient, LedgerConfig};
 use tidemill_meta_client::{MetaClient, MetaClientConfig, RenewalReport, Session};
 use tidemill_partition_log::{LogContext, PartitionLogConfig};
-use tidemill_runtime::{Clock, Health, Metrics, Supervisor};
+use tidemill_runtime::{Clock, Health, Metrics, Supervisor, background::Background};
 use tidemill_types::{
     ClusterId, Endpoint, Incarnation, MemberRole, Revision,
     meta::{Answer, MemberSpec, Query},
@@ -61,6 +61,7 @@ pub struct Lifecycle {
     clock: Arc<dyn Clock>,
     endpoint: Endpoint,
     tasks: Supervisor,
+    background: Background,
     metrics: BrokerMetrics,
     peers: Arc<dyn Peers>,
     parser: &'static dyn SchemaParser,
@@ -89,7 +90,8 @@ impl Lifecycle {
             tokens.stopping.clone(),
         );
         let endpoint = config.endpoint(bound);
-        Ok(Self { config, clock, endpoint, tasks, metrics, peers, parser, slot, tokens })
+        let background = Background::new(clock.clone(), tasks.token().clone());
+        Ok(Self { config, clock, endpoint, tasks, background, metrics, peers, parser, slot, tokens })
     }
 
     /// Where fronts find the broker.
@@ -107,7 +109,7 @@ impl Lifecycle {
     /// Registers the metrics and reports "not ready" at once. The future runs until the broker is drained, or until its
     /// supervisor stops it without a handover.
     pub fn start<F: Frontend>(self, front: F, metrics: &Metrics) -> impl Future<Output = ()> + Send + use<F> {
-        self.metrics.register(metrics, &self.config.name, self.slot.memory());
+        self.metrics.register(metrics, &self.config.name, self.slot.memory(), &self.background);
         self.waits_for("quorum", "the metadata quorum has not responded yet");
         self.waits_for("session", "no session with the metadata quorum yet");
         async move {
@@ -297,8 +299,9 @@ impl Lifecycle {
             tier,
             memory.for_logs(),
         );
-        let node =
-            Node::new(config, cluster, clock, self.metrics.clone(), memory, self.tokens.stopping.clone());
+        let stopping = self.tokens.stopping.clone();
+        let background = self.background.clone();
+        let node = Node::new(config, cluster, clock, self.metrics.clone(), memory, stopping, background);
         let (access, peers) = (self.slot.access().clone(), self.peers.clone());
         Arc::new(Broker::assemble(node, access, client, logs, peers, self.parser, bucket))
     }

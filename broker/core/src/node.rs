@@ -5,7 +5,7 @@ pub(crate) mod test_support;
 
 use std::sync::Arc;
 
-use tidemill_runtime::{Clock, Opaque};
+use tidemill_runtime::{Clock, Opaque, background::Background};
 use tidemill_types::{ClusterId, ErrorCode, MemberId};
 use tokio_util::sync::CancellationToken;
 
@@ -26,6 +26,7 @@ pub struct Node {
     metrics: Opaque<BrokerMetrics>,
     memory: Opaque<Arc<Memory>>,
     stopping: CancellationToken,
+    background: Background,
 }
 
 impl Node {
@@ -36,6 +37,7 @@ impl Node {
         metrics: BrokerMetrics,
         memory: Arc<Memory>,
         stopping: CancellationToken,
+        background: Background,
     ) -> Self {
         let member = member_id(cluster, &config.name);
         Self {
@@ -46,7 +48,14 @@ impl Node {
             metrics: Opaque::new(metrics),
             memory: Opaque::new(memory),
             stopping,
+            background,
         }
+    }
+
+    /// Runs the broker's background rounds. A task that keeps failing is reported in the cluster's health.
+    #[must_use]
+    pub fn background(&self) -> &Background {
+        &self.background
     }
 
     /// The id of the cluster.

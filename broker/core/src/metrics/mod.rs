@@ -25,7 +25,7 @@ use prometheus_client::{
     metrics::{counter::Counter, gauge::Gauge, histogram::Histogram},
     registry::{Registry, Unit},
 };
-use tidemill_runtime::Metrics;
+use tidemill_runtime::{Metrics, background::Background};
 
 use self::{compaction::CompactionMetrics, lag::LagMetrics, memory::MemoryMetrics};
 use crate::{access::metrics::AccessMetrics, memory::Memory};
@@ -156,10 +156,11 @@ impl BrokerMetrics {
         self.group_members.set(gauge(counts.values().map(|c| c.1).sum()));
     }
 
-    pub(crate) fn register(&self, metrics: &Metrics, member: &str, memory: &Memory) {
+    pub(crate) fn register(&self, metrics: &Metrics, member: &str, memory: &Memory, background: &Background) {
         metrics.register("broker", &[("member", member)], |r| {
             self.fill(r);
             r.register_collector(Box::new(MemoryMetrics(memory.pools().all())));
+            r.register_collector(Box::new(background.clone()));
         });
     }
 
@@ -293,11 +294,8 @@ mod tests {
     #[test]
     fn every_metric_is_documented() {
         let metrics = Metrics::new();
-        BrokerMetrics::new().register(
-            &metrics,
-            "broker-0",
-            &Memory::new(&crate::config::BrokerConfig::default()),
-        );
+        let node = crate::node::test_support::node(crate::config::BrokerConfig::default());
+        node.metrics().register(&metrics, "broker-0", node.memory(), node.background());
         let page = include_str!("../../../../docs/reference/metrics.md");
         let text = metrics.encode();
         let names: Vec<&str> =

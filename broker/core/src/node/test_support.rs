@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
-use tidemill_runtime::{Health, Supervisor, SystemClock};
+use tidemill_runtime::{Health, Supervisor, SystemClock, background::Background};
 use tidemill_types::user::Quotas;
 use tokio_util::sync::CancellationToken;
 
@@ -24,7 +24,9 @@ pub(crate) const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) fn node(config: BrokerConfig) -> Arc<Node> {
     let (cluster, stopping) = (CLUSTER.parse().unwrap(), CancellationToken::new());
     let memory = Arc::new(Memory::new(&config));
-    Arc::new(Node::new(config, cluster, Arc::new(SystemClock), BrokerMetrics::new(), memory, stopping))
+    let clock = Arc::new(SystemClock);
+    let background = Background::new(clock.clone(), CancellationToken::new());
+    Arc::new(Node::new(config, cluster, clock, BrokerMetrics::new(), memory, stopping, background))
 }
 
 /// A real client without any address: its reads time out, it has no session, and its mirror stays empty.
