@@ -153,6 +153,17 @@ groups:
         annotations:
           summary: "The metadata quorum has no leader. No ledger can be created and no partition can move."
           runbook_url: docs/ops/alerts.md#tidemillquorumhasnoleader
+      - alert: TidemillBackgroundTaskFailing
+        # Most tasks need the quorum, whose failure has its own alerts.
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, task) (tidemill_broker_background_task_failing_seconds) > 60
+          and on (namespace, tidemill_dev_cluster) tidemill_meta_leads == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The background task {{ $labels.task }} keeps failing on a broker."
+          runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
       - alert: TidemillGroupLagHigh
         expr: >-
           sum by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_lag) > 100000

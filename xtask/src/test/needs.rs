@@ -71,7 +71,7 @@ pub(super) static KCAT: Need = Need::programs("kcat", &["kcat"], "sudo apt-get i
 pub(super) static LUA: Need = Need::programs("Lua 5.1", &["lua5.1"], "sudo apt-get install lua5.1");
 pub(super) static CHROMIUM: Need = Need::programs("Chromium", &["chromium"], "sudo apt-get install chromium");
 pub(super) static PROMETHEUS: Need =
-    Need::programs("Prometheus", &["prometheus"], "sudo apt-get install prometheus");
+    Need::programs("Prometheus", &["prometheus", "promtool"], "sudo apt-get install prometheus");
 pub(super) static MINIO: Need =
     Need::programs("MinIO", &["minio"], "micromamba install -c conda-forge minio-server");
 pub(super) static VALGRIND: Need = Need::programs("Valgrind", &["valgrind"], "sudo apt-get install valgrind");

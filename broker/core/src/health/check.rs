@@ -8,6 +8,7 @@ use super::{
     Diagnostics,
     finding::{Finding, Subject, summarize},
     local::BROKER_ISOLATED,
+    tasks::TASK_FAILING,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe},
@@ -47,6 +48,8 @@ impl Diagnostics {
                     problems.push(problem);
                 }
             }
+            // A task often fails because of another problem, on any broker.
+            problems.sort_by_key(|problem| problem.reason == TASK_FAILING);
             let mut counts: BTreeMap<String, usize> = BTreeMap::new();
             problems.retain(|problem| {
                 let count = counts.entry(problem.reason.clone()).or_default();
@@ -70,7 +73,7 @@ impl Diagnostics {
             findings.extend(self.shared_findings());
             findings.extend(self.stopped_routes().await);
         }
-        findings.extend(self.local_findings());
+        findings.extend(self.local_findings(ctx));
         self.describe(ctx, &findings)
     }
 

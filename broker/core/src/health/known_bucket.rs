@@ -60,7 +60,7 @@ impl Diagnostics {
         })
     }
 
-    fn bucket_status(&self) -> Option<OffloadStatus> {
+    pub(super) fn bucket_status(&self) -> Option<OffloadStatus> {
         // It fails only for a caller without the grant.
         self.offload.offload_status(&RequestContext::system(Deadline::NONE)).ok().flatten()
     }

@@ -8,14 +8,14 @@ use super::{
     finding::{Finding, LASTING, Subject},
     shared::is_in_use,
 };
-use crate::{availability::State, error::RequestError};
+use crate::{access::RequestContext, availability::State, error::RequestError};
 
 pub(super) const BROKER_ISOLATED: &str = "BrokerIsolated";
 const BOOKIES_UNREACHABLE: &str = "BookiesUnreachable";
 
 impl Diagnostics {
     /// Causes come before their effects.
-    pub(super) fn local_findings(&self) -> Vec<Finding> {
+    pub(super) fn local_findings(&self, ctx: &RequestContext) -> Vec<Finding> {
         let mut findings = Vec::new();
         let state = self.availability.state();
         if let Some(why) = state.problem() {
@@ -26,6 +26,7 @@ impl Diagnostics {
         findings.extend(self.log_findings());
         findings.extend(self.lasting(self.local_suspects()));
         findings.extend(self.mover.stuck_dead_letters().into_iter().map(of_dead_letters));
+        findings.extend(self.lasting(self.failing_tasks(ctx)));
         findings
     }
 

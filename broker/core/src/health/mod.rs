@@ -9,6 +9,7 @@ mod local;
 mod mirrors;
 mod routes;
 mod shared;
+mod tasks;
 mod warnings;
 mod watch;
 

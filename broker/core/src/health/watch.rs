@@ -6,12 +6,14 @@ use std::{
     time::Duration,
 };
 
+use tidemill_runtime::background::Next;
 use tokio::time::Instant;
 
 use super::{
     Diagnostics,
     finding::{Finding, LASTING, Subject},
     local::UPLOADS_FAILING,
+    tasks::TASK_FAILING,
 };
 use crate::{access::RequestContext, deadline::Deadline};
 
@@ -37,7 +39,13 @@ impl Suspects {
 
 /// Runs until the broker stops.
 pub(crate) async fn run(diagnostics: Arc<Diagnostics>) {
-    tokio::join!(diagnostics.watch(), Box::pin(diagnostics.follow_bucket()));
+    let task = diagnostics.node.background().task("health").first_after(INTERVAL);
+    let looks = task.run_with((&*diagnostics, BTreeSet::new()), |(diagnostics, logged)| {
+        *logged = diagnostics.look(logged);
+        // With jitter, a suspect would need one more look.
+        Box::pin(async { Next::After(INTERVAL) })
+    });
+    tokio::join!(looks, diagnostics.follow_bucket());
 }
 
 impl Diagnostics {
@@ -48,27 +56,25 @@ impl Diagnostics {
         current
     }
 
-    async fn watch(&self) {
-        let mut logged = BTreeSet::new();
-        loop {
-            tokio::time::sleep(INTERVAL).await;
-            logged = self.look(&logged);
-        }
-    }
-
     /// Logs the problems whose reasons are not in `logged`, and returns all current reasons.
     fn look(&self, logged: &BTreeSet<&'static str>) -> BTreeSet<&'static str> {
+        let ctx = &RequestContext::system(Deadline::NONE);
         let mut suspects = self.shared_suspects();
         suspects.extend(self.local_suspects());
+        suspects.extend(self.failing_tasks(ctx));
         self.suspects.lock().observe(&suspects, Instant::now());
 
-        let mut findings = self.local_findings();
+        let mut findings = self.local_findings(ctx);
         let reasons: BTreeSet<_> = findings.iter().map(|finding| finding.reason).collect();
         let metrics = self.node.metrics();
         metrics.problems.set(i64::try_from(findings.len()).unwrap_or(i64::MAX));
         metrics.bucket.note_uploads(reasons.contains(UPLOADS_FAILING));
-        findings.retain(|finding| !logged.contains(finding.reason));
-        for problem in self.describe(&RequestContext::system(Deadline::NONE), &findings) {
+        if let Some(status) = self.bucket_status() {
+            metrics.bucket.note_recovery(&status.recovery);
+        }
+        // A task logs its own failure.
+        findings.retain(|finding| !logged.contains(finding.reason) && finding.reason != TASK_FAILING);
+        for problem in self.describe(ctx, &findings) {
             tracing::warn!(reason = problem.reason, problem = problem.message, "the broker is unhealthy");
         }
         reasons

@@ -1,6 +1,10 @@
 //! Any broker names what keeps failing in the cluster.
 
-use std::{fs, os::unix::fs::FileExt};
+use std::{
+    fs,
+    os::unix::fs::FileExt,
+    path::{Path, PathBuf},
+};
 
 use tidemill_bookie::BookieConfig;
 use tidemill_broker::BrokerConfig;
@@ -63,6 +67,54 @@ async fn a_broker_without_the_clusters_bucket_is_reported_until_the_bucket_is_fo
     without.admin().forget_bucket(v1::ForgetBucketRequest {}).await.unwrap();
     healthy(&without).await;
     without.stop().await;
+    c.stop().await;
+}
+
+fn find_ledger_object(folder: &Path) -> Option<PathBuf> {
+    fs::read_dir(folder).ok()?.find_map(|entry| {
+        let path = entry.ok()?.path();
+        if path.extension().is_some_and(|e| e == "ledger") { Some(path) } else { find_ledger_object(&path) }
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_background_task_that_keeps_failing_is_named_until_it_recovers() {
+    const FAILING: &str =
+        "tidemill_broker_background_task_failing_seconds{member=\"broker-0\",task=\"bucket garbage\"}";
+    let c = Cluster::start(1).await;
+    let folder = tempfile::tempdir().unwrap();
+    let config = BrokerConfig {
+        offload: Some(folder.path().to_str().unwrap().to_owned()),
+        offload_catalog_ms: 500,
+        offload_max_wait_ms: 1_000,
+        ..c.config("broker-0")
+    };
+    let b = c.start_broker(config).await;
+    within("a broker", b.sup.health().ready()).await;
+    b.create("orders", 1, &[("copies", "1"), ("ackQuorum", "1")]).await;
+    eventually("a write", async || b.produce("orders", 0, &["a".to_owned()]).await.ok()).await;
+    let object = eventually("an upload", async || {
+        (b.metric("tidemill_broker_offload_ledgers_uploaded_total") > 0.0).then_some(())?;
+        find_ledger_object(folder.path())
+    })
+    .await;
+    // Not even root can delete a folder as if it were a file.
+    fs::remove_file(&object).unwrap();
+    fs::create_dir(&object).unwrap();
+    b.admin().delete_topic(v1::DeleteTopicRequest { name: "orders".into() }).await.unwrap();
+
+    eventually("a failure", async || (b.metric(FAILING) >= 20.0).then_some(())).await;
+    let (_, message) = eventually("the report", async || {
+        problems(&b).await.into_iter().find(|(reason, _)| reason == "BackgroundTaskFailing")
+    })
+    .await;
+    let start = "task \"bucket garbage\" on broker broker-0 has been failing since 20";
+    assert!(message.starts_with(start) && message.contains(".ledger"), "{message}");
+
+    fs::remove_dir(&object).unwrap();
+    healthy(&b).await;
+    assert_eq!(b.metric(FAILING), 0.0);
+    b.kill().await;
     c.stop().await;
 }
 

@@ -1,6 +1,7 @@
 //! The state of the running background tasks, for logs, metrics and health.
 
 use std::{
+    cmp::Reverse,
     collections::BTreeMap,
     fmt,
     sync::{Arc, Weak},
@@ -18,17 +19,25 @@ use super::Task;
 use crate::Clock;
 
 /// A task is reported once all its rounds have failed for this long. Failovers and restarts cause shorter failures.
-pub const LASTING: Duration = Duration::from_secs(30);
+pub const LASTING: Duration = Duration::from_secs(10);
 
 /// A task whose rounds have all failed since some time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// The name of the task.
     pub task: &'static str,
-    /// When the first of these rounds ended.
-    pub since: Instant,
+    /// When the first of these rounds ended, in ms since the Unix epoch.
+    pub since_ms: i64,
     /// The error of the last round. It can contain any text.
     pub error: String,
+}
+
+#[derive(Clone, Debug)]
+struct Failing {
+    failure: Failure,
+    since: Instant,
+    /// Whether a round has failed [`LASTING`] after the first. A long delay after a single failure does not count.
+    has_lasted: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -36,7 +45,7 @@ struct Status {
     task: &'static str,
     /// In ms since the Unix epoch, or 0.
     last_success_ms: i64,
-    failure: Option<Failure>,
+    failing: Option<Failing>,
 }
 
 /// The background tasks of one member. Clones share them. Register it as a collector to export their metrics.
@@ -56,25 +65,25 @@ impl Background {
 
     /// Declares a task. Users see `name` in logs, metrics and health. Of several tasks with one name, they see the worst.
     pub fn task<'a>(&self, name: &'static str) -> Task<'a> {
-        let status = Arc::new(Mutex::new(Status { task: name, last_success_ms: 0, failure: None }));
+        let status = Arc::new(Mutex::new(Status { task: name, last_success_ms: 0, failing: None }));
         let mut tasks = self.tasks.lock();
         tasks.retain(|task| task.strong_count() > 0);
         tasks.push(Arc::downgrade(&status));
-        Task::new(Reporter { clock: self.clock.clone(), status, has_warned: false }, self.stop.clone())
+        Task::new(Reporter { clock: self.clock.clone(), status }, self.stop.clone())
     }
 
     /// The tasks that have been failing for [`LASTING`], in order of name.
     #[must_use]
     pub fn lasting_failures(&self) -> Vec<Failure> {
-        let failures = self.statuses().into_values().filter_map(|status| status.failure);
-        failures.filter(|failure| failure.since.elapsed() >= LASTING).collect()
+        let failing = self.statuses().into_values().filter_map(|status| status.failing);
+        failing.filter(|failing| failing.has_lasted).map(|failing| failing.failure).collect()
     }
 
     fn statuses(&self) -> BTreeMap<&'static str, Status> {
         let mut all: Vec<Status> =
             self.tasks.lock().iter().filter_map(Weak::upgrade).map(|status| status.lock().clone()).collect();
         // The last of each name is kept.
-        all.sort_by_key(|status| (status.failure.as_ref().map(|f| f.since.elapsed()), -status.last_success_ms));
+        all.sort_by_key(|status| (status.failing.as_ref().map(|f| Reverse(f.since)), -status.last_success_ms));
         all.into_iter().map(|status| (status.task, status)).collect()
     }
 }
@@ -95,7 +104,7 @@ impl Collector for Background {
             |status| status.last_success_ms / 1_000,
         )?;
         gauge("background_task_failing", "Time for which all rounds of the task have failed, or 0.", |status| {
-            status.failure.as_ref().map_or(0, |failure| failure.since.elapsed().as_secs().cast_signed())
+            status.failing.as_ref().map_or(0, |failing| failing.since.elapsed().as_secs().cast_signed())
         })
     }
 }
@@ -104,29 +113,31 @@ impl Collector for Background {
 pub(super) struct Reporter {
     clock: Arc<dyn Clock>,
     status: Arc<Mutex<Status>>,
-    has_warned: bool,
 }
 
 impl Reporter {
-    pub(super) fn succeeded(&mut self) {
+    pub(super) fn succeeded(&self) {
         let mut status = self.status.lock();
         status.last_success_ms = self.clock.realtime_ms();
-        status.failure = None;
-        if std::mem::take(&mut self.has_warned) {
+        if status.failing.take().is_some_and(|failing| failing.has_lasted) {
             tracing::info!(task = status.task, "a background task works again");
         }
     }
 
-    pub(super) fn failed(&mut self, error: String) {
+    pub(super) fn failed(&self, error: String) {
         let mut status = self.status.lock();
         let task = status.task;
-        let since = status.failure.as_ref().map_or_else(Instant::now, |failure| failure.since);
-        if !self.has_warned && since.elapsed() >= LASTING {
-            self.has_warned = true;
+        let failing = status.failing.get_or_insert_with(|| Failing {
+            failure: Failure { task, since_ms: self.clock.realtime_ms(), error: String::new() },
+            since: Instant::now(),
+            has_lasted: false,
+        });
+        if !failing.has_lasted && failing.since.elapsed() >= LASTING {
+            failing.has_lasted = true;
             tracing::warn!(task, error, "a background task keeps failing; will retry");
         } else {
             tracing::debug!(task, error, "a round of a background task failed; will retry");
         }
-        status.failure = Some(Failure { task, since, error });
+        failing.failure.error = error;
     }
 }

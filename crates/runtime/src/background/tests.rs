@@ -90,14 +90,15 @@ async fn a_failure_is_retried_with_backoff_and_reported_while_it_lasts() {
     assert_eq!(background.lasting_failures(), []);
 
     running.result.send_modify(|result| *result = Err("last".to_owned()));
-    while since.elapsed() < LASTING {
+    while since.elapsed() < 3 * LASTING {
         running.next_round().await.unwrap();
     }
     assert!((3 * SECOND..7 * SECOND).contains(&running.next_round().await.unwrap()));
     assert_eq!(gauge("last_success_timestamp"), Some(0));
     assert_eq!(gauge("failing"), Some(since.elapsed().as_secs()));
     let namesake = background.task("t");
-    assert_eq!(background.lasting_failures(), [Failure { task: "t", since, error: "last".to_owned() }]);
+    let failure = Failure { task: "t", since_ms: 7_000, error: "last".to_owned() };
+    assert_eq!(background.lasting_failures(), [failure]);
     drop(namesake);
 
     running.result.send_modify(|result| *result = Ok(Next::Idle));
@@ -115,7 +116,7 @@ async fn stopping_interrupts_a_round_and_forgets_the_task() {
     let start = Instant::now();
     while background.lasting_failures().is_empty() {
         running.next_round().await.unwrap();
-        assert!(start.elapsed() < 2 * LASTING);
+        assert!(start.elapsed() < 3 * LASTING);
     }
     let stopped = Instant::now();
     stop.cancel();

@@ -892,6 +892,15 @@ spec:
         for: 1m
         labels:
           severity: critical
+      - alert: TidemillBackgroundTaskFailing
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
+          summary: The background task {{ $labels.task }} keeps failing on a broker.
+        expr: max by (namespace, tidemill_dev_cluster, task) (tidemill_broker_background_task_failing_seconds)
+          > 60 and on (namespace, tidemill_dev_cluster) tidemill_meta_leads == 1
+        for: 5m
+        labels:
+          severity: warning
       - alert: TidemillGroupLagHigh
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillgrouplaghigh

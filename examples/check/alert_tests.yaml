@@ -1,0 +1,29 @@
+# Tests of the alerts that take too long to provoke in a real cluster, for `promtool test rules`.
+rule_files:
+  - ../../charts/tidemill-operator/alerts/cluster.yaml
+tests:
+  - name: A failing task alerts once for all brokers until it recovers, but not while the quorum is down.
+    interval: 1m
+    input_series:
+      - series: tidemill_broker_background_task_failing_seconds{tidemill_dev_cluster="a", member="broker-0", task="policies"}
+        values: 0+60x10 0x5
+      - series: tidemill_broker_background_task_failing_seconds{tidemill_dev_cluster="a", member="broker-1", task="policies"}
+        values: 0+60x10 0x5
+      - series: tidemill_broker_background_task_failing_seconds{tidemill_dev_cluster="a", member="broker-0", task="health"}
+        values: 0x15
+      - series: tidemill_meta_leads{tidemill_dev_cluster="a", member="meta-0"}
+        values: 1x15
+      - series: tidemill_broker_background_task_failing_seconds{tidemill_dev_cluster="b", member="broker-0", task="policies"}
+        values: 0+60x15
+      - series: tidemill_meta_leads{tidemill_dev_cluster="b", member="meta-0"}
+        values: 0x15
+    alert_rule_test:
+      - {alertname: TidemillBackgroundTaskFailing, eval_time: 5m, exp_alerts: []}
+      - alertname: TidemillBackgroundTaskFailing
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a, task: policies}
+            exp_annotations:
+              summary: The background task policies keeps failing on a broker.
+              runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
+      - {alertname: TidemillBackgroundTaskFailing, eval_time: 12m, exp_alerts: []}
