@@ -7,6 +7,7 @@ pub(crate) mod lag;
 pub(crate) mod listeners;
 mod memory;
 pub(crate) mod mirrors;
+mod owned;
 mod queues;
 pub(crate) mod rates;
 pub(crate) mod recent;
@@ -211,7 +212,11 @@ impl BrokerMetrics {
         r.register("not_owner", "Responses with NOT_OWNER", self.not_owner.clone());
         r.register("no_owner", "Responses with NO_OWNER", self.no_owner.clone());
         r.register("overloaded", "Responses with OVERLOADED", self.overloaded.clone());
-        r.register("partitions_owned", "Partitions that this broker serves", self.partitions_owned.clone());
+        r.register(
+            "partitions_owned",
+            "Partitions that this broker serves",
+            owned::ServedPartitions { held: self.partitions_owned.clone(), unavailable: self.unavailable.clone() },
+        );
         r.register(
             "partitions_opening",
             "Partitions that are being taken over",

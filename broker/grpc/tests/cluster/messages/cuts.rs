@@ -135,6 +135,10 @@ async fn a_broker_that_is_cut_off_from_the_quorum_sends_its_clients_away_until_i
     within("the end of a stream", async { while let Ok(Some(_)) = stream.message().await {} }).await;
     has_problem(&healthy, "BrokerIsolated", "broker cut ").await;
     has_problem(&cut, "BrokerIsolated", "broker cut ").await;
+    eventually("the cut broker to count no partitions", async || {
+        (cut.metric("tidemill_broker_partitions_owned") == 0.0).then_some(())
+    })
+    .await;
     publishes_everywhere(&healthy).await;
 
     link.accept(true);
