@@ -390,6 +390,7 @@ pub struct BrokerSlot {
     stopping: CancellationToken,
     /// Signals each time that the broker becomes isolated.
     isolations: watch::Sender<()>,
+    changes: watch::Sender<()>,
 }
 
 impl BrokerSlot {
@@ -400,6 +401,7 @@ impl BrokerSlot {
             memory: Arc::new(memory),
             stopping,
             isolations: watch::Sender::new(()),
+            changes: watch::Sender::new(()),
         }
     }
 
@@ -415,6 +417,17 @@ impl BrokerSlot {
 
     pub(crate) fn set(&self, broker: Arc<Broker>) {
         self.broker.get_or_init(|| broker);
+        self.note_change();
+    }
+
+    pub(crate) fn note_change(&self) {
+        self.changes.send_replace(());
+    }
+
+    /// Changes when the broker is created, opens a session, or becomes available or unavailable.
+    #[must_use]
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
     }
 
     pub(crate) fn peek(&self) -> Option<&Arc<Broker>> {

@@ -195,6 +195,7 @@ impl Lifecycle {
                 () = drain.cancelled() => break,
             };
             self.tasks.health().has(&self.key("session"));
+            self.slot.note_change();
             front.set_serving(true).await;
             tracing::info!(member = %broker.node().member(), name = self.config.name, session = %session.id(), "the broker is serving");
             let ended = self.own(&broker, &session, front).await;
@@ -283,7 +284,7 @@ impl Lifecycle {
     fn build(&self, client: MetaClient, cluster: ClusterId, bucket: Option<Bucket>) -> Arc<Broker> {
         let config = self.config.clone();
         let clock = client.clock();
-        let access = QuorumAccess::start(&client, &self.tasks);
+        let access = QuorumAccess::start(&client, &self.tasks, &self.background);
         let mut ledgers = ledger_config(&config, cluster, &self.metrics);
         ledgers.max_backlog = self.slot.memory().fit_bookie_backlog(0);
         let ledgers = LedgerClient::new(access.clone(), ledgers);
@@ -337,6 +338,7 @@ async fn report_readiness(broker: Arc<Broker>, slot: BrokerSlot, health: Health,
     let mut states = broker.availability().subscribe();
     while states.changed().await.is_ok() {
         let state = *states.borrow_and_update();
+        slot.note_change();
         match state.problem() {
             Some(why) => health.waits_for(&key, why),
             None => health.has(&key),

@@ -61,6 +61,9 @@ pub trait Peers: Send + Sync + 'static {
     /// The addresses for which a request has ended with a transport failure since the last call.
     fn take_failed(&self) -> Vec<String>;
 
+    /// Changes when an address is added to those of [`Self::take_failed`].
+    fn failures(&self) -> tokio::sync::watch::Receiver<()>;
+
     /// Tests the direct route to `address`, or the one through the broker at `relay`.
     fn probe<'a>(
         &'a self,

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use tidemill_broker_core::RequestError;
 use tidemill_runtime::net;
 use tidemill_types::{ErrorCode, role::Role};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
@@ -55,6 +56,7 @@ pub(crate) struct Route {
 pub(crate) struct Routes {
     current: Mutex<HashMap<String, Route>>,
     failed: Mutex<BTreeSet<String>>,
+    failures: watch::Sender<()>,
 }
 
 impl Routes {
@@ -79,7 +81,13 @@ impl Routes {
     }
 
     pub(crate) fn note_failure(&self, address: &str) {
-        self.failed.lock().insert(address.to_owned());
+        if self.failed.lock().insert(address.to_owned()) {
+            self.failures.send_replace(());
+        }
+    }
+
+    pub(crate) fn failures(&self) -> watch::Receiver<()> {
+        self.failures.subscribe()
     }
 
     pub(crate) fn take_failed(&self) -> Vec<String> {

@@ -1,6 +1,6 @@
 //! Starts and stops the loops of each mirror as this broker's work changes.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use futures::future::BoxFuture;
 use tidemill_broker_core::{Broker, BrokerConfig, BrokerSlot, Front, SourceConfig, api::MirrorWork};
@@ -9,9 +9,6 @@ use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::{Timing, client::Source, copy, lead, metrics::Families, registry::follower, tools::Tools};
-
-/// How often a starting broker is looked for.
-const STARTUP_POLL: Duration = Duration::from_millis(50);
 
 /// Copies for the cluster's mirrors from the broker's `mirror-sources`. It also runs without any, to report a missing source.
 #[must_use]
@@ -38,11 +35,13 @@ pub fn front_with(config: &BrokerConfig, timing: Timing) -> Front {
 }
 
 async fn started(slot: &BrokerSlot) -> Arc<Broker> {
+    let mut changes = slot.changes();
     loop {
         if let Ok(broker) = slot.get() {
             return broker.clone();
         }
-        tokio::time::sleep(STARTUP_POLL).await;
+        // The slot holds the sender.
+        let _closed = changes.changed().await;
     }
 }
 

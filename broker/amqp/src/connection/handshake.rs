@@ -26,7 +26,6 @@ use crate::{
 
 /// How long a new connection waits for a broker that is starting. It is below the time that a client has to authenticate.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
-const STARTUP_POLL: Duration = Duration::from_millis(50);
 
 /// Who is connected, and what it has negotiated.
 pub(crate) struct Client {
@@ -175,6 +174,7 @@ impl Handshake<'_> {
         &mut self,
     ) -> Result<(Arc<Broker>, BoxFuture<'static, RequestError>), RequestError> {
         let deadline = Deadline::within(STARTUP_TIMEOUT);
+        let mut changes = self.shared.slot.changes();
         loop {
             let ready = self
                 .shared
@@ -187,7 +187,7 @@ impl Handshake<'_> {
             if ready.is_ok() || is_isolated || deadline.passed() || self.session.draining().is_cancelled() {
                 return ready;
             }
-            tokio::time::sleep(STARTUP_POLL).await;
+            self.session.draining().run_until_cancelled(deadline.bound(changes.changed())).await;
         }
     }
 

@@ -13,9 +13,10 @@ use std::{
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
+use tidemill_runtime::background::Next;
 use tokio::{
     sync::watch,
-    time::{Interval, MissedTickBehavior, sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use self::verdict::{Tracker, Verdict};
@@ -28,7 +29,7 @@ use crate::{
     routing::{Relays, Router},
 };
 
-/// How often the bookies' connections and the routes to other brokers are examined. Neither sends anything while all is well.
+/// How often the connections to bookies are examined, and the routes to other brokers that have failed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a broker tests its connections with other brokers.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
@@ -57,18 +58,25 @@ pub(crate) struct Availability {
 
 /// Runs until the broker stops.
 pub(crate) async fn run(availability: Arc<Availability>) {
+    let this = &*availability;
+    let tasks = this.node.background();
+    let routes = tasks.task("relays").on_change(this.router.route_failures()).min_pause(CHECK_INTERVAL);
     tokio::join!(
-        Box::pin(availability.watch_bookies()),
-        Box::pin(availability.watch_peers()),
-        Box::pin(availability.maintain_routes()),
-        Box::pin(availability.decide()),
+        tasks
+            .task("bookie connections")
+            .first_after(CHECK_INTERVAL)
+            .every(CHECK_INTERVAL)
+            .run(|| async { this.check_bookies() }),
+        tasks
+            .task("broker connections")
+            .first_after(PROBE_INTERVAL)
+            .run_with((this, false), |(this, was_cut_off)| Box::pin(this.probe_peers(was_cut_off))),
+        routes.run_with((this, Relays::new()), |(this, relays)| Box::pin(this.repair_routes(relays))),
+        tasks
+            .task("availability")
+            .first_after(ROUND)
+            .run_with((this, Tracker::default()), |(this, tracker)| Box::pin(this.decide(tracker))),
     );
-}
-
-fn every(period: Duration) -> Interval {
-    let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + period, period);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    ticks
 }
 
 impl Availability {
@@ -117,60 +125,49 @@ impl Availability {
         self.relayed.lock().clone()
     }
 
-    async fn watch_bookies(&self) {
-        let mut ticks = every(CHECK_INTERVAL);
-        loop {
-            ticks.tick().await;
-            let reach = self.ownership.logs().ledgers.reach();
-            let lacks_bookies = {
-                let table = self.metadata.mirror().table();
-                reach.prevents_writes(table.topics().map(|topic| topic.config.replication.ack_quorum))
-            };
-            self.lacks_bookies.store(lacks_bookies, Ordering::Relaxed);
-            self.ownership.set_can_write(!lacks_bookies && !self.lacks_peers.load(Ordering::Relaxed));
-            self.node.metrics().unreachable_bookies.set(i64::try_from(reach.unreachable).unwrap_or(i64::MAX));
-        }
+    fn check_bookies(&self) {
+        let reach = self.ownership.logs().ledgers.reach();
+        let lacks_bookies = {
+            let table = self.metadata.mirror().table();
+            reach.prevents_writes(table.topics().map(|topic| topic.config.replication.ack_quorum))
+        };
+        self.lacks_bookies.store(lacks_bookies, Ordering::Relaxed);
+        self.ownership.set_can_write(!lacks_bookies && !self.lacks_peers.load(Ordering::Relaxed));
+        self.node.metrics().unreachable_bookies.set(i64::try_from(reach.unreachable).unwrap_or(i64::MAX));
     }
 
-    async fn watch_peers(&self) {
-        let (mut ticks, mut was_cut_off) = (every(PROBE_INTERVAL), false);
-        loop {
-            ticks.tick().await;
-            // A pause of this process breaks all its connections at once, so new ones must fail too.
-            let is_cut_off = self.router.is_cut_off().await;
-            self.lacks_peers.store(is_cut_off && was_cut_off, Ordering::Relaxed);
-            was_cut_off = is_cut_off;
-        }
+    async fn probe_peers(&self, was_cut_off: &mut bool) -> Next {
+        let began = Instant::now();
+        // A pause of this process breaks all its connections at once, so new ones must fail too.
+        let is_cut_off = self.router.is_cut_off().await;
+        self.lacks_peers.store(is_cut_off && *was_cut_off, Ordering::Relaxed);
+        *was_cut_off = is_cut_off;
+        Next::After(PROBE_INTERVAL.saturating_sub(began.elapsed()))
     }
 
-    async fn maintain_routes(&self) {
-        let (mut ticks, mut relays) = (every(CHECK_INTERVAL), Relays::new());
-        loop {
-            ticks.tick().await;
-            relays = self.router.repair_routes(&relays).await;
-            *self.relayed.lock() = relays.keys().cloned().collect();
-            self.node.metrics().relayed_brokers.set(i64::try_from(relays.len()).unwrap_or(i64::MAX));
-        }
+    async fn repair_routes(&self, relays: &mut Relays) -> Next {
+        *relays = self.router.repair_routes(relays).await;
+        *self.relayed.lock() = relays.keys().cloned().collect();
+        self.node.metrics().relayed_brokers.set(i64::try_from(relays.len()).unwrap_or(i64::MAX));
+        if relays.is_empty() { Next::Idle } else { Next::After(CHECK_INTERVAL) }
     }
 
-    async fn decide(&self) {
-        let (mut ticks, mut tracker) = (every(ROUND), Tracker::default());
-        loop {
-            ticks.tick().await;
-            let verdict = if self.metadata.may_route() {
-                self.verdict_with_session().await
-            } else {
-                tokio::select! {
-                    biased;
-                    () = self.session_is_valid() => self.verdict_with_session().await,
-                    verdict = self.verdict_without_session() => verdict,
-                }
-            };
-            let state = tracker.step(verdict);
-            self.is_isolated.store(state.is_isolated(), Ordering::Relaxed);
-            self.node.metrics().unavailable.set(i64::from(state != State::Serving));
-            self.state.send_if_modified(|known| std::mem::replace(known, state) != state);
-        }
+    async fn decide(&self, tracker: &mut Tracker) -> Next {
+        let began = Instant::now();
+        let verdict = if self.metadata.may_route() {
+            self.verdict_with_session().await
+        } else {
+            tokio::select! {
+                biased;
+                () = self.session_is_valid() => self.verdict_with_session().await,
+                verdict = self.verdict_without_session() => verdict,
+            }
+        };
+        let state = tracker.step(verdict);
+        self.is_isolated.store(state.is_isolated(), Ordering::Relaxed);
+        self.node.metrics().unavailable.set(i64::from(state != State::Serving));
+        self.state.send_if_modified(|known| std::mem::replace(known, state) != state);
+        Next::After(ROUND.saturating_sub(began.elapsed()))
     }
 
     async fn session_is_valid(&self) {

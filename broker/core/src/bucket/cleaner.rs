@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemill_offload::{PointKey, StoreError};
 use tidemill_partition_log::tier::{self, Leftover, TierConfig, TierError};
+use tidemill_runtime::{background::Next, retry::Backoff};
 use tidemill_types::{
     MemberRole, Revision, TopicId,
     tier::{Garbage, TierKey},
 };
-use tokio::time::{Instant, sleep};
 
 use super::{Bucket, Offload, catalog::CatalogError, fence};
 use crate::config::BrokerConfig;
@@ -16,6 +16,7 @@ use crate::config::BrokerConfig;
 /// The orphan scan lists the whole bucket, so it is rare. The first one is early enough for a broker that restarts daily.
 const FIRST_SCAN: Duration = Duration::from_hours(1);
 const SCAN_INTERVAL: Duration = Duration::from_hours(24);
+const SCAN_RETRY: Backoff = Backoff::new(Duration::from_mins(2), FIRST_SCAN);
 /// O9: a broker deletes nothing in its first rounds. If it runs on a copy, the original needs that long to notice and object.
 const WAITING_ROUNDS: u32 = 3;
 
@@ -55,31 +56,26 @@ impl Bucket {
 /// Runs until the broker stops.
 pub(crate) async fn run(offload: Arc<Offload>) {
     let Some(bucket) = offload.bucket.as_ref().filter(|bucket| bucket.store.is_writable()) else { return };
-    let mut scan_at = Instant::now() + FIRST_SCAN;
-    let (mut failing, mut purged) = (false, Purged::new());
-    sleep(interval(offload.node.config()) * (WAITING_ROUNDS - 1)).await;
-    loop {
-        sleep(interval(offload.node.config())).await;
-        if !is_cleaner(&offload) {
-            offload.node.metrics().tier.note_leftover(Leftover::default());
-            continue;
-        }
-        let result = delete_garbage(&offload, bucket, &mut purged).await;
-        if let Some(error) = result.as_ref().err().filter(|_| !failing) {
-            tracing::warn!(%error, "cannot delete objects that are no longer needed; will retry");
-        }
-        failing = result.is_err();
-        if !failing && Instant::now() >= scan_at {
-            let scanned = match check_exclusive(bucket).await {
-                Ok(()) => offload.ownership.logs().tier.delete_orphans(|key| bucket.is_protected(key)).await,
-                Err(error) => Err(error.into()),
-            };
-            scan_at = Instant::now() + if scanned.is_ok() { SCAN_INTERVAL } else { FIRST_SCAN };
-            if let Err(error) = scanned {
-                tracing::warn!(%error, "cannot scan the bucket for orphans; will retry");
-            }
-        }
+    let tasks = offload.node.background();
+    let interval = interval(offload.node.config());
+    let garbage = tasks.task("bucket garbage").first_after(interval * WAITING_ROUNDS).every(interval);
+    let orphans = tasks.task("bucket orphans").first_after(FIRST_SCAN).every(SCAN_INTERVAL);
+    tokio::join!(
+        garbage.backoff(Backoff::new(interval / 8, interval)).run_with(
+            (&*offload, bucket, Purged::new()),
+            |(offload, bucket, purged)| Box::pin(delete_garbage(offload, bucket, purged)),
+        ),
+        orphans.backoff(SCAN_RETRY).run(|| delete_orphans(&offload, bucket)),
+    );
+}
+
+async fn delete_orphans(offload: &Offload, bucket: &Bucket) -> Result<Next, TierError> {
+    if !is_cleaner(offload) {
+        return Ok(Next::After(FIRST_SCAN));
     }
+    check_exclusive(bucket).await?;
+    offload.ownership.logs().tier.delete_orphans(|key| bucket.is_protected(key)).await?;
+    Ok(Next::Interval)
 }
 
 fn is_cleaner(offload: &Offload) -> bool {
@@ -109,7 +105,7 @@ fn is_before(garbage: &Garbage, point: PointKey) -> bool {
 
 async fn delete_garbage(offload: &Offload, bucket: &Bucket, purged: &mut Purged) -> Result<(), TierError> {
     let (tier, metrics) = (&offload.ownership.logs().tier, &offload.node.metrics().tier);
-    let leftover = tier.leftover().await?;
+    let leftover = if is_cleaner(offload) { tier.leftover().await? } else { Leftover::default() };
     metrics.note_leftover(leftover);
     if leftover.objects > 0
         && let Some(catalog) = bucket.store.latest_catalog().await?

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use tidemill_runtime::background::Next;
 use tidemill_types::{ErrorCode, MemberRole};
 use tokio::time::Instant;
 
@@ -39,29 +40,44 @@ const MAX_DEFERRAL: Duration = Duration::from_hours(1);
 pub(crate) async fn run(offload: Arc<Offload>) {
     let Some(bucket) = &offload.bucket else { return };
     offload.node.metrics().bucket.observe(&bucket.store, &bucket.cache);
-    let interval = Duration::from_millis(offload.node.config().offload_catalog_ms);
-    let (mut catalog_due, mut failures) = (Instant::now(), 0u32);
-    let mut deferred_since: Option<Instant> = None;
-    loop {
+    let monitor =
+        Monitor { offload: &offload, bucket, catalog_due: Instant::now(), failures: 0, deferred_since: None };
+    let task = offload.node.background().task("bucket check");
+    task.run_with(monitor, |monitor| Box::pin(monitor.round())).await;
+}
+
+struct Monitor<'a> {
+    offload: &'a Offload,
+    bucket: &'a Bucket,
+    catalog_due: Instant,
+    failures: u32,
+    deferred_since: Option<Instant>,
+}
+
+impl Monitor<'_> {
+    /// It does not fail, because the bucket's problems have their own reasons in the cluster's health.
+    async fn round(&mut self) -> Next {
+        let Self { offload, bucket, .. } = *self;
+        let interval = offload.catalog_interval();
         let allow = Allow {
-            old_offsets: failures >= ATTEMPTS_WITH_NEW_OFFSETS,
-            pending_compaction: deferred_since.is_some_and(|since| since.elapsed() >= MAX_DEFERRAL),
+            old_offsets: self.failures >= ATTEMPTS_WITH_NEW_OFFSETS,
+            pending_compaction: self.deferred_since.is_some_and(|since| since.elapsed() >= MAX_DEFERRAL),
         };
-        let checking = check(&offload, bucket, interval, &mut catalog_due, allow);
+        let checking = check(offload, bucket, interval, &mut self.catalog_due, allow);
         let checked = tokio::select! {
             biased;
             checked = tokio::time::timeout(CHECK_TIMEOUT, checking) => checked,
-            never = Box::pin(report_silence(&offload, bucket)) => match never {},
+            never = Box::pin(report_silence(offload, bucket)) => match never {},
         };
         let failed = !matches!(checked, Ok(Ok(())));
         if let Ok(Err(CatalogError::Deferred(partition))) = &checked {
-            deferred_since.get_or_insert_with(|| {
+            self.deferred_since.get_or_insert_with(|| {
                 tracing::info!(partition, "the catalog waits until compacted ledgers are uploaded");
                 Instant::now()
             });
         } else {
-            failures = if failed { failures.saturating_add(1) } else { 0 };
-            deferred_since = None;
+            self.failures = if failed { self.failures.saturating_add(1) } else { 0 };
+            self.deferred_since = None;
             offload.ownership.logs().tier.hold_compaction(false);
         }
         let problem = match checked {
@@ -77,8 +93,8 @@ pub(crate) async fn run(offload: Arc<Offload>) {
             }
             Err(_) => Some(silence()),
         };
-        note(&offload, bucket, problem);
-        tokio::time::sleep(interval.min(if failed { RETRY_INTERVAL } else { CHECK_INTERVAL })).await;
+        note(offload, bucket, problem);
+        Next::After(interval.min(if failed { RETRY_INTERVAL } else { CHECK_INTERVAL }))
     }
 }
 

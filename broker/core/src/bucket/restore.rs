@@ -6,6 +6,7 @@ use futures::future::join_all;
 use tidemill_meta_client::MetaClient;
 use tidemill_offload::Location;
 use tidemill_partition_log::tier::restore::{PlanError, RestorePlan};
+use tidemill_runtime::background::Next;
 use tidemill_types::{
     meta::{Answer, MAX_BATCH, Query},
     recovery::RECOVERY_LEVEL,
@@ -75,12 +76,14 @@ pub(super) async fn run(
 
 /// Hands the restored offsets and queues to the coordinators on this broker. Ends when all brokers have done so.
 pub(crate) async fn store_offsets(recovery: Arc<Recovery>) {
-    while recovery.offload.groups.is_restoring() {
-        if let Err(error) = store_pending(&recovery).await {
-            tracing::debug!(%error, "cannot store the restored offsets yet");
+    let task = recovery.offload.node.background().task("restored offsets").every(RETRY_DELAY);
+    let round = || async {
+        if !recovery.offload.groups.is_restoring() {
+            return Ok(Next::Done);
         }
-        tokio::time::sleep(RETRY_DELAY).await;
-    }
+        store_pending(&recovery).await.map(|()| Next::Interval)
+    };
+    task.run(round).await;
 }
 
 /// An entry without offsets stands for a queue.

@@ -43,7 +43,7 @@ pub(crate) struct Parts {
 
 pub(crate) fn parts() -> Parts {
     let (node, client) = (node(BrokerConfig::default()), unreachable_quorum());
-    let quorum = QuorumAccess::start(&client, &Supervisor::new(Health::new()));
+    let quorum = QuorumAccess::start(&client, &Supervisor::new(Health::new()), node.background());
     let ledgers = LedgerClient::new(quorum.clone(), LedgerConfig::new(node.cluster_id()));
     let session = Arc::new(CurrentSession(client.clone()));
     let logs = LogContext::new(ledgers, quorum, client.clock(), session, PartitionLogConfig::default());
@@ -78,6 +78,10 @@ macro_rules! unexpected {
 
 impl Peers for NoPeers {
     fn set_cluster(&self, _: ClusterId) {}
+
+    fn failures(&self) -> tokio::sync::watch::Receiver<()> {
+        tokio::sync::watch::channel(()).1
+    }
 
     fn take_failed(&self) -> Vec<String> {
         Vec::new()

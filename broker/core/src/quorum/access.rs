@@ -9,7 +9,7 @@ use futures::{FutureExt, future::BoxFuture};
 use tidemill_ledger::{BookieTable, LedgerMeta, MetaError};
 use tidemill_meta_client::{MetaClient, MetaMirror, ViewEvent};
 use tidemill_partition_log::PartitionMeta;
-use tidemill_runtime::Supervisor;
+use tidemill_runtime::{Supervisor, background::Background};
 use tidemill_types::{
     LedgerId, LedgerRecord, PartitionId, Version,
     meta::{Answer, Change, Command, PartitionView, Query, RecoveryStart, Rejection, Reply, TakeOver},
@@ -36,12 +36,12 @@ pub(crate) struct QuorumAccess {
 
 impl QuorumAccess {
     /// Starts the tasks that follow the members and send take-overs, starts of recoveries and reads of partitions in batches.
-    pub(crate) fn start(client: &MetaClient, sup: &Supervisor) -> Arc<Self> {
+    pub(crate) fn start(client: &MetaClient, sup: &Supervisor, background: &Background) -> Arc<Self> {
         let mirror = client.view();
         let (tx, bookies) = watch::channel(table(&mirror));
         sup.spawn_until_stop("bookie table", follow(mirror, tx));
         let allows_read_only_bookies = Arc::new(AtomicBool::new(true));
-        let level = follow_level(client.clone(), bookies.clone(), allows_read_only_bookies.clone());
+        let level = follow_level(background.clone(), client.clone(), bookies.clone(), allows_read_only_bookies.clone());
         sup.spawn_until_stop("feature level for full disks", level);
         let take_overs = Batches::start(client.clone(), sup);
         let recoveries = Batches::start(client.clone(), sup);

@@ -10,10 +10,8 @@ use std::{
 
 use tidemill_ledger::BookieTable;
 use tidemill_meta_client::MetaClient;
-use tidemill_types::{
-    BookieState, HEADROOM_LEVEL,
-    meta::{Answer, Query},
-};
+use tidemill_runtime::background::{Background, Next};
+use tidemill_types::{BookieState, HEADROOM_LEVEL};
 use tokio::sync::watch;
 
 /// How often the level is read while it is too low and a bookie is read-only.
@@ -21,26 +19,20 @@ const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Keeps `allowed` current, and returns once it is true for good. It may start as true, because the quorum checks the level itself.
 pub(super) async fn follow_level(
+    background: Background,
     client: MetaClient,
-    mut bookies: watch::Receiver<Arc<BookieTable>>,
+    bookies: watch::Receiver<Arc<BookieTable>>,
     allowed: Arc<AtomicBool>,
 ) {
-    let has_read_only = |table: &Arc<BookieTable>| table.iter().any(|b| b.state == BookieState::Ro);
-    loop {
-        if bookies.wait_for(has_read_only).await.is_err() {
-            return;
+    let task = background.task("feature level for full disks").on_change(bookies.clone()).every(INTERVAL);
+    let round = || async {
+        if !bookies.borrow().iter().any(|bookie| bookie.state == BookieState::Ro) {
+            return Ok(Next::Idle);
         }
-        match client.read(&Query::Cluster).await {
-            Ok((Answer::Cluster(cluster), _)) => {
-                let is_allowed = cluster.feature_level >= HEADROOM_LEVEL;
-                allowed.store(is_allowed, Ordering::Relaxed);
-                if is_allowed {
-                    return;
-                }
-            }
-            Ok(_) => tracing::debug!("unexpected response to a read of the feature level; will retry"),
-            Err(error) => tracing::debug!(%error, "cannot read the feature level; will retry"),
-        }
-        tokio::time::sleep(INTERVAL).await;
-    }
+        client.cluster_level().await.map(|level| {
+            allowed.store(level >= HEADROOM_LEVEL, Ordering::Relaxed);
+            if level >= HEADROOM_LEVEL { Next::Done } else { Next::Interval }
+        })
+    };
+    task.run(round).await;
 }

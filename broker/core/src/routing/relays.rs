@@ -6,6 +6,7 @@ use std::{
 };
 
 use futures::future::join_all;
+use tokio::sync::watch;
 
 use super::Router;
 use crate::{
@@ -25,6 +26,11 @@ const MAX_RELAYS: usize = 3;
 pub(crate) type Relays = BTreeMap<String, String>;
 
 impl Router {
+    /// Changes when [`Self::repair_routes`] has a new failure to examine.
+    pub(crate) fn route_failures(&self) -> watch::Receiver<()> {
+        self.peers.failures()
+    }
+
     /// Chooses new routes to the brokers whose requests have failed, and returns to direct connections that work again.
     pub(crate) async fn repair_routes(&self, current: &Relays) -> Relays {
         let failed = self.peers.take_failed();

@@ -1,10 +1,11 @@
 //! Samples this broker's counters. It sends no request, and reads only what is in memory.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemill_partition_log::OFFSETS_GIVEN_UP;
+use tidemill_runtime::background::Next;
 use tidemill_types::{Epoch, GroupName, PartitionId, TopicId};
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use super::{
     Statistics,
@@ -15,41 +16,58 @@ use crate::groups::figures::CommittedSums;
 /// The epoch of each log that has acknowledged something, with its records and bytes.
 type Acknowledged = BTreeMap<PartitionId, (Epoch, u32, u64)>;
 
+/// What the last sample has seen.
+struct Sampled {
+    at: Instant,
+    stored_records: i64,
+    committed: CommittedSums,
+    produced: u64,
+    acknowledged: Acknowledged,
+}
+
 /// Runs until the broker stops.
 pub(crate) async fn run(statistics: Arc<Statistics>) {
-    let started = Instant::now();
-    let mut sampled = started;
-    let mut ticks = tokio::time::interval_at(sampled + INTERVAL, INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut stored_records, mut committed) = (0, CommittedSums::new());
-    let (mut produced, mut acknowledged) = (0, Acknowledged::new());
-    loop {
-        ticks.tick().await;
-        let now = Instant::now();
-        statistics.history.lock().record(statistics.totals(), now - sampled);
-        sampled = now;
-        statistics.sample_backlogs((now - started + INTERVAL / 2).as_secs() / INTERVAL.as_secs());
-        let metrics = statistics.node.metrics();
-        let total = metrics.produce_records.get() + metrics.mirrors.records.get();
-        if total != produced {
-            (produced, acknowledged) = (total, statistics.sample_writes(&acknowledged, now));
-        }
-        statistics.latest.clear();
-        let others = statistics.other_brokers();
-        statistics.last_seen.lock().extend(others.into_iter().map(|(name, _)| (name, now)));
-        let current = statistics.groups.stored_records();
-        if current != stored_records {
-            let sums = statistics.groups.committed_sums().await;
-            for (key, records) in progress(&committed, &sums) {
-                statistics.commits.lock().add(now, key, [records]);
-            }
-            (stored_records, committed) = (current, sums);
-        }
-        statistics.prune(&committed, now);
-    }
+    let last = Sampled {
+        at: Instant::now(),
+        stored_records: 0,
+        committed: CommittedSums::new(),
+        produced: 0,
+        acknowledged: Acknowledged::new(),
+    };
+    let task = statistics.node.background().task("statistics").first_after(INTERVAL);
+    task.run_with((&*statistics, last), |(statistics, last)| Box::pin(statistics.sample(last))).await;
 }
 
 impl Statistics {
+    async fn sample(&self, last: &mut Sampled) -> Next {
+        let now = Instant::now();
+        self.history.lock().record(self.totals(), now - last.at);
+        last.at = now;
+        let step = (now - self.started + INTERVAL / 2).as_secs() / INTERVAL.as_secs();
+        self.sample_backlogs(step);
+        let metrics = self.node.metrics();
+        let total = metrics.produce_records.get() + metrics.mirrors.records.get();
+        if total != last.produced {
+            last.produced = total;
+            last.acknowledged = self.sample_writes(&last.acknowledged, now);
+        }
+        self.latest.clear();
+        let others = self.other_brokers();
+        self.last_seen.lock().extend(others.into_iter().map(|(name, _)| (name, now)));
+        let current = self.groups.stored_records();
+        if current != last.stored_records {
+            let sums = self.groups.committed_sums().await;
+            for (key, records) in progress(&last.committed, &sums) {
+                self.commits.lock().add(now, key, [records]);
+            }
+            last.stored_records = current;
+            last.committed = sums;
+        }
+        self.prune(&last.committed, now);
+        // The samples stay one interval apart, however long each takes.
+        Next::After(Duration::from_secs((step + 1) * INTERVAL.as_secs()).saturating_sub(self.started.elapsed()))
+    }
+
     /// Forgets deleted topics and groups, and the brokers that stopped before the history begins.
     fn prune(&self, committed: &CommittedSums, now: Instant) {
         self.commits.lock().prune(now, |key| committed.contains_key(key));

@@ -45,6 +45,10 @@ impl Peers for GrpcPeers {
         }
     }
 
+    fn failures(&self) -> tokio::sync::watch::Receiver<()> {
+        self.routes.failures()
+    }
+
     fn take_failed(&self) -> Vec<String> {
         self.routes.take_failed()
     }

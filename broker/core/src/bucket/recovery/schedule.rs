@@ -4,6 +4,7 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use tidemill_offload::PointKey;
 use tidemill_partition_log::tier;
+use tidemill_runtime::background::Next;
 use tidemill_types::{Offset, units::Unit};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
@@ -25,7 +26,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const MIN_REST: Duration = Duration::from_secs(2);
 /// C4: a hold is renewed for this long, so that an outage of the bucket does not stop compaction.
 const MAX_HOLD: Duration = Duration::from_mins(10);
-const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The last recovery point that this broker saved.
 struct Saved {
@@ -38,48 +38,51 @@ struct Saved {
 /// Runs until the broker stops.
 pub(crate) async fn run(recovery: Arc<Recovery>) {
     let Ok(bucket) = recovery.offload.writable_bucket() else { return };
-    tokio::join!(take_points(&recovery, bucket), update_metrics(&recovery, bucket));
+    let made = bucket.point_requests.made.subscribe();
+    let task = recovery.offload.node.background().task("recovery points").on_change(made);
+    let schedule = Schedule { recovery: &recovery, bucket, saved: None, seen: 0, handled: 0, failures: 0 };
+    task.run_with(schedule, |schedule| Box::pin(schedule.round())).await;
 }
 
-/// It runs on its own, because an attempt lasts for as long as its uploads do.
-async fn update_metrics(recovery: &Recovery, bucket: &Bucket) {
-    loop {
-        sleep(METRICS_INTERVAL).await;
-        let status = recovery.offload.recovery_status(bucket);
-        recovery.offload.node.metrics().bucket.note_recovery(&status);
-    }
+struct Schedule<'a> {
+    recovery: &'a Recovery,
+    bucket: &'a Bucket,
+    saved: Option<Saved>,
+    /// The numbers of the newest request, and of the newest that needs no further attempt.
+    seen: u64,
+    handled: u64,
+    failures: u32,
 }
 
-async fn take_points(recovery: &Recovery, bucket: &Bucket) {
-    let (interval, requests) = (recovery.offload.catalog_interval(), &bucket.point_requests);
-    let mut made = requests.made.subscribe();
-    let (mut saved, mut handled, mut failures) = (None, 0, 0_u32);
-    loop {
-        let number = *made.borrow_and_update();
-        let mut pause = interval.min(CHECK_INTERVAL);
-        match Box::pin(recovery.advance(bucket, &mut saved, number > handled)).await {
+impl Schedule<'_> {
+    /// It does not fail, because a recovery point is a problem only once it has stalled.
+    async fn round(&mut self) -> Next {
+        let requests = &self.bucket.point_requests;
+        let number = *requests.made.borrow();
+        if std::mem::replace(&mut self.seen, number) != number {
+            self.failures = 0;
+        }
+        let mut pause = self.recovery.offload.catalog_interval().min(CHECK_INTERVAL);
+        match Box::pin(self.recovery.advance(self.bucket, &mut self.saved, number > self.handled)).await {
             Ok(is_saved) => {
-                (handled, failures) = (number, 0);
+                self.handled = number;
+                self.failures = 0;
                 if is_saved {
                     requests.served.send_replace(number);
                 }
             }
             Err(why) => {
                 tracing::debug!(why, "cannot take a recovery point yet");
-                bucket.health.lock().recovery.wait_for(why);
-                failures = failures.saturating_add(1);
-                if failures <= QUICK_RETRIES {
-                    pause = pause.min(RETRY_DELAY * failures);
+                self.bucket.health.lock().recovery.wait_for(why);
+                self.failures = self.failures.saturating_add(1);
+                if self.failures <= QUICK_RETRIES {
+                    pause = pause.min(RETRY_DELAY * self.failures);
                 } else {
-                    handled = number;
+                    self.handled = number;
                 }
             }
         }
-        tokio::select! {
-            biased;
-            _requested = made.changed() => failures = 0,
-            () = sleep(pause) => {}
-        }
+        Next::After(pause)
     }
 }
 
