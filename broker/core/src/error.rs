@@ -2,9 +2,11 @@
 
 use std::fmt::Display;
 
+use tidemill_kafka_client::client::SourceFailure;
 use tidemill_meta_client::MetaError;
 use tidemill_record::BatchError;
-use tidemill_types::{Claim, Epoch, ErrorCode, Offset, Subcode, meta::Rejection};
+pub use tidemill_types::text::quoted;
+use tidemill_types::{Claim, Epoch, ErrorCode, FieldError, Offset, Subcode, meta::Rejection};
 
 /// Suggested wait before a retry when nothing better is known, ms.
 const RETRY_MS: u32 = 100;
@@ -45,6 +47,21 @@ impl From<ErrorDetails> for RequestError {
     }
 }
 
+impl From<SourceFailure> for RequestError {
+    fn from(failure: SourceFailure) -> Self {
+        match failure {
+            SourceFailure::Unavailable(why) => Self::new(ErrorCode::NotReady, why),
+            SourceFailure::Refused(why) => Self::new(ErrorCode::WrongState, why),
+        }
+    }
+}
+
+impl From<FieldError> for RequestError {
+    fn from(error: FieldError) -> Self {
+        Self::new(error.code, error.message).with_field(&error.field, &error.allowed)
+    }
+}
+
 impl RequestError {
     /// An error without details.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
@@ -64,21 +81,19 @@ impl RequestError {
 
     /// `field` has the value `found`, which is not `allowed`.
     pub fn invalid(field: &str, found: impl Display, allowed: &str) -> Self {
-        let message = format!("invalid {field} {found}: expected {allowed}");
-        Self::new(ErrorCode::InvalidArgument, message).with_field(field, allowed)
+        FieldError::invalid(field, found, allowed).into()
     }
 
     /// `field` is required and absent.
     #[must_use]
     pub fn missing(field: &str, allowed: &str) -> Self {
-        let message = format!("{field} is required: expected {allowed}");
-        Self::new(ErrorCode::InvalidArgument, message).with_field(field, allowed)
+        FieldError::missing(field, allowed).into()
     }
 
     /// `field` is rejected with `code` for the reason `why`.
     #[must_use]
     pub fn field(code: ErrorCode, field: &str, why: &str, allowed: &str) -> Self {
-        Self::new(code, format!("{field}: {why}; expected {allowed}")).with_field(field, allowed)
+        FieldError::rejected(code, field, why, allowed).into()
     }
 
     /// The list `field` has `count` items.
@@ -305,13 +320,6 @@ impl RequestError {
     pub fn into_details(self) -> ErrorDetails {
         *self.0
     }
-}
-
-/// A client's text, shortened, escaped and quoted for a message.
-#[must_use]
-pub fn quoted(text: &str) -> String {
-    let cut: String = text.chars().take(64).collect();
-    if cut.len() < text.len() { format!("{cut:?}...") } else { format!("{cut:?}") }
 }
 
 #[cfg(test)]

@@ -73,13 +73,12 @@ pub use access::{
     RequestContext, ScramExchange, Work,
 };
 pub use access::{
-    PendingSignature, STORED_ADMIN_LEVEL, SignatureError, SignatureFault, SignedHead, next_connection,
+    PendingSignature, SignatureError, SignatureFault, SignedHead, next_connection,
 };
 pub use admin::Admin;
 pub use broker::{Broker, BrokerSlot};
 pub use bucket::{Offload, recovery::Recovery};
 pub use config::{AuthMode, BrokerConfig, ConfigError, ConsoleMode};
-pub use config::{SaslMechanism, SourceConfig, SourceSasl, SourceTls};
 pub use control::Control;
 pub use deadline::{Deadline, Expired};
 pub use error::{ErrorDetails, RequestError, quoted};
@@ -96,7 +95,7 @@ pub use listeners::{Directory, ListenerAddress};
 pub use memory::{Charge, Memory, RequestCharge, ResponseCharge, budget_within, max_resident_bytes};
 pub use messages::Messages;
 pub use metadata::Metadata;
-pub use mirrors::{MirrorJob, Mirrors, SourceTools, setting_differences};
+pub use mirrors::{MirrorJob, Mirrors, SourceTools};
 pub use node::Node;
 pub use peers::{Forwarded, Peers, Probe, Service};
 pub use policies::Policies;
@@ -110,5 +109,6 @@ pub use schemas::Schemas;
 pub use statistics::Statistics;
 pub use stop::StopTokens;
 pub use tenants::Tenants;
+pub use tidemill_kafka_client::config::{SaslMechanism, SourceConfig, SourceSasl, SourceTls};
 pub use transactions::Transactions;
 pub use users::Users;

@@ -1,14 +1,9 @@
 //! Fixed limits on everything that comes from outside. Configurable defaults are in [`tidemill_runtime::defaults`].
 
-use tidemill_runtime::defaults;
+pub use tidemill_topic_config::limits::*;
 
 /// Longest broker name and zone, bytes.
 pub const MAX_NAME: usize = 249;
-/// Batches of one produce request: one ledger entry, with room for header and envelope.
-pub const MAX_PRODUCE_BYTES: usize = defaults::MAX_ENTRY_BYTES - (64 << 10);
-/// Largest value of `max.message.bytes`.
-#[expect(clippy::cast_possible_truncation, reason = "8 MiB fits")]
-pub const MAX_MESSAGE_CEILING: u32 = MAX_PRODUCE_BYTES as u32;
 /// Batches in one produce request.
 pub const MAX_BATCHES: usize = 10_000;
 /// Records in one unary produce request.
@@ -53,14 +48,6 @@ pub const MAX_CONFIG_KEYS: usize = 100;
 pub const MAX_LEDGERS: u32 = 10_000;
 /// The same when the request does not say.
 pub const DEFAULT_LEDGERS: u32 = 1_000;
-/// Smallest `roll.bytes`.
-pub const MIN_ROLL_BYTES: u64 = 1 << 20;
-/// Largest `roll.bytes`.
-pub const MAX_ROLL_BYTES: u64 = 64 << 30;
-/// Smallest `roll.ms`.
-pub const MIN_ROLL_MS: u64 = 1_000;
-/// Largest time in a configuration: 100 years, ms.
-pub const MAX_MS: u64 = 100 * 366 * 24 * 3_600 * 1_000;
 /// Partitions in one request about a group's offsets.
 pub const MAX_GROUP_PARTITIONS: usize = 10_000;
 /// Topics or claims in one declarative request.

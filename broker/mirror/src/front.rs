@@ -8,7 +8,7 @@ use tidemill_kafka_wire::MIRROR_CLIENT_PREFIX;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::{Timing, client::Source, copy, lead, metrics::Families, registry::follower, tools::Tools};
+use crate::{Timing, client::Source, copy, lead, metrics::Families, schemas, tools::Tools};
 
 /// Copies for the cluster's mirrors from the broker's `mirror-sources`. It also runs without any, to report a missing source.
 #[must_use]
@@ -95,7 +95,7 @@ impl Loops {
         let source = Source::new(
             config.unwrap_or_else(|| SourceConfig { name: name.clone(), ..SourceConfig::default() }),
             format!("{MIRROR_CLIENT_PREFIX}{}", work.record.name),
-            self.broker.memory().clone(),
+            self.broker.memory().source_responses(),
         );
         Running {
             source: Arc::new(source),
@@ -136,7 +136,7 @@ impl Loops {
         let schemas = source.config.schema_registry.as_ref().filter(|_| leader.is_some()).map(|login| {
             let (mirrors, mirror) = (self.broker.mirrors().clone(), work.record.clone());
             schemas.unwrap_or_else(|| {
-                spawn(follower::run(
+                spawn(schemas::run(
                     mirrors,
                     mirror,
                     login.clone(),

@@ -9,15 +9,14 @@
 //! The core's [`Mirrors`](tidemill_broker_core::Mirrors) says what there is to do, and decides about topics, offsets and
 //! promotions. Only the revert in `tools` writes to a source. See `docs/protocol/mirror-source.md`.
 
-mod client;
 mod copy;
 mod front;
 mod lead;
 mod metrics;
-pub mod registry;
-pub mod survey;
+mod schemas;
 mod timing;
 mod tools;
 
 pub use front::{front, front_with};
+use tidemill_kafka_client::client;
 pub use timing::Timing;

@@ -9,6 +9,7 @@
 
 pub mod codec;
 pub mod limits;
+pub mod schema_rules;
 
 mod command;
 mod cow;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tidemill_runtime::defaults;
 use tidemill_types::TopicConfig;
+pub use tidemill_types::cleanup::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, OVERFLOW_REJECT, RETENTION_OVERFLOW};
 
 /// Limits and times that all partitions of a broker share. A broker replaces the sizes of memory with a
 /// [`LogMemory`](crate::LogMemory).
@@ -61,11 +62,6 @@ pub struct PartitionLogConfig {
     pub retry: (Duration, Duration),
 }
 
-/// Topic key: how long a record stays uncompacted at least, in ms.
-pub const MIN_COMPACTION_LAG: &str = "min.compaction.lag.ms";
-/// Topic key: after how long a record is compacted whatever the dirty ratio, in ms. It requires feature level 12.
-pub const MAX_COMPACTION_LAG: &str = "max.compaction.lag.ms";
-
 /// Smallest ledger that a retention limit asks for, bytes.
 const LEAST_ROLL_BYTES: u64 = 1 << 20;
 /// Shortest life of a ledger that a retention limit asks for, ms.
@@ -80,11 +76,6 @@ pub fn roll_bytes(topic: &TopicConfig, default: u64) -> u64 {
     let wished = topic.roll_bytes.unwrap_or_else(|| default.min((kept / 4).max(LEAST_ROLL_BYTES)));
     wished.max(kept / 32)
 }
-
-/// The topic key that chooses what happens at `retention.bytes`.
-pub const RETENTION_OVERFLOW: &str = "retention.overflow";
-/// The value of [`RETENTION_OVERFLOW`] with which a partition refuses new records instead of dropping its oldest ones.
-pub const OVERFLOW_REJECT: &str = "reject";
 
 /// The size at which each partition of the topic refuses new records, if there is one.
 #[must_use]

@@ -70,6 +70,20 @@ pub enum ConfigError {
     },
 }
 
+/// The keys and values of a YAML file.
+///
+/// # Errors
+/// [`ConfigError::File`].
+pub fn read_file(path: &Path) -> Result<serde_json::Map<String, Value>, ConfigError> {
+    let fail = |why: String| ConfigError::File { path: path.display().to_string(), why };
+    let len = std::fs::metadata(path).map_err(|e| fail(e.to_string()))?.len();
+    if len > MAX_FILE {
+        return Err(fail(format!("the file has {len} bytes; the limit is {MAX_FILE}")));
+    }
+    let bytes = std::fs::read(path).map_err(|e| fail(e.to_string()))?;
+    value::parse_file(&bytes).map_err(fail)
+}
+
 /// Values by key with the source of each.
 #[derive(Clone, Debug)]
 pub struct Layers {
@@ -99,16 +113,8 @@ impl Layers {
     /// # Errors
     /// [`ConfigError`] naming the file and the key.
     pub fn file(&mut self, path: &Path) -> Result<(), ConfigError> {
-        let shown = path.display().to_string();
-        let fail = |why: String| ConfigError::File { path: shown.clone(), why };
-        let len = std::fs::metadata(path).map_err(|e| fail(e.to_string()))?.len();
-        if len > MAX_FILE {
-            return Err(fail(format!("the file has {len} bytes; the limit is {MAX_FILE}")));
-        }
-        let bytes = std::fs::read(path).map_err(|e| fail(e.to_string()))?;
-        let map = value::parse_file(&bytes).map_err(fail)?;
-        for (key, value) in map {
-            self.set(&key, value, Source::File(shown.clone()))?;
+        for (key, value) in read_file(path)? {
+            self.set(&key, value, Source::File(path.display().to_string()))?;
         }
         Ok(())
     }

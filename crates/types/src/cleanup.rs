@@ -10,6 +10,15 @@ use serde::{
 
 use crate::{Replication, Settings, TopicConfig};
 
+/// Topic key: how long a record stays uncompacted at least, in ms.
+pub const MIN_COMPACTION_LAG: &str = "min.compaction.lag.ms";
+/// Topic key: after how long a record is compacted whatever the dirty ratio, in ms. It requires feature level 12.
+pub const MAX_COMPACTION_LAG: &str = "max.compaction.lag.ms";
+/// The topic key that chooses what happens at `retention.bytes`.
+pub const RETENTION_OVERFLOW: &str = "retention.overflow";
+/// The value of [`RETENTION_OVERFLOW`] with which a partition refuses new records instead of dropping its oldest ones.
+pub const OVERFLOW_REJECT: &str = "reject";
+
 /// How old records are removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CleanupPolicy {

@@ -10,6 +10,7 @@ pub mod entry;
 mod entry_run;
 pub mod error;
 pub mod exchange;
+mod field_error;
 mod filter;
 pub mod group;
 mod group_encoding;
@@ -45,6 +46,7 @@ pub use cleanup::{Cleanup, CleanupPolicy};
 pub use entry::{Body, Entry, EntryError, EntryHeader};
 pub use entry_run::{EntryRun, EntryView, RunCursor, RunPiece};
 pub use error::{ErrorCode, StatusClass};
+pub use field_error::FieldError;
 pub use filter::{InvalidFilter, RecordFilter};
 pub use group::{
     Assignor, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, QUEUE_STATE_TOPIC, StartAt,

@@ -46,6 +46,19 @@ pub struct Endpoint {
     pub port: u16,
 }
 
+/// Parses `host:port`; an IPv6 address is in brackets.
+#[must_use]
+pub fn parse_endpoint(text: &str) -> Option<Endpoint> {
+    let (host, port) = text.rsplit_once(':')?;
+    let port = port.parse().ok().filter(|p| *p != 0)?;
+    let bare = match host.strip_prefix('[') {
+        Some(rest) => rest.strip_suffix(']')?,
+        None if host.contains(':') => return None,
+        None => host,
+    };
+    (!bare.is_empty()).then(|| Endpoint { host: bare.to_owned(), port })
+}
+
 /// Last synced commit group of a lane, as reported with a session renewal (R16).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LanePosition {

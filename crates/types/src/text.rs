@@ -107,6 +107,13 @@ pub fn escape(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
+/// A client's text, shortened, escaped and quoted for a message.
+#[must_use]
+pub fn quoted(text: &str) -> String {
+    let cut: String = text.chars().take(64).collect();
+    if cut.len() < text.len() { format!("{cut:?}...") } else { format!("{cut:?}") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

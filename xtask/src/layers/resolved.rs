@@ -1,26 +1,29 @@
-//! The rules over resolved dependencies: what ends up in the client library and in the shipped binaries.
+//! The rules over resolved dependencies: what a crate reaches indirectly, and what ends up in the shipped binaries.
 
 use std::collections::BTreeSet;
 
-use super::table::{CLIENT, SERVER_LIBRARIES, SHIPPED};
+use super::table::{SHIPPED, UNREACHABLE};
 use crate::tree::{self, Node};
 use crate::workspace::Workspace;
 
 /// Describes each violation.
 pub(super) fn check(workspace: &Workspace) -> anyhow::Result<Vec<String>> {
     let resolve = |package| tree::resolve(workspace, &["--package", package], "normal");
-    let mut violations = server_libraries(&resolve(CLIENT)?);
+    let mut violations = Vec::new();
+    for (package, forbidden) in UNREACHABLE {
+        violations.extend(reached(package, forbidden, &resolve(package)?));
+    }
     for binary in SHIPPED {
         violations.extend(test_features(binary, &resolve(binary)?));
     }
     Ok(violations)
 }
 
-fn server_libraries(client: &BTreeSet<Node>) -> Vec<String> {
-    let found = client.iter().map(|node| node.name.as_str()).filter(|name| SERVER_LIBRARIES.contains(name));
+fn reached(package: &str, forbidden: &[&str], graph: &BTreeSet<Node>) -> Vec<String> {
+    let found = graph.iter().map(|node| node.name.as_str()).filter(|name| forbidden.contains(name));
     found
         .map(|name| {
-            format!("`{CLIENT}` may not depend on `{name}`: see `cargo tree -p {CLIENT} -e normal -i {name}`")
+            format!("`{package}` may not depend on `{name}`: see `cargo tree -p {package} -e normal -i {name}`")
         })
         .collect()
 }
@@ -40,9 +43,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_library_in_the_client_is_a_violation() {
-        let found = server_libraries(&tree::parse("tonic v1|codegen|\naxum v1||\ntracing v1||").unwrap());
-        assert!(found.len() == 1 && found[0].contains("`axum`"), "{found:?}");
+    fn a_server_library_in_the_client_and_the_core_in_the_admin_commands_are_violations() {
+        let graph = tree::parse("tonic v1|codegen|\naxum v1||\ntidemill-broker-core v1 (/a)||").unwrap();
+        for ((package, forbidden), expected) in UNREACHABLE.into_iter().zip(["`axum`", "`tidemill-broker-core`"]) {
+            let found = reached(package, forbidden, &graph);
+            assert!(found.len() == 1 && found[0].contains(expected), "{found:?}");
+        }
     }
 
     #[test]

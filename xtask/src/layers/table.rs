@@ -72,8 +72,8 @@ impl Layer {
             | "tidemill-memory"
             | "tidemill-chart"
             | "tidemill-commit" => Self::Base,
-            "tidemill-storage" | "tidemill-metadata" | "tidemill-crd" => Self::Engines,
-            "tidemill-ledger" | "tidemill-offload" | "tidemill-meta-client" => Self::Clients,
+            "tidemill-storage" | "tidemill-metadata" | "tidemill-crd" | "tidemill-topic-config" => Self::Engines,
+            "tidemill-ledger" | "tidemill-offload" | "tidemill-meta-client" | "tidemill-kafka-client" => Self::Clients,
             "tidemill-partition-log" => Self::PartitionLog,
             "tidemill-broker-core" => Self::BrokerCore,
             "tidemill-bookie" | "tidemill-broker" | "tidemill-kafka" | "tidemill-sqs" | "tidemill-amqp"
@@ -131,12 +131,13 @@ pub(super) const GUARDS: &[Guard] = &[
 pub(super) const FORBIDDEN: &[(&str, &[&str])] =
     &[("tidemill-broker-core", &["tonic", "prost", "tidemill-proto"])];
 
-/// The library that applications link.
-pub(super) const CLIENT: &str = "tidemill-client";
-
-/// Libraries that only servers need. [`CLIENT`] may not depend on them, even indirectly.
-pub(super) const SERVER_LIBRARIES: [&str; 4] =
-    ["axum", "serde-saphyr", "prometheus-client", "tracing-subscriber"];
+/// Crates with the packages that each may not depend on, even indirectly.
+pub(super) const UNREACHABLE: [(&str, &[&str]); 2] = [
+    // Applications link it, and only servers need these libraries.
+    ("tidemill-client", &["axum", "serde-saphyr", "prometheus-client", "tracing-subscriber"]),
+    // It compiles beside the broker, and not after it.
+    ("tidemill-cli-admin", &["tidemill-broker-core"]),
+];
 
 /// The packages whose binaries are shipped. They may not contain test support.
 pub(super) const SHIPPED: [&str; 2] = ["tidemill", "tidemill-operator"];

@@ -43,7 +43,6 @@ pub(crate) use self::authorize::{
     may_describe, permits, require_broker, require_caller,
 };
 pub use self::{
-    administrator::STORED_ADMIN_LEVEL,
     authenticate::{Access, Credentials},
     context::{ListenerName, RequestContext, next_connection},
     expressions::Expressions,

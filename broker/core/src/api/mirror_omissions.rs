@@ -1,45 +1,6 @@
-//! What a mirror leaves out or changes.
-
-use std::{collections::BTreeSet, fmt};
+//! A batch that a mirror cannot copy.
 
 use tidemill_types::Offset;
-
-use crate::error::quoted;
-
-/// A topic that matches a mirror's patterns, is not internal at the source, and is not copied.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SkippedTopic {
-    /// Its name at the source, which need not be valid here.
-    pub name: String,
-    /// Why it is not copied.
-    pub why: String,
-}
-
-/// How the settings of a topic's copy differ from the source's.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SettingDifferences {
-    /// The keys that are not copied: those that the source's topic sets itself, and those whose values are not understood.
-    pub skipped: BTreeSet<String>,
-    /// The keys that are copied with another value.
-    pub changed: Vec<ChangedSetting>,
-}
-
-/// A setting whose value at the source is not allowed here, or has another meaning.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ChangedSetting {
-    /// Its key.
-    pub key: String,
-    /// The source's value.
-    pub source: String,
-    /// The copy's value.
-    pub here: String,
-}
-
-impl fmt::Display for ChangedSetting {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} is {} at the source and {} here", self.key, quoted(&self.source), quoted(&self.here))
-    }
-}
 
 /// A batch that cannot be copied, and has stopped its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,8 @@ use tidemill_types::{
     mirror::{MirrorRecord, MirrorTopic},
 };
 use tokio::time::Instant;
-use uuid::Uuid;
+
+use super::SourceGroup;
 
 /// What this broker has to do for one mirror.
 #[derive(Clone, Debug, PartialEq)]
@@ -72,43 +73,6 @@ pub struct CopyProgress {
     pub error: Option<String>,
 }
 
-/// The source's topics.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SourceTopics {
-    /// The source's cluster ID.
-    pub cluster: String,
-    /// The topics that the mirror selects.
-    pub topics: Vec<SourceTopic>,
-    /// The led topics of which the source has confirmed that they do not exist. Being absent from `topics` stops none.
-    pub deleted: Vec<TopicName>,
-    /// The topics that match the mirror's patterns, and are missing from `topics`.
-    pub skipped: Vec<super::SkippedTopic>,
-}
-
-/// A topic of the source.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SourceTopic {
-    /// Its name.
-    pub name: TopicName,
-    /// Its ID, if the source has IDs.
-    pub id: Option<Uuid>,
-    /// Its partition count.
-    pub partitions: u32,
-    /// All its settings with their effective values, or why they cannot be read. A topic is not created without them.
-    pub settings: Result<Vec<SourceSetting>, String>,
-}
-
-/// A setting of a source's topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SourceSetting {
-    /// Its key, such as `retention.ms`.
-    pub key: String,
-    /// Its value.
-    pub value: String,
-    /// Whether it is set on the topic itself. Only such keys are reported when they are skipped.
-    pub is_explicit: bool,
-}
-
 /// The positions in the source. Read the members first, then the offsets, then the ends: a planned promotion relies on that order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourcePositions {
@@ -134,32 +98,4 @@ impl SourcePositions {
         let others = self.other_topics.get(&group.name).into_iter().flatten();
         group.offsets.iter().map(|offset| &offset.topic).chain(others).collect()
     }
-}
-
-/// A consumer group or a queue of the source.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SourceGroup {
-    /// Its name.
-    pub name: GroupName,
-    /// Whether it is a queue or a share group, whose offsets are those of its first unacknowledged messages.
-    pub is_queue: bool,
-    /// Whether it has members.
-    pub has_members: bool,
-    /// Its offsets. Those of topics that are not mirrored are ignored.
-    pub offsets: Vec<SourceOffset>,
-}
-
-/// A group's position in one partition of the source.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SourceOffset {
-    /// The topic.
-    pub topic: TopicName,
-    /// The partition's index.
-    pub partition: u32,
-    /// The next offset to read. A negative one is ignored.
-    pub offset: Offset,
-    /// The consumer's metadata.
-    pub metadata: String,
-    /// The later offsets that a queue has settled. Only a Tidemill source reports them.
-    pub settled: super::Runs,
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidemill_kafka_client::client::TOO_OLD;
 use tidemill_types::{
     Claim, GroupName, Offset, TopicName,
     meta::Adoption,
@@ -82,12 +83,9 @@ pub enum MirrorProblemKind {
 }
 
 impl MirrorProblemKind {
-    /// Starts the message of [`Self::SourceTooOld`]. Between brokers, a failed contact is only its message.
-    pub const TOO_OLD: &str = "the source is too old";
-
-    /// The kind of a failed contact with this message.
+    /// The kind of a failed contact with this message. Between brokers, a failed contact is only its message.
     pub(crate) fn of_failed_contact(why: &str) -> Self {
-        if why.starts_with(Self::TOO_OLD) { Self::SourceTooOld } else { Self::SourceUnreachable }
+        if why.starts_with(TOO_OLD) { Self::SourceTooOld } else { Self::SourceUnreachable }
     }
 
     /// Its name in a status.

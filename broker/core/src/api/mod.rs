@@ -23,7 +23,6 @@ mod produce;
 mod publisher;
 mod queue;
 mod redrive;
-pub mod schema_import;
 pub mod schema_records;
 pub mod schemas;
 mod share;
@@ -33,6 +32,11 @@ pub mod subjects;
 mod transactions;
 mod users;
 
+pub use tidemill_kafka_client::{
+    listing::{SkippedTopic, SourceGroup, SourceOffset, SourceTopic, SourceTopics},
+    schema_import,
+    settings::{ChangedSetting, SettingDifferences, SourceSetting},
+};
 pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{

@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
+pub use tidemill_metadata::schema_rules::{EffectiveSettings, SchemaSource, WhichSchema};
 pub use tidemill_types::schema::{
     Compatibility, MAX_NUMBER, MAX_SCHEMA_BYTES, SchemaContent, SchemaId, SchemaRecord, SchemaReference,
     SchemaType, SubjectMode, SubjectSettings, SubjectVersion, VersionKey, VersionState,
@@ -46,17 +47,6 @@ pub trait SchemaParser: Sync {
 
     /// Whether a schema can use `name` without a reference.
     fn is_built_in(&self, schema_type: SchemaType, name: &str) -> bool;
-}
-
-/// A schema with its references resolved.
-#[derive(Debug)]
-pub struct SchemaSource {
-    /// Its language.
-    pub schema_type: SchemaType,
-    /// Its definition.
-    pub text: String,
-    /// Its direct and indirect references by name, each after those that it uses.
-    pub references: Vec<(String, Arc<SchemaRecord>)>,
 }
 
 /// The forms of a valid schema.
@@ -108,15 +98,6 @@ pub enum WhichVersion {
     Number(u32),
 }
 
-/// Selects a schema.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WhichSchema {
-    /// By its id.
-    Id(SchemaId),
-    /// By its GUID.
-    Guid([u8; 16]),
-}
-
 /// What a version had in the registry that it is imported from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Imported {
@@ -149,17 +130,6 @@ pub enum SettingChange {
         /// Whether an import may start although there are versions.
         force: bool,
     },
-}
-
-/// The settings of a subject, or the global ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EffectiveSettings {
-    /// Those that it has itself.
-    pub own: SubjectSettings,
-    /// The level that applies.
-    pub compatibility: Compatibility,
-    /// The mode that applies.
-    pub mode: SubjectMode,
 }
 
 /// The rule of the registry that refuses a request.

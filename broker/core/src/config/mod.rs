@@ -4,19 +4,18 @@ mod auth_mode;
 mod bucket;
 mod console;
 mod passwords;
-mod sources;
+#[cfg(test)]
+mod sources_tests;
 
 use std::{net::SocketAddr, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize};
+use tidemill_kafka_client::config::{self as sources, SourceConfig};
 use tidemill_runtime::defaults;
+pub(crate) use tidemill_types::member::parse_endpoint;
 use tidemill_types::{Endpoint, ErrorCode, Replication};
 
-pub use self::{
-    auth_mode::AuthMode,
-    console::ConsoleMode,
-    sources::{SaslMechanism, SourceConfig, SourceSasl, SourceTls},
-};
+pub use self::{auth_mode::AuthMode, console::ConsoleMode};
 use crate::limits;
 
 /// A configuration value is not allowed.
@@ -311,7 +310,7 @@ impl BrokerConfig {
         self.listener_addresses()?;
         passwords::check(self)?;
         bucket::check(self)?;
-        sources::check(&self.mirror_sources)?;
+        sources::check(&self.mirror_sources).map_err(|why| ConfigError { key: sources::KEY, why })?;
         let largest = limits::MAX_PRODUCE_BYTES as u64;
         for (key, value, min, max) in [
             ("memory-bytes", self.memory_bytes, 8 * largest, u64::MAX / 2),
@@ -367,18 +366,6 @@ impl BrokerConfig {
 
 fn ms(d: Duration) -> u64 {
     u64::try_from(d.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// `host:port`; an IPv6 address is in brackets.
-pub(crate) fn parse_endpoint(text: &str) -> Option<Endpoint> {
-    let (host, port) = text.rsplit_once(':')?;
-    let port = port.parse().ok().filter(|p| *p != 0)?;
-    let bare = match host.strip_prefix('[') {
-        Some(rest) => rest.strip_suffix(']')?,
-        None if host.contains(':') => return None,
-        None => host,
-    };
-    (!bare.is_empty()).then(|| Endpoint { host: bare.to_owned(), port })
 }
 
 /// A URL with a scheme and a host, and no path.

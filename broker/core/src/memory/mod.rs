@@ -5,7 +5,6 @@ mod table;
 
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 pub use tidemill_memory::Charge;
 pub(crate) use tidemill_memory::{Direction, Holder, Pool, Share};
@@ -107,9 +106,10 @@ impl Memory {
         self.reserve(&self.pools.responses, ctx.holder.as_ref(), bytes, ctx.deadline).await
     }
 
-    /// Waits for the memory of a response that a mirror is about to read from its source. The caller must hold no other such charge.
-    pub fn reserve_source_response(&self, bytes: usize) -> BoxFuture<'_, Charge> {
-        Box::pin(self.pools.mirror_sources.charge(None, bytes))
+    /// The pool for the responses of mirrors' sources. Whoever waits for it must hold no other charge of it.
+    #[must_use]
+    pub fn source_responses(&self) -> Pool {
+        self.pools.mirror_sources.clone()
     }
 
     /// The charge of one reader of a source's schema registry, which grows with [`Charge::grow`]. It is never empty, so no reader
@@ -155,8 +155,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_responses_of_sources_wait_for_each_other_but_keep_no_client_waiting() {
         let memory = memory();
-        let first = memory.reserve_source_response(100).await;
-        let mut second = memory.reserve_source_response(61);
+        let sources = memory.source_responses();
+        let first = sources.charge(None, 100).await;
+        let mut second = Box::pin(sources.charge(None, 61));
         assert!(futures::poll!(&mut second).is_pending());
         assert!(memory.reserve_response(&system(), 320).await.is_ok());
         drop(first);

@@ -43,7 +43,6 @@ use parking_lot::Mutex;
 use tidemill_types::{Epoch, PartitionId};
 use tokio::sync::{Notify, watch};
 
-pub use self::settings::setting_differences;
 pub(crate) use self::work::run;
 pub use self::{job::MirrorJob, tools::SourceTools};
 use self::{lead::Lead, table::Table};

@@ -1,159 +1,31 @@
-//! Turns the settings of a source's topic into the configuration of its copy. Pure.
+//! The configuration of a copy in this cluster, and how a claimed topic's own differs from it. Pure.
 
 use std::collections::HashMap;
 
-use tidemill_metadata::limits::MAX_HORIZON_MS;
-use tidemill_partition_log::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, RETENTION_OVERFLOW};
-use tidemill_types::{
-    TopicConfig,
-    mirror::{MIRROR_KEYS, READ_ONLY},
-    topic_schema::{Keys, Part},
-};
+pub(super) use tidemill_kafka_client::settings::value_of;
+use tidemill_metadata::FEATURE_LEVEL;
+use tidemill_partition_log::RETENTION_OVERFLOW;
+use tidemill_types::{FieldError, TopicConfig};
 
 use crate::{
-    api::{ChangedSetting, SettingDifferences, SourceSetting},
+    api::{SettingDifferences, SourceSetting},
     config::BrokerConfig,
-    error::RequestError,
-    limits, topic_config,
-    topic_settings::{DEDUP_WINDOW, DELETE_ON_ACK},
+    topic_config,
+    topic_settings::DELETE_ON_ACK,
 };
 
 const POLICY: &str = "cleanup.policy";
-const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
-/// The keys that follow the source. Replication, placement, offload and `read.only` belong to each cluster.
-const COPIED: [&str; 12] = [
-    POLICY,
-    "min.cleanable.dirty.ratio",
-    "delete.retention.ms",
-    MIN_COMPACTION_LAG,
-    MAX_COMPACTION_LAG,
-    "retention.ms",
-    "retention.bytes",
-    RETENTION_OVERFLOW,
-    "max.message.bytes",
-    TIMESTAMP_TYPE,
-    DELETE_ON_ACK,
-    DEDUP_WINDOW,
-];
-
-pub(super) fn value_of<'a>(settings: &'a [SourceSetting], key: &str) -> Option<&'a str> {
-    settings.iter().find(|setting| setting.key == key).map(|setting| setting.value.trim())
-}
-
-/// The nearest value that this cluster allows. It is empty if leaving the key unset means the same.
-fn convert(key: &str, value: &str) -> String {
-    let within = |n: i64, min: u64, max: u64| n.max(0).unsigned_abs().clamp(min, max).to_string();
-    match (key, value.parse::<i64>()) {
-        ("retention.ms", Ok(ms)) if ms < 0 || ms.unsigned_abs() > limits::MAX_MS => "-1".to_owned(),
-        ("retention.bytes", Ok(..0)) => "-1".to_owned(),
-        ("retention.ms" | "retention.bytes", Ok(0)) => "1".to_owned(),
-        // Redpanda reports -1 if it never removes tombstones.
-        ("delete.retention.ms", Ok(..0)) => MAX_HORIZON_MS.to_string(),
-        ("delete.retention.ms", Ok(ms)) => within(ms, 0, MAX_HORIZON_MS),
-        ("max.message.bytes", Ok(bytes)) => within(bytes, 1_024, limits::MAX_MESSAGE_CEILING.into()),
-        (MIN_COMPACTION_LAG, Ok(0)) | (MAX_COMPACTION_LAG, Ok(i64::MAX)) => String::new(),
-        (TIMESTAMP_TYPE, _) if value == "CreateTime" => String::new(),
-        ("min.cleanable.dirty.ratio", _) => {
-            value.parse::<f64>().map_or_else(|_| value.to_owned(), |ratio| format!("{ratio:.3}"))
-        }
-        _ => value.to_owned(),
-    }
-}
-
-/// The change from `given` to `converted`, unless they are two spellings of one value.
-fn change(key: &str, given: &str, converted: &str) -> Option<ChangedSetting> {
-    let number = |text: &str| text.parse::<f64>().ok().map(f64::to_bits);
-    let here = match converted {
-        "" if key == POLICY => "delete",
-        "" => return None,
-        _ if given == converted || number(given).is_some_and(|n| Some(n) == number(converted)) => {
-            return None;
-        }
-        _ => converted,
-    };
-    Some(ChangedSetting { key: key.to_owned(), source: given.to_owned(), here: here.to_owned() })
-}
-
-/// What a mirror skips and changes when it copies a topic with these settings.
-///
-/// # Errors
-/// The mirror would not create the topic, because its cleanup policy or its retention is missing or not understood.
-pub fn setting_differences(
-    settings: &[SourceSetting],
-    broker: &BrokerConfig,
-) -> Result<SettingDifferences, RequestError> {
-    let mut differences = SettingDifferences::default();
-    copy(&TopicConfig::default(), settings, broker, &mut differences)?;
-    Ok(differences)
-}
-
-/// `base` with the source's values for the copied keys. It adds what it skips or changes to `differences`.
-///
-/// # Errors
-/// A value that decides when records are deleted is missing or not understood. A default could then delete too much.
+/// [`tidemill_kafka_client::settings::copy`], with the replication clamped to what the cluster can hold.
 pub(super) fn copy(
     base: &TopicConfig,
     settings: &[SourceSetting],
     broker: &BrokerConfig,
+    level: u32,
     differences: &mut SettingDifferences,
-) -> Result<TopicConfig, RequestError> {
-    let SettingDifferences { skipped, changed } = differences;
-    let set = |config: TopicConfig, key: &str, value: String| {
-        topic_config::apply(config, &HashMap::from([(key.to_owned(), value)]), broker)
-    };
-    let reset: HashMap<String, String> =
-        COPIED.iter().map(|key| ((*key).to_owned(), String::new())).collect();
-    let mut config = topic_config::apply(base.clone(), &reset, broker)?;
-    // An empty policy deletes nothing.
-    let keeps_all = value_of(settings, POLICY) == Some("");
-    for key in COPIED {
-        let (is_retention, given) =
-            (matches!(key, "retention.ms" | "retention.bytes"), value_of(settings, key));
-        let value = match given {
-            _ if keeps_all && is_retention => "-1".to_owned(),
-            Some(value) => convert(key, value),
-            None if matches!(key, POLICY | "retention.ms") => {
-                return Err(RequestError::missing(key, "a value"));
-            }
-            None => continue,
-        };
-        let change = given.and_then(|given| change(key, given, &value));
-        match set(config.clone(), key, value) {
-            Ok(next) => {
-                config = next;
-                changed.extend(change);
-            }
-            Err(error) if is_retention || key == POLICY => return Err(error),
-            Err(_) => {
-                skipped.insert(key.to_owned());
-            }
-        }
-    }
-    // These keys restrict each other, so they are set together. Their subjects need not have been copied yet.
-    let schema_keys = schema_settings(settings);
-    if let Ok(next) = topic_config::apply(config.clone(), &schema_keys, broker) {
-        config = next;
-    } else {
-        skipped.extend(schema_keys.iter().filter(|(_, value)| !value.is_empty()).map(|(key, _)| key.clone()));
-    }
-    let is_known = |key: &str| {
-        COPIED.contains(&key)
-            || schema_keys.contains_key(key)
-            || MIRROR_KEYS.contains(&key)
-            || key == READ_ONLY
-    };
-    skipped.extend(settings.iter().filter(|s| s.is_explicit && !is_known(&s.key)).map(|s| s.key.clone()));
-    Ok(config)
-}
-
-/// Every `schema.*` key, with an empty value unless the source's topic sets it.
-fn schema_settings(settings: &[SourceSetting]) -> HashMap<String, String> {
-    let keys = Part::BOTH
-        .map(Part::keys)
-        .map(|Keys { subject, validation, framing, message }| [subject, validation, framing, message]);
-    let value = |key: &str| settings.iter().find(|s| s.is_explicit && s.key == key).map(|s| s.value.clone());
-    keys.into_iter().flatten().map(|key| (key.to_owned(), value(key).unwrap_or_default())).collect()
+) -> Result<TopicConfig, FieldError> {
+    let config = tidemill_kafka_client::settings::copy(base, settings, level, differences)?;
+    Ok(TopicConfig { replication: broker.clamp(config.replication), ..config })
 }
 
 /// The keys with which `own` can delete records that the source keeps, each with both values.
@@ -162,7 +34,7 @@ pub(super) fn overridden(
     settings: &[SourceSetting],
     broker: &BrokerConfig,
 ) -> Vec<String> {
-    let Ok(theirs) = copy(own, settings, broker, &mut SettingDifferences::default()) else {
+    let Ok(theirs) = copy(own, settings, broker, FEATURE_LEVEL, &mut SettingDifferences::default()) else {
         return Vec::new();
     };
     let (here, there) = (topic_config::effective(own, broker), topic_config::effective(&theirs, broker));
@@ -189,7 +61,14 @@ pub(super) fn overridden(
 
 #[cfg(test)]
 pub(super) mod tests {
+    use tidemill_kafka_client::settings::setting_differences;
+    use tidemill_partition_log::MAX_COMPACTION_LAG;
+    use tidemill_types::mirror::READ_ONLY;
+
     use super::*;
+    use crate::topic_settings::{MERGE_BATCHES, MERGE_LEVEL};
+
+    const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
     /// The settings of a topic that sets `explicit`, and has defaults for the two required keys.
     pub(in crate::mirrors) fn settings(explicit: &[(&str, &str)]) -> Vec<SourceSetting> {
@@ -204,7 +83,7 @@ pub(super) mod tests {
 
     fn copied(base: &TopicConfig, explicit: &[(&str, &str)]) -> (HashMap<String, String>, Vec<String>) {
         let (broker, mut found) = (BrokerConfig::default(), SettingDifferences::default());
-        let config = copy(base, &settings(explicit), &broker, &mut found).unwrap();
+        let config = copy(base, &settings(explicit), &broker, FEATURE_LEVEL, &mut found).unwrap();
         (topic_config::effective(&config, &broker), found.skipped.into_iter().collect())
     }
 
@@ -244,11 +123,27 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn the_merging_of_batches_follows_the_source_from_its_feature_level() {
+        let broker = BrokerConfig::default();
+        let follow = |base: &TopicConfig, explicit: &[(&str, &str)], level| {
+            let mut found = SettingDifferences::default();
+            let config = copy(base, &settings(explicit), &broker, level, &mut found).unwrap();
+            (config, found.skipped.contains(MERGE_BATCHES))
+        };
+        let unmerged = [(MERGE_BATCHES, "false")];
+        let (plain, is_skipped) = follow(&TopicConfig::default(), &unmerged, MERGE_LEVEL - 1);
+        assert_eq!((plain.settings.get(MERGE_BATCHES), is_skipped), (None, true));
+        let (config, is_skipped) = follow(&plain, &unmerged, MERGE_LEVEL);
+        assert_eq!((config.settings.get(MERGE_BATCHES), is_skipped), (Some("false"), false));
+        assert_eq!(follow(&config, &[], MERGE_LEVEL).0, plain);
+    }
+
+    #[test]
     fn own_settings_are_named_if_they_can_delete_what_the_source_keeps() {
         let broker = BrokerConfig::default();
         let named = |own: &[(&str, &str)], source: &[(&str, &str)]| {
             let own =
-                copy(&TopicConfig::default(), &settings(own), &broker, &mut SettingDifferences::default())
+                copy(&TopicConfig::default(), &settings(own), &broker, FEATURE_LEVEL, &mut SettingDifferences::default())
                     .unwrap();
             overridden(&own, &settings(source), &broker).join("; ")
         };
@@ -285,7 +180,7 @@ pub(super) mod tests {
             (MAX_COMPACTION_LAG, "9223372036854775807", ""),
             (TIMESTAMP_TYPE, "CreateTime", ""),
         ] {
-            let found = setting_differences(&settings(&[(key, given)]), &BrokerConfig::default()).unwrap();
+            let found = setting_differences(&settings(&[(key, given)])).unwrap();
             let changed: Vec<_> = found.changed.iter().map(|c| format!("{}={}", c.key, c.here)).collect();
             assert_eq!(changed.join(" "), expected, "{key}={given}");
         }
@@ -298,6 +193,7 @@ pub(super) mod tests {
                 &TopicConfig::default(),
                 settings,
                 &BrokerConfig::default(),
+                FEATURE_LEVEL,
                 &mut SettingDifferences::default(),
             )
             .is_err()

@@ -1,26 +1,20 @@
 //! Decisions about versions, modes and deletions. They only read the table.
 
-use tidemill_metadata::SchemaTable;
-use tidemill_types::schema::{GLOBAL, MAX_NAME_BYTES, is_valid_name};
+pub(super) use tidemill_metadata::schema_rules::settings;
+use tidemill_metadata::{SchemaTable, schema_rules};
+use tidemill_types::schema::GLOBAL;
 
 use super::Result;
 use crate::{
     api::schemas::{
-        Compatibility, EffectiveSettings, Imported, Refusal, Registered, SchemaRecord, SettingChange,
+        Compatibility, Imported, Refusal, Registered, SchemaRecord, SettingChange,
         SubjectMode, SubjectSettings, SubjectVersion, VersionState, WhichVersion,
     },
-    error::{RequestError, quoted},
+    error::RequestError,
 };
 
 pub(super) fn check_subject(subject: &str) -> Result<()> {
-    let why = if subject.starts_with(":.") {
-        "contexts are not supported".to_owned()
-    } else if is_valid_name(subject) && subject != "*" {
-        return Ok(());
-    } else {
-        format!("expected 1 to {MAX_NAME_BYTES} bytes without control characters, other than *")
-    };
-    Err(Refusal::InvalidSubject.because(format!("invalid subject {}: {why}", quoted(subject))))
+    schema_rules::check_subject(subject).map_err(|why| Refusal::InvalidSubject.because(why))
 }
 
 pub(super) fn is_live(version: &SubjectVersion) -> bool {
@@ -79,21 +73,8 @@ pub(super) fn find<'a>(
     table.versions(subject).filter(|v| is_listed(v, deleted)).filter(matches).last()
 }
 
-pub(super) fn settings(table: &SchemaTable, subject: &str) -> EffectiveSettings {
-    let (own, global) = (table.settings(subject), table.settings(GLOBAL));
-    EffectiveSettings {
-        own,
-        compatibility: own.compatibility.or(global.compatibility).unwrap_or_default(),
-        mode: own.mode.or(global.mode).unwrap_or_default(),
-    }
-}
-
 pub(super) fn check_writable(table: &SchemaTable, subject: &str) -> Result<()> {
-    if settings(table, subject).mode != SubjectMode::ReadOnly {
-        return Ok(());
-    }
-    let what = if subject == GLOBAL { "the registry".to_owned() } else { format!("subject {subject:?}") };
-    Err(Refusal::NotPermitted.because(format!("{what} is in READONLY mode")))
+    schema_rules::check_writable(table, subject).map_err(|why| Refusal::NotPermitted.because(why))
 }
 
 /// Checks that the mode and the references allow a new version.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use sha2::{Digest, Sha256};
-use tidemill_metadata::SchemaTable;
+use tidemill_metadata::{SchemaTable, schema_rules};
 use tidemill_types::schema::{MAX_NAME_BYTES, MAX_REFERENCES, is_valid_name};
 
 use super::Result;
@@ -22,41 +22,8 @@ pub(super) fn check_references(references: &[SchemaReference]) -> Result<()> {
     )))
 }
 
-/// Deleted versions are resolved too.
 pub(super) fn resolve(table: &SchemaTable, content: &SchemaContent) -> Result<Arc<SchemaSource>> {
-    let mut source =
-        SchemaSource { schema_type: content.schema_type, text: content.text.clone(), references: Vec::new() };
-    add_references(table, content, &mut BTreeSet::new(), &mut source)?;
-    Ok(Arc::new(source))
-}
-
-fn add_references<'a>(
-    table: &'a SchemaTable,
-    content: &'a SchemaContent,
-    seen: &mut BTreeSet<&'a SchemaReference>,
-    source: &mut SchemaSource,
-) -> Result<()> {
-    for reference in &content.references {
-        if !seen.insert(reference) {
-            continue;
-        }
-        let invalid = |why: &str| {
-            Refusal::InvalidSchema.because(format!("invalid reference to {}: {why}", reference.version))
-        };
-        if seen.len() > MAX_REFERENCES {
-            return Err(invalid(&format!(
-                "a schema has at most {MAX_REFERENCES} direct and indirect references"
-            )));
-        }
-        let found = table.version(&reference.version).and_then(|version| table.schema(version.id));
-        let record = found.ok_or_else(|| invalid("it does not exist"))?;
-        if record.content.schema_type != source.schema_type {
-            return Err(invalid("it has another schemaType"));
-        }
-        add_references(table, &record.content, seen, source)?;
-        source.references.push((reference.name.clone(), record.clone()));
-    }
-    Ok(())
+    schema_rules::resolve(table, content).map_err(|why| Refusal::InvalidSchema.because(why))
 }
 
 /// The fingerprint is stored, so its computation must not change.

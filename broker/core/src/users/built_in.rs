@@ -10,7 +10,7 @@ use tidemill_types::{
 
 use super::{Users, unknown_user};
 use crate::{
-    access::{RequestContext, STORED_ADMIN_LEVEL},
+    access::RequestContext,
     error::RequestError,
 };
 
@@ -54,6 +54,6 @@ impl Users {
             return Err(self.not_stored(name));
         }
         let what = "users with the name of the built-in administrator";
-        self.metadata.check_level(ctx, what, STORED_ADMIN_LEVEL).await
+        self.metadata.check_level(ctx, what, tidemill_types::user::STORED_ADMIN_LEVEL).await
     }
 }

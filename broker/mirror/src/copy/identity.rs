@@ -6,13 +6,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use tidemill_kafka_client::readable::LIMITS;
 use tidemill_kafka_wire::messages::FetchedPartition;
 use tidemill_partition_log::{FetchError, MirrorPosition, PartitionLog};
 use tidemill_record::records;
 use tidemill_types::Offset;
 use tokio::time::Instant;
 
-use super::{batches, lag::SILENCE, readable::LIMITS};
+use super::{batches, lag::SILENCE};
 
 /// How far before the log's end each read for a record begins. Markers and aborted transactions leave offsets without one.
 const DISTANCES: [i64; 6] = [1, 2, 16, 256, 4_096, 65_536];

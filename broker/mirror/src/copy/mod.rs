@@ -15,7 +15,6 @@ mod lag;
 mod lanes;
 mod partition;
 mod rate;
-mod readable;
 mod requests;
 mod round;
 mod routes;
@@ -27,7 +26,6 @@ use parking_lot::Mutex;
 use tidemill_broker_core::{Broker, Mirrors, Node, api::MirrorWork};
 use tokio::{sync::watch, time::Instant};
 
-pub(crate) use self::batches::{select, select_readable, why_uncopyable};
 use self::rate::Rate;
 use crate::{
     Timing,

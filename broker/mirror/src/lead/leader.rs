@@ -10,6 +10,12 @@ use tidemill_broker_core::{
     Mirrors,
     api::{LedTopic, MirrorWork, SourcePositions},
 };
+use tidemill_kafka_client::listing::{
+    absences::{KnownGroups, UnknownTopics},
+    groups::{self, Found},
+    offsets::Wanted,
+    topics,
+};
 use tidemill_types::{GroupName, TopicName, mirror::MirrorRecord};
 use tokio::{
     sync::watch,
@@ -17,12 +23,8 @@ use tokio::{
 };
 
 use super::{
-    absences::{KnownGroups, UnknownTopics},
     ends,
-    groups::{self, Found},
-    offsets::Wanted,
     producers::{self, Producers},
-    topics,
 };
 use crate::{
     Timing,
@@ -112,8 +114,9 @@ impl Leader {
         // A promotion must not miss a topic that the source has just created.
         if Instant::now() >= self.next_topics || self.mirrors.has_planned_promotion(record) {
             let patience = self.timing.patience;
+            let names: Vec<TopicName> = led.iter().map(|topic| topic.name.clone()).collect();
             let found =
-                topics::read(&self.pool, &record.spec, led, &mut self.unknown_topics, patience).await?;
+                topics::read(&self.pool, &record.spec, &names, &mut self.unknown_topics, patience).await?;
             match self.mirrors.follow_topics(record, found).await {
                 Ok(()) => self.next_topics = Instant::now() + self.timing.topics,
                 Err(error) => {

@@ -23,7 +23,7 @@ use self::run::Run;
 use crate::{
     Timing,
     client::{Pool, Source},
-    registry::follower,
+    schemas,
 };
 
 /// The unknown schemas that a broker requests from a source at a time.
@@ -60,7 +60,7 @@ impl SourceTools for Tools {
             if mirrors.has_schema(which) {
                 return Ok(true);
             }
-            follower::fetch(mirrors, mirror, login, &self.memory, which).await
+            schemas::fetch(mirrors, mirror, login, &self.memory, which).await
         })
     }
 
@@ -81,7 +81,7 @@ impl SourceTools for Tools {
             };
             let registry = config.schema_registry.as_ref().or(self.registry_of(&job.record)).cloned();
             let client_id = format!("{MIRROR_CLIENT_PREFIX}{}", job.record.name);
-            let source = Arc::new(Source::new(config, client_id, self.memory.clone()));
+            let source = Arc::new(Source::new(config, client_id, self.memory.source_responses()));
             let run = Run::new(
                 job,
                 Pool::new(source, job.record.source_cluster.clone()),

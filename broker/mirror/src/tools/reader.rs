@@ -4,18 +4,16 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use tidemill_broker_core::{Charge, RequestError};
+use tidemill_kafka_client::batches::{select, select_readable};
 use tidemill_partition_log::GapKind;
 use tidemill_record::{BatchError, Compression, Limits, Record, Records, records};
 use tidemill_types::{ErrorCode, Offset};
 
 use super::{
-    remote::{PAGE_BYTES, Remote},
+    remote::Remote,
     run::{Result, counted, span, unavailable},
 };
-use crate::{
-    client::Bound,
-    copy::{select, select_readable},
-};
+use crate::client::{Bound, Isolation, PAGE_BYTES};
 
 /// Responses limit the size of a batch.
 pub(super) const LIMITS: Limits = Limits { batch: usize::MAX, ..Limits::DEFAULT };
@@ -158,7 +156,7 @@ impl<'a> Reader<'a> {
     }
 
     async fn read_source(&self, from: Offset) -> Result<Page> {
-        let Some((found, _charge)) = self.remote.fetch(self.index, from, true).await? else {
+        let Some((found, _charge)) = self.remote.fetch(self.index, from, Isolation::Committed).await? else {
             let log_start = self.remote.offset(self.index, Bound::LogStart).await?;
             return Ok(Page { batches: VecDeque::new(), next: log_start, log_start });
         };

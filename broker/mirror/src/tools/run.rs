@@ -8,15 +8,14 @@ use tidemill_broker_core::{
     Memory, MirrorJob, RequestError,
     api::{JobEvent, JobFinding, JobTopic, SourceGroup},
 };
-use tidemill_kafka_wire::Code;
+use tidemill_kafka_client::listing::groups::read_groups;
 use tidemill_runtime::defaults::DELETE_HORIZON;
 use tidemill_types::{ErrorCode, GroupName, Offset, TopicName};
 use tokio::time::Instant;
 
 use crate::{
     Timing,
-    client::{Pool, SourceError, code_name},
-    lead,
+    client::{Pool, SourceFailure},
 };
 
 /// How long one step may keep failing. It covers an election on either side.
@@ -38,31 +37,8 @@ pub(super) fn refused(why: impl Into<String>) -> RequestError {
     RequestError::new(ErrorCode::WrongState, why)
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is passed to map_err")]
-pub(super) fn source_failed(error: SourceError) -> RequestError {
-    match error {
-        SourceError::Connect { .. } | SourceError::Broken { .. } => unavailable(error.to_string()),
-        _ => refused(error.to_string()),
-    }
-}
-
-/// Fails unless `code` is `NONE`. Only codes that are known to last are not retried.
-pub(super) fn check_code(code: Code, action: &str) -> Result<()> {
-    const INVALID_TIMESTAMP: Code = Code(32);
-    let why = match code {
-        Code::NONE => return Ok(()),
-        Code::TOPIC_AUTHORIZATION_FAILED
-        | Code::GROUP_AUTHORIZATION_FAILED
-        | Code::CLUSTER_AUTHORIZATION_FAILED => "its user is not authorized",
-        Code::MESSAGE_TOO_LARGE => "a batch is too large; raise max.message.bytes there",
-        Code::OFFSET_METADATA_TOO_LARGE => "the metadata is too large; raise offset.metadata.max.bytes there",
-        Code::INVALID_RECORD => "a record is invalid",
-        Code::POLICY_VIOLATION => "the topic is read-only, or a policy forbids it",
-        Code::UNKNOWN_MEMBER_ID | Code::ILLEGAL_GENERATION => "the group has members; stop them",
-        INVALID_TIMESTAMP => "a timestamp is out of range; raise the topic's message.timestamp limits there",
-        _ => return Err(unavailable(format!("cannot {action}: the source returns {}", code_name(code)))),
-    };
-    Err(refused(format!("cannot {action} at the source: {why} ({})", code_name(code))))
+pub(super) fn source_failed(error: impl Into<SourceFailure>) -> RequestError {
+    RequestError::from(error.into())
 }
 
 /// The number of offsets from `from` to `to`, or 0.
@@ -202,7 +178,7 @@ impl<'a> Run<'a> {
     ) -> Result<BTreeMap<GroupName, SourceGroup>> {
         let names: Vec<&TopicName> = topics.iter().map(|topic| &topic.record.name).collect();
         let groups = self.retry(|| async {
-            lead::read_groups(&self.pool, &self.job.record.spec.groups, &names).await.map_err(unavailable)
+            read_groups(&self.pool, &self.job.record.spec.groups, &names).await.map_err(unavailable)
         });
         Ok(groups.await?.into_iter().map(|group| (group.name.clone(), group)).collect())
     }

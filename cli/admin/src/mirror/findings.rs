@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use tidemill_broker_core::api::schema_import::{ImportProblem, ImportProblemKind};
 use tidemill_cli_common::error::{CliError, Exit};
-use tidemill_mirror::survey::SurveyError;
+use tidemill_kafka_client::{
+    client::SourceFailure,
+    schema_import::{ImportProblem, ImportProblemKind},
+};
 use tidemill_types::{ErrorCode, text::escape};
 
 /// How much a finding matters, the most serious first.
@@ -79,7 +81,7 @@ impl Findings {
     }
 }
 
-pub(super) fn unreadable_source(error: &SurveyError) -> CliError {
+pub(super) fn unreadable_source(error: &SourceFailure) -> CliError {
     CliError::new("cannot read the source", error.to_string(), ErrorCode::NotReady).exit(Exit::Failed)
 }
 

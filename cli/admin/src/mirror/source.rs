@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use tidemill_broker_core::{BrokerConfig, SourceConfig};
+use serde_json::Value;
 use tidemill_cli_common::error::CliError;
-use tidemill_runtime::config::Layers;
+use tidemill_kafka_client::config::{self, SourceConfig};
+use tidemill_runtime::config::read_file;
 
 use super::{SourceLoginArgs, SourceRegistryArgs};
 
@@ -61,7 +62,7 @@ impl SourceArgs {
         }
         let name = self.source.as_deref().unwrap_or(default);
         let failed = |why: String| CliError::usage(format!("cannot use source {name:?}"), why).help(HELP);
-        let sources = self.configured().map_err(|e| failed(e.to_string()))?;
+        let sources = self.configured().map_err(failed)?;
         let names: Vec<&str> = sources.iter().map(|source| source.name.as_str()).collect();
         match sources.iter().find(|source| source.name == name) {
             Some(source) => source.check().map(|()| source.clone()).map_err(failed),
@@ -72,14 +73,13 @@ impl SourceArgs {
         }
     }
 
-    fn configured(&self) -> Result<Vec<SourceConfig>, tidemill_runtime::config::ConfigError> {
-        let mut layers = Layers::new(&BrokerConfig::default())?;
-        if let Some(file) = &self.broker_config {
-            layers.file(file)?;
-        } else if let Some(text) = std::env::var_os(VARIABLE) {
-            layers.env([(VARIABLE.to_owned(), text.to_string_lossy().into_owned())], &[])?;
-        }
-        Ok(layers.build::<BrokerConfig>()?.mirror_sources)
+    /// The other keys of a broker's file are not validated.
+    fn configured(&self) -> Result<Vec<SourceConfig>, String> {
+        let given = match &self.broker_config {
+            Some(file) => read_file(file).map_err(|e| e.to_string())?.remove(config::KEY),
+            None => std::env::var_os(VARIABLE).map(|text| Value::from(text.to_string_lossy())),
+        };
+        config::parse(given.unwrap_or_default()).map_err(|why| format!("invalid {}: {why}", config::KEY))
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
 
 use clap::Args;
 use tidemill_auth::login::{MskLogin, OauthLogin};
-use tidemill_broker_core::{SaslMechanism, SourceConfig, SourceSasl, SourceTls};
+use tidemill_kafka_client::config::{SaslMechanism, SourceConfig, SourceSasl, SourceTls};
 use tidemill_cli_common::error::{CliError, unreadable};
 
 /// The command that includes these flags has the source's addresses in an argument with the ID `mirror_from`.

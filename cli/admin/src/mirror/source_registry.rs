@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use tidemill_auth::login::RegistryLogin;
-use tidemill_broker_core::SourceConfig;
+use tidemill_kafka_client::config::SourceConfig;
 use tidemill_cli_common::error::CliError;
 
 use super::source_login::existing;

@@ -15,7 +15,9 @@ use url::Url;
 use super::{blocking, read_secret};
 use crate::http;
 
-const TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a registry may be silent, and how long a whole request may take while it is not.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_URL_BYTES: usize = 2_048;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
@@ -94,7 +96,7 @@ impl RegistryLogin {
 
     fn client(self) -> Result<RegistryClient, String> {
         let url = self.checked_url()?;
-        let mut builder = http::builder(&url).timeout(TIMEOUT);
+        let mut builder = http::builder(&url).read_timeout(SILENCE_TIMEOUT).timeout(TIMEOUT);
         if http::is_plain(&url) {
             builder = builder.tls_certs_only([]);
         } else if let Some(file) = &self.ca_file {

@@ -30,6 +30,8 @@ pub const PASSWORDS_LEVEL: u32 = 12;
 pub const DENIALS_LEVEL: u32 = 16;
 /// The feature level from which a grant on `*` covers every topic that is not internal. Below it, it covers none that starts with `__`.
 pub const WILDCARDS_LEVEL: u32 = 17;
+/// The feature level from which a stored user `admin` exists beside the built-in one. Below it, the built-in one hides it.
+pub const STORED_ADMIN_LEVEL: u32 = 17;
 /// The name of the user whose grants and denials apply to all users.
 pub const EVERYONE: &str = "*";
 /// Maximum number of users in a cluster.

@@ -10,7 +10,7 @@ use tidemill_meta_client::MetaClient;
 use tidemill_runtime::work;
 use tidemill_types::{
     meta::{Answer, Query},
-    user::{ScramHash, ScramKeys, Secret},
+    user::{STORED_ADMIN_LEVEL, ScramHash, ScramKeys, Secret},
 };
 
 use super::principal::{Kind, Principal};
@@ -20,8 +20,6 @@ use crate::{deadline::Deadline, error::RequestError};
 pub(super) const ADMINISTRATOR: &str = "admin";
 /// The name of a stored user `admin` on a broker that has the built-in one.
 pub(super) const STORED_ADMIN: &str = "user:admin";
-/// The feature level from which a stored user `admin` exists beside the built-in one. Below it, the built-in one hides it.
-pub const STORED_ADMIN_LEVEL: u32 = 17;
 
 /// The name under which the user with this [`Principal::name`] is stored.
 pub(super) fn stored_name(name: &str) -> &str {

@@ -1,24 +1,23 @@
 //! Copies another registry's versions with their ids, for users and for mirrors.
 
-mod plan;
 mod upstream;
 
 use futures::future::BoxFuture;
+pub(crate) use tidemill_kafka_client::schema_import::Importer;
 use tidemill_metadata::SchemaTable;
 use tidemill_types::{
     ErrorCode,
     schema::{GLOBAL, ImportStep, MAX_NAME_BYTES, SchemaAction, SchemaPosition},
 };
 
-use self::plan::Plan;
 pub(super) use self::upstream::UpstreamSlot;
-pub(crate) use self::{plan::Importer, upstream::Upstream};
-use super::{Result, Schemas, parsing::input_bytes, read::uses, rules};
+pub(crate) use self::upstream::Upstream;
+use super::{Result, Schemas, parsing::input_bytes, read::uses, rules, source};
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     api::{
-        schema_import::{ImportMode, ImportProblem, ImportReport, RegistrySnapshot, SourceVersion},
-        schemas::{Refusal, Registered, RegistryError, SubjectVersion, VersionState, WhichSchema},
+        schema_import::{ImportMode, ImportProblem, ImportReport, Plan, RegistrySnapshot, SourceVersion},
+        schemas::{Refusal, Registered, RegistryError, SchemaParser, SchemaRecord, SchemaSource, SubjectVersion, VersionState, WhichSchema},
     },
     error::RequestError,
 };
@@ -71,7 +70,7 @@ impl Schemas {
                 let parsed = match self.parsing.check_size(bytes) {
                     Ok(()) => {
                         self.parsing
-                            .run(ctx, bytes, Box::new(move || plan::parse(parser, owned, &input)))
+                            .run(ctx, bytes, Box::new(move || parse(parser, owned, &input)))
                             .await
                     }
                     Err(error) => Err(error),
@@ -190,6 +189,15 @@ impl Schemas {
         }
         Ok(missing)
     }
+}
+
+fn parse(
+    parser: &dyn SchemaParser,
+    version: SourceVersion,
+    input: &SchemaSource,
+) -> Result<SchemaRecord, String> {
+    let record = source::record(parser, version.content, parser.parse(input)?);
+    Ok(SchemaRecord { guid: version.guid.unwrap_or(record.guid), ..record })
 }
 
 fn commands(steps: Vec<ImportStep>) -> Vec<Vec<ImportStep>> {

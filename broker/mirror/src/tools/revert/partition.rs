@@ -16,11 +16,11 @@ use super::{
     writer,
 };
 use crate::{
-    client::Bound,
+    client::{Bound, Isolation},
     tools::{
         reader::{Item, LIMITS, Reader, Side},
         remote::Remote,
-        run::{RETRY_TIME, Result, refused, unavailable},
+        run::{RETRY_TIME, Result, refused, unavailable, wire_index},
     },
 };
 
@@ -110,7 +110,7 @@ impl Sides for Partition<'_> {
             return Ok(Tail { end, batch: None });
         }
         let place = format!("offset {from} of {}/{}", self.remote.name(), self.index);
-        let fetched = self.remote.fetch(self.index, from, false).await?;
+        let fetched = self.remote.fetch(self.index, from, Isolation::Uncommitted).await?;
         let first = fetched.as_ref().and_then(|(found, _)| found.records.0.first());
         let first = first.ok_or_else(|| unavailable(format!("the source returns nothing at {place}")))?;
         let batch =
@@ -132,7 +132,8 @@ impl Sides for Partition<'_> {
         let mut memory = remote.run.job.charge();
         memory.set(2 * batch.len());
         remote
-            .at_leader(index, |leader, _| {
+            .reader
+            .at_leader(wire_index(index), |leader, _| {
                 writer::produce(&remote.run.pool, leader, (remote.name(), index), batch)
             })
             .await

@@ -7,12 +7,10 @@ use tidemill_auth::login::RegistryClient;
 use tidemill_broker_core::api::schema_import::{
     ImportProblemKind, RESERVED_IDS, RegistrySnapshot, SourceVersion,
 };
+use tidemill_kafka_client::registry::{Registry, Response};
 use tidemill_types::schema::{MAX_NUMBER, SubjectVersion, VersionState};
 
-use crate::{
-    registry::{Registry, Response},
-    tools::run::{Result, Run, counted, refused},
-};
+use crate::tools::run::{Result, Run, counted, refused};
 
 struct Missing {
     registry: Arc<Registry>,
@@ -24,7 +22,7 @@ struct Missing {
 async fn plan(run: &Run<'_>) -> Result<Option<Missing>> {
     let Some(login) = &run.registry else { return Ok(None) };
     let unreadable = |why| refused(format!("cannot read the source's schema registry: {why}"));
-    let registry = Arc::new(Registry::open_charged(login, run.memory).await.map_err(unreadable)?);
+    let registry = Arc::new(Registry::open_charged(login, run.memory.registry_reader()).await.map_err(unreadable)?);
     let mut source = registry.read_all().await.map_err(unreadable)?;
     // The number of a purged version is free, and its id is still served.
     let all = source.versions.values().map(|v| &v.version);

@@ -5,11 +5,11 @@ use tidemill_kafka_wire::{Code, Request, messages::*, unescape_group_id};
 use tidemill_types::{GroupName, Offset};
 
 use crate::{
-    client::{Pool, SourceError},
-    tools::run::{Result, check_code, source_failed, unavailable, wire_index},
+    client::{Pool, SourceError, check_code},
+    tools::run::{Result, source_failed, unavailable, wire_index},
 };
 
-/// How long the source waits for its replicas. A connection gives up after 15 seconds.
+/// How long the source waits for its replicas. A connection waits for at least 15 seconds.
 const PRODUCE_TIMEOUT_MS: i32 = 10_000;
 
 /// Sends a request once, in the newest version from `min` to `max` that the broker has.
@@ -55,7 +55,8 @@ pub(super) async fn produce(
     if result.error == Code::UNKNOWN_PRODUCER_ID {
         return Ok(None);
     }
-    check_code(result.error, &format!("append to {topic}/{index}")).map(|()| Some(Offset(result.base_offset)))
+    check_code(result.error, &format!("append to {topic}/{index}"))?;
+    Ok(Some(Offset(result.base_offset)))
 }
 
 /// Commits as an administrator does, which the source refuses while the group has members.
@@ -70,5 +71,5 @@ pub(super) async fn commit(pool: &Pool, group: &GroupName, topic: &CommitTopic) 
     if results.len() != topic.partitions.len() {
         return Err(unavailable(format!("cannot {action}: the source's response is incomplete")));
     }
-    results.iter().try_for_each(|result| check_code(result.error, &action))
+    results.iter().try_for_each(|result| check_code(result.error, &action)).map_err(source_failed)
 }

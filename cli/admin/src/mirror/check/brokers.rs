@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_mirror::survey::BrokerSetting;
+use tidemill_kafka_client::survey::BrokerSetting;
 
 use crate::mirror::findings::{
     Findings,

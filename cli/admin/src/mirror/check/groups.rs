@@ -1,6 +1,6 @@
 //! What differs for a source's groups.
 
-use tidemill_mirror::survey::Group;
+use tidemill_kafka_client::survey::Group;
 use tidemill_types::{TopicName, mirror::NameFilter};
 
 use super::unmatched;

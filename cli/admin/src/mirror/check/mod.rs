@@ -15,7 +15,6 @@ use std::{
 
 use clap::Args;
 use serde_json::json;
-use tidemill_broker_core::SourceConfig;
 use tidemill_cli_common::{
     connect,
     error::{CliError, Exit},
@@ -23,7 +22,11 @@ use tidemill_cli_common::{
     progress::Progress,
     table::{self, Output},
 };
-use tidemill_mirror::survey::{Depth, Groups, Survey, SurveyError};
+use tidemill_kafka_client::{
+    client::SourceFailure,
+    config::SourceConfig,
+    survey::{Depth, Groups, Survey},
+};
 use tidemill_types::{mirror::NameFilter, user::NamePattern};
 
 use super::{
@@ -86,7 +89,7 @@ fn unmatched<'a>(filter: &'a NameFilter, names: &'a [&str]) -> impl Iterator<Ite
     unused.map(ToString::to_string)
 }
 
-async fn examine(source: SourceConfig, global: &Global, args: &CheckArgs) -> Result<Report, SurveyError> {
+async fn examine(source: SourceConfig, global: &Global, args: &CheckArgs) -> Result<Report, SourceFailure> {
     let survey = &Survey::open(source.clone()).await?;
     let mut findings = Findings::default();
     let (topic_filter, group_filter) =

@@ -1,13 +1,10 @@
 //! Checks the source's schema registry.
 
 use tidemill_auth::login::RegistryLogin;
-use tidemill_broker_core::api::{
-    SourceSetting, SourceTopic,
-    schemas::{SchemaSource, SchemaType},
-};
-use tidemill_mirror::survey::{Survey, SurveyError};
+use tidemill_kafka_client::{client::SourceFailure, listing::SourceTopic, settings::SourceSetting, survey::Survey};
+use tidemill_metadata::schema_rules::SchemaSource;
 use tidemill_schema::{Format, Reference, Schema};
-use tidemill_types::topic_schema::PREFIX;
+use tidemill_types::{schema::SchemaType, topic_schema::PREFIX};
 
 use crate::{
     mirror::findings::{Findings, Severity},
@@ -44,7 +41,7 @@ pub(super) async fn check(
     login: Option<&RegistryLogin>,
     topics: &[SourceTopic],
     findings: &mut Findings,
-) -> Result<usize, SurveyError> {
+) -> Result<usize, SourceFailure> {
     let Some(login) = login else {
         if topics.iter().flat_map(|topic| topic.settings.iter().flatten()).any(needs_schemas)
             || survey.has_any_topic(&STORAGE_TOPICS).await?

@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
-use tidemill_broker_core::{BrokerConfig, api::SourceTopic, limits::MAX_PARTITIONS, setting_differences};
-use tidemill_mirror::survey::{RecordSummary, Topics};
+use tidemill_kafka_client::{
+    listing::SourceTopic,
+    settings::setting_differences,
+    survey::{RecordSummary, Topics},
+};
+use tidemill_metadata::limits::MAX_PARTITIONS;
 use tidemill_types::mirror::NameFilter;
 
 use super::unmatched;
@@ -36,20 +40,19 @@ pub(super) fn check_all(topics: &Topics, filter: &NameFilter, findings: &mut Fin
         let message = "the source has no topic ids, so a topic that is re-created there may go unnoticed";
         findings.add(Warning, "NoTopicIds", "", message);
     }
-    let broker = BrokerConfig::default();
     for topic in &topics.selected {
-        check_settings(topic, &broker, findings);
+        check_settings(topic, findings);
     }
 }
 
-fn check_settings(topic: &SourceTopic, broker: &BrokerConfig, findings: &mut Findings) {
+fn check_settings(topic: &SourceTopic, findings: &mut Findings) {
     let name = topic.name.as_str();
     if topic.partitions > MAX_PARTITIONS {
         findings.add(Blocker, "TopicSkipped", name, &format!("it has more than {MAX_PARTITIONS} partitions"));
     }
     let settings = topic.settings.as_ref().map_err(Clone::clone);
     let differences =
-        match settings.and_then(|all| setting_differences(all, broker).map_err(|e| e.to_string())) {
+        match settings.and_then(|all| setting_differences(all).map_err(|e| e.to_string())) {
             Ok(differences) => differences,
             Err(why) => {
                 return findings.add(Blocker, "SettingsUnusable", name, &format!("it is not copied: {why}"));
@@ -120,7 +123,7 @@ pub(super) fn check_records(
 
 #[cfg(test)]
 mod tests {
-    use tidemill_broker_core::api::SourceSetting;
+    use tidemill_kafka_client::settings::SourceSetting;
     use tidemill_types::TopicName;
 
     use super::*;

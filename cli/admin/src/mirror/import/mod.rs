@@ -13,7 +13,6 @@ use std::{collections::BTreeMap, path::PathBuf};
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_auth::login::RegistryLogin;
-use tidemill_broker_core::STORED_ADMIN_LEVEL;
 use tidemill_cli_common::{
     connect,
     error::{CliError, Exit},
@@ -23,10 +22,10 @@ use tidemill_cli_common::{
 };
 use tidemill_client::{Client, v1};
 use tidemill_kafka_wire::acl::Principal;
-use tidemill_mirror::survey::Survey;
+use tidemill_kafka_client::survey::Survey;
 use tidemill_types::{
     ErrorCode,
-    user::{Password, UserName},
+    user::{Password, STORED_ADMIN_LEVEL, UserName},
 };
 
 use self::{plan::SourceUsers, strimzi::Strimzi, verify::Verifier};

@@ -6,7 +6,7 @@ use tidemill_kafka_wire::{
     acl::{self, Principal},
     messages::{DescribedQuotas, QuotaEntity},
 };
-use tidemill_mirror::survey::{Access, Unread};
+use tidemill_kafka_client::survey::{Access, Unread};
 use tidemill_types::user::{Grant, Password, Quotas, UserName};
 
 use super::verify::Verdict;

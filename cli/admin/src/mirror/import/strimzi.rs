@@ -11,7 +11,7 @@ use tidemill_kafka_wire::{
     Float, acl,
     messages::{DescribedQuotas, NewAcl, QuotaEntity, QuotaValue},
 };
-use tidemill_mirror::survey::Access;
+use tidemill_kafka_client::survey::Access;
 use tidemill_types::user::Password;
 
 use super::plan::{self, SourceUsers};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
-use tidemill_broker_core::{BrokerConfig, api::SourceSetting, setting_differences};
+use tidemill_kafka_client::settings::{SourceSetting, setting_differences};
 use tidemill_types::TopicName;
 
 use crate::mirror::findings::{
@@ -111,7 +111,7 @@ fn settings(
         .map(|(key, value)| SourceSetting { key, value, is_explicit: true })
         .collect();
     let differences =
-        setting_differences(&all, &BrokerConfig::default()).map_err(|e| format!("spec.config: {e}"))?;
+        setting_differences(&all).map_err(|e| format!("spec.config: {e}"))?;
     for key in differences.skipped {
         findings.add(Warning, "SettingsSkipped", name, &format!("{key} is not copied"));
         values.remove(&key);

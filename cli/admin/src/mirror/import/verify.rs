@@ -2,7 +2,7 @@
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_cli_common::error::CliError;
-use tidemill_mirror::survey::{PasswordCheck, Survey};
+use tidemill_kafka_client::survey::{PasswordCheck, Survey};
 
 use super::plan::{SourceUser, SourceUsers};
 use crate::mirror::findings::{Findings, Severity, unreadable_source};
@@ -97,7 +97,7 @@ fn record(user: &mut SourceUser, check: &PasswordCheck, may_use_scram: bool, fin
 
 #[cfg(test)]
 mod tests {
-    use tidemill_broker_core::SaslMechanism::{Plain, ScramSha512};
+    use tidemill_kafka_client::config::SaslMechanism::{Plain, ScramSha512};
     use tidemill_types::user::Password;
 
     use super::{super::plan, *};

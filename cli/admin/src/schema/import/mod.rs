@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::json;
 use tidemill_auth::login::RegistryLogin;
-use tidemill_broker_core::api::schema_import::{ImportProblem, RegistrySnapshot};
 use tidemill_cli_common::{
     connect,
     error::{CliError, Exit},
@@ -16,7 +15,10 @@ use tidemill_cli_common::{
     output,
     table::{self, Output},
 };
-use tidemill_mirror::registry::Registry;
+use tidemill_kafka_client::{
+    registry::Registry,
+    schema_import::{ImportProblem, RegistrySnapshot},
+};
 use tidemill_types::{ErrorCode, text::escape};
 
 pub(crate) use self::transfer::transfer;

@@ -2,15 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_broker_core::api::{
-    schema_import::{
-        ImportProblem, ImportProblemKind::Unsupported, MAX_IMPORT_ITEMS, RegistrySnapshot, SourceVersion,
-        level_name,
-    },
-    schemas::{VersionKey, VersionState},
-};
 use tidemill_client::v1;
-use tidemill_types::schema::MAX_REFERENCES;
+use tidemill_kafka_client::schema_import::{
+    ImportProblem, ImportProblemKind::Unsupported, MAX_IMPORT_ITEMS, RegistrySnapshot, SourceVersion, level_name,
+};
+use tidemill_types::schema::{MAX_REFERENCES, VersionKey, VersionState};
 
 /// A request ends once it has this many versions or bytes.
 const FULL_VERSIONS: usize = 250;

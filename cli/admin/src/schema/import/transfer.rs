@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemill_broker_core::api::schema_import::{
+use tidemill_kafka_client::schema_import::{
     ImportProblem,
     ImportProblemKind::{Conflict, Unsupported, Warning},
     RegistrySnapshot,
