@@ -15,7 +15,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use tidemill_runtime::io::DurableError;
+use tidemill_runtime::io::{Disk, DurableError};
 use tidemill_types::LedgerId;
 
 use self::copy::{Copied, copy};
@@ -157,7 +157,7 @@ fn replace(
         c.segments.insert(new.number, listed);
     });
     if matches!(listed, Err(Stop::Kept)) {
-        unlink(shared, &new.path);
+        unlink(&*shared.disk, &new.path);
     }
     listed?;
     lane.segments.write().insert(new.number, Arc::clone(&new));
@@ -265,14 +265,14 @@ fn remove(shared: &Shared, lane: &Lane, segments: Vec<Arc<Segment>>) {
         {
             tracing::warn!(%error, path = %s.path.display(), "cannot keep a removed segment open; reads in progress may have to retry");
         }
-        unlink(shared, &s.path);
+        unlink(&*shared.disk, &s.path);
     }
     lane.unhide(&numbers);
     add(&shared.counters.removed_segments, numbers.len() as u64);
 }
 
-pub(crate) fn unlink(shared: &Shared, path: &Path) {
-    if let Err(error) = shared.disk.remove(path) {
+pub(crate) fn unlink(disk: &dyn Disk, path: &Path) {
+    if let Err(error) = disk.remove(path) {
         tracing::warn!(%error, path = %path.display(), "cannot remove a segment; the next start removes it");
     }
 }

@@ -49,8 +49,7 @@ impl NewSegment {
     /// Writes the header, and syncs the file and its directory.
     pub(super) fn initialise(self, disk: &dyn Disk, dir: PathBuf) -> Result<Self, CreateError> {
         if let Err(error) = self.file.write_blocks_at(&[&self.header.encode()], 0) {
-            // If this fails too, the next boot removes the file.
-            let _ = disk.remove(&self.path);
+            unlink(disk, &self.path);
             return Err(CreateError::Write(error));
         }
         self.file.sync_data().map_err(|error| CreateError::Sync(self.path.clone(), error))?;
@@ -159,7 +158,7 @@ impl Core {
         self.wait_for_next_segment(shared)?;
         if let Some(NewSegment { path, file, .. }) = self.next.ready.take() {
             drop(file);
-            unlink(shared, &path);
+            unlink(&*shared.disk, &path);
         }
         Ok(())
     }

@@ -155,7 +155,7 @@ impl Core {
         debug_assert!(self.active.is_some(), "a segment is prepared only for an active one");
         let sealed = self.seal(shared, |control| list(control, new));
         if matches!(sealed, Err(RollError::Stalled)) {
-            unlink(shared, &new.path);
+            unlink(&*shared.disk, &new.path);
         }
         sealed
     }
@@ -186,7 +186,7 @@ impl Core {
         match changed {
             Ok(()) => Ok((new, open_to)),
             Err(DurableError::Untouched(error)) => {
-                let _ = shared.disk.remove(&new.path);
+                unlink(&*shared.disk, &new.path);
                 Err(self.stall(shared, "control file", &error))
             }
             Err(DurableError::Unknown(error)) => {

@@ -165,7 +165,7 @@ pub(super) fn copy(
         Ok(runs) => Ok(Copied { segment: Arc::new(segment), runs, ledgers }),
         Err(stop) => {
             if matches!(stop, Stop::Kept) {
-                unlink(shared, &segment.path);
+                unlink(&*shared.disk, &segment.path);
             }
             Err(stop)
         }
