@@ -3,6 +3,7 @@
 use std::sync::{Arc, atomic::AtomicU64};
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tidemill_ledger::{LedgerClient, LedgerMeta, MetaError};
 use tidemill_memory::Pool;
 use tidemill_runtime::clock::Clock;
@@ -17,6 +18,7 @@ use crate::{
     cache::TailCache,
     priority::WritePriority,
     retention::Rule,
+    schedule::Schedule,
     source::{BookieSource, LedgerSource},
     tier::{Bucket, Tier, TieredSource},
 };
@@ -84,6 +86,8 @@ pub struct LogContext {
     pub tier: Arc<Tier>,
     /// What keeps failing.
     pub failures: Failures,
+    /// No other lock is taken while this one is held.
+    pub(crate) schedule: Mutex<Schedule>,
     /// Where ledgers are read from.
     pub(crate) source: Box<dyn LedgerSource>,
     pub(crate) in_flight: Pool,
@@ -155,6 +159,7 @@ impl LogContext {
             compaction_keys,
             uploads,
             failures: Failures::default(),
+            schedule: Mutex::default(),
             calls: AtomicU64::new(0),
             full_since: AtomicU64::new(0),
             catch_up,
@@ -186,14 +191,19 @@ impl LogContext {
         self.compaction.clone()
     }
 
-    /// What retention keeps of a topic at this moment.
-    pub(crate) fn retention_rule(&self, topic: &TopicConfig) -> Rule {
+    /// How long a topic keeps its records, or `None` if retention does not apply to it.
+    pub(crate) fn retention_ms(&self, topic: &TopicConfig) -> Option<i64> {
         // A mirror keeps what its source keeps.
         if !topic.cleanup.policy.deletes() || crate::WriteMode::of(topic).is_mirror() {
-            return Rule::default();
+            return None;
         }
         let default_ms = i64::try_from(self.config.retention.as_millis()).unwrap_or(i64::MAX);
-        let kept_ms = topic.retention_ms.map_or(default_ms, |ms| if ms < 0 { i64::MAX } else { ms });
+        Some(topic.retention_ms.map_or(default_ms, |ms| if ms < 0 { i64::MAX } else { ms }))
+    }
+
+    /// What retention keeps of a topic at this moment.
+    pub(crate) fn retention_rule(&self, topic: &TopicConfig) -> Rule {
+        let Some(kept_ms) = self.retention_ms(topic) else { return Rule::default() };
         let expired_at = self.meta.confirmed_time_ms().and_then(|now| now.checked_sub(kept_ms));
         let bytes = topic.retention_bytes.filter(|_| crate::config::refusing_size(topic).is_none());
         Rule { bytes, expired_at: expired_at.filter(|at| *at >= 0) }

@@ -117,8 +117,9 @@ impl Failures {
         self.0.lock().remove(&log);
     }
 
-    /// Records what the log waits for at a maintenance tick. The wait counts as a failure until the position changes.
-    pub(crate) fn waiting(&self, log: LogId, now: Duration, wait: Option<(Activity, Position)>) {
+    /// Records what the log waits for at a maintenance tick. The wait counts as a failure until the position changes. Returns
+    /// whether the log has any failure.
+    pub(crate) fn waiting(&self, log: LogId, now: Duration, wait: Option<(Activity, Position)>) -> bool {
         self.with(log, |entries| {
             entries.retain(|activity, entry| entry.position.is_none_or(|at| wait == Some((*activity, at))));
             if let Some((activity, position)) = wait {
@@ -126,7 +127,8 @@ impl Failures {
                 let entry = entries.entry(activity).or_insert_with(|| Entry::new(now, why));
                 (entry.latest, entry.position) = (now, Some(position));
             }
-        });
+            !entries.is_empty()
+        })
     }
 
     /// Gives the reason for the log's current wait, if it has one.

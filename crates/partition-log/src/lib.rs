@@ -20,6 +20,7 @@ pub mod pipeline;
 mod priority;
 pub mod producers;
 pub mod retention;
+mod schedule;
 mod source;
 pub mod tier;
 mod types;

@@ -1,11 +1,15 @@
 //! Creates, alters and deletes topics.
 
-use std::{collections::HashMap, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
+};
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::{LogState, RETENTION_OVERFLOW};
 use tidemill_types::{
-    ErrorCode, TopicConfig, TopicId, TopicName, TopicRecord,
+    ErrorCode, PartitionId, TopicConfig, TopicId, TopicName, TopicRecord,
     meta::{Command, Reply},
     mirror::{MIRRORS_LEVEL, READ_ONLY},
     schema::SCHEMAS_LEVEL,
@@ -227,15 +231,17 @@ impl Admin {
     /// Describes a topic once all its partitions have owners and this broker's are open, so that a write right afterwards
     /// succeeds. If that takes too long, the description shows the partitions without an owner.
     pub(crate) async fn when_served(&self, ctx: &RequestContext, topic: &TopicRecord) -> TopicInfo {
+        // Every change of the metadata repeats the check, so it continues where the last one stopped.
+        let checked = AtomicU32::new(0);
         let served = || {
             let table = self.metadata.mirror().table();
             let open = |id| self.ownership.owned().log(id).is_some_and(|l| l.state() != LogState::Recovering);
-            let mut known = 0;
-            let all = table.partitions_of(topic.id).all(|p| {
-                known += 1;
-                live_owner(p, &table).is_some_and(|owner| owner.id != self.node.member() || open(p.id))
-            });
-            all && known >= topic.partitions
+            (checked.load(Ordering::Relaxed)..topic.partitions).all(|index| {
+                checked.store(index, Ordering::Relaxed);
+                let id = PartitionId { topic: topic.id, index };
+                let owner = table.partition(id).and_then(|p| live_owner(p, &table));
+                owner.is_some_and(|owner| owner.id != self.node.member() || open(id))
+            })
         };
         if !self.ownership.wait_for_partitions(ctx.deadline.at_most(EFFECT_TIMEOUT), served).await {
             tracing::warn!(topic = %topic.name, partitions = topic.partitions, "some partitions have no owner yet");

@@ -40,6 +40,9 @@ pub(super) fn is_in_use(table: &MetaTable, topic: TopicId) -> bool {
 }
 
 fn without_owner(table: &MetaTable) -> Vec<Finding> {
+    if table.all_partitions_are_owned() {
+        return Vec::new();
+    }
     let orphans =
         table.partitions().filter(|p| live_owner(p, table).is_none() && is_in_use(table, p.id.topic));
     orphans.map(|p| Finding::new("NoOwner", Subject::Partition(p.id), "has no owner")).collect()

@@ -80,7 +80,7 @@ impl TierMetrics {
     }
 
     /// Copies the counters, and sums up the owned partitions. `now_ms` is quorum time.
-    pub(crate) fn note(&self, counted: &TierCounters, partitions: &[TierStatus], now_ms: Option<i64>) {
+    pub(crate) fn note(&self, counted: &TierCounters, partitions: &[&TierStatus], now_ms: Option<i64>) {
         for (metric, counter) in [
             (&self.uploaded, &counted.uploaded_ledgers),
             (&self.dropped, &counted.dropped_ledgers),

@@ -28,11 +28,11 @@ use super::{
 };
 use crate::metadata::live_owner;
 
-/// Maintenance of logs, and a second look at what an event may have missed.
+/// How often the logs that are due get their maintenance, and failed steps are retried.
 const TICK: Duration = Duration::from_secs(1);
 
 /// All partitions are evaluated every so many ticks, in case an event was missed.
-const FULL_SCAN_TICKS: u64 = 10;
+const FULL_SCAN_TICKS: u64 = 60;
 
 /// Why [`run`] came back. Nothing is held any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +59,8 @@ struct Manager<'a> {
     dirty: HashSet<PartitionId>,
     /// Partitions whose last try failed: looked at again with the next tick.
     later: HashSet<PartitionId>,
+    /// Partitions that are assigned to this broker and still have another owner, whose session may end.
+    blocked: HashSet<PartitionId>,
     to_acquire: HashMap<PartitionId, Epoch>,
     acquiring: HashSet<PartitionId>,
     wanted: HashSet<PartitionId>,
@@ -134,6 +136,7 @@ impl<'a> Manager<'a> {
             tasks: JoinSet::new(),
             dirty: HashSet::new(),
             later: HashSet::new(),
+            blocked: HashSet::new(),
             to_acquire: HashMap::new(),
             acquiring: HashSet::new(),
             wanted: HashSet::new(),
@@ -161,8 +164,7 @@ impl<'a> Manager<'a> {
     fn tick(&mut self) {
         self.ticks += 1;
         self.dirty.extend(self.later.drain());
-        // A takeover without bookies never ends, so no event would hand its partition over.
-        if self.ticks.is_multiple_of(FULL_SCAN_TICKS) || !self.ownership.can_write() {
+        if self.ticks.is_multiple_of(FULL_SCAN_TICKS) {
             self.mark_all_dirty();
         }
         if !self.wanted.is_empty() {
@@ -191,7 +193,8 @@ impl<'a> Manager<'a> {
                     self.dirty.insert(*id);
                 }
                 // A broker's session began or ended: what it held may be free.
-                Change::Member(m) if m.role == MemberRole::Broker => self.mark_all_dirty(),
+                Change::Member(m) if m.role == MemberRole::Broker => self.dirty.extend(self.blocked.drain()),
+                Change::MemberRemoved(_) => self.dirty.extend(self.blocked.drain()),
                 Change::Topic(t) => self.configs.refresh(self.ownership, t.id),
                 Change::TopicRemoved(id) => self.configs.refresh(self.ownership, *id),
                 Change::TopicControl(c) => self.configs.refresh(self.ownership, c.topic),
@@ -212,6 +215,11 @@ impl<'a> Manager<'a> {
                 let record = table.partition(id);
                 let live = record.is_some_and(|r| live_owner(r, &table).is_some());
                 let holding = self.ownership.owned.holding(id);
+                if live && holding == Holding::Nothing && record.is_some_and(|r| r.assigned == Some(me.0)) {
+                    self.blocked.insert(id);
+                } else {
+                    self.blocked.remove(&id);
+                }
                 match step(record.map(AsRef::as_ref), live, me, holding) {
                     Step::Stay if self.draining && matches!(holding, Holding::Serving(_)) => {
                         (id, Step::Release)
@@ -219,7 +227,8 @@ impl<'a> Manager<'a> {
                     step => (id, step),
                 }
             };
-            self.dirty.drain().map(evaluate).collect()
+            // Draining would keep the capacity of a full scan, and clear all of it for each change.
+            std::mem::take(&mut self.dirty).into_iter().map(evaluate).collect()
         };
         for (id, step) in steps {
             self.apply(id, step);
@@ -324,10 +333,12 @@ impl<'a> Manager<'a> {
 
     /// Ends a partition in order; the `Release` follows when its log has ended.
     fn end(&mut self, id: PartitionId) {
-        // One that is still being opened is ended when it has a log.
-        if let Some(log) = self.ownership.owned.log(id)
-            && self.ending.insert(id)
-        {
+        let Some(log) = self.ownership.owned.log(id) else {
+            // It is ended once it has a log. No event reports that, and a takeover without bookies never ends.
+            self.later.insert(id);
+            return;
+        };
+        if self.ending.insert(id) {
             let can_write = self.ownership.can_write();
             self.tasks.spawn(async move {
                 release::end(&log, can_write).await;

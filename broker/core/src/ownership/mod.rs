@@ -30,6 +30,7 @@ pub(crate) struct Ownership {
     degraded: Arc<AtomicU32>,
     can_write: AtomicBool,
     size_memos: sizes::SizeMemos,
+    figures: upkeep::LogFigures,
     /// Limits the reads of partitions that are being opened.
     metadata_reads: Semaphore,
     /// The memory of the logs, without their records.
@@ -45,6 +46,7 @@ impl Ownership {
             can_write: AtomicBool::new(true),
             memory: node.pools().objects.empty(None).into(),
             size_memos: sizes::SizeMemos::default(),
+            figures: upkeep::LogFigures::default(),
             metadata_reads: Semaphore::new(open::MAX_READS),
             node,
             metadata,

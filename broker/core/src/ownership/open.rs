@@ -30,6 +30,8 @@ pub(super) async fn open(
         Some(view) if view.partition.epoch == epoch && view.partition.owner == Some(owner) => {
             let log = PartitionLog::open(ownership.logs.clone(), view, epoch, config);
             if ownership.owned.opened(id, &log) {
+                // Maintenance may have looked for the log before it was in the table.
+                log.maintain_soon();
                 // Ends with the log, whatever becomes of it.
                 tokio::spawn(ready(ownership.clone(), log.clone(), since));
                 log.first_attempt().await;

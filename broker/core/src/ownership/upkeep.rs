@@ -1,44 +1,85 @@
 //! Periodic maintenance of the owned logs, and their configuration.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     sync::{Arc, atomic::Ordering},
 };
 
-use tidemill_partition_log::LogState;
+use parking_lot::Mutex;
+use tidemill_partition_log::{LogState, PartitionLog, tier::TierStatus};
 use tidemill_runtime::MirrorRules;
 use tidemill_types::{PartitionId, TopicConfig, TopicId, Version};
 
 use super::Ownership;
 use crate::memory::LOG_BYTES;
 
-/// Runs each serving log's maintenance and updates the metrics. Returns the partitions whose logs were dropped.
+/// What a log adds to the broker's metrics, as of its last maintenance.
+#[derive(Default, PartialEq, Eq)]
+pub(super) struct Figures {
+    is_degraded: bool,
+    dirty_permille: u16,
+    progress_percent: u8,
+    /// When its oldest open transaction began, in ms.
+    transaction_started_ms: Option<i64>,
+    /// The offsets that open transactions hold back.
+    unstable_offsets: i64,
+    tier: Option<TierStatus>,
+}
+
+/// The logs whose figures are not all zero.
+pub(super) type LogFigures = Mutex<BTreeMap<PartitionId, Figures>>;
+
+impl Figures {
+    fn of(log: &PartitionLog) -> Self {
+        let described = log.describe();
+        let compaction = described.compaction.unwrap_or_default();
+        let open = log.open_transactions();
+        Self {
+            is_degraded: described.degraded,
+            dirty_permille: compaction.dirty_permille.unwrap_or(0),
+            progress_percent: compaction.progress_percent.unwrap_or(0),
+            transaction_started_ms: open.iter().map(|open| open.started_ms).min(),
+            unstable_offsets: open.iter().map(|open| log.high_watermark().0 - open.first.0).fold(0, i64::max),
+            tier: log.last_tier_status(),
+        }
+    }
+}
+
+impl Ownership {
+    /// The logs that had an open transaction a moment ago.
+    pub(crate) fn logs_with_transactions(&self) -> Vec<Arc<PartitionLog>> {
+        let figures = self.figures.lock();
+        let found = figures.iter().filter(|(_, figures)| figures.transaction_started_ms.is_some());
+        found.filter_map(|(id, _)| self.owned.log(*id)).collect()
+    }
+}
+
+/// Runs the maintenance of the logs that are due, and updates the metrics. Returns the partitions whose logs were dropped.
 pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
     let now = ownership.node.clock().boottime();
-    let (mut dropped, mut tiers) = (Vec::new(), Vec::new());
-    let (mut degraded, mut dirty, mut progress) = (0, 0, 0);
-    let mut memory = 0;
-    for log in ownership.owned.logs() {
-        memory += LOG_BYTES;
+    let mut figures = ownership.figures.lock();
+    let mut dropped = Vec::new();
+    for id in ownership.logs.take_due(now) {
+        figures.remove(&id);
+        let Some(log) = ownership.owned.log(id) else { continue };
+        log.maintain(now);
         match log.state() {
-            LogState::Dropped => dropped.push(log.id()),
-            LogState::Recovering => log.maintain(now),
+            LogState::Dropped => {
+                dropped.push(id);
+                // It is reported until it has been released.
+                log.maintain_soon();
+            }
             LogState::Serving => {
-                log.maintain(now);
-                tiers.extend(log.last_tier_status());
-                let described = log.describe();
-                degraded += u32::from(described.degraded);
-                let compaction = described.compaction.unwrap_or_default();
-                dirty = dirty.max(compaction.dirty_permille.unwrap_or(0));
-                progress = progress.max(compaction.progress_percent.unwrap_or(0));
+                figures.extend(Some(Figures::of(&log)).filter(|f| *f != Figures::default()).map(|f| (id, f)));
             }
             _ => {}
         }
     }
+    let degraded: u32 = figures.values().map(|f| u32::from(f.is_degraded)).sum();
     ownership.degraded.store(degraded, Ordering::Relaxed);
     let m = ownership.node.metrics();
     m.degraded_ledgers.set(degraded.into());
-    ownership.memory.lock().set(memory);
+    ownership.memory.lock().set(ownership.owned.len() * LOG_BYTES);
     ownership.metadata.charge_objects();
     let ledgers = &ownership.logs.ledgers;
     ledgers.limit_backlog(ownership.node.memory().fit_bookie_backlog(ledgers.backlog()));
@@ -47,8 +88,14 @@ pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
     let (hits, misses) = ownership.logs.tail_cache_reads();
     m.tail_cache_hits.inc_by(hits.saturating_sub(m.tail_cache_hits.get()));
     m.tail_cache_misses.inc_by(misses.saturating_sub(m.tail_cache_misses.get()));
+    let dirty = figures.values().map(|f| f.dirty_permille).fold(0, u16::max);
+    let progress = figures.values().map(|f| f.progress_percent).fold(0, u8::max);
     m.compaction.note(&ownership.logs.compaction(), dirty, progress);
+    let tiers: Vec<&TierStatus> = figures.values().filter_map(|f| f.tier.as_ref()).collect();
     m.tier.note(ownership.logs.tier.counters(), &tiers, ownership.logs.meta.quorum_time_ms());
+    let oldest_ms = figures.values().filter_map(|f| f.transaction_started_ms).min();
+    let unstable = figures.values().map(|f| f.unstable_offsets).fold(0, i64::max);
+    m.transactions.note_partitions(oldest_ms, unstable, ownership.node.clock().realtime_ms());
     dropped
 }
 

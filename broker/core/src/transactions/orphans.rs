@@ -1,52 +1,24 @@
-//! Watches the open transactions of this broker's partitions and groups: updates the metrics, and aborts those for which no
+//! Watches the open transactions of this broker's partitions and groups, and aborts those for which no
 //! coordinator will send a marker (T9). That happens only after data loss, such as a forced close or a restore.
 
 use std::time::Duration;
 
 use tidemill_partition_log::LogState;
+use tidemill_runtime::retry::Backoff;
 use tidemill_transaction::{Marker, Participant, Producer};
 use tidemill_types::ErrorCode;
-use tokio::time::sleep;
 
 use super::{Transactions, markers::own_request, operations::OwesMarker, route::call, topic};
 use crate::{error::RequestError, routing::Scoped};
 
-const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often open transactions are checked, and the age from which they are.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until it is dropped.
 pub(super) async fn watch(transactions: &Transactions) {
-    let metrics = async {
-        loop {
-            sleep(METRICS_INTERVAL).await;
-            update_metrics(transactions);
-        }
-    };
-    let orphans = async {
-        loop {
-            sleep(CHECK_INTERVAL).await;
-            if let Err(error) = Box::pin(abort_orphans(transactions)).await {
-                tracing::debug!(%error, "cannot check all open transactions; will retry");
-            }
-        }
-    };
-    tokio::join!(metrics, orphans);
-}
-
-fn update_metrics(transactions: &Transactions) {
-    let (mut oldest_ms, mut lag) = (None, 0);
-    for log in transactions.ownership.owned().logs() {
-        for open in log.open_transactions() {
-            oldest_ms = Some(oldest_ms.map_or(open.started_ms, |ms: i64| ms.min(open.started_ms)));
-            lag = lag.max(log.high_watermark().0 - open.first.0);
-        }
-    }
-    transactions.node.metrics().transactions.note_partitions(
-        oldest_ms,
-        lag,
-        transactions.node.clock().realtime_ms(),
-    );
+    let task = transactions.node.background().task("orphaned transactions");
+    let task = task.first_after(CHECK_INTERVAL).every(CHECK_INTERVAL);
+    task.backoff(Backoff::new(CHECK_INTERVAL, CHECK_INTERVAL)).run(|| abort_orphans(transactions)).await;
 }
 
 /// Checks everything, and returns the last error.
@@ -55,9 +27,8 @@ async fn abort_orphans(transactions: &Transactions) -> Result<(), RequestError> 
     // A time in the future comes from a wrong clock, and must not postpone the check.
     let is_old = move |ms: i64| u128::from(now_ms.abs_diff(ms)) >= CHECK_INTERVAL.as_millis();
     let mut result = Ok(());
-    for log in
-        transactions.ownership.owned().logs().into_iter().filter(|log| log.state() == LogState::Serving)
-    {
+    let logs = transactions.ownership.logs_with_transactions();
+    for log in logs.into_iter().filter(|log| log.state() == LogState::Serving) {
         for open in log.open_transactions().into_iter().filter(|open| is_old(open.started_ms)) {
             let aborted = async {
                 if !is_orphan(transactions, open.producer, Participant::Partition(log.id())).await? {

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use tidemill_routing::{Exchange, RoutingTable};
 use tidemill_types::{
     ClusterId, GroupName, GroupRecord, Member, MemberId, MemberRole, PartitionId, PartitionRecord, Revision,
-    TopicControl, TopicId, TopicName, TopicRecord,
+    SessionId, TopicControl, TopicId, TopicName, TopicRecord,
     meta::{Change, MetaView, Watched},
 };
 
@@ -22,6 +22,8 @@ pub struct MetaTable {
     topics: BTreeMap<TopicId, Arc<TopicRecord>>,
     names: BTreeMap<TopicName, TopicId>,
     partitions: BTreeMap<PartitionId, Arc<PartitionRecord>>,
+    /// How many partitions each session owns.
+    owned: BTreeMap<SessionId, usize>,
     groups: BTreeMap<GroupName, Arc<GroupRecord>>,
     /// The records of temporary queues, which are not among `groups`.
     temporary: BTreeMap<GroupName, Arc<GroupRecord>>,
@@ -122,6 +124,13 @@ impl MetaTable {
         self.partitions.values()
     }
 
+    /// Whether the owner of every partition has a live session. It does not visit the partitions.
+    #[must_use]
+    pub fn all_partitions_are_owned(&self) -> bool {
+        let owned = self.members().filter_map(|member| self.owned.get(&member.session?));
+        owned.sum::<usize>() == self.partitions.len()
+    }
+
     /// The configuration of a consumer group.
     #[must_use]
     pub fn group(&self, name: &GroupName) -> Option<&Arc<GroupRecord>> {
@@ -193,7 +202,7 @@ impl MetaTable {
                 t.put_topic(topic);
             }
             for p in piece.partitions {
-                t.partitions.insert(p.id, Arc::new(p));
+                t.put_partition(p.id, Some(p));
             }
             for g in piece.groups {
                 let records = if g.is_temporary() { &mut t.temporary } else { &mut t.groups };
@@ -220,12 +229,8 @@ impl MetaTable {
             match change {
                 Change::Topic(t) => self.put_topic(t.clone()),
                 Change::TopicRemoved(id) => self.remove_topic(*id),
-                Change::Partition(p) => {
-                    self.partitions.insert(p.id, Arc::new(p.clone()));
-                }
-                Change::PartitionRemoved(id) => {
-                    self.partitions.remove(id);
-                }
+                Change::Partition(p) => self.put_partition(p.id, Some(p.clone())),
+                Change::PartitionRemoved(id) => self.put_partition(*id, None),
                 Change::Member(m) => {
                     self.members.insert(m.id, Arc::new(m.clone()));
                 }
@@ -274,6 +279,21 @@ impl MetaTable {
         let news = revision > self.revision;
         self.revision = self.revision.max(revision);
         news
+    }
+
+    fn put_partition(&mut self, id: PartitionId, record: Option<PartitionRecord>) {
+        if let Some(owner) = record.as_ref().and_then(|p| p.owner) {
+            *self.owned.entry(owner.session).or_default() += 1;
+        }
+        let old = match record {
+            Some(record) => self.partitions.insert(id, Arc::new(record)),
+            None => self.partitions.remove(&id),
+        };
+        if let Some(owner) = old.and_then(|p| p.owner)
+            && let Some(count) = self.owned.remove(&owner.session).filter(|count| *count > 1)
+        {
+            self.owned.insert(owner.session, count - 1);
+        }
     }
 
     fn put_topic(&mut self, topic: TopicRecord) {
@@ -338,6 +358,54 @@ mod tests {
         let changed: Vec<Changed> = t.changed_since(Revision(1)).unwrap().cloned().collect();
         let removed = Changed::Topic(TopicId(1), TopicName::new("a").unwrap());
         assert_eq!(changed, [Changed::Group(name("a")), removed]);
+    }
+
+    #[test]
+    fn partitions_without_a_live_owner_are_noticed_from_counts() {
+        let broker = MemberId(uuid::Uuid::from_u128(1));
+        let member = |session: Option<u64>| {
+            Change::Member(Member {
+                id: broker,
+                role: MemberRole::Broker,
+                name: "b".into(),
+                incarnation: tidemill_types::Incarnation(1),
+                pending_incarnation: None,
+                endpoint: tidemill_types::Endpoint { host: "127.0.0.1".into(), port: 1 },
+                zone: String::new(),
+                node: String::new(),
+                state: tidemill_types::BookieState::Rw,
+                limbo_count: 0,
+                session: session.map(SessionId),
+                lanes: Vec::new(),
+                free_bytes: 0,
+                restarting: false,
+            })
+        };
+        let id = |index| PartitionId { topic: TopicId(1), index };
+        let partition = |index, session: Option<u64>| {
+            Change::Partition(PartitionRecord {
+                id: id(index),
+                version: Version(1),
+                owner: session.map(|session| tidemill_types::Owner { broker, session: SessionId(session) }),
+                epoch: tidemill_types::Epoch(1),
+                assigned: None,
+                chain: Vec::new(),
+                log_start: tidemill_types::Offset(0),
+            })
+        };
+        let mut t = MetaTable::default();
+        let steps = [
+            (vec![member(Some(7)), partition(0, None), partition(1, Some(7))], false),
+            (vec![partition(0, Some(7)), partition(1, Some(7))], true),
+            (vec![member(None)], false),
+            (vec![member(Some(8)), partition(0, Some(8))], false),
+            (vec![Change::PartitionRemoved(id(1))], true),
+        ];
+        for (revision, (changes, expected)) in (1..).zip(steps) {
+            t.apply(&event(revision, changes));
+            assert_eq!(t.all_partitions_are_owned(), expected, "at revision {revision}");
+        }
+        assert_eq!(t.owned, BTreeMap::from([(SessionId(8), 1)]));
     }
 
     #[test]

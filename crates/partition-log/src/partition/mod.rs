@@ -185,6 +185,7 @@ impl PartitionLog {
     /// New effective configuration of the topic. Copies and ack quorum count from the next ledger on.
     pub fn set_config(&self, config: Arc<TopicConfig>) {
         self.appender.set_config(config);
+        self.owner.maintain_soon();
     }
 
     /// Whether full disks leave too few bookies for an append. An internal topic may use their headroom.
@@ -363,15 +364,23 @@ impl PartitionLog {
         self.appender.drop_log("abandoned");
     }
 
-    /// Roll by size and age, idle close, expiry, memory. To be called about once a second; `now` is
-    /// [`tidemill_runtime::Clock::boottime`].
+    /// Makes the log due again, for a caller that may have ignored it in [`LogContext::take_due`].
+    pub fn maintain_soon(&self) {
+        self.owner.maintain_soon();
+    }
+
+    /// Roll by size and age, idle close, expiry, memory. To be called whenever [`LogContext::take_due`] returns the partition;
+    /// `now` is [`tidemill_runtime::Clock::boottime`].
     pub fn maintain(self: &Arc<Self>, now: Duration) {
         self.watch(now);
         if !self.appender.maintain(now) {
             return;
         }
-        self.reader.expire(now);
+        if self.reader.expire(now) {
+            self.owner.maintain_soon();
+        }
         if self.appender.needs_size() {
+            self.owner.maintain_soon();
             let appender = self.appender.clone();
             tokio::spawn(async move { appender.refresh_size().await });
         }

@@ -1,6 +1,6 @@
 //! The identity under which this broker owns a partition, and the metadata operations that need nothing else.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use tidemill_ledger::{BookieTable, LedgerWriter, MetaError};
 use tidemill_placement::{Excess, choose_ensemble};
@@ -10,7 +10,7 @@ use tidemill_types::{
     meta::{Command, CreateLedger, PartitionView, Rejection, Reply},
 };
 
-use crate::{Activity, LogContext, failures::LogId};
+use crate::{Activity, LogContext, failures::LogId, schedule::Deadline};
 
 /// Why an operation on the chain did not finish.
 #[derive(Debug)]
@@ -44,6 +44,16 @@ pub(super) struct Owner {
 impl Owner {
     pub(super) fn log_id(&self) -> LogId {
         (self.id, self.epoch)
+    }
+
+    /// Asks for maintenance at this time at the latest. Each maintenance must ask again.
+    pub(super) fn maintain_at(&self, deadline: Deadline) {
+        self.ctx.schedule.lock().add(self.id, deadline);
+    }
+
+    /// Asks for maintenance at the next tick.
+    pub(super) fn maintain_soon(&self) {
+        self.maintain_at(Deadline::Boot(Duration::ZERO));
     }
 
     /// Records a failed attempt for the broker's health.

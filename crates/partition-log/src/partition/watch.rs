@@ -60,12 +60,15 @@ impl PartitionLog {
     fn read_failed(&self, read: Read, why: &str) {
         let ctx = &self.owner.ctx;
         ctx.failures.read_failed(self.owner.log_id(), ctx.clock.boottime(), read, &describe(read, why));
+        self.owner.maintain_soon();
     }
 
     /// The part of a maintenance tick that also runs during the takeover.
     pub(super) fn watch(self: &Arc<Self>, now: Duration) {
         let (failures, id) = (&self.owner.ctx.failures, self.owner.log_id());
-        failures.waiting(id, now, self.appender.waits_for());
+        if failures.waiting(id, now, self.appender.waits_for()) {
+            self.owner.maintain_soon();
+        }
         if self.chain.ends().is_none() {
             // The offloader and the compactor do not run without ledgers.
             failures.clear(id, Activity::Upload);
@@ -99,5 +102,6 @@ impl PartitionLog {
 impl Drop for PartitionLog {
     fn drop(&mut self) {
         self.owner.ctx.failures.forget(self.owner.log_id());
+        self.owner.ctx.schedule.lock().reset(self.owner.id);
     }
 }

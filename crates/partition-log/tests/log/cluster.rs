@@ -210,10 +210,19 @@ impl Cluster {
 }
 
 impl Broker {
-    /// The maintenance tick after this time.
+    /// The maintenance tick after this time. Like a broker, it visits the log only if that is due.
     pub(crate) fn tick(&self, log: &Arc<PartitionLog>, after: Duration) {
+        self.visit(log, after);
+    }
+
+    /// As [`Self::tick`], and returns whether the log was visited.
+    pub(crate) fn visit(&self, log: &Arc<PartitionLog>, after: Duration) -> bool {
         self.clock.advance(after);
-        log.maintain(self.clock.boottime());
+        let is_due = self.ctx.take_due(self.clock.boottime()).contains(&log.id());
+        if is_due {
+            log.maintain(self.clock.boottime());
+        }
+        is_due
     }
 }
 

@@ -16,6 +16,7 @@ mod freeing;
 mod full;
 mod headroom;
 mod history;
+mod idle;
 mod known_bugs;
 mod mirror;
 mod mirror_faults;

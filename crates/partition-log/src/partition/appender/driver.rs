@@ -97,6 +97,7 @@ impl Appender {
         loop {
             let action = {
                 let mut state = self.state.lock();
+                self.note_change();
                 let limits = self.limits();
                 state.flush(&self.tail, limits);
                 let action = self.next_action(&state);
@@ -242,6 +243,7 @@ impl Appender {
         }
         self.tail.wake_driver.notify_one();
         self.tail.progress.notify_waiters();
+        self.owner.maintain_soon();
         true
     }
 }

@@ -57,6 +57,7 @@ impl Appender {
     /// Call it after records or ledgers were removed.
     pub(in crate::partition) fn note_shrunk(&self) {
         self.state.lock().is_size_stale = true;
+        self.owner.maintain_soon();
     }
 
     /// Reads the size again if the topic needs it and it has changed. After a failure, the next maintenance does.

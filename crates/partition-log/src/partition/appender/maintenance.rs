@@ -1,27 +1,46 @@
 //! Periodic maintenance of the open ledger and the producers, orderly release, and status.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tidemill_types::Replication;
 use tokio::time::timeout;
 
-use super::{Appender, state::OpenLedger};
-use crate::{Activity, CompactionStatus, Description, LogState, failures::Position};
+use super::{Appender, producer_memory::SMALL_BYTES, state::OpenLedger};
+use crate::{Activity, CompactionStatus, Description, LogState, failures::Position, schedule::Deadline};
 
 /// The scan visits all producers, so it does not run on every tick. Lookups check expiry themselves.
 const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
+/// A log without an earlier deadline is visited after this time, which frees the memory of a few expired producers.
+const MAX_REST: Duration = Duration::from_mins(10);
 /// A badly placed ledger is rolled at this age at the earliest, so that a bookie that keeps failing causes few rolls.
 const PLACEMENT_ROLL_AGE: Duration = Duration::from_mins(1);
 /// Each partition checks its placement once in this many seconds, at its own time, so that a new node does not roll all at once.
 const PLACEMENT_CHECK_SECONDS: u64 = 30;
 
 impl Appender {
+    /// Asks for maintenance, once for all writes between two ticks. The caller holds the state's lock.
+    #[inline]
+    pub(super) fn note_change(&self) {
+        if !self.has_changed.load(Ordering::Relaxed) {
+            self.has_changed.store(true, Ordering::Relaxed);
+            self.owner.maintain_soon();
+        }
+    }
+
     /// Returns whether the log is serving.
     pub(in crate::partition) fn maintain(self: &Arc<Self>, now: Duration) -> bool {
         let mut state = self.state.lock();
+        // This maintenance began before the lock was taken, so it may have missed the latest write.
+        if self.has_changed.swap(false, Ordering::Relaxed) {
+            self.owner.maintain_soon();
+        }
         if state.phase != LogState::Serving {
             return false;
         }
+        let mut next = now + MAX_REST;
         let config = &self.owner.ctx.config;
         let (roll_bytes, roll_age) = (config.roll_bytes(&state.config), config.roll_age(&state.config));
         let replication = state.config.replication;
@@ -37,6 +56,14 @@ impl Appender {
             let idle = now.saturating_sub(o.last_append) >= config.idle_close
                 && self.tail.in_flight() == 0
                 && state.queued.is_empty();
+            next = next.min(o.last_append.saturating_add(config.idle_close));
+            if o.data_entries > 0 {
+                next = next.min(o.opened.saturating_add(roll_age)).min(self.next_placement_check(o));
+            }
+            // A roll may be postponed, and nothing reports the acknowledgement of the snapshot.
+            if due || !o.has_snapshot() {
+                next = now;
+            }
             state.want_close = idle;
             state.want_roll = due && !idle;
         } else if state.open.is_none() && state.queued.is_empty() {
@@ -53,7 +80,10 @@ impl Appender {
                 transactions.expire(self.expired_before(now_ms), self.chain.log_start());
             }
         }
-        self.charge_producers(&mut state);
+        if self.charge_producers(&mut state) >= SMALL_BYTES {
+            next = next.min(Duration::from_secs(state.expired_at) + EXPIRY_INTERVAL);
+        }
+        self.owner.maintain_at(Deadline::Boot(next));
         self.drive_if_needed(&mut state);
         true
     }
@@ -69,14 +99,16 @@ impl Appender {
         Some((activity, (self.tail.high_watermark(), self.tail.lac())))
     }
 
+    /// The start of this partition's next round of checks, unless the ledger is still too young by then.
+    fn next_placement_check(&self, open: &OpenLedger) -> Duration {
+        let phase = self.owner.id.topic.0.wrapping_add(self.owner.id.index.into()) % PLACEMENT_CHECK_SECONDS;
+        let next_round = (open.placement_checked.as_secs() + phase + 1).next_multiple_of(PLACEMENT_CHECK_SECONDS);
+        Duration::from_secs(next_round - phase).max(open.opened + PLACEMENT_ROLL_AGE)
+    }
+
     /// Whether the ledger should be rolled now to place it better.
     fn is_misplaced(&self, open: &mut OpenLedger, wanted: Replication, now: Duration) -> bool {
-        let phase = self.owner.id.topic.0.wrapping_add(self.owner.id.index.into()) % PLACEMENT_CHECK_SECONDS;
-        let round = |time: Duration| (time.as_secs() + phase) / PLACEMENT_CHECK_SECONDS;
-        if open.data_entries == 0
-            || now.saturating_sub(open.opened) < PLACEMENT_ROLL_AGE
-            || round(now) == round(open.placement_checked)
-        {
+        if open.data_entries == 0 || now < self.next_placement_check(open) {
             return false;
         }
         let is_misplaced = self.owner.could_improve_placement(&open.writer, wanted);

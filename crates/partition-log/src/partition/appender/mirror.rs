@@ -123,6 +123,7 @@ impl Appender {
             state.sequenced = entry.end_position();
             state.enqueue(&self.tail, limits, entry);
         }
+        self.note_change();
         self.drive_if_needed(state);
         // An entry fails only when the log stops.
         Box::pin(async move { ProduceHandle { receiver }.await.map(drop).map_err(|_| MirrorError::Closed) })

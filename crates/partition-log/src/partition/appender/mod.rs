@@ -47,6 +47,8 @@ pub(super) struct Appender {
     is_awaited: AtomicBool,
     /// An attempt of the driver has failed.
     has_failed: AtomicBool,
+    /// The state has changed since the last maintenance, which has been requested. It is used under the state's lock.
+    has_changed: AtomicBool,
 }
 
 /// What the other parts may know about the open ledger.
@@ -75,6 +77,7 @@ impl Appender {
             state: Mutex::new(State::new(view, config)),
             is_awaited: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
+            has_changed: AtomicBool::new(false),
         });
         appender.drive_if_needed(&mut appender.state.lock());
         appender
@@ -82,6 +85,10 @@ impl Appender {
 
     pub(super) fn partition(&self) -> tidemill_types::PartitionId {
         self.owner.id
+    }
+
+    pub(super) fn maintain_soon(&self) {
+        self.owner.maintain_soon();
     }
 
     pub(super) fn phase(&self) -> LogState {
@@ -231,6 +238,7 @@ impl Appender {
         self.owner.check(&view)?;
         self.chain.update(&view.partition);
         self.note_size(&view);
+        self.owner.maintain_soon();
         Ok(view)
     }
 }

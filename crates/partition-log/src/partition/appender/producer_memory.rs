@@ -19,7 +19,7 @@ use crate::{
 /// a few minutes.
 const SHORT_EXPIRY_MS: i64 = 15 * 60_000;
 /// A partition with less memory than this for producers never forgets one early.
-const SMALL_BYTES: u64 = 6 << 10;
+pub(super) const SMALL_BYTES: u64 = 6 << 10;
 /// No producer is forgotten sooner. It is the default delivery timeout of Kafka's Java client.
 const MIN_IDLE_MS: i64 = 2 * 60_000;
 const RETRY_AFTER: Duration = Duration::from_secs(1);

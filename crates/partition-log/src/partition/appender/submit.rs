@@ -125,6 +125,7 @@ impl Appender {
     }
 
     pub(super) fn sequence(self: &Arc<Self>, state: &mut State, request: Request) {
+        self.note_change();
         // Queued requests share an append time so that they can be merged into one entry.
         let now = self.append_time(state);
         let append_time_ms = match state.queued.back() {

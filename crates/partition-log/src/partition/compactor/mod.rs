@@ -34,6 +34,7 @@ use crate::{
     Activity, CompactionCounters, CompactionStatus,
     compaction::{Decision, Piece, Rule, decide, plan},
     envelope::Compaction,
+    schedule::Deadline,
 };
 
 /// Minimum time between two checks of a partition.
@@ -120,6 +121,8 @@ impl<'a> Compactor<'a> {
         if !self.appender.config().cleanup.policy.compacts() {
             if self.progress.lock().take_if(|progress| !progress.running).is_some() {
                 self.owner.recovered(Activity::Compaction);
+            } else if self.progress.lock().is_some() {
+                self.owner.maintain_soon();
             }
             return false;
         }
@@ -129,6 +132,12 @@ impl<'a> Compactor<'a> {
                 || self.tombstones_due(p)
                 || self.has_passed(p.lag_deadline_ms)
                 || !p.orphans.is_empty();
+            if changed || p.running {
+                self.owner.maintain_soon();
+            } else {
+                let deadlines = [p.horizon_ms.map(Deadline::Confirmed), p.lag_deadline_ms.map(Deadline::Quorum)];
+                deadlines.into_iter().flatten().for_each(|deadline| self.owner.maintain_at(deadline));
+            }
             let due = changed && !p.running && now >= p.not_before;
             p.running |= due;
             due

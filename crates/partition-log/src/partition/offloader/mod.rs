@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     Activity, FetchError,
+    schedule::Deadline,
     tier::{
         Bucket, OffloadError, Policy, TierStatus,
         plan::{Action, Facts, Wait, decide},
@@ -126,6 +127,11 @@ impl<'a> Offloader<'a> {
                     && wait.until_ms.is_none_or(|at| now_ms < at)
                     && wait.open_bytes.is_none_or(|at| open_bytes < at)
             });
+            if !waits || p.running {
+                self.owner.maintain_soon();
+            } else if let Some(at) = p.idle.as_ref().and_then(|(_, wait)| wait.until_ms) {
+                self.owner.maintain_at(Deadline::Quorum(at));
+            }
             let due = !waits && !p.running && now >= p.not_before;
             p.running |= due;
             due
@@ -139,7 +145,11 @@ impl<'a> Offloader<'a> {
         let is_full = !seen.full.is_empty() && self.appender.room() == Room::Headroom;
         let due = self.with_progress(|p| {
             p.waiting.take_if(|(ledger, _)| *ledger != open.ledger);
-            let waited = now.saturating_sub(p.waiting.get_or_insert((open.ledger, now)).1);
+            let since = p.waiting.get_or_insert((open.ledger, now)).1;
+            if seen.policy.enabled {
+                self.owner.maintain_at(Deadline::Boot(since.saturating_add(seen.policy.seal_after)));
+            }
+            let waited = now.saturating_sub(since);
             let backlog = p.status.pending_ledgers;
             seen.policy.seals(open.bytes, waited, !seen.full.is_empty(), backlog)
                 || (is_full && seen.policy.seals_on_full_disks(open.bytes, backlog))
@@ -165,6 +175,7 @@ impl<'a> Offloader<'a> {
             self.appender.request_ledger(end);
         }
         self.with_progress(|p| (p.not_before, p.idle, p.status.error) = (Duration::ZERO, None, None));
+        self.owner.maintain_soon();
         Ok(end)
     }
 

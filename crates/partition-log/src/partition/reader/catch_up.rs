@@ -133,7 +133,7 @@ impl Reader<'_> {
     fn keep_run(&self, mut run: Run) {
         run.drop_uncharged();
         let now = self.ctx.clock.boottime();
-        self.cache.lock().get_or_insert_default().runs.keep(run, now, &self.ctx.catch_up);
+        self.cache_or_new().runs.keep(run, now, &self.ctx.catch_up);
     }
 
     /// Finds the entry that contains `offset`, or the next one in a compacted ledger: by the chain's base offsets,

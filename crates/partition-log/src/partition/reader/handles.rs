@@ -64,8 +64,8 @@ impl Reader<'_> {
             return Ok(Handle { ledger: self.ctx.source.open(record), index: Arc::default() });
         }
         let handle = Handle { ledger: self.ctx.source.open(record), index: Arc::default() };
-        let mut cache = self.cache.lock();
-        let Handles(handles) = &mut cache.get_or_insert_default().handles;
+        let mut cache = self.cache_or_new();
+        let Handles(handles) = &mut cache.handles;
         if handles.len() == CAPACITY {
             handles.pop_front();
         }

@@ -33,8 +33,8 @@ impl Reader<'_> {
         let segment = tier.segment(record.id).ok_or(TierError::Changed)?;
         let members = self.ctx.tier.members(record.partition, segment).await?;
         let chain: Vec<LedgerId> = self.chain.with(|chain| chain.iter().map(|e| e.ledger).collect());
-        let mut cache = self.cache.lock();
-        let Manifests(known) = &mut cache.get_or_insert_default().manifests;
+        let mut cache = self.cache_or_new();
+        let Manifests(known) = &mut cache.manifests;
         known.retain(|(m, _)| m.id != record.id && chain.contains(&m.id));
         if known.len() == CAPACITY {
             known.pop_front();

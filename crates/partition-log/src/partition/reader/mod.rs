@@ -14,7 +14,7 @@ mod search;
 
 use std::{sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tidemill_record::{BatchHeader, Compacted, Compactor, Record};
 use tidemill_types::Offset;
 
@@ -48,13 +48,15 @@ struct Cache {
 }
 
 impl ReaderState {
-    /// Frees what is no longer used.
-    pub(super) fn expire(&self, now: Duration) {
-        self.0.lock().take_if(|cache| {
+    /// Frees what is no longer used. Returns whether anything is left.
+    pub(super) fn expire(&self, now: Duration) -> bool {
+        let mut cache = self.0.lock();
+        cache.take_if(|cache| {
             cache.runs.expire(now);
             cache.idle_since = cache.runs.is_empty().then(|| cache.idle_since.unwrap_or(now));
             cache.idle_since.is_some_and(|since| now.saturating_sub(since) >= runs::IDLE_TIMEOUT)
         });
+        cache.is_some()
     }
 }
 
@@ -76,6 +78,16 @@ impl<'a> Reader<'a> {
         appender: &'a Arc<Appender>,
     ) -> Self {
         Self { cache: &state.0, ctx, chain, tail, appender, reads_ahead: true }
+    }
+
+    /// Locks the cache. If there is none, it creates one, which maintenance must then expire.
+    fn cache_or_new(&self) -> MappedMutexGuard<'a, Cache> {
+        MutexGuard::map(self.cache.lock(), |cache| {
+            if cache.is_none() {
+                self.appender.maintain_soon();
+            }
+            &mut **cache.get_or_insert_default()
+        })
     }
 
     /// A reader that asks the bookies for no more than its caller wants.

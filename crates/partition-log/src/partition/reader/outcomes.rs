@@ -3,11 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use parking_lot::Mutex;
 use tidemill_transaction::{AbortedRanges, Visibility};
 use tidemill_types::Offset;
 
-use super::{Cache, Reader, end_of, isolation::transactional_header};
+use super::{Reader, end_of, isolation::transactional_header};
 use crate::{FetchError, GapKind, StoredBatch, partition::entries::corrupt, producers::decode_marker};
 
 /// Bytes of one read ahead.
@@ -52,13 +51,13 @@ pub(super) struct Scan {
 /// Returns a scan to the cache even if the fetch is cancelled, so that a retry continues where it stopped.
 struct Borrowed<'a> {
     scan: Scan,
-    cache: &'a Mutex<Option<Box<Cache>>>,
+    reader: &'a Reader<'a>,
 }
 
 impl Drop for Borrowed<'_> {
     fn drop(&mut self) {
-        let mut cache = self.cache.lock();
-        let scans = &mut cache.get_or_insert_default().scans;
+        let mut cache = self.reader.cache_or_new();
+        let scans = &mut cache.scans;
         if scans.len() == MAX_SCANS {
             scans.remove(0);
         }
@@ -129,6 +128,6 @@ impl Reader<'_> {
         let mut scan = cached.unwrap_or(Scan { from, to: from, markers: Markers::default() });
         scan.markers.0.retain(|(_, offset), _| *offset >= from);
         scan.from = from;
-        Borrowed { scan, cache: self.cache }
+        Borrowed { scan, reader: self }
     }
 }

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     FetchError,
     retention::{Decision, OpenPiece, Piece, Rule, decide},
+    schedule::Deadline,
     tier::TierError,
 };
 
@@ -78,14 +79,19 @@ impl<'a> Retention<'a> {
     pub(super) fn claim_run(&self, now: Duration) -> bool {
         let mut schedule = self.schedule.lock();
         if schedule.running || now < Duration::from_millis(schedule.not_before_ms) {
+            self.owner.maintain_soon();
             return false;
         }
         schedule.running = self.may_have_expired(schedule.kept)
             || self.can_reclaim(schedule.reclaimed_to)
             || self.can_drop(schedule.dropped_to);
+        if schedule.running {
+            self.owner.maintain_soon();
+        }
         schedule.running
     }
 
+    /// If nothing has expired yet, it asks for maintenance when something may have.
     fn may_have_expired(&self, kept: Summary) -> bool {
         let Some((first, last)) = self.chain.ends() else { return false };
         let open = self.appender.open_ledger();
@@ -95,8 +101,16 @@ impl<'a> Retention<'a> {
         let rule = self.rule();
         let changed = kept.ends != Some((first, last));
         let rest = kept.bytes_after_first + open.map_or(0, |open| open.bytes);
-        rule.bytes.is_some_and(|limit| changed || rest >= limit)
-            || rule.expired_at.is_some_and(|at| changed || kept.oldest_append_ms.is_none_or(|ms| ms <= at))
+        let oldest_ms = kept.oldest_append_ms.filter(|_| !changed).unwrap_or(0);
+        let may_have_expired = rule.bytes.is_some_and(|limit| changed || rest >= limit)
+            || rule.expired_at.is_some_and(|at| oldest_ms <= at);
+        if !may_have_expired
+            && let Some(kept_ms) = self.owner.ctx.retention_ms(&self.appender.config())
+            && let Some(at) = oldest_ms.checked_add(kept_ms)
+        {
+            self.owner.maintain_at(Deadline::Confirmed(at));
+        }
+        may_have_expired
     }
 
     fn can_reclaim(&self, reclaimed_to: Offset) -> bool {
