@@ -32,11 +32,13 @@ pub struct ExplicitLac {
     queued: EntryId,
     /// When the LAC last advanced or was last sent alone. `None` while it is not being checked.
     since: Option<Duration>,
+    /// The next check is a whole delay after `since`, because only sending the LAC alone is left.
+    waits_long: bool,
 }
 
 impl Default for ExplicitLac {
     fn default() -> Self {
-        Self { known: EntryId::NONE, queued: EntryId::NONE, since: None }
+        Self { known: EntryId::NONE, queued: EntryId::NONE, since: None, waits_long: false }
     }
 }
 
@@ -46,10 +48,17 @@ impl ExplicitLac {
         self.known = self.known.max(lac);
     }
 
-    /// The LAC has advanced. Returns whether the caller must start to call [`Self::check`] regularly.
+    /// The LAC has advanced. Returns whether that brings [`Self::next_check`] forward.
     #[must_use]
     pub fn advanced(&mut self, now: Duration) -> bool {
-        self.since.replace(now).is_none()
+        let waited_long = std::mem::take(&mut self.waits_long);
+        self.since.replace(now).is_none() || waited_long
+    }
+
+    /// When [`Self::check`] has something to decide. `None` until the LAC advances.
+    #[must_use]
+    pub fn next_check(&self, delay: Duration) -> Option<Duration> {
+        Some(self.since?.saturating_add(if self.waits_long { delay } else { delay / WITH_ADDS_PART }))
     }
 
     /// Decides about the current `lac`. It is sent alone once it has stayed the same for `delay`, and then again after each `delay`.
@@ -60,7 +69,7 @@ impl ExplicitLac {
             return LacAction::Done;
         };
         let waited = now.saturating_sub(since);
-        if waited >= delay {
+        let action = if waited >= delay {
             self.since = Some(now);
             LacAction::SendAlone(lac)
         } else if waited >= delay / WITH_ADDS_PART && lac > self.queued {
@@ -68,7 +77,9 @@ impl ExplicitLac {
             LacAction::SendWithAdds(lac)
         } else {
             LacAction::Wait
-        }
+        };
+        self.waits_long = lac <= self.queued;
+        action
     }
 }
 
@@ -92,6 +103,20 @@ mod tests {
         e.mark_known(lac);
         assert_eq!(e.check(lac, at(60_000), DELAY), Done);
         assert!(e.advanced(at(60_000)));
+    }
+
+    #[test]
+    fn a_lac_is_checked_twice_unless_it_advances_again() {
+        let mut e = ExplicitLac::default();
+        assert!(e.advanced(at(0)));
+        assert_eq!(e.next_check(DELAY), Some(at(1_000)));
+        assert_eq!(e.check(EntryId(0), at(1_000), DELAY), SendWithAdds(EntryId(0)));
+        assert_eq!(e.next_check(DELAY), Some(at(5_000)));
+        assert!(e.advanced(at(2_000)));
+        assert_eq!(e.next_check(DELAY), Some(at(3_000)));
+        e.mark_known(EntryId(1));
+        assert_eq!(e.check(EntryId(1), at(3_000), DELAY), Done);
+        assert_eq!(e.next_check(DELAY), None);
     }
 
     #[test]

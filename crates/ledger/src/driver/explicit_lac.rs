@@ -1,11 +1,15 @@
 //! Sends the LACs of ledgers that went idle. One task serves all ledgers of the process, and it has no timer while none waits.
 
-use std::sync::{Arc, Weak};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
-use tidemill_types::EntryId;
-use tokio::sync::Notify;
+use tidemill_runtime::TimerQueue;
+use tidemill_types::{EntryId, LedgerId};
+use tokio::{sync::Notify, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{shared::Shared, writer::WriterShared};
@@ -13,51 +17,53 @@ use crate::core::explicit_lac::LacAction;
 
 /// LACs that are sent at once: many ledgers may go idle together. The transport puts them into few calls.
 const AT_ONCE: usize = 256;
-/// The waiting LACs are checked this many times per delay.
-const CHECKS_PER_DELAY: u32 = 10;
+/// Checks are rounded up to this many steps per delay, so that ledgers share requests and the bookies' syncs.
+const STEPS_PER_DELAY: u32 = 10;
 
-/// The writers whose LAC has advanced since the task last looked, and that it does not check yet.
+/// The next check of each ledger whose bookies may not know its LAC.
 #[derive(Default)]
-pub(crate) struct AdvancedLacs {
-    writers: Mutex<Vec<Weak<WriterShared>>>,
+pub(crate) struct LacChecks {
+    timers: Mutex<TimerQueue<LedgerId, Duration>>,
     wake: Notify,
 }
 
-impl AdvancedLacs {
-    pub(crate) fn push(&self, writer: &Arc<WriterShared>) {
-        self.writers.lock().push(Arc::downgrade(writer));
-        self.wake.notify_one();
+impl Shared {
+    pub(crate) fn check_lac_at(&self, ledger: LedgerId, at: Duration) {
+        let step = (self.config.explicit_lac_delay / STEPS_PER_DELAY).as_nanos().max(1);
+        let at = Duration::from_nanos(u64::try_from(at.as_nanos().next_multiple_of(step)).unwrap_or(u64::MAX));
+        let mut timers = self.lac_checks.timers.lock();
+        if timers.next_deadline().is_none_or(|first| at < first) {
+            self.lac_checks.wake.notify_one();
+        }
+        timers.set_if_earlier(ledger, at);
     }
 }
 
 pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
-    let mut waiting: Vec<Weak<WriterShared>> = Vec::new();
     while let Some(s) = shared.upgrade() {
-        if stop.run_until_cancelled(round(&s, &mut waiting)).await.is_none() {
+        if stop.run_until_cancelled(round(&s)).await.is_none() {
             return;
         }
     }
 }
 
-async fn round(shared: &Arc<Shared>, waiting: &mut Vec<Weak<WriterShared>>) {
-    if waiting.is_empty() {
-        shared.advanced_lacs.wake.notified().await;
+async fn round(shared: &Arc<Shared>) {
+    let LacChecks { timers, wake } = &shared.lac_checks;
+    let next = timers.lock().next_deadline();
+    match next {
+        Some(at) => timeout(at.saturating_sub(shared.now()), wake.notified()).await.unwrap_or(()),
+        None => wake.notified().await,
     }
-    let delay = shared.config.explicit_lac_delay;
-    tokio::time::sleep(delay / CHECKS_PER_DELAY).await;
-    waiting.append(&mut shared.advanced_lacs.writers.lock());
     let now = shared.now();
+    let due: Vec<LedgerId> = std::iter::from_fn(|| timers.lock().pop_due(now)).collect();
     let mut alone: Vec<(Arc<WriterShared>, EntryId)> = Vec::new();
-    waiting.retain(|writer| {
-        let Some(writer) = writer.upgrade() else { return false };
-        match writer.check_lac(now, delay) {
-            LacAction::Done => return false,
-            LacAction::Wait => {}
+    for writer in due.into_iter().filter_map(|ledger| shared.writer(ledger)) {
+        match writer.check_lac(now) {
+            LacAction::Done | LacAction::Wait => {}
             LacAction::SendWithAdds(lac) => writer.send_lac_with_adds(lac),
             LacAction::SendAlone(lac) => alone.push((writer, lac)),
         }
-        true
-    });
+    }
     stream::iter(alone).for_each_concurrent(AT_ONCE, |(writer, lac)| send_alone(shared, writer, lac)).await;
 }
 
@@ -68,7 +74,7 @@ async fn send_alone(shared: &Arc<Shared>, writer: Arc<WriterShared>, lac: EntryI
         let call = shared.target(*bookie).map(|t| shared.transport.write_lac(t, writer.ledger, lac));
         async {
             match call {
-                Some(call) => tokio::time::timeout(shared.config.add_timeout, call).await.unwrap_or(false),
+                Some(call) => timeout(shared.config.add_timeout, call).await.unwrap_or(false),
                 None => false,
             }
         }

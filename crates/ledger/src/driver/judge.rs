@@ -20,14 +20,20 @@ use crate::{
 const TICK: Duration = Duration::from_millis(250);
 
 pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
+    let Some(mut tables) = shared.upgrade().map(|s| s.meta.bookies()) else { return };
+    let mut is_calm = false;
     loop {
         let Some(s) = shared.upgrade() else { return };
+        // An add that is sent or a connection that breaks during a rest is not overdue before its end.
+        let rest = s.config.add_timeout.min(s.config.ensemble_change_delay).max(TICK);
         tokio::select! {
-            () = tokio::time::sleep(TICK) => {}
+            () = tokio::time::sleep(if is_calm { rest } else { TICK }) => {}
+            Ok(()) = tables.changed(), if is_calm => {}
             () = s.judge.notified() => {}
             () = stop.cancelled() => return,
         }
-        judge(&s);
+        tables.mark_unchanged();
+        is_calm = judge(&s);
         release_memory(&s);
     }
 }
@@ -43,8 +49,8 @@ fn release_memory(s: &Shared) {
     s.drop_retired_links(&s.table());
 }
 
-/// One pass.
-fn judge(s: &Arc<Shared>) {
+/// One pass. Returns whether every bookie in use is healthy and has answered all adds.
+fn judge(s: &Arc<Shared>) -> bool {
     let now = s.now();
     let table = s.table();
     let mut change: Vec<(BookieId, Reason)> = Vec::new();
@@ -52,6 +58,7 @@ fn judge(s: &Arc<Shared>) {
     let links = s.links();
     let backlogs: Vec<_> = links.iter().map(|l| (l.bookie, l.backlog.load(Ordering::Relaxed))).collect();
     let behind = too_far_behind(&backlogs, s.max_backlog.load(Ordering::Relaxed));
+    let mut is_calm = true;
     for link in links {
         link.hear(health::Input::TooFarBehind(behind == Some(link.bookie)), now);
         let info = table.get(link.bookie);
@@ -63,7 +70,9 @@ fn judge(s: &Arc<Shared>) {
             },
             now,
         );
-        if let Verdict::Change(reason) = link.verdict(now) {
+        let verdict = link.verdict(now);
+        is_calm &= verdict == Verdict::Healthy && link.is_idle();
+        if let Verdict::Change(reason) = verdict {
             change.push((link.bookie, reason));
         }
         while let Some(sent) = link.overdue(now, s.config.add_timeout) {
@@ -73,7 +82,7 @@ fn judge(s: &Arc<Shared>) {
         }
     }
     if change.is_empty() && rolls.is_empty() {
-        return;
+        return is_calm;
     }
     let failed: Vec<BookieId> = change.iter().map(|(b, _)| *b).collect();
     for w in s.writers() {
@@ -100,6 +109,7 @@ fn judge(s: &Arc<Shared>) {
             w.want_roll();
         }
     }
+    false
 }
 
 /// If too few members can store essential entries, replaces the others with read-only bookies that have headroom.

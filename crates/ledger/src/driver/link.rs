@@ -261,6 +261,11 @@ impl Link {
         }
     }
 
+    /// Whether every add has been answered.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.state.lock().queues.iter().all(|q| q.adds.is_empty() && q.sent.is_empty())
+    }
+
     /// Whether more than `max_bytes` are waiting for room on the connections, or an add has waited for `max_wait`.
     pub(crate) fn is_congested(&self, now: Duration, max_bytes: u64, max_wait: Duration) -> bool {
         let state = self.state.lock();

@@ -12,7 +12,7 @@ use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    LedgerConfig, duplicates::DuplicateBudget, explicit_lac::AdvancedLacs, fences::Fences,
+    LedgerConfig, duplicates::DuplicateBudget, explicit_lac::LacChecks, fences::Fences,
     headroom::Headroom, link::Link, local_reads::StalledBookies, patience::LastResponses,
     read_times::ReadTimes, write_backs::WriteBacks, writer::WriterShared,
 };
@@ -37,7 +37,7 @@ pub(crate) struct Shared {
     pub(crate) judge: Notify,
     /// Ends all tasks.
     pub(crate) stop: CancellationToken,
-    pub(crate) advanced_lacs: AdvancedLacs,
+    pub(crate) lac_checks: LacChecks,
     pub(crate) fences: Fences,
     pub(crate) write_backs: WriteBacks,
     pub(crate) read_times: ReadTimes,
@@ -64,7 +64,7 @@ impl Shared {
             writers: Mutex::default(),
             judge: Notify::new(),
             stop: CancellationToken::new(),
-            advanced_lacs: AdvancedLacs::default(),
+            lac_checks: LacChecks::default(),
             fences: Fences::default(),
             write_backs: WriteBacks::default(),
             read_times: ReadTimes::default(),

@@ -222,15 +222,14 @@ impl WriterShared {
                 f(i.core.lac());
             }
         }
-        let is_lac_unchecked = after.lac.is_some() && i.explicit.advanced(now);
+        if after.lac.is_some() && i.explicit.advanced(now) {
+            self.schedule_lac_check(&i.explicit);
+        }
         let capped = has_grown
             && self.shared.backlog.load(Ordering::Relaxed) > self.shared.max_backlog.load(Ordering::Relaxed);
         drop(i);
         for w in after.wake {
             w.wake();
-        }
-        if is_lac_unchecked {
-            self.shared.advanced_lacs.push(self);
         }
         if capped {
             self.shared.judge.notify_one();
@@ -295,13 +294,21 @@ impl WriterShared {
     }
 
     /// What to do with the LAC now (1.7). Nothing is sent once the ledger is fenced or closed, because its record gets the end.
-    pub(crate) fn check_lac(&self, now: Duration, delay: Duration) -> LacAction {
+    pub(crate) fn check_lac(&self, now: Duration) -> LacAction {
         let mut i = self.inner.lock();
         if i.core.is_stopped() || i.fate != Fate::Open {
             return LacAction::Done;
         }
         let lac = i.core.lac();
-        i.explicit.check(lac, now, delay)
+        let action = i.explicit.check(lac, now, self.shared.config.explicit_lac_delay);
+        self.schedule_lac_check(&i.explicit);
+        action
+    }
+
+    fn schedule_lac_check(&self, explicit: &ExplicitLac) {
+        if let Some(at) = explicit.next_check(self.shared.config.explicit_lac_delay) {
+            self.shared.check_lac_at(self.ledger, at);
+        }
     }
 
     pub(crate) fn send_lac_with_adds(&self, lac: EntryId) {
