@@ -50,6 +50,8 @@ pub struct Coordinator {
     pub(crate) issued_ids: BTreeMap<(GroupName, MemberId), std::time::Duration>,
     /// Number of streams opened so far.
     pub(crate) streams: u64,
+    /// See [`Self::member_changes`].
+    pub(crate) member_changes: u64,
     pub(crate) guards: crate::ops::Guards,
 }
 
@@ -115,6 +117,7 @@ impl Coordinator {
 
     /// The log was replayed: every member has its whole session from now on.
     pub fn loaded(&mut self, now: Now) {
+        self.member_changes += 1;
         for (name, group) in &mut self.groups {
             group.config = self.configs.get(name).cloned();
             group.owners = BTreeMap::new();
@@ -258,6 +261,7 @@ impl Coordinator {
         with: impl FnOnce(&mut Group, &mut Dirty),
     ) -> Effects {
         let Some(group) = self.groups.get_mut(name) else { return Effects::default() };
+        self.member_changes += 1;
         let mut dirty = Dirty::default();
         with(group, &mut dirty);
         crate::settle::settle(group, &self.topics, self.settings.rules, now, &mut dirty);

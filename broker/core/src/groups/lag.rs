@@ -31,12 +31,7 @@ pub(super) type PartitionLags = BTreeMap<GroupName, Vec<(PartitionId, u64)>>;
 
 /// Updates the metric for the groups that this broker coordinates, until it stops.
 pub(crate) async fn watch(groups: Arc<Groups>) {
-    let mut ticks = tokio::time::interval(INTERVAL);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        update(&groups).await;
-    }
+    groups.node.background().task("lag of consumer groups").every(INTERVAL).run(|| update(&groups)).await;
 }
 
 async fn update(groups: &Groups) {

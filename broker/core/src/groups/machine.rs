@@ -53,6 +53,10 @@ pub(crate) struct GroupMachine {
     next_expiry: Duration,
     /// The gauges and the sizes of changed groups are updated at each whole second, when an idle coordinator has its tick.
     next_gauges: Duration,
+    /// [`Coordinator::member_changes`] when the groups were last visited, and what that found. No member expires before the deadline.
+    visited: u64,
+    members: usize,
+    deadline: Option<Duration>,
 }
 
 impl GroupMachine {
@@ -73,6 +77,9 @@ impl GroupMachine {
             applied: None,
             next_expiry: Duration::ZERO,
             next_gauges: Duration::ZERO,
+            visited: 0,
+            members: 0,
+            deadline: None,
         }
     }
 
@@ -172,16 +179,20 @@ impl StateMachine for GroupMachine {
             self.groups.loaded(now);
         }
         let metrics = &self.env.metrics;
+        let mut effects = Effects::default();
+        if self.visited != self.groups.member_changes() || self.deadline.is_some_and(|at| at <= now.mono) {
+            self.visited = self.groups.member_changes();
+            self.members = self.groups.states().map(|(_, state)| state.members.len()).sum();
+            self.deadline = self.groups.next_deadline();
+        }
+        if self.deadline.is_some_and(|at| at <= now.mono) {
+            effects = self.groups.expire_members(now);
+            metrics.group_members_removed.inc_by(effects.changed.len() as u64);
+        }
         if now.mono >= self.next_gauges {
             self.next_gauges = Duration::from_secs(now.mono.as_secs() + 1);
             self.accounts.refresh(&self.groups);
-            let members = self.groups.list().map(|g| g.members).sum();
-            metrics.groups_of(self.partition.index, self.groups.len(), members);
-        }
-        let mut effects = Effects::default();
-        if self.groups.next_deadline().is_some_and(|at| at <= now.mono) {
-            effects = self.groups.expire_members(now);
-            metrics.group_members_removed.inc_by(effects.changed.len() as u64);
+            metrics.groups_of(self.partition.index, self.groups.len(), self.members);
         }
         if now.mono >= self.next_expiry {
             self.next_expiry = now.mono + EXPIRY_INTERVAL;
@@ -194,7 +205,9 @@ impl StateMachine for GroupMachine {
     }
 
     fn is_idle(&self) -> bool {
-        self.groups.next_deadline().is_none()
+        // A rest ends at the next whole second, which may be a later one than it was at the tick.
+        let rest_end = self.next_gauges + Duration::from_secs(1);
+        self.visited == self.groups.member_changes() && self.deadline.is_none_or(|at| at >= rest_end)
     }
 
     fn durable(&mut self, effects: &Effects) {

@@ -28,6 +28,7 @@ impl Coordinator {
         let current = alive.stream == Some(stream) || !self.settings.rules.only_the_current_stream_counts;
         if current && m.instance.is_none() {
             alive.expires = alive.expires.min(now.mono + self.settings.disconnect_grace);
+            self.member_changes += 1;
         }
     }
 }

@@ -8,6 +8,13 @@ use super::delete::last_records;
 use crate::{Coordinator, Effects, Group, MemberId, Now, log::Record, settle};
 
 impl Coordinator {
+    /// A count that grows whenever the members may have changed, or [`Self::next_deadline`] may have moved forward. A heartbeat
+    /// only postpones a deadline, and does not count.
+    #[must_use]
+    pub fn member_changes(&self) -> u64 {
+        self.member_changes
+    }
+
     /// When the next session or rebalance time-out ends.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Duration> {

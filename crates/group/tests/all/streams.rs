@@ -81,3 +81,15 @@ fn a_stalled_coordinator_still_knows_its_streams() {
     w.c.stream_broke(&group(), &id("a"), stream, w.now);
     moves_after(&mut w, GRACE);
 }
+
+#[test]
+fn only_what_can_bring_a_deadline_forward_counts_as_a_change() {
+    let (mut w, a, stream) = group_with(join("a"));
+    let joined = w.c.member_changes();
+    assert!(joined > 0);
+    w.beat(&a).unwrap();
+    w.pass(GRACE);
+    assert_eq!(w.c.member_changes(), joined);
+    w.c.stream_broke(&group(), &id("a"), stream, w.now);
+    assert!(w.c.member_changes() > joined);
+}

@@ -38,8 +38,10 @@ use crate::{
 
 /// How often failed partitions are retried and timeouts are checked.
 const TICK: Duration = Duration::from_millis(250);
-/// Commits go through any broker, so the stream polls the coordinator: this often while nothing waits for them.
+/// Commits go through any broker, so the stream polls the coordinator: this often while nothing waits for them. The interval grows
+/// to a quarter of the time since the last response, so a consumer that leaves its last records uncommitted costs little.
 const COMMIT_POLL: Duration = Duration::from_secs(1);
+const MAX_COMMIT_POLL: Duration = Duration::from_secs(30);
 /// The same while the stream is about to pause, or a revocation is waiting.
 const URGENT_COMMIT_POLL: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(200));
 const COMMIT_POLL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -388,7 +390,8 @@ impl Reader {
             return None;
         }
         let urgent = self.is_about_to_pause() || self.positions.is_revoking();
-        Some(self.polled_at + if urgent { self.poll_delay } else { COMMIT_POLL })
+        let relaxed = ((self.polled_at - self.sent_at) / 4).clamp(COMMIT_POLL, MAX_COMMIT_POLL);
+        Some(self.polled_at + if urgent { self.poll_delay } else { relaxed })
     }
 
     fn poll_commits(&mut self) {
