@@ -21,10 +21,22 @@ const EVERY: Duration = Duration::from_secs(5);
 /// Runs until it is dropped.
 pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Serving>) {
     let every = EVERY.min(core.config.gc_pass());
+    // The session in which the last read found nothing to do. Its renewals report when that changes.
+    let mut settled = None;
     loop {
         tell_health(&core, &serving);
-        tokio::time::sleep(every).await;
-        let Some(member) = member(&client, &serving).await else { continue };
+        if let Some(session) = client.session().filter(|s| settled == Some(s.id()) && s.bookie_is_idle()) {
+            let has_work = tokio::time::timeout(every, session.bookie_has_work()).await.is_ok();
+            if !has_work && !serving.engine.limbo() && !space::is_read_only(&serving.engine.info()) {
+                continue;
+            }
+        } else {
+            tokio::time::sleep(every).await;
+        }
+        let member = member(&client, &serving).await;
+        let is_settled = |m: &&Member| m.state == BookieState::Rw && m.node == core.config.node;
+        settled = member.as_ref().filter(is_settled).and_then(|m| m.session);
+        let Some(member) = member else { continue };
         follow(&core, &serving, member.state);
         reconcile_space(&client, &serving, member.state).await;
         // The feature level may have been too low at the boot.

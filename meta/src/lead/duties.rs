@@ -31,7 +31,7 @@ use super::{
 };
 use crate::node::Node;
 
-/// Looks at the sessions' deadlines so often.
+/// Looks at the sessions' deadlines so often while one has missed a renewal.
 const POLL: Duration = Duration::from_millis(100);
 /// Bookies' reports are replicated at most so often.
 const REPORT: Duration = Duration::from_secs(1);
@@ -318,13 +318,17 @@ async fn lead(node: &Arc<Node>, term: u64) {
 }
 
 async fn sessions(node: &Arc<Node>, term: u64) {
-    let mut every = interval(POLL.min(node.config.session_ttl() / 8));
+    // The keeper takes a gap of twice this for a stall.
+    let rest = node.config.session_ttl() / 8;
+    let mut every = interval(POLL.min(rest));
     every.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         every.tick().await;
         // E1: a renewal needs this check too. While it fails the keeper is not polled, so that time does not count.
         let is_overdue = node.duties.keeper.lock().is_any_overdue(node.duties.now());
-        if is_overdue && node.check.wait().await != Ok(term) {
+        if !is_overdue {
+            every.reset_after(rest);
+        } else if node.check.wait().await != Ok(term) {
             continue;
         }
         let due = {

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tidemill_metadata::State;
 use tidemill_types::{
     MemberRole, Revision,
-    meta::{Change, Watched},
+    meta::{Change, Command, Watched},
 };
 use tokio::{sync::watch, time::Instant};
 
@@ -24,6 +24,8 @@ pub(crate) struct Machine {
     applied: watch::Sender<Revision>,
     /// Ends the pauses of watches, for a change that brokers act on.
     urgent: watch::Sender<()>,
+    /// Wakes the auditor, for every command except a tick.
+    commands: watch::Sender<()>,
     /// Wakes the planner when brokers or topics changed. It goes up unless topics were only created or deleted.
     plan_dirty: watch::Sender<u64>,
 }
@@ -44,6 +46,7 @@ impl Machine {
             inner: Mutex::new(Inner::default()),
             applied: watch::Sender::new(Revision(0)),
             urgent: watch::Sender::new(()),
+            commands: watch::Sender::new(()),
             plan_dirty: watch::Sender::new(0),
         })
     }
@@ -99,6 +102,11 @@ impl Machine {
         Wakeups::new(self.subscribe(), self.urgent.subscribe())
     }
 
+    /// Wakes when anything but the time may have changed.
+    pub(crate) fn commands(&self) -> watch::Receiver<()> {
+        self.commands.subscribe()
+    }
+
     /// Wakes the planner though the state did not change.
     pub(crate) fn plan_anew(&self) {
         self.plan_dirty.send_modify(|v| *v += 1);
@@ -141,6 +149,7 @@ impl Machine {
                     ));
                 }
                 let applied = s.state.apply(revision, &request);
+                self.commands.send_if_modified(|()| !matches!(request.command, Command::Tick { .. }));
                 if applied.changes.iter().any(|c| matches!(c, Change::Time(_))) {
                     s.ticked = Some((s.state.wall_ms(), Instant::now()));
                 }

@@ -5,7 +5,7 @@ use tidemill_proto::{
     convert,
     meta::{RenewRequest, RenewResponse, renew_response::Outcome},
 };
-use tidemill_types::{ErrorCode, MemberId, MemberRole, SessionId, meta::BookieReport};
+use tidemill_types::{BookieState, ErrorCode, MemberId, MemberRole, SessionId, meta::BookieReport};
 use tonic::Status;
 
 use super::{MetaService, invalid, refuse_for_now};
@@ -67,8 +67,14 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
         }
     };
     let (tick, jumped) = node.machine.with(|s| (s.wall_ms(), s.jumped_ms()));
+    let bookie_is_idle = role == Some(MemberRole::Bookie)
+        && node.machine.with(|s| {
+            s.member(member).is_some_and(|m| m.state == BookieState::Rw)
+                && !s.repairs(None).filter_map(|l| l.repair.as_ref()).any(|repair| repair.worker == member)
+        });
     Ok(RenewResponse {
         outcome: Some(outcome),
+        bookie_is_idle,
         quorum_wall_ms: node.machine.quorum_time(),
         quorum_tick_ms: tick,
         quorum_jumped_ms: jumped,

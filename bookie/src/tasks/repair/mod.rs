@@ -45,7 +45,7 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
     let mut working: HashSet<LedgerId> = HashSet::new();
     loop {
         tokio::select! {
-            () = tokio::time::sleep(LOOK) => {}
+            () = next_look(&worker.client) => {}
             Some(done) = jobs.join_next() => {
                 let Ok((ledger, finished)) = done else {
                     // One that panicked is not known by its ledger: all are dropped and found again.
@@ -81,6 +81,14 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
             }
         }
         worker.core.counters.repairs_running.set(count(working.len()));
+    }
+}
+
+/// The session's renewals report when there may be work, so an idle bookie reads nothing.
+async fn next_look(client: &MetaClient) {
+    tokio::time::sleep(LOOK).await;
+    if let Some(session) = client.session() {
+        session.bookie_has_work().await;
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod quorum;
 
+use tidemill_bookie::BookieConfig;
 use tidemill_proto::bookie::Code;
 use tidemill_types::{BookieState, LedgerState};
 
@@ -99,5 +100,25 @@ async fn positions_that_the_quorum_was_told_are_expected_back() {
     let bookie = Bookie::start(config(&quorum, &disks)).await;
     assert_ne!(bookie.id(), id, "all disks empty: a new bookie (R15)");
     assert_eq!(bookie.state().await, "rw");
+    bookie.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_bookie_reads_nothing_and_still_learns_of_a_drain() {
+    let (quorum, disks) = (Quorum::start().await, Disks::new(1));
+    quorum.initialise().await;
+    let bookie = Bookie::start(BookieConfig { gc_pass_ms: 600_000, ..config(&quorum, &disks) }).await;
+    // Eight renewals take longer than the intervals of the looks for repairs and for the bookie's state.
+    let mut last_read = (0, 0);
+    until("eight renewals without a read", async || {
+        let (reads, renewals) = (quorum.count("reads"), quorum.count("renewals"));
+        if reads != last_read.0 {
+            last_read = (reads, renewals);
+        }
+        (reads > 0 && renewals >= last_read.1 + 8).then_some(())
+    })
+    .await;
+    quorum.broker().await.drain(bookie.id()).await;
+    until("the drain", async || (bookie.state().await == "draining").then_some(())).await;
     bookie.stop().await;
 }

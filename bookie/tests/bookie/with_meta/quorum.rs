@@ -8,7 +8,7 @@ use tidemill_meta::{MetaConfig, MetaHandle};
 use tidemill_meta_client::{MetaClient, MetaClientConfig, RenewalReport, Session};
 use tidemill_runtime::{Health, Metrics, Supervisor};
 use tidemill_types::{
-    BookieId, ClusterId, EntryId, Epoch, Incarnation, LedgerId, LedgerRecord, Member, MemberId, MemberRole,
+    BookieId, BookieState, ClusterId, EntryId, Epoch, Incarnation, LedgerId, LedgerRecord, Member, MemberId, MemberRole,
     PartitionId, TopicConfig, TopicId, TopicName,
     member::Endpoint,
     meta::{AcquireItem, Answer, CloseLedger, CreateLedger, MemberSpec, Query},
@@ -25,6 +25,7 @@ pub(crate) struct Quorum {
     members: Mutex<Vec<(MetaHandle, Supervisor)>>,
     addresses: Vec<String>,
     cluster: ClusterId,
+    metrics: Vec<Metrics>,
     sup: Supervisor,
     _disks: TempDir,
 }
@@ -40,7 +41,8 @@ impl Quorum {
     pub(crate) async fn start() -> Self {
         let disks = tempfile::tempdir().unwrap();
         let mut members = Vec::new();
-        for i in 0..3 {
+        let metrics: Vec<Metrics> = (0..3).map(|_| Metrics::new()).collect();
+        for (i, metrics) in metrics.iter().enumerate() {
             let config = MetaConfig {
                 data_dir: disks.path().join(format!("meta-{i}")),
                 listen: "127.0.0.1:0".parse().unwrap(),
@@ -48,16 +50,23 @@ impl Quorum {
                 ..MetaConfig::default()
             };
             let sup = Supervisor::new(Health::new());
-            members.push((tidemill_meta::start(config, &sup, &Metrics::new()).await.unwrap(), sup));
+            members.push((tidemill_meta::start(config, &sup, metrics).await.unwrap(), sup));
         }
         let addresses = members.iter().map(|(m, _)| m.addr().to_string()).collect();
         let cluster = ClusterId(Uuid::new_v4());
         let sup = Supervisor::new(Health::new());
-        Self { members: Mutex::new(members), addresses, cluster, sup, _disks: disks }
+        Self { members: Mutex::new(members), addresses, cluster, metrics, sup, _disks: disks }
     }
 
     fn client(&self) -> MetaClient {
         MetaClient::connect(MetaClientConfig::new(self.addresses.clone()), &self.sup)
+    }
+
+    /// The sum of a counter over all members.
+    pub(crate) fn count(&self, name: &str) -> u64 {
+        let pages: String = self.metrics.iter().map(Metrics::encode).collect();
+        let lines = pages.lines().filter(|line| line.starts_with(&format!("tidemill_meta_{name}_total")));
+        lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
     }
 
     /// Makes the cluster.
@@ -150,6 +159,11 @@ impl Broker {
     /// Deletes a topic.
     pub(crate) async fn delete(&self, topic: TopicId) {
         self.session.delete_topic(topic).await.unwrap().unwrap();
+    }
+
+    /// Starts to drain a bookie.
+    pub(crate) async fn drain(&self, id: BookieId) {
+        self.session.set_member_state(id, BookieState::Draining, false).await.unwrap().unwrap();
     }
 
     /// A member as the quorum knows it.

@@ -76,6 +76,7 @@ struct Shared {
     confirmed: Mutex<ConfirmedTime>,
     lost: watch::Sender<Option<Lost>>,
     leaving: watch::Sender<bool>,
+    bookie_is_idle: watch::Sender<bool>,
     report: ReportSource,
 }
 
@@ -175,6 +176,26 @@ impl Session {
         drop(self.inner.leaving.subscribe().wait_for(|leaves| *leaves).await);
     }
 
+    /// Whether the last renewal found this bookie writable and without repairs. It is false with an older quorum, and once the session
+    /// is over.
+    #[must_use]
+    pub fn bookie_is_idle(&self) -> bool {
+        *self.inner.bookie_is_idle.borrow()
+    }
+
+    /// Waits until [`Self::bookie_is_idle`] is false.
+    pub async fn bookie_has_work(&self) {
+        // The sender lives in `self`.
+        drop(self.inner.bookie_is_idle.subscribe().wait_for(|is_idle| !is_idle).await);
+    }
+
+    fn set_bookie_is_idle(&self, is_idle: bool) {
+        self.inner.bookie_is_idle.send_if_modified(|known| {
+            let is_idle = is_idle && self.is_lost().is_none();
+            std::mem::replace(known, is_idle) != is_idle
+        });
+    }
+
     /// Quorum time as last heard; `None` before the first tick.
     #[must_use]
     pub fn quorum_time(&self) -> Option<QuorumTime> {
@@ -232,6 +253,7 @@ impl Session {
             }
             first
         });
+        self.set_bookie_is_idle(false);
     }
 }
 

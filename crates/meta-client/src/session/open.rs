@@ -58,6 +58,7 @@ impl MetaClient {
                     quorum_time: Mutex::new(None),
                     confirmed: Mutex::new(ConfirmedTime::new(self.inner.config.time_settle)),
                     lost: watch::Sender::new(None),
+                    bookie_is_idle: watch::Sender::new(false),
                     leaving: watch::Sender::new(false),
                     report,
                 }),

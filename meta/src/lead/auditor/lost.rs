@@ -23,6 +23,10 @@ impl Away {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether a bookie has been away for so long.
     pub(super) fn longer(&self, bookie: BookieId, than: Duration, now: Duration) -> bool {
         self.0.get(&bookie).is_some_and(|since| now.saturating_sub(*since) >= than)

@@ -184,6 +184,11 @@ impl Memory {
         pass
     }
 
+    /// Whether no bookie is away and no owner is expected to roll, so that no timeout is running.
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.away.is_empty() && self.waits.is_empty()
+    }
+
     /// Returns whether the ledger has all its replicas and needs nothing.
     #[expect(clippy::too_many_arguments, reason = "one pass's parts")]
     fn ledger(

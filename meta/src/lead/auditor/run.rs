@@ -35,6 +35,8 @@ const SHARE: u32 = 20;
 const BUSY_SHARE: u32 = 2;
 /// However long a pass took: perhaps the process was only stopped meanwhile.
 const LATEST: Duration = Duration::from_secs(60);
+/// While nothing changes and nothing is to be done, passes only start comparisons and moves. They are this far apart for each ledger.
+const IDLE_PER_LEDGER: Duration = Duration::from_millis(5);
 /// Commands proposed at once.
 const AT_ONCE: usize = 32;
 
@@ -54,14 +56,16 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
     let comparisons = Arc::new(Semaphore::new(COMPARES));
     let begin = Instant::now();
     let mut tasks: JoinSet<Finding> = JoinSet::new();
+    let mut changes = node.machine.commands();
     loop {
         let started = Instant::now();
+        changes.mark_unchanged();
         let (state, now) = (node.machine.state(), begin.elapsed());
         let looked = tidemill_runtime::work::blocking(move || {
             let pass = memory.pass(&state, now);
-            (memory, pass)
+            (memory, pass, state.ledgers().count())
         });
-        let Ok((back, pass)) = looked.await else { return };
+        let Ok((back, pass, ledger_count)) = looked.await else { return };
         // Only this is work: what follows waits for the quorum, as long as it cannot commit.
         let took = started.elapsed();
         memory = back;
@@ -113,12 +117,16 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
             });
         }
         let next = Instant::now() + rest(quiet, is_busy, took);
+        let idle_until = next.max(Instant::now() + idle_rest(ledger_count));
+        let mut is_idle = quiet && memory.is_at_rest();
         let mut commands = Vec::new();
         loop {
             tokio::select! {
-                () = sleep_until(next) => break,
+                () = sleep_until(if is_idle { idle_until } else { next }) => break,
+                _ = changes.changed(), if is_idle => is_idle = false,
                 Some(found) = tasks.join_next() => match found {
                     Ok(found) => {
+                        is_idle &= matches!(found, Finding::Compared { compared: Compared::Same { .. }, .. });
                         count(node, &found);
                         commands.extend(memory.found(found, &table, begin.elapsed()));
                     }
@@ -140,6 +148,10 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
 fn rest(quiet: bool, is_busy: bool, took: Duration) -> Duration {
     let least = if quiet { LATER } else { SOON };
     took.saturating_mul(if is_busy { BUSY_SHARE } else { SHARE }).clamp(least, LATEST)
+}
+
+fn idle_rest(ledgers: usize) -> Duration {
+    IDLE_PER_LEDGER.saturating_mul(u32::try_from(ledgers).unwrap_or(u32::MAX)).min(LATEST)
 }
 
 async fn propose(node: &Arc<Node>, term: u64, commands: Vec<Command>) {
@@ -176,5 +188,6 @@ mod tests {
         assert_eq!(rest(true, false, ms(500)), ms(10_000));
         assert_eq!(rest(false, true, ms(500)), ms(1_000));
         assert_eq!(rest(false, false, Duration::from_secs(3_600)), LATEST);
+        assert_eq!([200, 5_000, 600_000].map(idle_rest), [LATER, ms(25_000), LATEST]);
     }
 }
