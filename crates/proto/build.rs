@@ -54,7 +54,9 @@ const BYTES: &[&str] = &[
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let root = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?).join("../../proto");
+    // A package has a copy of what the link `proto` leads to. A checkout on Windows may have no links.
+    let package = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?);
+    let root = package.join(if package.join("proto").is_dir() { "proto" } else { "../../proto" });
     println!("cargo:rerun-if-changed={}", root.display());
     println!("cargo:rerun-if-changed=build.rs");
     let fds = protox::compile(FILES, [&root])?;

@@ -27,6 +27,9 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let path = workspace.root().join("Cargo.toml");
     let manifest = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     fs::write(&path, with_version(&manifest, &args.version)?).with_context(|| path.display().to_string())?;
+    let path = workspace.root().join("client/Cargo.toml");
+    let manifest = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+    fs::write(&path, with_dependencies_at(&manifest, &args.version)).with_context(|| path.display().to_string())?;
     // This build also updates Cargo.lock.
     let updated = pages::write(workspace, "version")?;
     if !updated {
@@ -47,7 +50,17 @@ fn with_version(manifest: &str, version: &str) -> anyhow::Result<String> {
         numbers(version)? >= numbers(current)?,
         "invalid version {version:?}: it is lower than the current version, {current}"
     );
-    Ok(format!("{before}{START}{version}\"{after}"))
+    Ok(with_dependencies_at(&format!("{before}{START}{version}\"{after}"), version))
+}
+
+/// Sets the version that a manifest requires of Tidemill's own crates. Cargo builds nothing while that is another than theirs.
+fn with_dependencies_at(manifest: &str, version: &str) -> String {
+    const KEY: &str = ", version = \"";
+    let edited = |line: &str| {
+        let (before, rest) = line.split_once(KEY).filter(|_| line.starts_with("tidemill-"))?;
+        Some(format!("{before}{KEY}{version}\"{}", rest.split_once('"')?.1))
+    };
+    manifest.split_inclusive('\n').map(|line| edited(line).unwrap_or_else(|| line.to_owned())).collect()
 }
 
 fn numbers(version: &str) -> anyhow::Result<Vec<u64>> {
@@ -60,12 +73,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_version_of_the_workspace_changes() {
+    fn only_the_versions_of_the_workspace_and_its_crates_change() {
         let manifest = include_str!("../../Cargo.toml");
         let edited = with_version(manifest, "987.6.5").unwrap();
         let changed: Vec<_> = manifest.lines().zip(edited.lines()).filter(|(old, new)| old != new).collect();
         let current = format!("version = \"{}\"", env!("CARGO_PKG_VERSION"));
-        assert_eq!(changed, [(current.as_str(), "version = \"987.6.5\"")]);
+        assert_eq!(changed[0], (current.as_str(), "version = \"987.6.5\""));
+        for (old, new) in &changed[1..] {
+            assert!(old.starts_with("tidemill-"), "{old}");
+            assert_eq!(*new, old.replace(&current, "version = \"987.6.5\""));
+        }
+        assert!(!edited.lines().any(|line| line.starts_with("tidemill-") && line.contains(&current)));
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod fuzz;
 mod generated;
 mod grpc;
 mod links;
+mod packages;
 mod profiles;
 mod safety;
 mod tested_clients;
