@@ -8,11 +8,6 @@
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
-      <groupId>io.nats</groupId>
-      <artifactId>jnats</artifactId>
-      <version>2.21.1</version>
-    </dependency>
-    <dependency>
       <groupId>com.rabbitmq</groupId>
       <artifactId>amqp-client</artifactId>
       <version>5.25.0</version>

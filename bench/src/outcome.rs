@@ -1,25 +1,21 @@
 //! What a run of a load client brought.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 /// Copies of each record, in every system.
 pub(crate) const COPIES: f64 = 3.0;
 pub(crate) const MIB: f64 = 1_048_576.0;
 
 /// Percentiles in microseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 pub(crate) struct Latency {
     pub(crate) p50: f64,
-    #[serde(default)]
-    pub(crate) p90: f64,
     pub(crate) p99: f64,
-    #[serde(rename = "p99.9")]
-    pub(crate) p999: f64,
     pub(crate) max: f64,
 }
 
 /// What every client prints, ours and the peers'.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Printed {
     pub(crate) records: u64,
@@ -29,8 +25,6 @@ pub(crate) struct Printed {
     pub(crate) seconds: f64,
     #[serde(default)]
     pub(crate) latency_us: Option<Latency>,
-    #[serde(default)]
-    pub(crate) ack_latency_us: Option<Latency>,
     /// Records and longest latency per slot.
     #[serde(default)]
     pub(crate) slots: Vec<(u64, u64)>,
@@ -38,8 +32,6 @@ pub(crate) struct Printed {
     pub(crate) slot_seconds: f64,
     #[serde(default)]
     pub(crate) first_failure: Option<String>,
-    #[serde(default)]
-    pub(crate) settings: serde_json::Value,
 }
 
 impl Printed {
@@ -49,8 +41,7 @@ impl Printed {
 }
 
 /// With what it cost.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) printed: Printed,
     /// Bytes of each record's value.
@@ -63,8 +54,6 @@ pub(crate) struct Outcome {
     pub(crate) all_records: f64,
     /// Bytes that the servers handed to the block layer.
     pub(crate) written_bytes: f64,
-    /// Entries that one sync of a disk covered, where the servers tell.
-    pub(crate) entries_per_sync: Option<f64>,
     pub(crate) peak_memory_bytes: f64,
     /// The disk cap ended it.
     pub(crate) cut_short: bool,
@@ -147,7 +136,7 @@ mod tests {
         let ours = r#"{"bench":"produce","records":5,"seconds":2.0,"latencyUs":{"p50":1,"p90":2,"p99":3,"p99.9":4,"max":5},
             "ackLatencyUs":null,"slots":[[5,5]],"slotSeconds":0.1,"firstFailure":null,"settings":{"rate":1}}"#;
         let p: Printed = serde_json::from_str(ours).unwrap();
-        assert_eq!((p.records, p.latency_us.unwrap().p999, p.slots[0]), (5, 4.0, (5, 5)));
+        assert_eq!((p.records, p.latency_us.unwrap().p99, p.slots[0]), (5, 3.0, (5, 5)));
         let peers = r#"{"records":7,"seconds":1.5,"latencyUs":null,"ackLatencyUs":null,"slotSeconds":0.1,"slots":[],"failures":0,"firstFailure":"x"}"#;
         let p: Printed = serde_json::from_str(peers).unwrap();
         assert_eq!((p.records, p.latency_us, p.first_failure.as_deref()), (7, None, Some("x")));

@@ -12,7 +12,7 @@ use tidemill_types::{
 };
 use uuid::Uuid;
 
-use super::Size;
+use crate::args::Size;
 
 const EPOCH: Epoch = Epoch(1);
 /// Records of 1 KiB in a full ledger.

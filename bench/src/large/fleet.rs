@@ -1,6 +1,7 @@
 //! A quorum of three, and any number of bookies and brokers, as processes on loopback.
 
 use std::{
+    collections::VecDeque,
     fs,
     net::Ipv4Addr,
     process::Command,
@@ -10,17 +11,42 @@ use std::{
 
 use anyhow::{Context, ensure};
 
+use super::progress::Progress;
 use crate::{
     args::Args,
-    files,
-    job::{Done, Job, PATIENCE},
-    process::{self, Server},
+    machine::{
+        files,
+        job::{Done, Job, PATIENCE},
+        process::{self, Server},
+    },
+    outcome::Printed,
     system::metric,
 };
 
 /// On a few shared cores, a burst of work delays every process for seconds. A killed broker is still noticed at once, by its refused connection.
 const LONG_TIMEOUTS: [&str; 3] =
     ["--session-ttl-ms=30000", "--raft-election-min-ms=4000", "--raft-election-max-ms=5000"];
+
+/// The timeout of each request and each delivery. On shared cores, one that takes minutes can still be making progress.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The niceness of the members. In production the quorum has cores of its own, so here it gets one nearly whenever it has work.
+#[derive(Clone, Copy)]
+pub(super) struct Priorities {
+    pub(super) quorum: i8,
+    pub(super) others: i8,
+}
+
+impl Priorities {
+    /// Each step of niceness is a factor of 1.25 in CPU time, so a thread of the quorum outweighs 265 others, or 68 without privileges.
+    fn widest() -> anyhow::Result<Self> {
+        // Without the privilege, `nice` warns and leaves the priority as it is.
+        let mut probe = Command::new("nice");
+        probe.args(["-n", "-20", "nice"]);
+        let can_raise = process::done(probe)?.starts_with('-');
+        Ok(if can_raise { Self { quorum: -20, others: 5 } } else { Self { quorum: 0, others: 19 } })
+    }
+}
 
 pub(super) struct Member {
     pub(super) server: Server,
@@ -72,6 +98,7 @@ pub(super) struct Fleet<'a> {
     args: &'a Args,
     /// Two for each member of the quorum.
     quorum_ports: Vec<u16>,
+    pub(super) priorities: Priorities,
     pub(super) quorum: Vec<Member>,
     pub(super) brokers: Vec<Member>,
     pub(super) bookies: Vec<Member>,
@@ -83,7 +110,15 @@ impl<'a> Fleet<'a> {
         files::emptied(&args.data)?;
         fs::create_dir_all(args.out.join("large-cluster"))?;
         let quorum_ports = process::lasting_ports(6)?;
-        Ok(Self { args, quorum_ports, quorum: Vec::new(), brokers: Vec::new(), bookies: Vec::new() })
+        let priorities = Priorities::widest()?;
+        Ok(Self {
+            args,
+            quorum_ports,
+            priorities,
+            quorum: Vec::new(),
+            brokers: Vec::new(),
+            bookies: Vec::new(),
+        })
     }
 
     /// A new cluster in three zones.
@@ -117,9 +152,9 @@ impl<'a> Fleet<'a> {
 
     fn spawn(&self, role: &str, index: usize, ports: &[u16], flags: &[&str]) -> anyhow::Result<Member> {
         let (name, address, http) = (format!("{role}-{index}"), format!("127.0.0.1:{}", ports[0]), ports[1]);
-        // In production, the quorum does not compete with a hundred processes for a core.
+        let niceness = if role == "meta" { self.priorities.quorum } else { self.priorities.others };
         let mut command = Command::new("nice");
-        command.args(["-n", if role == "meta" { "0" } else { "5" }]).arg(&self.args.binary).arg(role);
+        command.args(["-n", &niceness.to_string()]).arg(&self.args.binary).arg(role);
         command
             .args(["--name", &name, "--listen", &address, &format!("--http=127.0.0.1:{http}")])
             .args(flags);
@@ -142,31 +177,48 @@ impl<'a> Fleet<'a> {
     pub(super) fn call(&self, words: &[&str]) -> anyhow::Result<Done> {
         let mut command = Command::new(&self.args.binary);
         command.args(self.brokers.first().map(|broker| format!("--server={}", broker.address)));
-        command.arg("--timeout=1m").args(words);
-        Job::spawn(command, self.args.time() + Duration::from_secs(10))?.finish(|| false)
+        command.arg(format!("--timeout={}s", REQUEST_TIMEOUT.as_secs())).args(words);
+        // The command fails by itself if a request times out, so this limit only ends one that hangs.
+        Job::spawn(command, self.args.time() + 4 * REQUEST_TIMEOUT)?.finish(|| false)
     }
 
-    /// Runs `tidemill bench`, and returns the number of records.
-    pub(super) fn bench(&self, words: &str) -> anyhow::Result<u64> {
+    /// Runs `tidemill bench`.
+    pub(super) fn bench(&self, words: &str) -> anyhow::Result<Printed> {
         let words: Vec<_> = ["bench"].into_iter().chain(words.split_whitespace()).chain(["--json"]).collect();
-        Ok(self.call(&words)?.printed()?.all_records())
+        self.call(&words)?.printed()
     }
 
-    /// Waits until each broker serves its share. It polls one at a time, because their metrics take CPU too.
+    /// Waits until each broker serves its share, for as long as any of them gains partitions.
     pub(super) fn wait_for_owners(&self, partitions: u32) -> anyhow::Result<()> {
         let share = f64::from(partitions / u32::try_from(self.brokers.len())?);
-        wait_until("the brokers to serve all partitions", || {
+        let mut progress = Progress::new(Instant::now());
+        let mut most_served = vec![0.0_f64; self.brokers.len()];
+        loop {
+            let mut pending: VecDeque<usize> = (0..self.brokers.len()).collect();
             let mut served = 0.0;
-            for broker in &self.brokers {
-                wait_until(&format!("{} to serve {share} partitions", broker.address), || {
-                    let [owned, opening] =
-                        broker.metrics(["broker_partitions_owned", "broker_partitions_opening"])?;
-                    let is_done = owned >= share && opening < 1.0;
-                    served += if is_done { owned } else { 0.0 };
-                    Ok(is_done)
+            while let Some(index) = pending.pop_front() {
+                let broker = &self.brokers[index];
+                let [owned, opening] =
+                    broker.metrics(["broker_partitions_owned", "broker_partitions_opening"])?;
+                most_served[index] = most_served[index].max(owned - opening);
+                progress.check(most_served.iter().sum(), Instant::now()).with_context(|| {
+                    format!(
+                        "the brokers do not serve their shares of {partitions} partitions; {} owns {owned}, and is opening {opening}",
+                        broker.address
+                    )
                 })?;
+                if owned >= share && opening < 1.0 {
+                    served += owned;
+                } else {
+                    pending.push_back(index);
+                    // Serving metrics takes CPU too.
+                    thread::sleep(process::LOOK);
+                }
             }
-            Ok(served >= f64::from(partitions))
-        })
+            if served >= f64::from(partitions) {
+                return Ok(());
+            }
+            thread::sleep(process::LOOK);
+        }
     }
 }

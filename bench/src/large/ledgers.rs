@@ -10,8 +10,9 @@ use std::{
 use tidemill_types::meta::{ControlQuery, Query};
 
 use super::{
-    Table, backup,
+    backup,
     fleet::{Fleet, Member, total, wait_until},
+    table::Table,
     usage::{footprint, idle, measure},
 };
 use crate::{args::Args, outcome::MIB};

@@ -5,14 +5,14 @@ use std::slice;
 use anyhow::ensure;
 
 use super::{
-    Table,
     fleet::{Fleet, total, wait_until},
+    table::Table,
     usage::cpu,
 };
 use crate::{
     args::Args,
+    machine::process,
     outcome::{COPIES, MIB, as_f64},
-    process,
 };
 
 const RECORD_BYTES: f64 = 1_024.0;
@@ -57,7 +57,7 @@ pub(super) fn run(args: &Args, table: &mut Table) -> anyhow::Result<()> {
         let (start, mut all) = (Totals::of(&fleet)?, 0);
         for round in 1..=args.rounds() {
             let before = Totals::of(&fleet)?;
-            let records = fleet.bench(&format!("e2e --record-bytes=1KiB {flags}"))?;
+            let records = fleet.bench(&format!("e2e --record-bytes=1KiB {flags}"))?.all_records();
             ensure!(records > 0, "no records were written");
             Totals::of(&fleet)?.report(&before, records, table, &format!("{name}, round {round}"));
             all += records;

@@ -3,12 +3,12 @@
 use std::{collections::HashSet, fs, time::Instant};
 
 use super::{
-    Table,
     fleet::{Fleet, Member},
+    table::Table,
 };
 use crate::{
+    machine::process,
     outcome::{MIB, as_f64},
-    process,
 };
 
 const QUORUM_COUNTERS: [&str; 4] =
@@ -55,6 +55,7 @@ pub(super) fn measure<T>(
     for ((counter, before), after) in QUORUM_COUNTERS.iter().zip(counters).zip(quorum_counters(fleet)?) {
         table.row(name, counter, after - before);
     }
+    table.row(name, "Raft term afterwards", fleet.quorum[0].metric("meta_term")?);
     result
 }
 

@@ -9,18 +9,18 @@ use std::{
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
+use tokio::runtime::Runtime;
 
-use super::{
-    OURS,
-    sheet::{Figures, Sheet},
-};
+use super::sheet::{Figures, OURS, Sheet};
 use crate::{
     args::Args,
-    files,
-    job::{Done, Job, PATIENCE},
-    limits,
+    load,
+    machine::{
+        disk, files,
+        job::{Done, Job, PATIENCE},
+        process::{self, Server},
+    },
     outcome::{MIB, as_f64},
-    process::{self, Server},
     system::{Owners, Running, System, Tidemill},
 };
 
@@ -46,7 +46,7 @@ pub(super) fn bench(ours: &Tidemill, running: &Running, arguments: &str) -> anyh
 }
 
 /// The first number after `label`, in the same line.
-pub(super) fn number_after(text: &str, label: &str) -> anyhow::Result<f64> {
+fn number_after(text: &str, label: &str) -> anyhow::Result<f64> {
     let rest = text.lines().find_map(|line| Some(line.split_once(label)?.1));
     let number = rest.and_then(|rest| rest.split([' ', '%']).find_map(|word| word.parse().ok()));
     number.with_context(|| format!("no number after {label:?} in: {text}"))
@@ -87,7 +87,7 @@ pub(super) fn partitions(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
     for _ in 0..args.rounds() {
         let running = ours.start(Owners::Several)?;
         let write = |timing: &str| -> anyhow::Result<Figures> {
-            limits::settle(&args.data)?;
+            disk::settle(&args.data)?;
             let arguments = format!("produce --json --partitions=20000 --keys=400000 --rate=50000 {timing}");
             let printed = bench(&ours, &running, &arguments)?.printed()?;
             let latency = printed.latency_us.context("no latencies")?;
@@ -173,18 +173,13 @@ fn start_minio(args: &Args, port: u16) -> anyhow::Result<Server> {
 }
 
 pub(super) fn mirror(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
-    let mut own = args.clone();
-    own.only = vec!["catch-up".to_owned(), "lag".to_owned()];
+    let runtime = Runtime::new()?;
     for _ in 0..args.rounds() {
-        crate::mirror::run(&own)?;
-        let text = fs::read_to_string(args.out.join("mirror.md"))?;
-        let of = |label| number_after(&text, label);
-        sheet.add("Catch-up", OURS, Ok(vec![("% of the direct write rate", of("direct write rate |")?)]))?;
-        sheet.add(
-            "Lag at 10,000 records/s",
-            OURS,
-            Ok(vec![("p50 ms", of("| p50")?), ("p99 ms", of("ms, p99")?)]),
-        )?;
+        let share = runtime.block_on(Box::pin(load::mirror::catch_up(args)))?;
+        sheet.add("Catch-up", OURS, Ok(vec![("% of the direct write rate", share * 100.0)]))?;
+        let (p50, p99) = runtime.block_on(Box::pin(load::mirror::lag(args)))?;
+        let lag = vec![("p50 ms", p50.as_secs_f64() * 1e3), ("p99 ms", p99.as_secs_f64() * 1e3)];
+        sheet.add("Lag at 10,000 records/s", OURS, Ok(lag))?;
     }
     Ok(())
 }
@@ -195,14 +190,9 @@ mod tests {
 
     #[test]
     fn a_figure_comes_from_the_first_line_with_its_label() {
-        let text = "routing client    150000 records/s\nPublish, 1000 records per request  90 (60 % of the routing client)\n\
-                    | 70% of the direct write rate | 85%: 1 of 2 |\n| p99 under 500 ms | p50 120 ms, p99 180 ms |\n";
-        let labels =
-            ["routing client", "1000 records per request", "direct write rate |", "| p50", "ms, p99"];
-        assert_eq!(
-            labels.map(|label| number_after(text, label).unwrap()),
-            [150_000.0, 90.0, 85.0, 120.0, 180.0]
-        );
+        let text = "routing client    150000 records/s\nPublish, 1000 records per request  90 (60 % of the routing client)\n";
+        let labels = ["routing client", "1000 records per request"];
+        assert_eq!(labels.map(|label| number_after(text, label).unwrap()), [150_000.0, 90.0]);
         assert!(number_after(text, "empty gRPC call").is_err());
     }
 }

@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{
     args::Args,
+    load::piece,
     outcome::COPIES,
-    piece,
     system::Layout,
     work::{self, Kind, Reading, Work},
 };
@@ -26,7 +26,7 @@ pub(super) const METHOD: &str = "Kafka's Java client with its default settings, 
     of the live records, and each producer commits once a second.";
 
 /// Light loads come first, because a disk is slow for a while after a full load.
-pub(super) const TURNS: [Turn<'static>; 5] = [
+const TURNS: [Turn<'static>; 5] = [
     Turn { name: "live", compares_builds: true, run: &live },
     Turn { name: "wide", compares_builds: true, run: &wide },
     Turn { name: "zstd and transactions", compares_builds: false, run: &zstd_and_transactions },

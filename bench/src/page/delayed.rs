@@ -1,22 +1,17 @@
-//! The sections with a delay between hosts. They run in a network namespace of their own.
+//! The section with a delay between hosts. It runs in a network namespace of its own.
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
-
 use super::{
-    OURS, alone,
     keyed::{Column, Write},
     sheet::Sheet,
     turns::{self, Turn},
 };
 use crate::{
     args::Args,
-    cores::CoreTime,
-    network::Network,
+    machine::{cores::CoreTime, network::Network},
     outcome::as_f64,
-    queues,
-    system::{Layout, Members, Tidemill},
+    system::Layout,
 };
 
 pub(super) const NETWORK: &str = "Loads of the first section, with 1 ms of delay in each direction between hosts. The client and every \
@@ -25,12 +20,6 @@ pub(super) const NETWORK: &str = "Loads of the first section, with 1 ms of delay
     5 ms. The consumer's default receive buffer of 64 KiB limits what a round trip carries, so the second replay lets the kernel size it. \
     Both replays start before sorting has finished. The relay has one thread, so it limits the rate if it is runnable, which includes \
     waiting for a core, nearly all the time. If the cores are saturated instead, its CPU is taken from the client and the servers.";
-pub(super) const ROUND_TRIPS: &str = "Only the bookies are on other hosts, with a round trip of 100 ms. Each figure is a latency divided \
-    by the measured round trip. The queue gets 20 messages/s from the Rust client, and its latency is the median from send to delivery. \
-    `Publish` has 64 callers that each send one record to its owner, and its latency is the mean.";
-
-/// As in `tidemill bench messages`.
-const CALLERS: f64 = 64.0;
 
 pub(super) fn network(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
     let network = Network::<7>::new(args, Duration::from_millis(1))?;
@@ -76,22 +65,4 @@ pub(super) fn network(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
         Turn { name: "full speed", compares_builds: true, run: &full_speed },
     ];
     turns::compare(args, sheet, layout, &all)
-}
-
-pub(super) fn round_trips(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
-    let network = Network::<3>::new(args, Duration::from_millis(50))?;
-    let layout = Layout { meta: network.own, bookies: network.others, brokers: [network.own; 3] };
-    let (ours, client) = (Members::new(args, layout)?, Tidemill::new(args)?);
-    let round_trip = network.round_trip()?.as_secs_f64();
-    for _ in 0..args.rounds() {
-        let running = ours.start_servers()?;
-        let delivery = queues::load(args, &running, "", 20)?.latency_us.context("no latencies")?.p50 / 1e6;
-        sheet.add("A queue's delivery", OURS, Ok(vec![("round trips", delivery / round_trip)]))?;
-        let arguments = format!("messages --record-bytes=100B --seconds={}", args.time().as_secs());
-        let text = alone::bench(&client, &running, &arguments)?.json;
-        let rate = alone::number_after(&text, "the same at the owner")?;
-        ensure!(rate > 0.0, "nothing was published: {text}");
-        sheet.add("`Publish`", OURS, Ok(vec![("round trips", CALLERS / rate / round_trip)]))?;
-    }
-    Ok(())
 }

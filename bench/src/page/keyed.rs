@@ -6,15 +6,15 @@ use anyhow::{Context, ensure};
 use serde::Deserialize;
 use tokio::runtime::Runtime;
 
-use super::{
-    OURS, consume,
-    sheet::{CPU, Figures, RATE},
-};
+use super::sheet::{CPU, Figures, OURS, RATE};
 use crate::{
     args::Args,
-    files, limits,
+    load::consume,
+    machine::{
+        disk, files,
+        process::{self, Server},
+    },
     outcome::{COPIES, Latency, as_f64},
-    process::{self, Server},
     system::{Members, Owners, Running, System},
 };
 
@@ -133,10 +133,10 @@ impl<'a> Column<'a> {
         Ok(column)
     }
 
-    /// Whether it runs a load that is not among the main ones. On the page, the baseline and the variants do so only with `--only`.
+    /// Whether it runs a load that is not among the main ones. The baseline and the variants do so only with `--only`.
     pub(super) fn takes_part_in(&self, load: &str) -> bool {
         let is_other_build = self.tidemill.is_some() && self.name != OURS;
-        let saves_time = self.args.is_page() && self.args.only.is_empty();
+        let saves_time = self.args.only.is_empty();
         self.args.wants(load) && !(is_other_build && saves_time)
     }
 
@@ -168,7 +168,7 @@ impl<'a> Column<'a> {
         self.tidemill.map_or(Ok(()), |members| members.configure_topic(write.topic))?;
         files::synced(&self.args.data)?;
         if write.rate > 0 {
-            limits::settle(&self.args.data)?;
+            disk::settle(&self.args.data)?;
         }
         Ok(())
     }

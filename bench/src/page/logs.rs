@@ -7,19 +7,14 @@ use std::{
 
 use anyhow::{Context, bail, ensure};
 
-use super::{
-    OURS,
-    sheet::{Figures, Sheet},
-};
+use super::sheet::{Figures, OURS, Sheet};
 use crate::{
-    args::{Args, PeerName},
-    kafka_tools,
+    args::Args,
+    load::{piece, transactions},
+    machine::process::{self, Blow},
     outcome::{MIB, Outcome},
-    piece, process, security,
-    system::{self, KafkaListener, Owners, Running, System, Tidemill},
-    transactions,
-    turn::IDLE,
-    work::{self, Blow, Kind, Load, Reading, STRUCK_AFTER, TRICKLE, Work},
+    system::{Kafka, KafkaListener, Owners, Pulsar, Running, System, Tidemill},
+    work::{self, Kind, Reading, STRUCK_AFTER, TRICKLE, Work},
 };
 
 pub(super) const KAFKA: &str = "The first two columns use Kafka's Java client with the same settings, against three brokers. The Rust \
@@ -36,9 +31,11 @@ pub(super) const FAILOVER: &str = "Each case starts a new cluster with default t
     brokers. Tidemill has one metadata node, which is not stopped; each of Kafka's nodes is also a controller.";
 
 const RUST_CLIENT: &str = "Tidemill, Rust client";
+/// How long an idle system is left alone before its memory is read.
+const IDLE: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Case {
+enum Case {
     EndToEnd,
     Acknowledge,
     Commit,
@@ -57,9 +54,7 @@ impl Case {
         let (name, work) = match self {
             Self::Commit => return ("Commit over 8 partitions", None),
             Self::EndToEnd => ("End to end at 1,000/s", work::at_once(Kind::EndToEnd(TRICKLE), time)),
-            Self::Acknowledge => {
-                ("Acknowledgement at 1,000/s", work::at_once(Kind::Latency(Load::Trickle, TRICKLE), time))
-            }
+            Self::Acknowledge => ("Acknowledgement at 1,000/s", work::at_once(Kind::Latency(TRICKLE), time)),
             // Longer, so that the reads take more than a moment.
             Self::Write => ("Write 100 B", Work { time: time * 2, ..full }),
             Self::Read(Reading::Cache) => ("Catch-up read, warm page cache", read(Reading::Cache)),
@@ -86,15 +81,8 @@ struct Column<'a> {
     quiet_p99_ms: Option<f64>,
 }
 
-fn peer(args: &Args, name: PeerName) -> anyhow::Result<Box<dyn System>> {
-    let mut own = args.clone();
-    own.peers = vec![name];
-    system::all(&own)?.pop().context("no peer")
-}
-
 pub(super) fn kafka(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
-    let (listener, kafka, native) =
-        (KafkaListener::new(args)?, peer(args, PeerName::Kafka)?, Tidemill::new(args)?);
+    let (listener, kafka, native) = (KafkaListener::new(args)?, Kafka::new(args)?, Tidemill::new(args)?);
     // Light loads come first, because a disk is slow for a while after a full load.
     let first = [
         Case::EndToEnd,
@@ -105,8 +93,7 @@ pub(super) fn kafka(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
         Case::Read(Reading::Disk),
         Case::Read(Reading::BesideWriter),
     ];
-    let systems: [(&str, &dyn System); 3] =
-        [(OURS, &listener), ("Kafka", kafka.as_ref()), (RUST_CLIENT, &native)];
+    let systems: [(&str, &dyn System); 3] = [(OURS, &listener), ("Kafka", &kafka), (RUST_CLIENT, &native)];
     compare(args, sheet, &systems, &[&first, &[Case::SmallBatches, Case::LargeRecords]])
 }
 
@@ -114,19 +101,16 @@ pub(super) fn tls(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
     let (listener, native) = (KafkaListener::new(args)?.secure(), Tidemill::new(args)?.secure());
     let certificate = std::path::absolute(args.data.join("certificate"))?;
     let issuer = native.start(Owners::Usual)?;
-    security::keep_certificate(&native.tls_dir(), &certificate)?;
+    native.keep_certificate(&certificate)?;
     drop(issuer);
-    let mut own = args.clone();
-    own.peers = vec![PeerName::Kafka];
-    let kafka = system::kafka_with_tls(&own, &certificate)?.pop().context("no peer")?;
-    let systems: [(&str, &dyn System); 3] =
-        [(OURS, &listener), ("Kafka", kafka.as_ref()), (RUST_CLIENT, &native)];
+    let kafka = Kafka::new(args)?.with_tls(&certificate);
+    let systems: [(&str, &dyn System); 3] = [(OURS, &listener), ("Kafka", &kafka), (RUST_CLIENT, &native)];
     compare(args, sheet, &systems, &[&[Case::Write, Case::Read(Reading::Cache)]])
 }
 
 pub(super) fn pulsar(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
-    let (native, pulsar) = (Tidemill::new(args)?, peer(args, PeerName::Pulsar)?);
-    let systems: [(&str, &dyn System); 2] = [(OURS, &native), ("Pulsar", pulsar.as_ref())];
+    let (native, pulsar) = (Tidemill::new(args)?, Pulsar::new(args)?);
+    let systems: [(&str, &dyn System); 2] = [(OURS, &native), ("Pulsar", &pulsar)];
     compare(
         args,
         sheet,
@@ -137,7 +121,7 @@ pub(super) fn pulsar(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
 
 /// Starts and warms each system once. They take turns at each case, so that a slow minute affects all of them, and the others are idle
 /// meanwhile. Each group of cases starts without topics, which limits the disk space.
-pub(super) fn compare(
+fn compare(
     args: &Args,
     sheet: &mut Sheet,
     systems: &[(&str, &dyn System)],
@@ -149,8 +133,7 @@ pub(super) fn compare(
         println!("  starting {name}");
         let mut running = system.start(Owners::Usual).with_context(|| format!("cannot start {name}"))?;
         if running.has_java_client() {
-            kafka_tools::warm_up(args, system, &mut running)
-                .with_context(|| format!("cannot warm up {name}"))?;
+            piece::warm_up(args, system, &mut running).with_context(|| format!("cannot warm up {name}"))?;
         }
         if system.compiles_as_it_runs() && groups.iter().any(|cases| cases.contains(&Case::Commit)) {
             transactions::commit_ms(system, &running, args.run_in() / 4)?;
@@ -223,11 +206,10 @@ fn figures(case: Case, outcome: &Outcome, quiet_p99_ms: Option<f64>) -> Option<F
 }
 
 pub(super) fn failover(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
-    let (listener, kafka, native) =
-        (KafkaListener::new(args)?, peer(args, PeerName::Kafka)?, Tidemill::new(args)?);
+    let (listener, kafka, native) = (KafkaListener::new(args)?, Kafka::new(args)?, Tidemill::new(args)?);
     let cases: [(&str, &dyn System, Blow); 4] = [
         (OURS, &listener, Blow::Kill),
-        ("Kafka", kafka.as_ref(), Blow::Kill),
+        ("Kafka", &kafka, Blow::Kill),
         (RUST_CLIENT, &native, Blow::Kill),
         (RUST_CLIENT, &native, Blow::Freeze),
     ];

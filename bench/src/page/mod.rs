@@ -1,8 +1,6 @@
 //! `cargo xtask bench --page`: every figure of `docs/performance.md`, from one build on one machine.
 
 mod alone;
-pub(crate) mod builds;
-mod consume;
 mod defaults;
 mod delayed;
 mod idle;
@@ -18,48 +16,12 @@ use std::{fs, path::Path, process::Command, time::Instant};
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
-use self::sheet::{BASELINE, KAFKA, OURS, Sheet};
+use self::sheet::Sheet;
 use crate::{
-    args::Args,
-    files,
-    network::{self, Host},
-    process,
-    report::Results,
-    system,
+    args::{Args, Section},
+    machine::{description, files, network, process},
+    system::{Kafka, System},
 };
-
-/// A table of the page.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Section {
-    /// Keyed writes, replays and wide consumers beside Kafka, with the client's default settings.
-    Defaults,
-    /// Some of those loads with 1 ms of delay between hosts. Needs root.
-    Network,
-    /// Writes, reads, latency and transactions beside Kafka.
-    Kafka,
-    /// Writes and reads with TLS beside Kafka.
-    Tls,
-    /// Start time, idle memory and failover beside Kafka.
-    Failover,
-    /// Queues and AMQP clients beside RabbitMQ.
-    Queues,
-    /// The Messages service beside an empty gRPC call.
-    Messages,
-    /// Round trips to the bookies for a queue's delivery and for `Publish`. Needs root.
-    RoundTrips,
-    /// Latency at a million records per second on one broker.
-    Paced,
-    /// CPU use of an empty cluster, of idle queues and of idle mirrored partitions.
-    Idle,
-    /// Keyed writes over 20,000 partitions.
-    Partitions,
-    /// Uploads to MinIO and reads from it. Needs `minio` on the path.
-    Offload,
-    /// Catch-up and lag of a mirror.
-    Mirror,
-    /// Writes, reads and latency beside Pulsar.
-    Pulsar,
-}
 
 type Measure = fn(&Args, &mut Sheet) -> anyhow::Result<()>;
 
@@ -74,7 +36,6 @@ impl Section {
             Self::Failover => ("failover", logs::FAILOVER, logs::failover),
             Self::Queues => ("queues", queues::METHOD, queues::measure),
             Self::Messages => ("messages", alone::MESSAGES, alone::messages),
-            Self::RoundTrips => ("round-trips", delayed::ROUND_TRIPS, delayed::round_trips),
             Self::Paced => ("paced", paced::METHOD, paced::measure),
             Self::Idle => ("idle", idle::METHOD, idle::measure),
             Self::Partitions => ("partitions", alone::PARTITIONS, alone::partitions),
@@ -97,8 +58,7 @@ impl Section {
     fn measure_isolated(self, args: &Args, setup: &str, dir: &Path) -> Sheet {
         let name = self.parts().0;
         // Packages cannot be fetched from inside.
-        let fetch = || system::kafka_on(args, [Host::LOOPBACK; 3])?.fetch();
-        let fetched = if self == Self::Network { fetch() } else { Ok(()) };
+        let fetched = Kafka::new(args).and_then(|kafka| kafka.fetch());
         let saved =
             fetched.and_then(|()| network::run_isolated(name)).and_then(|()| Sheet::load(dir, name, setup));
         saved.and_then(|sheet| sheet.context("no results were saved")).unwrap_or_else(|error| {
@@ -117,10 +77,15 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         return section.measure(args, &setup).save(&dir, section.parts().0);
     }
     let sections = if args.section.is_empty() { Section::value_variants() } else { args.section.as_slice() };
+    let has_changes = !args.set.is_empty() || !args.variant.is_empty() || args.no_kafka;
+    let can_select = |section: &Section| match section {
+        Section::Defaults | Section::Network => true,
+        Section::Idle => !has_changes,
+        _ => false,
+    };
     ensure!(
-        selection(args).is_none()
-            || sections.iter().all(|s| matches!(s, Section::Defaults | Section::Network)),
-        "--only, --skip, --variant, --set and --no-kafka apply only to the sections defaults and network"
+        selection(args).is_none() || sections.iter().all(can_select),
+        "--variant, --set and --no-kafka apply only to the sections defaults and network, and --only and --skip also to idle"
     );
     let mut failed = Vec::new();
     for section in sections {
@@ -132,7 +97,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         println!("{name}:");
         let begin = Instant::now();
         let sheet = match section {
-            Section::Network | Section::RoundTrips => section.measure_isolated(args, &setup, &dir),
+            Section::Network => section.measure_isolated(args, &setup, &dir),
             _ => section.measure(args, &setup),
         };
         sheet.save(&dir, name)?;
@@ -186,7 +151,7 @@ fn setup(args: &Args) -> anyhow::Result<String> {
         build(&args.binary)?,
         baseline.map(|build| format!("- Baseline: {build}.\n")).unwrap_or_default(),
         selection(args).map(|options| format!("- Selection: {options}.\n")).unwrap_or_default(),
-        Results::new().machine,
+        description::machine(),
         args.rounds(),
         args.time().as_secs(),
         args.run_in().as_secs(),
@@ -204,7 +169,7 @@ mod tests {
         for section in Section::value_variants() {
             let args = Args::of(&["--section", section.parts().0]);
             assert_eq!(args.section, [*section]);
-            assert_eq!((args.is_page(), args.rounds(), args.time().as_secs()), (true, 3, 5));
+            assert_eq!((args.rounds(), args.time().as_secs()), (3, 5));
         }
     }
 }

@@ -9,15 +9,13 @@ use std::{
 use anyhow::{Context, anyhow};
 
 use super::{
-    BASELINE, OURS, alone,
-    sheet::{CPU, RATE, Sheet},
+    alone,
+    sheet::{BASELINE, CPU, OURS, RATE, Sheet},
 };
 use crate::{
     args::Args,
-    cores::CoreTime,
-    files, limits,
+    machine::{cores::CoreTime, disk, files, process},
     outcome::as_f64,
-    process,
     system::{Owners, System, Tidemill, metric},
 };
 
@@ -78,7 +76,7 @@ impl Run {
     fn measure(args: &Args, system: &Tidemill) -> anyhow::Result<Self> {
         let running = system.start(Owners::Usual)?;
         files::synced(&args.data)?;
-        limits::settle(&args.data)?;
+        disk::settle(&args.data)?;
         let arguments =
             format!("produce --json --rate=1000000 --linger=1ms --duration={}s", 2 * args.time().as_secs());
         let metrics_before = system.metrics("bookie-")?;

@@ -2,16 +2,16 @@
 
 use anyhow::Context;
 
-use super::{
-    OURS,
-    sheet::{Figures, Sheet},
-};
+use super::sheet::{Figures, OURS, Sheet};
 use crate::{
-    amqp::{self, Target, perf_test},
     args::Args,
-    files, limits,
+    load::{
+        amqp::{self, Target},
+        perf_test, queues,
+    },
+    machine::{disk, files},
     outcome::as_f64,
-    queues, system,
+    system,
     work::TRICKLE,
 };
 
@@ -31,9 +31,8 @@ const CASES: [(&str, bool, u64); 4] = [
 
 /// RabbitMQ is started once, and gets a new queue for each load. Tidemill is started for each.
 pub(super) fn measure(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
-    let (jars, rabbit) = (system::maven_packages(args, "perf-test")?, system::current_rabbitmq(args)?);
-    rabbit.fetch()?;
-    let rabbit = amqp::start_rabbitmq(args, &jars, rabbit.as_ref())?;
+    let jars = system::maven_packages(args, "perf-test")?;
+    let rabbit = amqp::start_rabbitmq(args, &jars)?;
     for rate in [0, TRICKLE] {
         queues::load(args, &rabbit.running, &format!("warm-up-{rate}"), rate)
             .context("cannot warm up RabbitMQ's client")?;
@@ -41,7 +40,7 @@ pub(super) fn measure(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
     for (index, (case, is_perf_test, rate)) in (0..args.rounds()).flat_map(|_| CASES).enumerate() {
         let queue = format!("load-{index}");
         let run = |target: &Target<'_>| load(args, target, &queue, is_perf_test, rate);
-        let ours = amqp::start_tidemill(args, &jars, false).and_then(|target| run(&target));
+        let ours = amqp::start_tidemill(args, &jars).and_then(|target| run(&target));
         sheet.add(case, OURS, ours)?;
         sheet.add(case, "RabbitMQ", run(&rabbit))?;
     }
@@ -57,11 +56,10 @@ fn load(
 ) -> anyhow::Result<Figures> {
     files::synced(&args.data)?;
     if rate > 0 {
-        limits::settle(&args.data)?;
+        disk::settle(&args.data)?;
     }
     let (per_second, latency_ms) = if is_perf_test {
-        let load = perf_test::Load { queues: 1, in_flight: 1_000, rate: (rate > 0).then_some(rate) };
-        let measured = perf_test::measure(target, queue, load)?;
+        let measured = perf_test::measure(target, queue, rate)?;
         (measured.received, measured.latency_ms)
     } else {
         let printed = queues::load(args, &target.running, queue, rate)?;

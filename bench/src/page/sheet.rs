@@ -5,7 +5,7 @@ use std::{fs, io, path::Path};
 use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 
-use crate::{outcome::median, report::number};
+use crate::outcome::median;
 
 /// The titles of columns.
 pub(super) const OURS: &str = "Tidemill";
@@ -185,10 +185,15 @@ fn spread(rounds: &[f64]) -> String {
 /// Three significant digits, and at most two decimals.
 fn rounded(value: f64) -> String {
     if value < 100.0 {
-        return number(value, if value < 10.0 { 2 } else { 1 });
+        let decimals = if value < 10.0 { 2 } else { 1 };
+        return format!("{value:.decimals$}");
     }
     let unit = 10_f64.powf(value.log10().floor() - 2.0);
-    number((value / unit).round() * unit, 0).replace(' ', ",")
+    let mut text = format!("{:.0}", (value / unit).round() * unit);
+    for at in (1..text.len()).rev().skip(2).step_by(3) {
+        text.insert(at, ',');
+    }
+    text
 }
 
 #[cfg(test)]

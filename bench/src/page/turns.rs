@@ -2,10 +2,13 @@
 
 use anyhow::ensure;
 
-use super::{BASELINE, KAFKA, OURS, keyed::Column, sheet::Sheet};
+use super::{
+    keyed::Column,
+    sheet::{BASELINE, KAFKA, OURS, Sheet},
+};
 use crate::{
     args::Args,
-    system::{self, Layout, Members, System},
+    system::{Kafka, Layout, Members, System},
 };
 
 /// Loads that share their topics.
@@ -34,13 +37,13 @@ pub(super) fn compare(
     // This also fetches Kafka, whose packages contain the client.
     ours.fetch()?;
     let builds = other_builds(args, layout)?;
-    let kafka = system::kafka_on(args, layout.brokers)?;
+    let kafka = Kafka::new(args)?.on(layout.brokers);
     let mut columns = vec![Column::start(args, OURS, &ours, Some(&ours))?];
     for (name, members) in &builds {
         columns.push(Column::start(args, name, members, Some(members))?);
     }
     if !args.no_kafka {
-        columns.push(Column::start(args, KAFKA, kafka.as_ref(), None)?);
+        columns.push(Column::start(args, KAFKA, &kafka, None)?);
     }
     for _ in 0..args.rounds() {
         for turn in &turns {

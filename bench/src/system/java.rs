@@ -9,15 +9,25 @@ use std::{
 
 use anyhow::Context;
 
-use super::{Place, Running};
+use super::{
+    place::Place,
+    running::{Client, Running},
+};
 use crate::{
-    job::Job,
-    process::{self, Server},
+    args::Args,
+    machine::{
+        job::Job,
+        process::{self, Server},
+    },
     work::{IN_FLIGHT, MEMORY, Work},
 };
 
-/// Fetches the packages of a pom, and returns their folder.
-pub(super) fn fetch(place: &Place, pom: &str) -> anyhow::Result<PathBuf> {
+/// Fetches the packages of `peers/POM.pom.xml`, and returns their folder.
+pub(crate) fn maven_packages(args: &Args, pom: &str) -> anyhow::Result<PathBuf> {
+    fetch(&Place::new(args, pom)?, pom)
+}
+
+fn fetch(place: &Place, pom: &str) -> anyhow::Result<PathBuf> {
     let jars = jars(place, pom);
     let complete = place.packages.join(format!("{pom}.complete"));
     if !complete.exists() {
@@ -61,12 +71,6 @@ fn classes(place: &Place, peer: &str) -> PathBuf {
     place.packages.join("classes").join(peer)
 }
 
-/// The process that does all work on one running system.
-pub(super) struct Client {
-    process: Server,
-    port: u16,
-}
-
 /// Gives servers that listen their client, and waits until they have acknowledged a record: ports open before leaders are elected.
 pub(super) fn running(
     place: &Place,
@@ -83,44 +87,30 @@ pub(super) fn running(
     let mut process = Server::start(java, place.logs.join(format!("{}-client.log", peer.to_lowercase())))?;
     process::wait_for(port, std::slice::from_mut(&mut process), Duration::from_secs(60))?;
     let running = Running { servers, address, client: Some(Client { process, port }) };
-    call(&running, "first first partitions=1", Duration::ZERO)?
-        .finish(|| false)
-        .context("the first record")?;
+    running.call("first first partitions=1", Duration::ZERO)?.finish(|| false).context("the first record")?;
     Ok(running)
-}
-
-pub(super) fn call(running: &Running, line: &str, time: Duration) -> anyhow::Result<Job> {
-    let client = running.client.as_ref().context("this system has no Java client")?;
-    Job::call(client.process.pid(), client.port, line, time)
 }
 
 /// Makes the topic.
 pub(super) fn create(running: &Running, work: &Work) -> anyhow::Result<()> {
     let line = format!("{} create partitions={}", work.topic(), work.partitions);
-    call(running, &line, Duration::ZERO)?.finish(|| false).map(drop).context("making the topic")
+    running.call(&line, Duration::ZERO)?.finish(|| false).map(drop).context("making the topic")
 }
 
-/// Starts a piece of work; at most `records_in_flight` records are unacknowledged, where the client has no bound of its own.
-pub(super) fn load(
-    running: &Running,
-    work: &Work,
-    records: u64,
-    records_in_flight: Option<u64>,
-) -> anyhow::Result<Job> {
+/// Starts a piece of work.
+pub(super) fn load(running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
     let Work { partitions, record_bytes, batch_bytes, .. } = work;
-    let bound = records_in_flight.map(|n| format!(" inFlightRecords={}", n.min(MEMORY / record_bytes)));
     // With small batches, a full buffer would take longer to drain than the work takes.
     let memory = MEMORY.min(batch_bytes * 1_024);
     let line = format!(
         "{} {} partitions={partitions} records={records} rate={} bytes={record_bytes} batchBytes={batch_bytes} \
-         lingerMs={} inFlight={IN_FLIGHT} memoryBytes={memory} warmupMs={} ms={}{}",
+         lingerMs={} inFlight={IN_FLIGHT} memoryBytes={memory} warmupMs={} ms={}",
         work.topic(),
         work.mode(),
         work.rate(),
         work.linger.as_millis(),
         work.warmup.as_millis(),
-        work.time.as_millis(),
-        bound.unwrap_or_default()
+        work.time.as_millis()
     );
-    call(running, &line, work.warmup + work.time)
+    running.call(&line, work.warmup + work.time)
 }

@@ -9,23 +9,28 @@ use std::{
 
 use anyhow::ensure;
 
-use super::{Owners, Place, Running, System, java};
+use super::{
+    interface::{Owners, System},
+    java,
+    place::Place,
+    running::Running,
+};
 use crate::{
-    files,
-    job::{Job, PATIENCE},
-    network::Host,
-    process::{self, Server},
-    transactions::TransactionLoad,
-    work::Work,
+    args::Args,
+    machine::{
+        files,
+        job::{Job, PATIENCE},
+        network::Host,
+        process::{self, Server},
+    },
+    work::{TRANSACTION_RECORDS, Work},
 };
 
 pub(super) const POM: &str = "kafka";
 pub(super) const PEER: &str = "Kafka";
 
-pub(super) struct Kafka {
+pub(crate) struct Kafka {
     place: Place,
-    /// Each append is flushed before it counts as stored.
-    flush: bool,
     /// With TLS on every listener: the folder with `ca.crt` and `keystore.pem`.
     certificate: Option<PathBuf>,
     hosts: [Host; 3],
@@ -37,15 +42,21 @@ pub(super) fn trusting(ca: &Path) -> String {
 }
 
 impl Kafka {
-    pub(super) fn new(place: Place, flush: bool) -> Self {
-        Self { place, flush, certificate: None, hosts: [Host::LOOPBACK; 3] }
+    pub(crate) fn new(args: &Args) -> anyhow::Result<Self> {
+        Ok(Self::at(Place::new(args, "kafka")?))
     }
 
-    pub(super) fn on(self, hosts: [Host; 3]) -> Self {
+    pub(super) fn at(place: Place) -> Self {
+        Self { place, certificate: None, hosts: [Host::LOOPBACK; 3] }
+    }
+
+    /// With a node on each of these hosts.
+    pub(crate) fn on(self, hosts: [Host; 3]) -> Self {
         Self { hosts, ..self }
     }
 
-    pub(super) fn with_tls(self, certificate: &Path) -> Self {
+    /// With TLS on every listener. `certificate` is a folder with `ca.crt` and `keystore.pem`.
+    pub(crate) fn with_tls(self, certificate: &Path) -> Self {
         Self { place: self.place.secure(), certificate: Some(certificate.to_owned()), ..self }
     }
 
@@ -92,23 +103,6 @@ impl Kafka {
 }
 
 impl System for Kafka {
-    fn name(&self) -> String {
-        let name = if self.flush { "Kafka, flush" } else { "Kafka" };
-        if self.certificate.is_some() { format!("{name}, TLS") } else { name.to_owned() }
-    }
-
-    fn client_properties(&self) -> Option<&Path> {
-        self.place.client_properties.as_deref()
-    }
-
-    fn settings(&self) -> String {
-        let when =
-            if self.flush { "flushed before each acknowledgement" } else { "acknowledged from page caches" };
-        format!(
-            "three copies, acks=all, min.insync.replicas=2, {when}, idempotent, heap 1 GiB a node, the kernel's socket buffers"
-        )
-    }
-
     fn compiles_as_it_runs(&self) -> bool {
         true
     }
@@ -130,7 +124,6 @@ impl System for Kafka {
         for ((client, controller), id) in clients.iter().zip(controllers).zip(1..) {
             let dir = self.place.data.join(id.to_string());
             fs::create_dir_all(&dir)?;
-            let flush = if self.flush { "log.flush.interval.messages=1\n" } else { "" };
             let config = format!(
                 "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={}\n\
                  listeners={protocol}://{client},CONTROLLER://{controller}\n\
@@ -138,7 +131,7 @@ impl System for Kafka {
                  min.insync.replicas=2\noffsets.topic.replication.factor=3\n\
                  socket.send.buffer.bytes=-1\nsocket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1\n\
                  log.segment.delete.delay.ms=1000\n\
-                 transaction.state.log.replication.factor=3\ngroup.initial.rebalance.delay.ms=0\n{flush}{security}",
+                 transaction.state.log.replication.factor=3\ngroup.initial.rebalance.delay.ms=0\n{security}",
                 voters.join(","),
                 dir.join("log").display()
             );
@@ -175,22 +168,18 @@ impl System for Kafka {
         Ok(())
     }
 
-    fn transactions_client(
-        &self,
-        running: &Running,
-        load: TransactionLoad,
-    ) -> anyhow::Result<Option<Command>> {
+    fn transactions_client(&self, running: &Running, warmup: Duration) -> anyhow::Result<Option<Command>> {
         let mut client = self.java(Host::LOOPBACK, "1g");
         // The launcher compiles a single source file by itself.
         client.arg(self.place.clients.join("java/KafkaTransactions.java")).arg(&running.address).args([
-            load.rounds.to_string(),
-            load.records.to_string(),
-            load.warmup.as_millis().to_string(),
+            "1".to_owned(),
+            TRANSACTION_RECORDS.to_string(),
+            warmup.as_millis().to_string(),
         ]);
         Ok(Some(client))
     }
 
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
-        java::load(running, work, records, None)
+        java::load(running, work, records)
     }
 }

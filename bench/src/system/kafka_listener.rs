@@ -1,14 +1,21 @@
 //! Tidemill's Kafka listener, with as many brokers as Kafka and the same Java client.
 
-use std::{path::Path, process::Command};
+use std::{process::Command, time::Duration};
 
-use super::{Owners, Place, Running, System, Tidemill, java, kafka};
+use super::{
+    interface::{Owners, System},
+    java, kafka,
+    place::Place,
+    running::Running,
+    tidemill::Tidemill,
+};
 use crate::{
     args::Args,
-    files,
-    job::Job,
-    process::{self, Server},
-    transactions::TransactionLoad,
+    machine::{
+        files,
+        job::Job,
+        process::{self, Server},
+    },
     work::Work,
 };
 
@@ -40,7 +47,9 @@ impl KafkaListener {
     /// Also writes the client's credentials, which it reads again for each load.
     fn start_servers(&self) -> anyhow::Result<Vec<Server>> {
         let servers = self.tidemill.start(Owners::Three)?.servers;
-        if let (Some(file), Some((user, token))) = (self.client_properties(), self.tidemill.credentials()?) {
+        if let (Some(file), Some((user, token))) =
+            (&self.place.client_properties, self.tidemill.credentials()?)
+        {
             let settings = format!(
                 "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n\
                  sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
@@ -54,23 +63,6 @@ impl KafkaListener {
 }
 
 impl System for KafkaListener {
-    fn name(&self) -> String {
-        let name = self.tidemill.name();
-        if self.place.client_properties.is_some() {
-            format!("{name}, Kafka listener with SASL_SSL")
-        } else {
-            name
-        }
-    }
-
-    fn client_properties(&self) -> Option<&Path> {
-        self.place.client_properties.as_deref()
-    }
-
-    fn settings(&self) -> String {
-        self.tidemill.settings()
-    }
-
     fn fetch(&self) -> anyhow::Result<()> {
         self.tidemill.fetch()?;
         java::prepare(&self.place, kafka::POM, kafka::PEER)
@@ -87,12 +79,8 @@ impl System for KafkaListener {
         Ok(())
     }
 
-    fn transactions_client(
-        &self,
-        running: &Running,
-        load: TransactionLoad,
-    ) -> anyhow::Result<Option<Command>> {
-        kafka::Kafka::new(self.place.clone(), false).transactions_client(running, load)
+    fn transactions_client(&self, running: &Running, warmup: Duration) -> anyhow::Result<Option<Command>> {
+        kafka::Kafka::at(self.place.clone()).transactions_client(running, warmup)
     }
 
     /// Every broker owns partitions of a topic with eight.
@@ -101,6 +89,6 @@ impl System for KafkaListener {
     }
 
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
-        java::load(running, work, records, None)
+        java::load(running, work, records)
     }
 }

@@ -11,15 +11,22 @@ use std::{
 
 use anyhow::{Context, ensure};
 
-use super::{Owners, Place, Running, System, java, kafka, tidemill::metric};
+use super::{
+    interface::{Owners, System},
+    java, kafka,
+    place::Place,
+    running::Running,
+    tidemill::metric,
+};
 use crate::{
-    args::Args,
-    files,
-    job::{Job, PATIENCE},
-    network::Host,
+    args::{Args, Change},
+    machine::{
+        files,
+        job::{Job, PATIENCE},
+        network::Host,
+        process::{self, Server},
+    },
     outcome::MIB,
-    process::{self, Server},
-    variant::Change,
     work::Work,
 };
 
@@ -129,7 +136,7 @@ impl Members {
     }
 
     /// Starts it with an empty directory and without the Java client. The address is that of the first broker's gRPC server.
-    pub(crate) fn start_servers(&self) -> anyhow::Result<Running> {
+    fn start_servers(&self) -> anyhow::Result<Running> {
         files::emptied(&self.place.data)?;
         fs::create_dir_all(&self.place.logs)?;
         let mut servers = vec![self.spawn(&self.all[0])?];
@@ -279,14 +286,6 @@ fn wait_until(
 }
 
 impl System for Members {
-    fn name(&self) -> String {
-        "Tidemill".to_owned()
-    }
-
-    fn settings(&self) -> String {
-        "three brokers, three bookies and one metadata node with default settings".to_owned()
-    }
-
     fn fetch(&self) -> anyhow::Result<()> {
         ensure!(self.binary.is_file(), "{} is missing", self.binary.display());
         java::prepare(&self.place, kafka::POM, kafka::PEER)
@@ -315,7 +314,7 @@ impl System for Members {
     }
 
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
-        java::load(running, work, records, None)
+        java::load(running, work, records)
     }
 }
 

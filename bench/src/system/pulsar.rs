@@ -2,13 +2,19 @@
 
 use std::{fs, process::Command, time::Duration};
 
-use anyhow::Context;
-
-use super::{Owners, Place, Running, System, java};
+use super::{
+    interface::{Owners, System},
+    java,
+    place::Place,
+    running::Running,
+};
 use crate::{
-    files,
-    job::Job,
-    process::{self, Server},
+    args::Args,
+    machine::{
+        files,
+        job::Job,
+        process::{self, Server},
+    },
     work::Work,
 };
 
@@ -29,13 +35,13 @@ const DRIVERS: [&str; 2] = [
     "-Dbookkeeper.metadata.client.drivers=org.apache.pulsar.metadata.bookkeeper.PulsarMetadataClientDriver",
 ];
 
-pub(super) struct Pulsar {
+pub(crate) struct Pulsar {
     place: Place,
 }
 
 impl Pulsar {
-    pub(super) fn new(place: Place) -> Self {
-        Self { place }
+    pub(crate) fn new(args: &Args) -> anyhow::Result<Self> {
+        Ok(Self { place: Place::new(args, "pulsar")? })
     }
 
     fn java(&self, heap: &[&str]) -> Command {
@@ -56,16 +62,6 @@ impl Pulsar {
 }
 
 impl System for Pulsar {
-    fn name(&self) -> String {
-        "Pulsar, journal sync".to_owned()
-    }
-
-    fn settings(&self) -> String {
-        "ensemble 3, write quorum 3, ack quorum 2, journal synced; its client lingers 1 ms at least and has 60 000 records \
-         a partition in flight; readers are subscriptions that acknowledge"
-            .to_owned()
-    }
-
     fn compiles_as_it_runs(&self) -> bool {
         true
     }
@@ -81,13 +77,12 @@ impl System for Pulsar {
         Ok(())
     }
 
-    fn start(&self, owners: Owners) -> anyhow::Result<Running> {
+    fn start(&self, _owners: Owners) -> anyhow::Result<Running> {
         let data = &self.place.data;
         files::emptied(data)?;
         fs::create_dir_all(&self.place.logs)?;
         let log = |name: &str| self.place.logs.join(format!("pulsar-{name}.log"));
-        let brokers = if owners == Owners::Several { 2 } else { 1 };
-        let ports = process::ports(4 + 2 * brokers)?;
+        let ports = process::ports(6)?;
         let (zk, bookies, binary, web) = (ports[0], &ports[1..4], ports[4], ports[5]);
         let write = |name: &str, text: String| {
             let file = data.join(name);
@@ -139,49 +134,31 @@ impl System for Pulsar {
         for port in bookies {
             process::wait_for(*port, &mut servers, Duration::from_secs(120))?;
         }
-        for (n, port) in ports[4..].chunks(2).enumerate() {
-            let config = write(
-                &format!("broker-{n}.conf"),
-                format!(
-                    "clusterName=c\nmetadataStoreUrl={store}\nconfigurationMetadataStoreUrl={store}\n\
-                     brokerServicePort={}\nwebServicePort={}\nbindAddress=127.0.0.1\nadvertisedAddress=127.0.0.1\n\
-                     managedLedgerDefaultEnsembleSize=3\nmanagedLedgerDefaultWriteQuorum=3\nmanagedLedgerDefaultAckQuorum=2\n\
-                     defaultRetentionTimeInMinutes=-1\ndefaultRetentionSizeInMB=-1\nbrokerDeleteInactiveTopicsEnabled=false\n\
-                     loadBalancerAutoBundleSplitEnabled=false\nfunctionsWorkerEnabled=false\n",
-                    port[0], port[1]
-                ),
-            )?;
-            let mut server = self.java(&["-Xms512m", "-Xmx1g", "-XX:MaxDirectMemorySize=2g"]);
-            server.args(["org.apache.pulsar.PulsarBrokerStarter", "--broker-conf"]).arg(config);
-            servers.push(Server::start(server, log(&format!("broker-{n}")))?);
-        }
+        let config = write(
+            "broker.conf",
+            format!(
+                "clusterName=c\nmetadataStoreUrl={store}\nconfigurationMetadataStoreUrl={store}\n\
+                 brokerServicePort={binary}\nwebServicePort={web}\nbindAddress=127.0.0.1\nadvertisedAddress=127.0.0.1\n\
+                 managedLedgerDefaultEnsembleSize=3\nmanagedLedgerDefaultWriteQuorum=3\nmanagedLedgerDefaultAckQuorum=2\n\
+                 defaultRetentionTimeInMinutes=-1\ndefaultRetentionSizeInMB=-1\nbrokerDeleteInactiveTopicsEnabled=false\n\
+                 loadBalancerAutoBundleSplitEnabled=false\nfunctionsWorkerEnabled=false\n"
+            ),
+        )?;
+        let mut server = self.java(&["-Xms512m", "-Xmx1g", "-XX:MaxDirectMemorySize=2g"]);
+        server.args(["org.apache.pulsar.PulsarBrokerStarter", "--broker-conf"]).arg(config);
+        servers.push(Server::start(server, log("broker"))?);
         for port in &ports[4..] {
             process::wait_for(*port, &mut servers, Duration::from_secs(120))?;
         }
-        let binaries: Vec<String> = ports[4..].chunks(2).map(|p| format!("127.0.0.1:{}", p[0])).collect();
         java::running(
             &self.place,
             (POM, PEER),
             servers,
-            format!("pulsar://{};http://127.0.0.1:{web}", binaries.join(",")),
+            format!("pulsar://127.0.0.1:{binary};http://127.0.0.1:{web}"),
         )
     }
 
-    /// Partitions lie at a broker by bundles: whoever has the first partition is the one.
-    fn owner(&self, running: &Running, work: &Work) -> anyhow::Result<Vec<u32>> {
-        let (binaries, web) = running.address.split_once(";http://127.0.0.1:").context("no web address")?;
-        // Authoritative: this broker answers itself instead of sending us, with an empty body, to the one that leads.
-        let topic = format!("persistent/public/default/{}-partition-0", work.topic());
-        let (_, found) = process::get(web.parse()?, &format!("/lookup/v2/topic/{topic}?authoritative=true"))?;
-        let found: serde_json::Value = serde_json::from_str(&found).context("a broker's address")?;
-        let port = found["brokerUrl"].as_str().and_then(|url| url.rsplit(':').next()).context("no broker")?;
-        let at =
-            binaries.split(',').position(|b| b.ends_with(&format!(":{port}"))).context("another broker")?;
-        // Behind ZooKeeper and the bookies.
-        Ok(process::of(running.servers.get(4 + at)))
-    }
-
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
-        java::load(running, work, records, None)
+        java::load(running, work, records)
     }
 }

@@ -9,49 +9,24 @@ use std::{
 
 use anyhow::{Context, bail};
 
-use super::{Owners, Place, Running, System, java};
+use super::{java, place::Place, running::Running};
 use crate::{
-    files,
-    job::Job,
-    process::{self, Server},
-    work::Work,
+    args::Args,
+    machine::{
+        files,
+        process::{self, Server},
+    },
 };
 
 const POM: &str = "clients";
 const PEER: &str = "Rabbit";
-const RECORDS_IN_FLIGHT: u64 = 4_000;
 /// The release that the AMQP listener imitates.
 const CURRENT: &str = "4.2";
 
-pub(super) struct Rabbit {
+pub(crate) struct Rabbit {
     place: Place,
-    /// The conda environment with RabbitMQ and Erlang. Without one, Debian's packages run.
-    prefix: Option<PathBuf>,
-}
-
-impl Rabbit {
-    pub(super) fn new(place: Place) -> Self {
-        Self { place, prefix: None }
-    }
-
-    /// The release [`CURRENT`], from conda-forge.
-    pub(super) fn current(place: Place) -> Self {
-        Self { prefix: Some(place.packages.join(format!("rabbitmq-{CURRENT}"))), place }
-    }
-
-    fn scripts(&self) -> anyhow::Result<PathBuf> {
-        self.prefix.as_ref().map_or_else(scripts, |prefix| Ok(prefix.join("lib/rabbitmq/sbin")))
-    }
-
-    /// A command that finds this release's Erlang.
-    fn command(&self, program: &Path) -> Command {
-        let mut command = Command::new(program);
-        if let Some(prefix) = &self.prefix {
-            let path = std::env::var("PATH").unwrap_or_default();
-            command.env("PATH", format!("{}:{path}", prefix.join("bin").display()));
-        }
-        command
-    }
+    /// The conda environment with RabbitMQ and Erlang.
+    prefix: PathBuf,
 }
 
 fn install(prefix: &Path) -> anyhow::Result<()> {
@@ -77,15 +52,6 @@ fn install(prefix: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Where Debian's package puts the scripts.
-fn scripts() -> anyhow::Result<PathBuf> {
-    let found = fs::read_dir("/usr/lib/rabbitmq/lib").into_iter().flatten().flatten();
-    found
-        .map(|e| e.path().join("sbin"))
-        .find(|p| p.join("rabbitmq-server").exists())
-        .context("no RabbitMQ: apt-get install --no-install-recommends rabbitmq-server")
-}
-
 /// Erlang's environment of a command on this cluster.
 fn within<'a>(command: &'a mut Command, home: &Path, epmd: u16) -> &'a mut Command {
     command
@@ -95,35 +61,28 @@ fn within<'a>(command: &'a mut Command, home: &Path, epmd: u16) -> &'a mut Comma
         .env("RABBITMQ_CONF_ENV_FILE", "/dev/null")
 }
 
-impl System for Rabbit {
-    fn name(&self) -> String {
-        if self.prefix.is_some() {
-            format!("RabbitMQ {CURRENT}, quorum")
-        } else {
-            "RabbitMQ, quorum".to_owned()
-        }
+impl Rabbit {
+    /// Fetches the release [`CURRENT`] from conda-forge, and its client.
+    pub(crate) fn fetch(args: &Args) -> anyhow::Result<Self> {
+        let place = Place::new(args, "rabbitmq")?;
+        let prefix = place.packages.join(format!("rabbitmq-{CURRENT}"));
+        install(&prefix)?;
+        java::prepare(&place, POM, PEER)?;
+        Ok(Self { place, prefix })
     }
 
-    fn settings(&self) -> String {
-        format!(
-            "a quorum queue with three members per partition, synced; {RECORDS_IN_FLIGHT} single records in flight, \
-             and readers acknowledge 500 at once"
-        )
+    /// A command that finds this release's Erlang.
+    fn command(&self, program: &Path) -> Command {
+        let mut command = Command::new(program);
+        let path = std::env::var("PATH").unwrap_or_default();
+        command.env("PATH", format!("{}:{path}", self.prefix.join("bin").display()));
+        command
     }
 
-    /// A queue gives each record out once, and a round has three readers that fetch ahead.
-    fn readable(&self, written: u64) -> u64 {
-        written / 4
-    }
-
-    fn fetch(&self) -> anyhow::Result<()> {
-        self.prefix.as_deref().map_or(Ok(()), install)?;
-        self.scripts()?;
-        java::prepare(&self.place, POM, PEER)
-    }
-
-    fn start(&self, _owners: Owners) -> anyhow::Result<Running> {
-        let (scripts, home) = (self.scripts()?, self.place.data.clone());
+    /// Starts it on an empty directory and waits until it has confirmed a message.
+    pub(crate) fn start(&self) -> anyhow::Result<Running> {
+        let scripts = self.prefix.join("lib/rabbitmq/sbin");
+        let home = self.place.data.clone();
         files::emptied(&home)?;
         fs::create_dir_all(&self.place.logs)?;
         let ports = process::ports(7)?;
@@ -185,9 +144,5 @@ impl System for Rabbit {
         }
         let address: Vec<String> = clients.iter().map(|p| format!("127.0.0.1:{p}")).collect();
         java::running(&self.place, (POM, PEER), servers, address.join(","))
-    }
-
-    fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
-        java::load(running, work, records, Some(RECORDS_IN_FLIGHT))
     }
 }

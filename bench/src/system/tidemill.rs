@@ -2,22 +2,26 @@
 
 use std::{
     fs,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::Command,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, ensure};
 
-use super::{Owners, Place, Running, System};
+use super::{
+    interface::{Owners, System},
+    place::Place,
+    running::Running,
+};
 use crate::{
     args::Args,
-    files,
-    job::Job,
-    process::{self, Server},
-    transactions::TransactionLoad,
-    turn::IDLE,
-    work::{IN_FLIGHT, Kind, Work},
+    machine::{
+        files,
+        job::Job,
+        process::{self, Server},
+    },
+    work::{IN_FLIGHT, Kind, TRANSACTION_RECORDS, Work},
 };
 
 /// The grants of the user that does the work on a secure cluster.
@@ -28,8 +32,6 @@ const LOG: &str = "tidemill.log";
 pub(crate) struct Tidemill {
     place: Place,
     binary: PathBuf,
-    /// The value of `up --sqs`.
-    sqs: String,
     /// The value of `up --kafka`.
     kafka: String,
     /// On a secure cluster: the user of its clients, whose token is in the data directory.
@@ -45,17 +47,11 @@ impl Tidemill {
         Ok(Self {
             place: Place::new(args, "tidemill")?,
             binary: std::path::absolute(&args.binary)?,
-            sqs: "off".to_owned(),
             kafka: "off".to_owned(),
             user: None,
             flags: Vec::new(),
             environment: &[],
         })
-    }
-
-    /// Also serves SQS on this loopback port.
-    pub(crate) fn with_sqs(self, port: u16) -> Self {
-        Self { sqs: format!("127.0.0.1:{port}"), ..self }
     }
 
     /// Also serves the Kafka protocol on this loopback port.
@@ -78,8 +74,17 @@ impl Tidemill {
         Self { user: Some("bench"), ..self }
     }
 
+    /// Copies the certificate of a secure cluster for Kafka, so that both use the same kind of key.
+    pub(crate) fn keep_certificate(&self, to: &Path) -> anyhow::Result<()> {
+        let from = self.tls_dir();
+        files::emptied(to)?;
+        fs::copy(from.join("ca.crt"), to.join("ca.crt"))?;
+        let own = fs::read_to_string(from.join("tls.key"))? + &fs::read_to_string(from.join("tls.crt"))?;
+        files::write_private(&to.join("keystore.pem"), &own)
+    }
+
     /// The folder with the certificates of a secure cluster.
-    pub(crate) fn tls_dir(&self) -> PathBuf {
+    pub(super) fn tls_dir(&self) -> PathBuf {
         self.place.data.join("tls")
     }
 
@@ -90,17 +95,11 @@ impl Tidemill {
         Ok(Some((user, token.with_context(|| format!("no token of {user}"))?.trim().to_owned())))
     }
 
-    /// Creates a user with these flags of `user create`. Returns the same system with clients of that user.
-    pub(crate) fn add_user(
-        &self,
-        running: &Running,
-        name: &'static str,
-        flags: &[&str],
-    ) -> anyhow::Result<Self> {
+    /// Creates the user of the clients, and saves its token.
+    fn add_user(&self, running: &Running, name: &str) -> anyhow::Result<()> {
         let mut create = Self { user: Some("admin"), ..self.clone() }.client()?;
-        create.args(["--server", &running.address, "user", "create", name, "-o", "token"]).args(flags);
-        files::write_private(&self.place.data.join(format!("{name}.token")), &process::done(create)?)?;
-        Ok(Self { user: Some(name), ..self.clone() })
+        create.args(["--server", &running.address, "user", "create", name, "-o", "token"]).args(GRANTS);
+        files::write_private(&self.place.data.join(format!("{name}.token")), &process::done(create)?)
     }
 
     fn client(&self) -> anyhow::Result<Command> {
@@ -126,7 +125,7 @@ impl Tidemill {
             .args(flags)
             .args(&self.flags)
             .args(self.user.map(|_| "--secure"))
-            .args(["--sqs", &self.sqs, "--kafka", &self.kafka])
+            .args(["--sqs", "off", "--kafka", &self.kafka])
             .arg(format!("--data-dir={}", self.place.data.display()))
             .arg(format!("--listen=127.0.0.1:{}", ports[0]))
             .arg(format!("--http=127.0.0.1:{}", ports[1]));
@@ -136,7 +135,7 @@ impl Tidemill {
     }
 
     /// As [`System::start`], with what its directory holds.
-    pub(crate) fn resume(&self, owners: Owners) -> anyhow::Result<Running> {
+    fn resume(&self, owners: Owners) -> anyhow::Result<Running> {
         let brokers = match owners {
             Owners::Usual => "--brokers=1",
             Owners::Several => "--brokers=2",
@@ -153,7 +152,7 @@ impl Tidemill {
         }
         let running = Running { servers, address: format!("127.0.0.1:{}", ports[0]), client: None };
         if let Some(user) = self.user {
-            self.add_user(&running, user, &GRANTS)?;
+            self.add_user(&running, user)?;
         }
         let mut first = self.client()?;
         first.args(["--server", &running.address, "bench", "produce"]);
@@ -180,7 +179,7 @@ impl Tidemill {
     }
 
     /// The process of a broker that owns a partition of `topic`.
-    pub(crate) fn owner_of(&self, running: &Running, topic: &str) -> anyhow::Result<u32> {
+    fn owner_of(&self, running: &Running, topic: &str) -> anyhow::Result<u32> {
         let mut describe = self.command();
         describe.args(["--server", &running.address, "topic", "describe", topic, "-o", "json"]);
         let topic: serde_json::Value = serde_json::from_str(&process::done(describe)?)?;
@@ -211,25 +210,10 @@ impl Tidemill {
 }
 
 impl System for Tidemill {
-    fn name(&self) -> String {
-        if self.user.is_some() { "Tidemill, secure" } else { "Tidemill" }.to_owned()
-    }
-
-    fn settings(&self) -> String {
-        "copies 3, ack quorum 2, fdatasync before each acknowledgement, idempotent, TCP on loopback without pacing".to_owned()
-    }
-
     fn fetch(&self) -> anyhow::Result<()> {
         let b = self.binary.display();
         ensure!(self.binary.is_file(), "{b} is missing: cargo build --profile dist -p tidemill");
         Ok(())
-    }
-
-    fn in_one_process(&self) -> anyhow::Result<Option<f64>> {
-        files::emptied(&self.place.data)?;
-        let (servers, _) = self.up(&["--restart=never"])?;
-        std::thread::sleep(IDLE);
-        Ok(Some(process::cost(&servers).memory_bytes))
     }
 
     fn start(&self, owners: Owners) -> anyhow::Result<Running> {
@@ -252,30 +236,16 @@ impl System for Tidemill {
         process::done(create).map(|_| ())
     }
 
-    fn syncs(&self) -> anyhow::Result<Option<(f64, f64)>> {
-        if self.user.is_some() {
-            // The metrics are served only with TLS.
-            return Ok(None);
-        }
-        let of = |name| self.metric("bookie-", name);
-        Ok(Some((of("tidemill_bookie_entries_total")?, of("tidemill_bookie_groups_total")?)))
-    }
-
     fn owner(&self, running: &Running, work: &Work) -> anyhow::Result<Vec<u32>> {
         Ok(vec![self.owner_of(running, &work.topic())?])
     }
 
-    fn transactions_client(
-        &self,
-        running: &Running,
-        load: TransactionLoad,
-    ) -> anyhow::Result<Option<Command>> {
+    fn transactions_client(&self, running: &Running, warmup: Duration) -> anyhow::Result<Option<Command>> {
         let mut client = self.command();
         client
-            .args(["--server", &running.address, "bench", "transactions", "--json"])
-            .arg(format!("--rounds={}", load.rounds))
-            .arg(format!("--records={}", load.records))
-            .arg(format!("--warmup={}ms", load.warmup.as_millis()));
+            .args(["--server", &running.address, "bench", "transactions", "--json", "--rounds=1"])
+            .arg(format!("--records={TRANSACTION_RECORDS}"))
+            .arg(format!("--warmup={}ms", warmup.as_millis()));
         Ok(Some(client))
     }
 

@@ -1,0 +1,34 @@
+//! The sections of the performance page.
+
+use clap::ValueEnum;
+
+/// A table of the page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Section {
+    /// Keyed writes, replays and wide consumers beside Kafka, with the client's default settings.
+    Defaults,
+    /// Some of those loads with 1 ms of delay between hosts. Needs root.
+    Network,
+    /// Writes, reads, latency and transactions beside Kafka.
+    Kafka,
+    /// Writes and reads with TLS beside Kafka.
+    Tls,
+    /// Start time, idle memory and failover beside Kafka.
+    Failover,
+    /// Queues and AMQP clients beside RabbitMQ.
+    Queues,
+    /// The Messages service beside an empty gRPC call.
+    Messages,
+    /// Latency at a million records per second on one broker.
+    Paced,
+    /// CPU use of an empty cluster, and what idle queues, partitions and mirrored partitions add to it.
+    Idle,
+    /// Keyed writes over 20,000 partitions.
+    Partitions,
+    /// Uploads to MinIO and reads from it. Needs `minio` on the path.
+    Offload,
+    /// Catch-up and lag of a mirror.
+    Mirror,
+    /// Writes, reads and latency beside Pulsar.
+    Pulsar,
+}
