@@ -1,15 +1,14 @@
 //! The rule inside the broker's core: a top-level module imports only the modules before it in [`ORDER`]. The same
 //! holds for the modules of `queues` and [`QUEUES_ORDER`].
 
-use std::{collections::BTreeSet, fs};
-
-use anyhow::Context;
-
-use super::{imports, methods};
+use super::{methods, modules::Tree};
 use crate::workspace::Workspace;
 
-const SOURCES: &str = "broker/core/src/";
-const TABLE: &str = "xtask/src/layers/core_modules.rs";
+const CORE: Tree = Tree {
+    name: "the broker's core",
+    sources: "broker/core/src/",
+    table: "xtask/src/layers/core_modules.rs",
+};
 
 /// The top-level modules of the core, lowest first.
 const ORDER: &[&str] = &[
@@ -99,56 +98,11 @@ const QUEUES_ORDER: &[&str] = &[
 
 /// Describes each violation.
 pub(super) fn check(workspace: &Workspace) -> anyhow::Result<Vec<String>> {
-    let mut files = Vec::new();
-    for file in workspace.files()? {
-        if let Some(path) = file.strip_prefix(SOURCES).and_then(|path| path.strip_suffix(".rs")) {
-            let source = fs::read_to_string(workspace.root().join(&file))
-                .with_context(|| format!("cannot read {file}"))?;
-            files.push((path.to_owned(), source));
-        }
-    }
-    let mut found = violations(None, ORDER, &files);
-    found.extend(violations(Some("queues"), QUEUES_ORDER, &files));
+    let files = CORE.read(workspace)?;
+    let mut found = CORE.violations(None, ORDER, &files);
+    found.extend(CORE.violations(Some("queues"), QUEUES_ORDER, &files));
     found.extend(methods::violations(files.iter().map(|(_, source)| source.as_str())));
     Ok(found)
-}
-
-/// Checks the modules of `parent`, or else the top-level ones.
-/// `files` has each file's path below [`SOURCES`] without its extension, and its text.
-fn violations(parent: Option<&str>, order: &[&str], files: &[(String, String)]) -> Vec<String> {
-    let rank = |module: &str| order.iter().position(|listed| *listed == module);
-    let folder = parent.map_or_else(String::new, |parent| format!("{parent}/"));
-    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
-    for (path, source) in files {
-        let Some(path) = path.strip_prefix(&folder).filter(|path| !matches!(*path, "lib" | "mod")) else {
-            continue;
-        };
-        let module = path.split_once('/').map_or(path, |(folder, _)| folder);
-        let is_new = seen.insert(module);
-        let Some(own) = rank(module) else {
-            if is_new {
-                found.push(format!("module `{folder}{module}` of the broker's core is missing from {TABLE}"));
-            }
-            continue;
-        };
-        let depth = path.trim_end_matches("/mod").split('/').count();
-        let names = match parent {
-            Some(parent) => imports::from_module(source, parent, depth),
-            None => imports::from_root(source, depth),
-        };
-        for name in names {
-            let why = match rank(name) {
-                Some(other) if other <= own => continue,
-                Some(_) => format!("it comes after `{module}` in {TABLE}"),
-                None => format!("name the module that defines it, and list that module in {TABLE}"),
-            };
-            let root = parent.unwrap_or("crate");
-            found.push(format!("{SOURCES}{folder}{path}.rs may not use `{root}::{name}`: {why}"));
-        }
-    }
-    let absent = order.iter().filter(|module| !seen.contains(**module));
-    found.extend(absent.map(|module| format!("{TABLE} lists `{module}`, which is not in {SOURCES}{folder}")));
-    found
 }
 
 #[cfg(test)]
@@ -159,7 +113,7 @@ mod tests {
     fn check_files(files: &[(&str, &str)]) -> Vec<String> {
         let all = [("low/mod", ""), ("high", "")].into_iter().chain(files.iter().copied());
         let all: Vec<_> = all.map(|(path, source)| (path.to_owned(), source.to_owned())).collect();
-        violations(None, &["low", "high"], &all)
+        CORE.violations(None, &["low", "high"], &all)
     }
 
     #[test]
@@ -190,7 +144,7 @@ mod tests {
     fn the_modules_of_a_parent_have_their_own_order() {
         let check = |path: &str, source: &str| {
             let files = [("q/mod", "use self::high::H;"), ("q/high", ""), ("other", ""), (path, source)];
-            violations(
+            CORE.violations(
                 Some("q"),
                 &["low", "high"],
                 &files.map(|(path, source)| (path.to_owned(), source.to_owned())),
@@ -213,7 +167,7 @@ mod tests {
     fn the_table_lists_exactly_the_modules_that_exist() {
         let found = check_files(&[("new/mod", ""), ("new/a", "")]);
         assert!(found.len() == 1 && found[0].contains("`new` of the broker's core is missing"), "{found:?}");
-        let found = violations(None, &["gone"], &[]);
+        let found = CORE.violations(None, &["gone"], &[]);
         assert!(found.len() == 1 && found[0].contains("lists `gone`"), "{found:?}");
     }
 }
