@@ -78,7 +78,7 @@ fn rates(slots: &[Slot]) -> Option<String> {
 
 fn over_time(title: &str, name: &str, values: impl Iterator<Item = f64>) -> Option<String> {
     let series = Series { name: name.to_owned(), values: values.collect() };
-    Timeline { title, slot_seconds: SLOT.as_secs_f64(), mark: None }.draw(&[series])
+    Timeline { title, slot_seconds: SLOT.as_secs_f64() }.draw(&[series])
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a chart shows three digits")]

@@ -1,13 +1,11 @@
-//! Charts of measurements as SVG: bars, percentiles on a logarithmic axis, and what happened when. Pure; no chart without values.
+//! Charts of measurements as SVG: percentiles on a logarithmic axis, and what happened when. Pure; no chart without values.
 //!
-//! `tidemill bench --report` draws a user's own run with them, `cargo xtask bench` its comparison.
+//! `tidemill bench --report` draws a user's own run with them.
 
 mod axis;
-mod bars;
 mod canvas;
 mod percentiles;
 mod timeline;
 
-pub use bars::bars;
 pub use percentiles::percentiles;
 pub use timeline::{Series, Timeline};

@@ -28,8 +28,6 @@ pub struct Timeline<'a> {
     pub title: &'a str,
     /// Length of a slot.
     pub slot_seconds: f64,
-    /// When something was done to the system, and what.
-    pub mark: Option<(f64, &'a str)>,
 }
 
 impl Timeline<'_> {
@@ -49,14 +47,6 @@ impl Timeline<'_> {
         for tenth in (0_u8..=10).step_by(2) {
             let at = seconds * f64::from(tenth) / 10.0;
             c.text(x(at), HEIGHT - BOTTOM + 18.0, "middle", &format!("{at:.1} s"));
-        }
-        if let Some((at, what)) = self.mark {
-            c.element(format_args!(
-                "<line x1=\"{0:.1}\" x2=\"{0:.1}\" y1=\"{TOP}\" y2=\"{1:.1}\" stroke=\"#000000\" stroke-dasharray=\"4 3\"/>",
-                x(at),
-                HEIGHT - BOTTOM
-            ));
-            c.text(x(at) + 4.0, TOP + 12.0, "start", what);
         }
         let mut legend = LABELS;
         for (i, s) in all.iter().enumerate() {
@@ -101,11 +91,11 @@ mod tests {
 
     #[test]
     fn a_stall_is_a_gap_between_two_strokes() {
-        let t = Timeline { title: "ms", slot_seconds: 0.1, mark: Some((0.2, "kill -9")) };
+        let t = Timeline { title: "ms", slot_seconds: 0.1 };
         let s = Series { name: "a&b".into(), values: vec![1.0, 1.0, 0.0, 0.0, 900.0, 1.0, 0.0, 5.0] };
         let svg = t.draw(&[s]).unwrap();
         assert_eq!((svg.matches("<polyline").count(), svg.matches("<circle").count()), (2, 1), "{svg}");
-        assert!(svg.contains("a&amp;b") && svg.contains("kill -9") && svg.contains(">1000<"), "{svg}");
+        assert!(svg.contains("a&amp;b") && svg.contains(">1000<"), "{svg}");
         assert_eq!(t.draw(&[Series { name: "none".into(), values: vec![0.0; 9] }]), None);
         assert_eq!(t.draw(&[]), None);
     }
