@@ -11,7 +11,8 @@ use tidemill_types::{
 };
 
 use crate::{
-    MetaClientConfig, MetaError, MetaMirror, Progress, Session, propose, quorum::Quorum, read, view,
+    MetaClientConfig, MetaError, MetaMirror, Progress, Session, propose, quorum::Quorum, read,
+    tables::Announcements, view,
 };
 
 /// Access to the quorum. Cheap to clone.
@@ -28,6 +29,7 @@ pub(crate) struct Inner {
     /// Known from the configuration or learned from the first answer that names it; never changes afterwards.
     pub(crate) cluster: OnceLock<ClusterId>,
     pub(crate) session: Mutex<Option<Session>>,
+    pub(crate) tables: Announcements,
     mirror: OnceLock<MetaMirror>,
 }
 
@@ -47,6 +49,7 @@ impl MetaClient {
                 supervisor: supervisor.clone(),
                 cluster,
                 session: Mutex::new(None),
+                tables: Announcements::default(),
                 mirror: OnceLock::new(),
             })),
         }

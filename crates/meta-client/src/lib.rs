@@ -27,6 +27,7 @@ mod read;
 mod retry;
 mod routes;
 mod session;
+mod tables;
 mod view;
 
 pub use backup::Export;

@@ -20,6 +20,7 @@ mod routing;
 mod schemas;
 mod snapshot;
 mod state;
+mod table_versions;
 mod tenants;
 mod users;
 
@@ -32,3 +33,4 @@ pub use restore::{MovedOffset, NotSaved, decode_offsets, decode_point, encode_po
 pub use schemas::SchemaTable;
 pub use snapshot::{Pieces, SNAPSHOT_PIECE_LEN, SNAPSHOT_VERSION, Snapshot, SnapshotError};
 pub use state::{Applied, FEATURE_LEVEL, State, StateRules, needed_level, unknown_level};
+pub use table_versions::{FollowedTable, TableVersions};

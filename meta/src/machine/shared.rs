@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tidemill_metadata::State;
+use tidemill_metadata::{State, TableVersions};
 use tidemill_types::{
     MemberRole, Revision,
     meta::{Change, Command, Watched},
@@ -36,6 +36,7 @@ struct Inner {
     applied: Option<LogId>,
     membership: StoredMembership,
     ring: Ring,
+    tables: TableVersions,
     /// Quorum time as applied, and when.
     ticked: Option<(i64, Instant)>,
 }
@@ -69,6 +70,11 @@ impl Machine {
     pub(crate) fn state_and_last_change(&self) -> (State, Revision) {
         let s = self.inner.lock();
         (s.state.clone(), s.ring.last_change())
+    }
+
+    /// The versions of the tables that brokers follow.
+    pub(crate) fn table_versions(&self) -> TableVersions {
+        self.inner.lock().tables
     }
 
     /// Looks at the state while apply waits: for look-ups only.
@@ -129,7 +135,7 @@ impl Machine {
     /// An entry that cannot be read is an error: skipping it would make this replica another one than the rest.
     pub(super) fn apply(&self, entry: &Entry) -> Result<Outcome, String> {
         let revision = Revision(entry.log_id.index);
-        let mut s = self.inner.lock();
+        let s = &mut *self.inner.lock();
         let outcome = match &entry.payload {
             openraft::EntryPayload::Blank => {
                 s.state.advance(revision);
@@ -148,7 +154,7 @@ impl Machine {
                         "log entry {revision}: this version does not support feature level {level}; install a newer one"
                     ));
                 }
-                let applied = s.state.apply(revision, &request);
+                let applied = s.tables.apply(&mut s.state, revision, &request);
                 self.commands.send_if_modified(|()| !matches!(request.command, Command::Tick { .. }));
                 if applied.changes.iter().any(|c| matches!(c, Change::Time(_))) {
                     s.ticked = Some((s.state.wall_ms(), Instant::now()));
@@ -182,7 +188,9 @@ impl Machine {
     /// Replaces everything by a snapshot.
     pub(super) fn replace(&self, state: State, applied: Option<LogId>, membership: StoredMembership) {
         let mut s = self.inner.lock();
-        s.ring.reset(Revision(applied.map_or(0, |a| a.index)));
+        let revision = Revision(applied.map_or(0, |a| a.index));
+        s.ring.reset(revision);
+        s.tables = TableVersions::at(revision);
         let old = std::mem::replace(&mut s.state, state);
         s.applied = applied;
         s.membership = membership;

@@ -61,7 +61,7 @@ pub(super) async fn read(service: &MetaService, r: ReadRequest) -> Result<ReadRe
     })
 }
 
-/// Whether every broker or bookie sends this query at least once a second.
+/// Whether all brokers or bookies send this query at about the same time, or on a timer.
 fn is_poll(query: &Query) -> bool {
     matches!(
         query,

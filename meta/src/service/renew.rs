@@ -78,5 +78,6 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
         quorum_wall_ms: node.machine.quorum_time(),
         quorum_tick_ms: tick,
         quorum_jumped_ms: jumped,
+        table_versions: node.machine.table_versions().0.to_vec(),
     })
 }

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tidemill_metadata::{State, codec};
-use tidemill_proto::meta::{WatchEvent, WatchRequest, watch_event::Event};
+use tidemill_proto::meta::{TableVersions, WatchEvent, WatchRequest, watch_event::Event};
 use tidemill_runtime::{defaults::SNAPSHOT_PIECE, work};
 use tidemill_types::{
     Claim, ErrorCode, Revision, TopicControl,
@@ -54,8 +54,9 @@ pub(super) fn watch(service: &MetaService, r: &WatchRequest) -> Result<Events, S
     let (tx, rx) = mpsc::channel(IN_FLIGHT);
     let node = service.node.clone();
     let (from, topics_only) = (Revision(r.from_revision), r.topics_only);
+    let wants_tables = r.tables;
     let task = async move {
-        let _over = run(&node, &tx, from, topics_only).await;
+        let _over = run(&node, &tx, from, topics_only, wants_tables).await;
         drop(permit);
     };
     service.node.sup.spawn_until_stop("watch", task);
@@ -66,7 +67,13 @@ async fn send(tx: &Sender, event: Event, more: bool) -> Result<(), Over> {
     tx.send(Ok(WatchEvent { event: Some(event), more })).await.map_err(|_| Over)
 }
 
-async fn run(node: &Arc<Node>, tx: &Sender, from: Revision, topics_only: bool) -> Result<(), Over> {
+async fn run(
+    node: &Arc<Node>,
+    tx: &Sender,
+    from: Revision,
+    topics_only: bool,
+    wants_tables: bool,
+) -> Result<(), Over> {
     let mut at = from;
     let mut applied = node.machine.subscribe();
     // Versions never regress: whoever saw a later revision is not served an earlier one. A member without a cluster, perhaps because its
@@ -95,8 +102,13 @@ async fn run(node: &Arc<Node>, tx: &Sender, from: Revision, topics_only: bool) -
     // Only a message postpones the keep-alive. Entries that do not concern the watcher must not, or it never learns of them.
     let mut last_sent = Instant::now();
     let mut wakeups = node.machine.wakeups();
+    let mut announced = None;
     loop {
         wakeups.mark_seen();
+        let tables = node.machine.table_versions();
+        if wants_tables && announced.replace(tables) != Some(tables) {
+            send(tx, Event::Tables(TableVersions { versions: tables.0.to_vec() }), false).await?;
+        }
         let (resume, upto) = node.machine.events_after(at, BATCH);
         match resume {
             Resume::Reload => at = view(node, tx, topics_only).await?,

@@ -49,7 +49,7 @@ async fn grows_from_one_by_snapshot_and_loses_the_first() {
 
     // Its ring begins at the snapshot: a watcher of before has to load anew.
     let mut stub = stub(&second.address());
-    let request = WatchRequest { cluster: Vec::new(), from_revision: 2, topics_only: true };
+    let request = WatchRequest { cluster: Vec::new(), from_revision: 2, topics_only: true, tables: false };
     let event = stub.watch(request).await.unwrap().into_inner().message().await.unwrap().unwrap();
     assert!(matches!(event.event, Some(Event::View(_))), "{event:?}");
 

@@ -10,7 +10,7 @@ use tonic::Streaming;
 use crate::common::{Client, Member, PATIENCE, Three, cluster, stub};
 
 async fn watch(address: &str, from_revision: u64) -> Streaming<WatchEvent> {
-    let request = WatchRequest { cluster: Vec::new(), from_revision, topics_only: false };
+    let request = WatchRequest { cluster: Vec::new(), from_revision, topics_only: false, tables: false };
     stub(address).watch(request).await.unwrap().into_inner()
 }
 

@@ -8,7 +8,7 @@ use tidemill_runtime::Opaque;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Lost, QuorumTime, Session};
-use crate::{MetaError, attempt::Attempt, client::Inner, codec, retry::BACKOFF};
+use crate::{MetaError, attempt::Attempt, client::Inner, codec, retry::BACKOFF, tables::Source};
 
 /// Attempts at one renewal that may overlap.
 const MAX_ATTEMPTS: usize = 4;
@@ -35,6 +35,11 @@ pub(super) async fn first(client: &Inner, session: &Session) -> Result<(), MetaE
 
 /// Renews until the session is lost.
 pub(super) async fn keep(client: Arc<Opaque<Inner>>, session: Session) {
+    renew_until_lost(&client, &session).await;
+    client.tables.set(Source::Renewal, &[]);
+}
+
+async fn renew_until_lost(client: &Inner, session: &Session) {
     loop {
         let next = Instant::now() + client.config.session_renewal;
         tokio::select! {
@@ -45,7 +50,7 @@ pub(super) async fn keep(client: Arc<Opaque<Inner>>, session: Session) {
         loop {
             let renewed = tokio::select! {
                 _ = session.lost() => return,
-                r = renew(&client, &session) => r,
+                r = client.tables.during(renew(client, session)) => r,
             };
             match renewed {
                 Renewed::Yes => break,
@@ -56,6 +61,7 @@ pub(super) async fn keep(client: Arc<Opaque<Inner>>, session: Session) {
                 }
                 Renewed::No(why) => {
                     tracing::debug!(session = %session.id(), why, "a renewal failed");
+                    client.tables.set(Source::Renewal, &[]);
                     backoff.pause().await;
                 }
             }
@@ -130,6 +136,7 @@ async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -
             attempt.served();
             let ttl = Duration::from_millis(u64::from(ttl));
             session.inner.validity.lock().renewed(sent_boot, sent_real_ms, ttl);
+            client.tables.set(Source::Renewal, &answer.table_versions);
             session.set_bookie_is_idle(answer.bookie_is_idle);
             Renewed::Yes
         }

@@ -8,7 +8,7 @@ use tidemill_runtime::Opaque;
 use tidemill_types::{Revision, TopicControl, meta::MetaView};
 
 use super::{MetaMirror, ViewEvent, table::MetaTable};
-use crate::{MetaClient, MetaError, client::Inner, codec, retry::BACKOFF};
+use crate::{MetaClient, MetaError, client::Inner, codec, retry::BACKOFF, tables::Source};
 
 /// Silence of a member after which another one is asked; it says something each second.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -33,6 +33,7 @@ async fn keep(client: Weak<Opaque<Inner>>, mirror: MetaMirror) {
             if let Err(e) = stream(&client, &mirror).await {
                 tracing::debug!(error = %e, "the metadata watch was interrupted");
             }
+            client.tables.set(Source::Watch, &[]);
             drop(client);
             if mirror.revision() != before {
                 break;
@@ -55,7 +56,7 @@ async fn stream(client: &Inner, mirror: &MetaMirror) -> Result<(), MetaError> {
     };
     let mut stub = client.quorum.stub(&address).await.map_err(|e| unavailable(e.to_string()))?;
     let from_revision = mirror.revision().unwrap_or_default().0;
-    let request = WatchRequest { cluster: client.cluster_bytes(), from_revision, topics_only: false };
+    let request = WatchRequest { cluster: client.cluster_bytes(), from_revision, topics_only: false, tables: true };
     let mut events = tokio::time::timeout(SILENCE, stub.watch(request))
         .await
         .map_err(|_| failed("the request timed out".to_owned()))?
@@ -70,7 +71,7 @@ async fn stream(client: &Inner, mirror: &MetaMirror) -> Result<(), MetaError> {
             Ok(Ok(None)) => return Ok(()),
             Ok(Ok(Some(event))) => event,
         };
-        take(mirror, &mut pieces, event)?;
+        take(client, mirror, &mut pieces, event)?;
     }
 }
 
@@ -94,7 +95,7 @@ impl Pieces {
 }
 
 /// Applies one message of the stream.
-fn take(mirror: &MetaMirror, pieces: &mut Pieces, event: WatchEvent) -> Result<(), MetaError> {
+fn take(client: &Inner, mirror: &MetaMirror, pieces: &mut Pieces, event: WatchEvent) -> Result<(), MetaError> {
     let shared = &mirror.inner;
     match event.event {
         Some(Event::View(bytes)) => {
@@ -143,6 +144,7 @@ fn take(mirror: &MetaMirror, pieces: &mut Pieces, event: WatchEvent) -> Result<(
                 mirror.publish(Revision(revision));
             }
         }
+        Some(Event::Tables(tables)) => client.tables.set(Source::Watch, &tables.versions),
         None => {}
     }
     Ok(())

@@ -62,6 +62,7 @@ impl MetaClient {
                 cluster: self.inner.cluster_bytes(),
                 from_revision: from.0,
                 topics_only: true,
+                tables: false,
             };
             let stream = match tokio::time::timeout(SILENCE, stub.watch(request)).await {
                 Ok(Ok(stream)) => stream.into_inner(),
@@ -126,7 +127,7 @@ impl TopicsWatch {
                 self.ready.push_back(TopicsEvent::Changes(watched));
             }
             Some(Event::AtRevision(revision)) => self.ready.push_back(TopicsEvent::At(Revision(revision))),
-            Some(Event::Routing(_)) | None => {}
+            Some(Event::Routing(_) | Event::Tables(_)) | None => {}
         }
         Ok(())
     }

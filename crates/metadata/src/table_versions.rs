@@ -1,0 +1,72 @@
+//! The versions of the tables that brokers read page by page, because the watch does not carry their rows.
+
+use tidemill_types::{
+    MemberRole, Revision,
+    meta::{Change, Command, ControlAction, Request},
+};
+
+use crate::{Applied, State};
+
+/// A table of which brokers keep a copy. The number is its index on the wire, so new tables are appended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FollowedTable {
+    /// The users with their credentials and grants.
+    Users = 0,
+    /// The schema registry.
+    Schemas = 1,
+    /// The mirrors and their topics.
+    Mirrors = 2,
+    /// The tenants and what they use.
+    Tenants = 3,
+    /// The addresses of the brokers' listeners.
+    Addresses = 4,
+}
+
+/// For each [`FollowedTable`], a revision after which it has not changed. It is not stored, and members can disagree about it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TableVersions(pub [u64; Self::LEN]);
+
+impl TableVersions {
+    /// The number of tables.
+    pub const LEN: usize = 5;
+
+    /// The versions of a state that was loaded from a snapshot at `revision`.
+    #[must_use]
+    pub fn at(revision: Revision) -> Self {
+        Self([revision.0; Self::LEN])
+    }
+
+    /// Calls [`State::apply`], and notes the tables that may have changed.
+    pub fn apply(&mut self, state: &mut State, revision: Revision, request: &Request) -> Applied {
+        // A restore replaces tables, and the feature level decides how brokers read them.
+        let era = |state: &State| (state.counters.feature_level, state.restore.record.imported);
+        let old_era = era(state);
+        let users = state.users.version;
+        let schemas = state.schemas.position;
+        let mirrors = state.mirrors.version;
+        let applied = state.apply(revision, request);
+        let action = match &request.command {
+            Command::Control(control) if applied.result.is_ok() => Some(&control.action),
+            _ => None,
+        };
+        let has_new_usage = state.tenants.records.len() > 0 && applied.changes.iter().any(affects_usage);
+        for (table, has_changed) in [
+            (FollowedTable::Users, users != state.users.version),
+            (FollowedTable::Schemas, schemas != state.schemas.position),
+            (FollowedTable::Mirrors, mirrors != state.mirrors.version),
+            (FollowedTable::Tenants, has_new_usage || matches!(action, Some(ControlAction::ChangeTenants(_)))),
+            (FollowedTable::Addresses, matches!(action, Some(ControlAction::AdvertiseListeners { .. }))),
+        ] {
+            if has_changed || old_era != era(state) {
+                self.0[table as usize] = revision.0;
+            }
+        }
+        applied
+    }
+}
+
+/// Whether a change can alter what a tenant uses. A broker's temporary queues end with its session.
+fn affects_usage(change: &Change) -> bool {
+    matches!(change, Change::Topic(_) | Change::TopicRemoved(_) | Change::Group(_) | Change::GroupRemoved(_))
+        || matches!(change, Change::Member(member) if member.role == MemberRole::Broker)
+}
