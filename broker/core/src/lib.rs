@@ -35,6 +35,7 @@ mod deadline;
 mod error;
 mod exchanges;
 mod fetch;
+mod follower;
 mod fronts;
 mod groups;
 mod health;

@@ -156,10 +156,14 @@ impl Lifecycle {
         if self.config.auth != AuthMode::Off {
             self.tasks.spawn_until_stop(
                 "users",
-                self.slot.access().clone().run(broker.metadata().client().clone()),
+                self.slot.access().clone().run(broker.metadata().client().clone(), self.background.clone()),
             );
         }
         self.slot.set(broker.clone());
+        let parts = broker.clone();
+        self.tasks.spawn_until_stop("tables", async move {
+            tokio::join!(parts.tenants().follow(), parts.mirrors().follow());
+        });
         if self.config.schema_registry_listen.is_some() {
             self.tasks.spawn_until_stop("schemas", crate::schemas::run(broker.schemas().clone()));
         }

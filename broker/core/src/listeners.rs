@@ -1,6 +1,6 @@
 //! The addresses of the brokers' named listeners: this broker publishes its own in the quorum, and reads those of the others.
 //!
-//! They are not part of the watch. A record is valid for one session, so the mirror's members show when the cache is outdated.
+//! A record is valid for one session, so the mirror's members show when the copy is incomplete.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -9,26 +9,34 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tidemill_metadata::FollowedTable;
+use tidemill_runtime::background::Next;
 use tidemill_types::{
-    BrokerListeners, Endpoint, MemberId, MemberRole,
+    BrokerListeners, Endpoint, LISTENERS_LEVEL, MemberId, MemberRole, SessionId,
     meta::{ControlAction, ControlAnswer, ControlQuery},
 };
-use tokio::{sync::Mutex, time::Instant};
+use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     access::{ListenerName, RequestContext},
     deadline::Deadline,
     error::RequestError,
+    follower::{Follower, Page, Table, read_pages},
     metadata::Metadata,
     node::Node,
 };
 
 /// Delay between attempts to publish the addresses.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Minimum time between two reads of the addresses. A live broker without listeners keeps the cache incomplete.
-const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
-/// Timeout of one request to the quorum.
+/// Delay between checks whether the session that the mirror shows is that of this process.
+const SESSION_DELAY: Duration = Duration::from_millis(20);
+/// How old an incomplete copy may be. A live broker without listeners keeps it incomplete.
+const MAX_AGE: Duration = Duration::from_millis(100);
+/// How long a request waits for a newer copy before it uses the incomplete one.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout of one attempt to publish the addresses.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A live broker as the clients of one listener reach it.
@@ -50,62 +58,76 @@ pub struct Directory {
     metadata: Arc<Metadata>,
     /// Cancelled once this broker has published its addresses, which also proves the feature level.
     advertised: CancellationToken,
-    advertising_error: parking_lot::Mutex<Option<String>>,
-    cache: Mutex<Cache>,
+    advertising_error: Mutex<Option<String>>,
+    addresses: Follower<StoredAddresses>,
 }
 
-#[derive(Default)]
-struct Cache {
-    records: HashMap<MemberId, BrokerListeners>,
-    read_at: Option<Instant>,
-}
+struct StoredAddresses(Arc<Metadata>);
 
-/// Publishes `addresses` in each of the broker's sessions.
-pub(crate) async fn advertise(directory: Arc<Directory>, addresses: BTreeMap<String, Endpoint>) {
-    let (mut published, mut last_error) = (None, None);
-    let current =
-        || directory.metadata.mirror().table().member(directory.node.member()).and_then(|m| m.session);
-    // The mirror can still show the session of an earlier process.
-    let own = || current().filter(|id| directory.metadata.client().session().is_some_and(|s| s.id() == *id));
-    loop {
-        let Some(session) = own().filter(|session| Some(*session) != published) else {
-            let wait = if published.is_some() && current() == published {
-                RETRY_DELAY
-            } else {
-                REFRESH_INTERVAL / 5
+impl Table for StoredAddresses {
+    type Copy = Arc<HashMap<MemberId, BrokerListeners>>;
+    const ID: FollowedTable = FollowedTable::Addresses;
+    const NAME: &'static str = "addresses";
+
+    fn update<'a>(&'a self, copy: &'a watch::Sender<Self::Copy>) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            if !self.0.has_level(LISTENERS_LEVEL).await? {
+                return Ok(());
+            }
+            let apply = |answer: ControlAnswer| {
+                let ControlAnswer::Listeners(records) = answer else { return Page::Unexpected };
+                copy.send_replace(Arc::new(records.into_iter().map(|record| (record.member, record)).collect()));
+                Page::Last
             };
-            tokio::time::sleep(wait).await;
-            continue;
-        };
-        let ctx = RequestContext::system(Deadline::within(QUORUM_TIMEOUT));
-        let action = ControlAction::AdvertiseListeners { session, addresses: addresses.clone() };
-        match directory.metadata.control(&ctx, "advertise the Kafka listeners", action).await {
-            Ok(_) => {
-                (published, last_error) = (Some(session), None);
-                directory.cache.lock().await.read_at = None;
-                directory.advertised.cancel();
-                *directory.advertising_error.lock() = None;
-            }
-            Err(error) => {
-                *directory.advertising_error.lock() = Some(error.to_string());
-                if last_error.replace(error.code()) != Some(error.code()) {
-                    tracing::warn!(%error, "Kafka clients cannot find this broker yet; retrying");
-                }
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
-        }
+            read_pages::<Self>(self.0.client(), ControlQuery::Listeners, apply).await
+        })
     }
+}
+
+/// Publishes `addresses` in each of the broker's sessions, and follows those of the other brokers.
+pub(crate) async fn advertise(directory: Arc<Directory>, addresses: BTreeMap<String, Endpoint>) {
+    let background = directory.node.background();
+    let task = background.task("advertised listeners").on_change(directory.metadata.mirror().changed());
+    let publishing = task.every(RETRY_DELAY).min_pause(SESSION_DELAY).run_with(
+        (&*directory, &addresses, None),
+        |(directory, addresses, published)| Box::pin(directory.publish(addresses, published)),
+    );
+    tokio::join!(publishing, directory.addresses.run(background, directory.metadata.client()));
 }
 
 impl Directory {
     pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
         Self {
             advertised: CancellationToken::new(),
-            advertising_error: parking_lot::Mutex::default(),
-            cache: Mutex::default(),
+            advertising_error: Mutex::default(),
+            addresses: Follower::new(StoredAddresses(metadata.clone())),
             node,
             metadata,
         }
+    }
+
+    /// Publishes `addresses`, unless that has been done in this session.
+    async fn publish(
+        &self,
+        addresses: &BTreeMap<String, Endpoint>,
+        published: &mut Option<SessionId>,
+    ) -> Result<Next, RequestError> {
+        let shown = self.metadata.mirror().table().member(self.node.member()).and_then(|m| m.session);
+        let Some(session) = shown.filter(|_| shown != *published) else { return Ok(Next::Idle) };
+        // The mirror can show the session of an earlier process, or one that this process is still opening.
+        if self.metadata.client().session().is_none_or(|own| own.id() != session) {
+            return Ok(Next::After(SESSION_DELAY));
+        }
+        let ctx = RequestContext::system(Deadline::within(QUORUM_TIMEOUT));
+        let action = ControlAction::AdvertiseListeners { session, addresses: addresses.clone() };
+        let result = self.metadata.control(&ctx, "advertise the Kafka listeners", action).await;
+        *self.advertising_error.lock() = result.as_ref().err().map(ToString::to_string);
+        result?;
+        // The first client must find this broker's own address.
+        self.addresses.catch_up(&ctx).await?;
+        *published = Some(session);
+        self.advertised.cancel();
+        Ok(Next::Idle)
     }
 
     /// Why the last attempt to publish this broker's addresses failed, if it did.
@@ -127,34 +149,28 @@ impl Directory {
     /// The live brokers that have the request's listener, in order of id.
     pub fn listener_addresses<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Vec<ListenerAddress>> {
         Box::pin(async move {
-            let mut cache = self.cache.lock().await;
-            let (addresses, is_complete) = self.addresses_in(&cache, ctx.listener);
-            if is_complete || cache.read_at.is_some_and(|at| at.elapsed() < REFRESH_INTERVAL) {
+            let (addresses, is_complete) = self.cached_addresses(ctx.listener);
+            if is_complete {
                 return addresses;
             }
-            let ctx = &ctx.with_deadline(Deadline::within(QUORUM_TIMEOUT));
-            match self
-                .metadata
-                .control_query(ctx, "read the brokers' addresses", ControlQuery::Listeners)
-                .await
-            {
-                Ok((ControlAnswer::Listeners(records), _)) => {
-                    cache.records = records.into_iter().map(|record| (record.member, record)).collect();
-                }
-                other => tracing::debug!(?other, "cannot read the brokers' addresses; using the cached ones"),
+            let now = Instant::now();
+            let refresh = self.addresses.refresh(now.checked_sub(MAX_AGE).unwrap_or(now), Duration::ZERO);
+            let result = Deadline::within(READ_TIMEOUT).bound(refresh).await;
+            if !matches!(result, Ok(Ok(()))) {
+                tracing::debug!(?result, "cannot read the brokers' addresses; using the cached ones");
             }
-            cache.read_at = Some(Instant::now());
-            self.addresses_in(&cache, ctx.listener).0
+            self.cached_addresses(ctx.listener).0
         })
     }
 
     /// Also returns whether every live broker has a current record.
-    fn addresses_in(&self, cache: &Cache, listener: ListenerName) -> (Vec<ListenerAddress>, bool) {
+    fn cached_addresses(&self, listener: ListenerName) -> (Vec<ListenerAddress>, bool) {
+        let records = self.addresses.cached().clone();
         let (mut addresses, mut is_complete) = (Vec::new(), true);
         for member in
             self.metadata.mirror().table().members_of(MemberRole::Broker).filter(|m| m.session.is_some())
         {
-            let Some(record) = cache.records.get(&member.id).filter(|r| Some(r.session) == member.session)
+            let Some(record) = records.get(&member.id).filter(|r| Some(r.session) == member.session)
             else {
                 is_complete = false;
                 continue;
@@ -173,7 +189,7 @@ impl Directory {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_types::{ErrorCode, SessionId};
+    use tidemill_types::ErrorCode;
 
     use super::*;
     use crate::{
@@ -206,7 +222,7 @@ mod tests {
         let directory = directory();
         let member = directory.node.member();
         let record = BrokerListeners { member, broker_id: 1, session: SessionId(7), addresses: addresses() };
-        directory.cache.lock().await.records.insert(member, record);
+        directory.addresses.modify(|records| *records = Arc::new(HashMap::from([(member, record)])));
 
         let (ctx, start) =
             (RequestContext { listener: ListenerName::ADVERTISED, ..system() }, Instant::now());

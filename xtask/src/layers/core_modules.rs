@@ -18,6 +18,7 @@ const ORDER: &[&str] = &[
     "stop",
     "identity",
     "error",
+    "follower",
     "names",
     "config",
     "topic_settings",

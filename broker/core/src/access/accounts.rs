@@ -4,34 +4,35 @@
 
 use std::{
     collections::HashMap,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, OnceLock},
     time::{Duration, SystemTime},
 };
 
+use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
 use tidemill_auth::credential;
 use tidemill_meta_client::MetaClient;
-use tidemill_types::user::{Identity, UserName, UserRecord};
-use tokio::time::Instant;
+use tidemill_metadata::FollowedTable;
+use tidemill_runtime::background::Background;
+use tidemill_types::user::{Identity, STORED_ADMIN_LEVEL, UserName, UserRecord};
+use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    administrator::{STORED_ADMIN, allows_stored_admin, stored_name},
+    administrator::{STORED_ADMIN, stored_name},
     audit::Auditor,
     known_user::{ClusterView, KnownUser},
     metrics::AccessMetrics,
     owner::rule::{Owners, UserTable},
     principal::{Caller, Kind, Method, Principal},
     quota::Usage,
-    user_pages::{READ_TIMEOUT, apply_everyone, read_users, read_users_at_upgrade},
+    user_pages::{apply_everyone, feature_level, read_users, read_users_at_upgrade},
 };
-use crate::{deadline::Deadline, error::RequestError};
+use crate::{
+    error::RequestError,
+    follower::{Follower, Table},
+};
 
-/// Time between two reads of the table's version. It bounds how long a revoked user keeps its access.
-const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// Minimum time between two reads, however many unknown credentials arrive.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -144,8 +145,11 @@ impl Found {
 }
 
 #[derive(Default)]
-struct Table {
+pub(super) struct KnownUsers {
+    /// `None` until the table has been read.
     version: Option<u64>,
+    /// Whether it leaves out a stored user with the built-in administrator's name, because the feature level is too low.
+    hides_stored_admin: bool,
     by_name: HashMap<UserName, Arc<Account>>,
     by_digest: HashMap<[u8; 32], Arc<Account>>,
     by_identity: HashMap<Identity, Arc<Account>>,
@@ -155,15 +159,16 @@ struct Table {
 pub(super) struct Accounts {
     /// The user of the administrator's token file.
     pub(super) built_in: Option<UserRecord>,
-    built_in_account: Option<Arc<Account>>,
-    /// Whether the copy leaves out a stored user with its name, because the feature level is too low.
-    hides_stored_admin: AtomicBool,
-    metrics: AccessMetrics,
     pub(super) cluster: Arc<ClusterView>,
-    table: RwLock<Table>,
-    pub(super) quorum: OnceLock<MetaClient>,
-    /// When the last read began, and its result. It is locked during a read.
-    last_read: tokio::sync::Mutex<Option<(Instant, Result<(), RequestError>)>>,
+    users: Follower<StoredUsers>,
+}
+
+/// Turns the quorum's users into accounts.
+pub(super) struct StoredUsers {
+    built_in: Option<Arc<Account>>,
+    metrics: AccessMetrics,
+    cluster: Arc<ClusterView>,
+    quorum: OnceLock<MetaClient>,
 }
 
 impl Accounts {
@@ -175,32 +180,20 @@ impl Accounts {
                 ..Account::new(KnownUser::new(user, cluster.clone()), &metrics)
             })
         };
-        let accounts = Self {
-            built_in_account: built_in.clone().map(account),
-            built_in,
-            hides_stored_admin: AtomicBool::new(false),
+        let users = Follower::new(StoredUsers {
+            built_in: built_in.clone().map(account),
             metrics,
-            cluster,
-            table: RwLock::default(),
+            cluster: cluster.clone(),
             quorum: OnceLock::new(),
-            last_read: Default::default(),
-        };
+        });
+        let accounts = Self { built_in, cluster, users };
         accounts.replace(None, Vec::new());
         accounts
     }
 
-    /// Keeps the copy current. It never returns.
-    pub(super) async fn follow(&self, quorum: MetaClient) {
-        self.quorum.get_or_init(|| quorum);
-        let mut is_failing = false;
-        loop {
-            let result = self.refresh().await;
-            if let Some(error) = result.as_ref().err().filter(|_| !is_failing) {
-                tracing::warn!(%error, "cannot read the users; using the last known ones");
-            }
-            is_failing = result.is_err();
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+    /// Keeps the copy current until the broker stops.
+    pub(super) fn follow(&self, background: &Background, quorum: MetaClient) -> BoxFuture<'_, ()> {
+        self.users.run(background, self.users.table.quorum.get_or_init(|| quorum))
     }
 
     /// Finds a user. An unknown one is looked up in the quorum, so that a new credential works on every broker at once.
@@ -208,35 +201,30 @@ impl Accounts {
         if let Some(found) = self.cached(key) {
             return Ok(Some(found));
         }
-        Box::pin(self.refresh()).await.map(|()| self.cached(key))
-    }
-
-    /// The version of the copy, or `None` until it has been read.
-    pub(super) fn version(&self) -> Option<u64> {
-        self.table.read().version
+        self.refresh().await.map(|()| self.cached(key))
     }
 
     pub(super) fn owners(&self) -> Arc<Owners> {
-        self.table.read().owners.clone()
+        self.users.cached().owners.clone()
     }
 
     pub(super) fn connected_quorum(&self) -> Result<&MetaClient, RequestError> {
-        self.quorum.get().ok_or_else(|| RequestError::not_ready("it is waiting for the metadata quorum"))
+        self.users.table.quorum()
     }
 
     /// The user with this name and ID.
     pub(super) fn find_same(&self, name: &str, id: &str) -> Option<Found> {
-        let account = self.table.read().by_name.get(stored_name(name))?.clone();
+        let account = self.users.cached().by_name.get(stored_name(name))?.clone();
         let revoked = account.revoked.lock().clone();
         let (record, current) = account.record_with_id();
         (*current == *id).then_some(Found { record, account, revoked })
     }
 
     pub(super) fn cached(&self, key: Key<'_>) -> Option<Found> {
-        let table = self.table.read();
+        let table = self.users.cached();
         let account = match key {
             Key::Name(name) => table.by_name.get(name),
-            Key::BuiltIn(name) => self.built_in_account.as_ref().filter(|user| user.name.as_str() == name),
+            Key::BuiltIn(name) => self.users.table.built_in.as_ref().filter(|user| user.name.as_str() == name),
             Key::TokenDigest(digest) => table.by_digest.get(digest),
             Key::Identity(identity) => table.by_identity.get(identity),
             Key::FirstIdentity(all) => all.iter().find_map(|identity| table.by_identity.get(identity)),
@@ -246,48 +234,63 @@ impl Accounts {
     }
 
     /// Brings the copy up to the moment of this call. Concurrent callers share one read.
-    pub(super) async fn refresh(&self) -> Result<(), RequestError> {
-        let asked = Instant::now();
-        let mut last = self.last_read.lock().await;
-        if let Some((began, result)) = last.as_ref() {
-            if *began > asked {
-                return result.clone();
-            }
-            tokio::time::sleep_until(*began + MIN_INTERVAL).await;
-        }
-        let began = Instant::now();
-        let result = self.read().await;
-        *last = Some((began, result.clone()));
-        result
+    pub(super) fn refresh(&self) -> BoxFuture<'_, Result<(), RequestError>> {
+        self.users.refresh(Instant::now(), MIN_INTERVAL)
     }
 
-    async fn read(&self) -> Result<(), RequestError> {
-        let quorum = self.connected_quorum()?;
-        let is_level_reached = || allows_stored_admin(quorum, Deadline::within(READ_TIMEOUT));
-        let is_outdated = self.hides_stored_admin.load(Ordering::Relaxed) && is_level_reached().await?;
-        let known = self.version().filter(|_| !is_outdated);
-        let Some((version, mut users)) = read_users(quorum, known).await? else { return Ok(()) };
-        let at_upgrade = read_users_at_upgrade(quorum, &self.owners(), &self.cluster).await?;
-        let hides = users.iter().any(|user| self.is_stored_admin(user)) && !is_level_reached().await?;
-        users.retain(|user| !(hides && self.is_stored_admin(user)));
-        self.hides_stored_admin.store(hides, Ordering::Relaxed);
-        self.install(Some(version), users, at_upgrade);
-        Ok(())
+    pub(super) fn replace(&self, version: Option<u64>, users: Vec<UserRecord>) {
+        self.users.modify(|table| self.users.table.install(table, version, users, None));
+    }
+}
+
+impl Table for StoredUsers {
+    type Copy = KnownUsers;
+    const ID: FollowedTable = FollowedTable::Users;
+    const NAME: &'static str = "users";
+    /// It bounds how long a revoked user keeps its access.
+    const INTERVAL: Duration = Duration::from_millis(400);
+    const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
+
+    fn update<'a>(&'a self, copy: &'a watch::Sender<KnownUsers>) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let quorum = self.quorum()?;
+            let was_hiding = copy.borrow().hides_stored_admin;
+            let is_outdated = was_hiding && feature_level(quorum).await? >= STORED_ADMIN_LEVEL;
+            let known = copy.borrow().version.filter(|_| !is_outdated);
+            let Some((version, mut users)) = read_users(quorum, known).await? else { return Ok(()) };
+            let owners = copy.borrow().owners.clone();
+            let at_upgrade = read_users_at_upgrade(quorum, &owners, &self.cluster).await?;
+            let hides = users.iter().any(|user| self.is_stored_admin(user))
+                && feature_level(quorum).await? < STORED_ADMIN_LEVEL;
+            users.retain(|user| !(hides && self.is_stored_admin(user)));
+            copy.send_modify(|table| {
+                self.install(table, Some(version), users, at_upgrade);
+                table.hides_stored_admin = hides;
+            });
+            Ok(())
+        })
+    }
+}
+
+impl StoredUsers {
+    fn quorum(&self) -> Result<&MetaClient, RequestError> {
+        self.quorum.get().ok_or_else(|| RequestError::not_ready("it is waiting for the metadata quorum"))
     }
 
     fn is_stored_admin(&self, stored: &UserRecord) -> bool {
         self.built_in.as_ref().is_some_and(|built_in| built_in.name == stored.name)
     }
 
-    pub(super) fn replace(&self, version: Option<u64>, users: Vec<UserRecord>) {
-        self.install(version, users, None);
-    }
-
-    fn install(&self, version: Option<u64>, mut users: Vec<UserRecord>, at_upgrade: Option<Arc<UserTable>>) {
+    fn install(
+        &self,
+        table: &mut KnownUsers,
+        version: Option<u64>,
+        mut users: Vec<UserRecord>,
+        at_upgrade: Option<Arc<UserTable>>,
+    ) {
         // The built-in administrator inherits nothing, so no denial can lock it out.
         apply_everyone(&mut users);
-        let mut table = self.table.write();
-        let mut old = std::mem::replace(&mut *table, Table { version, ..Table::default() }).by_name;
+        let mut old = std::mem::replace(table, KnownUsers { version, ..KnownUsers::default() }).by_name;
         for user in users {
             let account = match old.remove(&user.name) {
                 Some(account) => {
@@ -304,7 +307,7 @@ impl Accounts {
             table.by_identity.extend(user.identities.iter().map(|i| (i.clone(), account.clone())));
             table.by_name.insert(user.name.clone(), account);
         }
-        if let Some(account) = &self.built_in_account {
+        if let Some(account) = &self.built_in {
             table
                 .by_digest
                 .extend(account.record().credential.token().map(|c| (c.digest.0, account.clone())));

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use tidemill_auth::{AuthError, credential, jwt::Verifier};
 use tidemill_meta_client::MetaClient;
-use tidemill_runtime::net::tls::{ClientCertificate, Mode, Peer, ServerTls};
+use tidemill_runtime::{
+    background::Background,
+    net::tls::{ClientCertificate, Mode, Peer, ServerTls},
+};
 use tidemill_types::{
     ErrorCode,
     role::Role,
@@ -116,9 +119,9 @@ impl Access {
     }
 
     /// Keeps the users and the issuers' keys current. It never returns.
-    pub(crate) async fn run(self: Arc<Self>, quorum: MetaClient) {
+    pub(crate) async fn run(self: Arc<Self>, quorum: MetaClient, background: Background) {
         self.accounts.cluster.metadata.get_or_init(|| quorum.view());
-        tokio::join!(self.accounts.follow(quorum), self.verifier.keep_fresh());
+        tokio::join!(self.accounts.follow(&background, quorum), self.verifier.keep_fresh());
     }
 
     /// The error of each issuer whose tokens cannot be verified.
@@ -137,7 +140,7 @@ impl Access {
         self.accounts.built_in.as_ref()
     }
 
-    /// Reads the users from the quorum now, instead of at the next poll.
+    /// Reads the users from the quorum now, without waiting for an announcement.
     pub(crate) async fn refresh_users(&self) -> Result<(), RequestError> {
         self.accounts.refresh().await
     }

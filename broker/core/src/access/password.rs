@@ -88,7 +88,7 @@ impl Access {
         let is_right = self.logins.check_password(source(ctx, &user), fingerprint, verify).await?;
         if is_right
             && stored.imported().is_some()
-            && let Some(quorum) = self.accounts.quorum.get()
+            && let Ok(quorum) = self.accounts.connected_quorum()
         {
             self.rehashes.clone().start(quorum.clone(), user.record.name.clone(), given.to_owned());
         }

@@ -89,7 +89,7 @@ impl Access {
             let mut result = verify(&found);
             // The key may belong to the stored user with the administrator's name, or be newer than this broker's copy.
             for refreshes in [false, true] {
-                if result.is_ok() || (refreshes && Box::pin(self.accounts.refresh()).await.is_err()) {
+                if result.is_ok() || (refreshes && self.accounts.refresh().await.is_err()) {
                     break;
                 }
                 if let Some(current) = self.accounts.cached(Key::Name(signature.access_key))

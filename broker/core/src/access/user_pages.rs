@@ -1,9 +1,6 @@
 //! Reads whole tables of users from the metadata quorum.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::sync::{Arc, atomic::Ordering};
 
 use tidemill_meta_client::MetaClient;
 use tidemill_routing::TERMS_LEVEL;
@@ -13,49 +10,46 @@ use tidemill_types::{
 };
 
 use super::{
-    accounts::with_id,
+    accounts::{StoredUsers, with_id},
     known_user::{ClusterView, KnownUser},
     owner::rule::{Owners, UserTable},
 };
-use crate::{deadline::Deadline, error::RequestError};
-
-/// Timeout for one page.
-pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(2);
-const ACTION: &str = "read the users";
+use crate::{
+    deadline::Deadline,
+    error::RequestError,
+    follower::{Page, Table, read_pages},
+};
 
 /// Builds the query for the page after a user, which is empty if the table has this version.
 type PageQuery = fn(Option<UserName>, Option<u64>) -> ControlQuery;
 
-async fn read(quorum: &MetaClient, query: Query) -> Result<Answer, RequestError> {
-    let answer = Deadline::within(READ_TIMEOUT).bound(quorum.read(&query)).await;
-    let answer = answer.map_err(|_| RequestError::not_ready("it cannot read the users"))?;
-    Ok(answer.map_err(|e| RequestError::quorum(ACTION, &e))?.0)
+pub(super) async fn feature_level(quorum: &MetaClient) -> Result<u32, RequestError> {
+    const ACTION: &str = "read the feature level";
+    let read = Deadline::within(StoredUsers::PAGE_TIMEOUT).bound(quorum.read(&Query::Cluster)).await;
+    let read = read.map_err(|_| RequestError::not_ready("it cannot read the users"))?;
+    match read.map_err(|error| RequestError::quorum(ACTION, &error))? {
+        (Answer::Cluster(info), _) => Ok(info.feature_level),
+        _ => Err(RequestError::unexpected_response(ACTION)),
+    }
 }
 
-async fn read_pages(
+async fn read_all(
     quorum: &MetaClient,
     query: PageQuery,
     known: Option<u64>,
 ) -> Result<Option<(u64, Vec<UserRecord>)>, RequestError> {
     let mut users: Vec<UserRecord> = Vec::new();
-    let mut first_version = None;
-    loop {
-        let after = users.last().map(|user| user.name.clone());
-        let unless_version = known.filter(|_| after.is_none());
-        let answer = read(quorum, Query::Control(query(after, unless_version))).await?;
-        let Answer::Control(ControlAnswer::Users(page)) = answer else {
-            return Err(RequestError::unexpected_response(ACTION));
-        };
-        // If the table changes between two pages, the older version makes the next poll read it again.
-        let version = *first_version.get_or_insert(page.version);
-        if Some(version) == known {
-            return Ok(None);
-        }
+    let mut version = None;
+    let apply = |answer: ControlAnswer| {
+        let ControlAnswer::Users(page) = answer else { return Page::Unexpected };
+        // If the table changes between two pages, the older version makes the next update read it again.
+        version.get_or_insert(page.version);
         users.extend(page.users);
-        if !page.more {
-            return Ok(Some((version, users)));
-        }
-    }
+        let after = users.last().map(|user| user.name.clone());
+        if page.more { Page::Next(query(after, None)) } else { Page::Last }
+    };
+    read_pages::<StoredUsers>(quorum, query(None, known), apply).await?;
+    Ok(version.filter(|_| version != known).map(|version| (version, users)))
 }
 
 /// The version and the users of the current table, or `None` if it has the version `known`.
@@ -63,7 +57,7 @@ pub(super) async fn read_users(
     quorum: &MetaClient,
     known: Option<u64>,
 ) -> Result<Option<(u64, Vec<UserRecord>)>, RequestError> {
-    read_pages(quorum, |after, unless_version| ControlQuery::Users { after, unless_version }, known).await
+    read_all(quorum, |after, unless_version| ControlQuery::Users { after, unless_version }, known).await
 }
 
 /// The users when the feature level reached 17, or `None` below it. Call it after [`read_users`], so that no change since the
@@ -75,19 +69,15 @@ pub(super) async fn read_users_at_upgrade(
 ) -> Result<Option<Arc<UserTable>>, RequestError> {
     let known = known.at_upgrade.clone();
     if known.is_none() {
-        match read(quorum, Query::Cluster).await? {
-            Answer::Cluster(info) => {
-                cluster.note_level(info.feature_level);
-                if info.feature_level < TERMS_LEVEL {
-                    return Ok(None);
-                }
-            }
-            _ => return Err(RequestError::unexpected_response(ACTION)),
+        let level = feature_level(quorum).await?;
+        cluster.note_level(level);
+        if level < TERMS_LEVEL {
+            return Ok(None);
         }
     }
     // Only a restore changes them.
     let query: PageQuery = |after, unless_version| ControlQuery::UsersAtUpgrade { after, unless_version };
-    let changed = read_pages(quorum, query, known.as_ref().map(|table| table.version)).await?;
+    let changed = read_all(quorum, query, known.as_ref().map(|table| table.version)).await?;
     if let Some((version, _)) = &changed {
         cluster.users_version_at_upgrade.store(*version, Ordering::Relaxed);
     }

@@ -1,6 +1,6 @@
 //! Reads and commands of the metadata quorum on behalf of a request, within its deadline.
 
-use std::sync::atomic::Ordering;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use tidemill_metadata::FEATURE_LEVEL;
 use tidemill_types::{
@@ -10,12 +10,24 @@ use tidemill_types::{
         Rejection, Reply,
     },
 };
+use tokio::time::Instant;
 
 use super::Metadata;
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize},
+    deadline::Deadline,
     error::RequestError,
+    follower::{Follower, Table},
 };
+
+impl<T: Table> Follower<T> {
+    /// Waits until the copy has every change that was acknowledged before this call.
+    pub(crate) async fn catch_up(&self, ctx: &RequestContext) -> Result<(), RequestError> {
+        ctx.principal.charge_work(Work::Lookups(1));
+        let refresh = self.refresh(Instant::now(), Duration::ZERO);
+        ctx.deadline.bound(refresh).await.map_err(|_| RequestError::deadline())?
+    }
+}
 
 impl Metadata {
     /// A linearizable read.
@@ -56,6 +68,12 @@ impl Metadata {
             }
             _ => Err(RequestError::unexpected_response("read the feature level")),
         }
+    }
+
+    /// Whether the cluster has reached `level`. An older quorum cannot decode the queries of a later level.
+    pub(crate) async fn has_level(&self, level: u32) -> Result<bool, RequestError> {
+        let ctx = RequestContext::system(Deadline::NONE);
+        Ok(self.known_level() >= level || self.feature_level(&ctx).await? >= level)
     }
 
     /// Fails below the feature level `needed`. `what` names the features that need it, in the plural.

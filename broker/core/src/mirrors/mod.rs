@@ -45,12 +45,13 @@ use tokio::sync::{Notify, watch};
 
 pub(crate) use self::work::run;
 pub use self::{job::MirrorJob, tools::SourceTools};
-use self::{lead::Lead, table::Table};
+use self::{lead::Lead, table::StoredMirrors};
 use crate::{
     access::RequestContext,
     api::{CopyProgress, MirrorWork},
     deadline::Deadline,
     fetch::Reads,
+    follower::Follower,
     groups::Groups,
     metadata::Metadata,
     node::Node,
@@ -75,13 +76,12 @@ pub struct Mirrors {
     groups: Arc<Groups>,
     queues: Arc<QueueAdmin>,
     schemas: Arc<Schemas>,
-    /// The result of the last read from the quorum.
-    table: Mutex<Arc<Table>>,
-    /// Held during that read, so that an older result never replaces a newer one.
-    reading: tokio::sync::Mutex<()>,
+    table: Follower<StoredMirrors>,
     work: watch::Sender<Arc<Vec<MirrorWork>>>,
     /// Makes the work follow a change without waiting for the next round.
     changed: Notify,
+    /// See [`Self::revisions`].
+    revised: watch::Sender<()>,
     /// Of this broker's partitions, until their topics are promoted.
     progress: Mutex<BTreeMap<PartitionId, (Epoch, CopyProgress)>>,
     /// The mirrors that this broker leads.
@@ -103,10 +103,10 @@ impl Mirrors {
         schemas: Arc<Schemas>,
     ) -> Self {
         Self {
-            table: Mutex::default(),
-            reading: tokio::sync::Mutex::default(),
+            table: Follower::new(StoredMirrors(metadata.clone())),
             work: watch::Sender::new(Arc::default()),
             changed: Notify::new(),
+            revised: watch::Sender::new(()),
             progress: Mutex::default(),
             leads: Mutex::default(),
             tools: tools::Tools::default(),

@@ -3,16 +3,24 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures::future::BoxFuture;
+use tidemill_metadata::FollowedTable;
 use tidemill_types::{
     TopicId, TopicRecord, Version,
     meta::{ControlAction, ControlAnswer, ControlQuery, ControlReply, MAX_BATCH, Rejection},
-    mirror::{MIRRORS_LEVEL, MirrorChange, MirrorPage, MirrorRecord, MirrorStep, MirrorTopic},
+    mirror::{MIRRORS_LEVEL, MirrorChange, MirrorRecord, MirrorStep, MirrorTopic},
 };
+use tokio::sync::watch;
 
 use super::Mirrors;
-use crate::{access::RequestContext, error::RequestError, limits::MAX_PARTITIONS};
+use crate::{
+    access::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    follower::{self, Page, read_pages},
+    limits::MAX_PARTITIONS,
+    metadata::Metadata,
+};
 
-const READ: &str = "read the mirrors";
 /// Half of the largest request that the quorum accepts.
 const MAX_COMMAND_BYTES: usize = 2 << 20;
 
@@ -31,58 +39,58 @@ pub(super) struct OwnTopic {
     pub(super) copy: Arc<MirrorTopic>,
 }
 
-impl Mirrors {
-    /// The table as the quorum has it now. This broker's metadata then has the topics that it mentions.
-    pub(super) fn read_table<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-    ) -> BoxFuture<'a, Result<Arc<Table>, RequestError>> {
+/// The source of the [`Table`].
+pub(super) struct StoredMirrors(pub(super) Arc<Metadata>);
+
+impl follower::Table for StoredMirrors {
+    type Copy = Arc<Table>;
+    const ID: FollowedTable = FollowedTable::Mirrors;
+    const NAME: &'static str = "mirrors";
+
+    fn update<'a>(&'a self, copy: &'a watch::Sender<Arc<Table>>) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            if self.metadata.feature_level(ctx).await? < MIRRORS_LEVEL {
-                return Ok(Arc::default());
+            let Self(metadata) = self;
+            if !metadata.has_level(MIRRORS_LEVEL).await? {
+                return Ok(());
             }
-            let _reading =
-                ctx.deadline.bound(self.reading.lock()).await.map_err(|_| RequestError::deadline())?;
-            let known = self.last_table();
-            let mut page = self.read_page(ctx, None, Some(known.version)).await?;
-            if page.version == known.version {
-                return Ok(known);
-            }
-            // If later pages are newer than this version, the next call reads everything again.
-            let mut table = Table { version: page.version, ..Table::default() };
-            loop {
-                let MirrorPage { mirrors, topics, more, .. } = page;
-                table
-                    .mirrors
-                    .extend(mirrors.into_iter().map(|mirror| (mirror.name.clone(), Arc::new(mirror))));
-                table.topics.extend(topics.into_iter().map(|topic| (topic.topic, Arc::new(topic))));
-                if !more {
-                    break;
-                }
+            let known = copy.borrow().version;
+            let mut table = Table::default();
+            let mut version = None;
+            let apply = |answer: ControlAnswer| {
+                let ControlAnswer::Mirrors(page) = answer else { return Page::Unexpected };
+                // If later pages are newer than this version, the next update reads everything again.
+                table.version = *version.get_or_insert(page.version);
+                table.mirrors.extend(page.mirrors.into_iter().map(|m| (m.name.clone(), Arc::new(m))));
+                table.topics.extend(page.topics.into_iter().map(|topic| (topic.topic, Arc::new(topic))));
                 let after = table.topics.keys().next_back().copied();
-                page = self.read_page(ctx, after, None).await?;
+                let next = ControlQuery::Mirrors { after, unless_version: None };
+                if page.more { Page::Next(next) } else { Page::Last }
+            };
+            let first = ControlQuery::Mirrors { after: None, unless_version: Some(known) };
+            read_pages::<Self>(metadata.client(), first, apply).await?;
+            if table.version != known {
+                metadata.refresh_metadata(&RequestContext::system(Deadline::NONE)).await?;
+                copy.send_replace(Arc::new(table));
             }
-            self.metadata.refresh_metadata(ctx).await?;
-            *self.table.lock() = Arc::new(table);
-            self.changed.notify_one();
-            Ok(self.last_table())
+            Ok(())
         })
     }
+}
 
-    pub(super) fn last_table(&self) -> Arc<Table> {
-        self.table.lock().clone()
+impl Mirrors {
+    /// Keeps [`Self::last_table`] current until the broker stops.
+    pub(crate) fn follow(&self) -> BoxFuture<'_, ()> {
+        self.table.run(self.node.background(), self.metadata.client())
     }
 
-    async fn read_page(
-        &self,
-        ctx: &RequestContext,
-        after: Option<TopicId>,
-        unless_version: Option<Version>,
-    ) -> Result<MirrorPage, RequestError> {
-        match self.metadata.control_query(ctx, READ, ControlQuery::Mirrors { after, unless_version }).await? {
-            (ControlAnswer::Mirrors(page), _) => Ok(page),
-            _ => Err(RequestError::unexpected_response(READ)),
-        }
+    /// The table as the quorum has it now. This broker's metadata then has the topics that it mentions.
+    pub(super) async fn read_table(&self, ctx: &RequestContext) -> Result<Arc<Table>, RequestError> {
+        self.table.catch_up(ctx).await.map(|()| self.last_table())
+    }
+
+    /// The table as it was last read. `self.table.subscribe()` reports its changes.
+    pub(super) fn last_table(&self) -> Arc<Table> {
+        self.table.cached().clone()
     }
 
     /// The topics of a mirror in order of ID, without those that are deleted and not purged yet.

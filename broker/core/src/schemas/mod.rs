@@ -18,21 +18,16 @@ mod source;
 mod topics;
 mod unframed;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 pub(crate) use self::import::{Importer, Upstream};
 pub(crate) use self::records::{Input, authorize_subjects};
 use self::{parsing::Parsing, replica::Replica, topics::TopicIndex};
 use crate::{
-    access::RequestContext,
     api::schemas::{RegistryError, SchemaParser},
-    deadline::Deadline,
     metadata::Metadata,
     node::Node,
 };
-
-/// How often the replica is updated without a request, so that it has the schemas when the quorum becomes unavailable.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 type Result<T, E = RegistryError> = std::result::Result<T, E>;
 
@@ -53,7 +48,7 @@ impl Schemas {
         Self {
             records: records::Records::new(&node),
             topic_index: TopicIndex::default(),
-            replica: Replica::new(&node, metadata.clone()),
+            replica: Replica::new(node.clone(), metadata.clone()),
             parsing: Parsing::new(node),
             parser,
             metadata,
@@ -61,12 +56,7 @@ impl Schemas {
     }
 }
 
-/// Keeps the replica up to date.
+/// Keeps the replica up to date, so that it has the schemas when the quorum becomes unavailable.
 pub(crate) async fn run(schemas: Arc<Schemas>) {
-    loop {
-        if let Err(error) = schemas.replica.current(&RequestContext::system(Deadline::NONE)).await {
-            tracing::debug!(%error, "cannot read the schemas");
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    schemas.replica.follow().await;
 }

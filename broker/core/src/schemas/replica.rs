@@ -1,26 +1,23 @@
 //! This broker's replica of the schema table, and changes that are conditional on it.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
-use tidemill_metadata::SchemaTable;
+use parking_lot::Mutex;
+use tidemill_metadata::{FollowedTable, SchemaTable};
 use tidemill_types::{
     ErrorCode,
     meta::{ControlAction, ControlAnswer, ControlCommand, ControlQuery, ControlReply, Rejection},
     schema::{SCHEMAS_LEVEL, SchemaAction, SchemaChange},
 };
+use tokio::{sync::watch, time::Instant};
 
 use super::{Result, import::UpstreamSlot};
 use crate::{
     access::{RequestContext, Work},
     api::schemas::Refusal,
     error::RequestError,
+    follower::{Follower, Page, Table, read_pages},
     memory::Charge,
     metadata::Metadata,
     node::Node,
@@ -32,37 +29,59 @@ const CHANGE: &str = "change the schemas";
 
 pub(super) struct Replica {
     pub(super) upstream: UpstreamSlot,
+    node: Arc<Node>,
     metadata: Arc<Metadata>,
-    published: parking_lot::Mutex<Arc<SchemaTable>>,
-    /// The number of updates that have started.
-    started: AtomicU64,
-    reader: tokio::sync::Mutex<Reader>,
+    follower: Follower<StoredSchemas>,
 }
 
-struct Reader {
-    /// It keeps the pages of an update that was cancelled.
-    table: SchemaTable,
-    /// The number of the last update that succeeded.
-    finished: u64,
-    charge: Charge,
+struct StoredSchemas {
+    metadata: Arc<Metadata>,
+    /// The rows so far and their memory. It keeps the pages of an update that was cancelled.
+    rows: Mutex<(SchemaTable, Charge)>,
+}
+
+impl Table for StoredSchemas {
+    type Copy = Arc<SchemaTable>;
+    const ID: FollowedTable = FollowedTable::Schemas;
+    const NAME: &'static str = "schemas";
+
+    fn update<'a>(&'a self, copy: &'a watch::Sender<Self::Copy>) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            if !self.metadata.has_level(SCHEMAS_LEVEL).await? {
+                return Ok(());
+            }
+            let apply = |answer: ControlAnswer| {
+                let ControlAnswer::Schemas(page) = answer else { return Page::Unexpected };
+                let next = if page.more { Page::Next(ControlQuery::Schemas(page.next)) } else { Page::Last };
+                let (rows, charge) = &mut *self.rows.lock();
+                rows.follow(page);
+                charge.set(rows.memory_bytes());
+                next
+            };
+            let first = ControlQuery::Schemas(self.rows.lock().0.position());
+            read_pages::<Self>(self.metadata.client(), first, apply).await?;
+            let rows = Arc::new(self.rows.lock().0.clone());
+            let position = rows.position();
+            copy.send_if_modified(|copy| std::mem::replace(copy, rows).position() != position);
+            Ok(())
+        })
+    }
 }
 
 impl Replica {
-    pub(super) fn new(node: &Node, metadata: Arc<Metadata>) -> Self {
-        let reader =
-            Reader { table: SchemaTable::default(), finished: 0, charge: node.pools().objects.empty(None) };
-        Self {
-            metadata,
-            published: parking_lot::Mutex::default(),
-            upstream: UpstreamSlot::default(),
-            started: AtomicU64::new(0),
-            reader: reader.into(),
-        }
+    pub(super) fn new(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
+        let rows = Mutex::new((SchemaTable::default(), node.pools().objects.empty(None)));
+        let follower = Follower::new(StoredSchemas { metadata: metadata.clone(), rows });
+        Self { upstream: UpstreamSlot::default(), node, metadata, follower }
+    }
+
+    pub(super) fn follow(&self) -> BoxFuture<'_, ()> {
+        self.follower.run(self.node.background(), self.metadata.client())
     }
 
     /// The table as it was last read. It cannot show that something is absent.
     pub(super) fn cached(&self) -> Arc<SchemaTable> {
-        self.published.lock().clone()
+        self.follower.cached().clone()
     }
 
     /// The table with every change that was acknowledged before this call.
@@ -70,38 +89,31 @@ impl Replica {
         &'a self,
         ctx: &'a RequestContext,
     ) -> BoxFuture<'a, Result<Arc<SchemaTable>, RequestError>> {
+        self.as_of(ctx, Instant::now(), Duration::ZERO)
+    }
+
+    /// The table with every change that was acknowledged before `since`. See [`Follower::refresh`].
+    pub(super) fn as_of<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        since: Instant,
+        spacing: Duration,
+    ) -> BoxFuture<'a, Result<Arc<SchemaTable>, RequestError>> {
+        let update = async move {
+            if self.metadata.known_level() < SCHEMAS_LEVEL {
+                self.metadata.check_level(ctx, "schemas", SCHEMAS_LEVEL).await?;
+            }
+            if !self.follower.is_current(since) {
+                ctx.principal.charge_work(Work::Lookups(1));
+            }
+            self.follower.refresh(since, spacing).await
+        };
         Box::pin(async move {
-            let updated = ctx.deadline.at_most(READ_TIMEOUT).bound(self.update(ctx)).await;
-            updated.map_err(|_| {
+            ctx.deadline.at_most(READ_TIMEOUT).bound(update).await.map_err(|_| {
                 RequestError::new(ErrorCode::QuorumUnavailable, "the metadata quorum did not respond in time")
             })??;
             Ok(self.cached())
         })
-    }
-
-    async fn update(&self, ctx: &RequestContext) -> Result<(), RequestError> {
-        const ACTION: &str = "read the schemas";
-        self.metadata.check_level(ctx, "schemas", SCHEMAS_LEVEL).await?;
-        let started_before = self.started.load(Ordering::SeqCst);
-        let reader = &mut *self.reader.lock().await;
-        // All requests that were waiting when an update started share it.
-        if reader.finished > started_before {
-            return Ok(());
-        }
-        let (number, mut more) = (self.started.fetch_add(1, Ordering::SeqCst) + 1, true);
-        while more {
-            let query = ControlQuery::Schemas(reader.table.position());
-            let (ControlAnswer::Schemas(page), _) = self.metadata.control_query(ctx, ACTION, query).await?
-            else {
-                return Err(RequestError::unexpected_response(ACTION));
-            };
-            more = page.more;
-            reader.table.follow(page);
-            reader.charge.set(reader.table.memory_bytes());
-        }
-        *self.published.lock() = Arc::new(reader.table.clone());
-        reader.finished = number;
-        Ok(())
     }
 
     /// Stores a change that was decided on `seen`. Returns false if it must be decided again.

@@ -72,7 +72,7 @@ impl Tenants {
     ) -> Result<(), RequestError> {
         self.metadata.control(ctx, action, ControlAction::ChangeTenants(change)).await?;
         // The client's next request to this broker should see the change.
-        if let Err(error) = self.refresh(ctx).await {
+        if let Err(error) = self.current(ctx).await {
             tracing::debug!(%error, "a changed tenant takes effect with the next read");
         }
         Ok(())

@@ -7,27 +7,28 @@ mod queues;
 mod report;
 mod room;
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-};
+use std::{collections::BTreeMap, sync::Arc};
 
-use parking_lot::{Mutex, RwLock};
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tidemill_metadata::FollowedTable;
 use tidemill_types::{
     Revision,
     meta::{ControlAnswer, ControlQuery},
     tenant::{TENANTS_LEVEL, TenantStatus},
 };
+use tokio::sync::watch;
 
 pub(crate) use self::{queues::QueueSlot, report::run, room::Addition};
 use crate::{
-    access::RequestContext, error::RequestError, metadata::Metadata, node::Node, ownership::Ownership,
+    access::RequestContext,
+    error::RequestError,
+    follower::{Follower, Page, Table, read_pages},
+    metadata::Metadata,
+    node::Node,
+    ownership::Ownership,
 };
 
-const READ: &str = "read the tenants";
 /// Beyond its limit, a tenant has at least this much room for records that brokers move, such as dead letters.
 const MIN_HEADROOM_BYTES: u64 = 1 << 30;
 
@@ -44,7 +45,8 @@ pub(crate) enum Origin {
 /// The tenants as this broker last read them. They stay in use while the quorum is unreachable.
 #[derive(Default)]
 struct Known {
-    revision: Option<Revision>,
+    /// The mirror's `tenants_revision` before the read.
+    seen: Revision,
     all: Arc<Vec<TenantStatus>>,
     /// Those at their storage limit. Every write looks at them, and there are usually none.
     full: Vec<TenantStatus>,
@@ -55,9 +57,8 @@ pub struct Tenants {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
     ownership: Arc<Ownership>,
-    known: RwLock<Known>,
-    /// The mirror's `tenants_revision` before the last successful read.
-    seen: AtomicU64,
+    /// Its `subscribe()` reports each change of the tenants or of what they use.
+    known: Follower<StoredTenants>,
     /// This broker's queues with generated names, by tenant.
     generated: Mutex<BTreeMap<String, u64>>,
 }
@@ -68,21 +69,56 @@ fn refusal(status: &TenantStatus, origin: Origin) -> Option<String> {
     if has_headroom { None } else { status.tenant.refuses_records(used) }
 }
 
+struct StoredTenants {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+}
+
+impl Table for StoredTenants {
+    type Copy = Known;
+    const ID: FollowedTable = FollowedTable::Tenants;
+    const NAME: &'static str = "tenants";
+
+    fn update<'a>(&'a self, copy: &'a watch::Sender<Known>) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let seen = self.metadata.mirror().table().tenants_revision();
+            let mut all = Vec::new();
+            if self.metadata.has_level(TENANTS_LEVEL).await? {
+                let apply = |answer: ControlAnswer| {
+                    let ControlAnswer::Tenants(found) = answer else { return Page::Unexpected };
+                    all = found;
+                    Page::Last
+                };
+                read_pages::<Self>(self.metadata.client(), ControlQuery::Tenants(None), apply).await?;
+            }
+            let full =
+                all.iter().filter(|status| refusal(status, Origin::Client).is_some()).cloned().collect();
+            let old = copy.borrow().all.clone();
+            self.node.metrics().tenants.replace(&old, &all);
+            let has_changed = *old != all;
+            copy.send_if_modified(|known| {
+                *known = Known { seen, all: Arc::new(all), full };
+                has_changed
+            });
+            Ok(())
+        })
+    }
+}
+
 impl Tenants {
     pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, ownership: Arc<Ownership>) -> Self {
-        Self {
-            node,
-            metadata,
-            ownership,
-            known: RwLock::default(),
-            seen: AtomicU64::new(0),
-            generated: Mutex::default(),
-        }
+        let known = Follower::new(StoredTenants { node: node.clone(), metadata: metadata.clone() });
+        Self { node, metadata, ownership, known, generated: Mutex::default() }
+    }
+
+    /// Keeps the tenants and what they use current until the broker stops.
+    pub(crate) fn follow(&self) -> BoxFuture<'_, ()> {
+        self.known.run(self.node.background(), self.metadata.client())
     }
 
     /// Fails with `TENANT_LIMIT` if a tenant of the user topic has no room for new records.
     pub(crate) fn check_storage(&self, topic: &str, origin: Origin) -> Result<(), RequestError> {
-        let known = self.known.read();
+        let known = self.known.cached();
         let why = known
             .full
             .iter()
@@ -92,49 +128,18 @@ impl Tenants {
     }
 
     fn all(&self) -> Arc<Vec<TenantStatus>> {
-        self.known.read().all.clone()
-    }
-
-    fn announced(&self) -> u64 {
-        self.metadata.mirror().table().tenants_revision().0
+        self.known.cached().all.clone()
     }
 
     /// Whether the mirror has reported a change that [`Self::all`] may lack.
     fn is_stale(&self) -> bool {
-        self.announced() > self.seen.load(Ordering::Acquire)
+        let seen = self.known.cached().seen;
+        self.metadata.mirror().table().tenants_revision() > seen
     }
 
     /// All tenants, from the quorum. A cluster below their feature level has none.
     async fn current(&self, ctx: &RequestContext) -> Result<Arc<Vec<TenantStatus>>, RequestError> {
-        let announced = self.announced();
-        let has_level = self.metadata.feature_level(ctx).await? >= TENANTS_LEVEL;
-        let all = if has_level { self.refresh(ctx).await? } else { Arc::default() };
-        self.seen.fetch_max(announced, Ordering::Release);
-        Ok(all)
-    }
-
-    async fn read(
-        &self,
-        ctx: &RequestContext,
-        name: Option<String>,
-    ) -> Result<(Vec<TenantStatus>, Revision), RequestError> {
-        match self.metadata.control_query(ctx, READ, ControlQuery::Tenants(name)).await? {
-            (ControlAnswer::Tenants(all), revision) => Ok((all, revision)),
-            _ => Err(RequestError::unexpected_response(READ)),
-        }
-    }
-
-    /// Reads all tenants, and enforces them from now on. The cluster must have their feature level.
-    async fn refresh(&self, ctx: &RequestContext) -> Result<Arc<Vec<TenantStatus>>, RequestError> {
-        let (all, revision) = self.read(ctx, None).await?;
-        let mut known = self.known.write();
-        if known.revision.is_none_or(|seen| seen <= revision) {
-            self.node.metrics().tenants.replace(&known.all, &all);
-            let full =
-                all.iter().filter(|status| refusal(status, Origin::Client).is_some()).cloned().collect();
-            *known = Known { revision: Some(revision), all: Arc::new(all), full };
-        }
-        Ok(known.all.clone())
+        self.known.catch_up(ctx).await.map(|()| self.all())
     }
 }
 

@@ -4,10 +4,16 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_types::{SessionId, tenant::TenantStatus};
+use tidemill_types::{
+    SessionId,
+    meta::{ControlAnswer, ControlQuery},
+    tenant::TenantStatus,
+};
 
 use super::Tenants;
 use crate::{access::RequestContext, error::RequestError};
+
+const READ: &str = "read the tenants";
 
 /// Counts one queue with a generated name until it is dropped.
 pub(crate) struct QueueSlot {
@@ -47,9 +53,14 @@ impl Tenants {
                 if !(ctx.principal.is_user() && status.tenant.has_user(ctx.principal.login_name())) {
                     continue;
                 }
-                match status.tenant.limits.queues {
-                    Some(_) => own.extend(self.read(ctx, Some(status.tenant.name.clone())).await?.0),
-                    None => own.push(status.clone()),
+                if status.tenant.limits.queues.is_none() {
+                    own.push(status.clone());
+                    continue;
+                }
+                let query = ControlQuery::Tenants(Some(status.tenant.name.clone()));
+                match self.metadata.control_query(ctx, READ, query).await? {
+                    (ControlAnswer::Tenants(current), _) => own.extend(current),
+                    _ => return Err(RequestError::unexpected_response(READ)),
                 }
             }
             if own.is_empty() { Ok(None) } else { self.take_slot(&own, session).map(Some) }

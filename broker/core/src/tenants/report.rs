@@ -79,7 +79,7 @@ impl Reporter {
         }
         let has_sizes = self.report_sizes(tenants, ctx, &all).await?;
         if self.report_queues(tenants, ctx).await? || has_sizes {
-            tenants.refresh(ctx).await?;
+            tenants.current(ctx).await?;
         }
         Ok(())
     }

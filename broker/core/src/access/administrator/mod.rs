@@ -6,15 +6,11 @@
 use std::collections::BTreeMap;
 
 use tidemill_auth::credential;
-use tidemill_meta_client::MetaClient;
 use tidemill_runtime::work;
-use tidemill_types::{
-    meta::{Answer, Query},
-    user::{STORED_ADMIN_LEVEL, ScramHash, ScramKeys, Secret},
-};
+use tidemill_types::user::{ScramHash, ScramKeys, Secret};
 
 use super::principal::{Kind, Principal};
-use crate::{deadline::Deadline, error::RequestError};
+use crate::error::RequestError;
 
 /// The name of the user that `auth-admin-token-file` defines.
 pub(super) const ADMINISTRATOR: &str = "admin";
@@ -24,19 +20,6 @@ pub(super) const STORED_ADMIN: &str = "user:admin";
 /// The name under which the user with this [`Principal::name`] is stored.
 pub(super) fn stored_name(name: &str) -> &str {
     if name == STORED_ADMIN { ADMINISTRATOR } else { name }
-}
-
-/// Whether the cluster has reached [`STORED_ADMIN_LEVEL`].
-pub(super) async fn allows_stored_admin(
-    quorum: &MetaClient,
-    deadline: Deadline,
-) -> Result<bool, RequestError> {
-    const ACTION: &str = "read the feature level";
-    let read = deadline.bound(quorum.read(&Query::Cluster)).await.map_err(|_| RequestError::deadline())?;
-    match read.map_err(|error| RequestError::quorum(ACTION, &error))? {
-        (Answer::Cluster(info), _) => Ok(info.feature_level >= STORED_ADMIN_LEVEL),
-        _ => Err(RequestError::unexpected_response(ACTION)),
-    }
 }
 
 impl Principal {

@@ -9,6 +9,7 @@ use super::*;
 use crate::{
     access::{Access, Credentials, RequestContext, accounts::Key, metrics::AccessMetrics},
     config::{AuthMode, BrokerConfig},
+    deadline::Deadline,
 };
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";

@@ -12,7 +12,6 @@ mod validate;
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use tidemill_metadata::SchemaTable;
 use tidemill_record::Limits;
 use tidemill_types::schema::SchemaId;
@@ -33,26 +32,6 @@ pub(super) struct Records {
     /// Turns on a blocking thread. Work that does not finish in a short turn continues in long ones, so it delays only its like.
     short_turns: Arc<Semaphore>,
     long_turns: Arc<Semaphore>,
-    refreshes: Mutex<Refreshes>,
-}
-
-#[derive(Default)]
-struct Refreshes {
-    /// When the latest one started, or will start.
-    planned: Option<Instant>,
-    /// When the latest successful one started.
-    succeeded: Option<Instant>,
-}
-
-impl Refreshes {
-    /// When a refresh that is wanted at `now` starts.
-    fn plan(&mut self, now: Instant) -> Instant {
-        *self.planned.insert(match self.planned {
-            Some(planned) if planned > now => planned,
-            Some(planned) => now.max(planned + REFRESH_INTERVAL),
-            None => now,
-        })
-    }
 }
 
 impl Records {
@@ -67,7 +46,6 @@ impl Records {
             cache: Arc::new(Cache::new(node.pools().objects.empty(None), memory / 2)),
             short_turns: Arc::new(Semaphore::new(short_turns)),
             long_turns: Arc::new(Semaphore::new(long_turns)),
-            refreshes: Mutex::default(),
         }
     }
 }
@@ -79,18 +57,7 @@ impl Schemas {
         ctx: &'a RequestContext,
         since: Instant,
     ) -> BoxFuture<'a, Result<Arc<SchemaTable>, RequestError>> {
-        Box::pin(async move {
-            let refreshes = &self.records.refreshes;
-            if refreshes.lock().succeeded > Some(since) {
-                return Ok(self.replica.cached());
-            }
-            let start = refreshes.lock().plan(Instant::now());
-            tokio::time::sleep_until(start).await;
-            let table = self.replica.current(ctx).await?;
-            let mut refreshes = refreshes.lock();
-            refreshes.succeeded = refreshes.succeeded.max(Some(start));
-            Ok(table)
-        })
+        self.replica.as_of(ctx, since, REFRESH_INTERVAL)
     }
 
     /// Parses a schema of `table`, unless the cache has it.
@@ -124,17 +91,5 @@ impl Schemas {
                 Err(refused) => Ok(Err(refused.to_string())),
             }
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn refreshes_are_spaced_and_shared() {
-        let (mut refreshes, start) = (Refreshes::default(), Instant::now());
-        let plan = |ms| (refreshes.plan(start + Duration::from_millis(ms)) - start).as_millis();
-        assert_eq!([0, 1, 2, 19, 21, 500].map(plan), [0, 20, 20, 20, 40, 500]);
     }
 }
