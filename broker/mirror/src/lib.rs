@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The core's [`Mirrors`](tidemill_broker_core::Mirrors) says what there is to do, and decides about topics, offsets and
-//! promotions. Only the revert in `tools` writes to a source. See `docs/protocol/mirror-source.md`.
+//! promotions. [`tidemill_kafka_client`] has the connections. Only the revert in `tools` writes to a source. See `docs/protocol/mirror-source.md`.
 
 mod copy;
 mod front;

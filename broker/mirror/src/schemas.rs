@@ -19,12 +19,10 @@ use tidemill_types::{
     mirror::MirrorRecord,
     schema::{GLOBAL, MAX_NUMBER, SchemaPosition},
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 type Result<T> = std::result::Result<T, String>;
 
-/// How soon a promotion's request for a pass is noticed.
-const TICK: Duration = Duration::from_millis(500);
 /// The subjects that a pass checks in turn.
 const ROTATION: usize = 10;
 /// With more new ids than this, a pass checks all subjects.
@@ -53,6 +51,7 @@ pub(crate) fn run(
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let (mut follower, mut last, mut due, mut logged) = (Follower::default(), None, Instant::now(), None);
+        let mut revisions = mirrors.revisions();
         loop {
             let (duty, start) = (mirrors.schema_duty(&mirror.name), Instant::now());
             let before = std::mem::replace(&mut last, duty);
@@ -82,8 +81,14 @@ pub(crate) fn run(
                 }
                 mirrors.report_schemas(&mirror.name, duty.needs_final_pass.then_some(start), problems);
                 (due, logged) = (Instant::now() + interval, first);
+                // The pass may have changed the duty.
+                continue;
             }
-            tokio::time::sleep(TICK).await;
+            tokio::select! {
+                biased;
+                changed = revisions.changed() => if changed.is_err() { return },
+                () = sleep_until(due), if duty.is_some() => {}
+            }
         }
     })
 }

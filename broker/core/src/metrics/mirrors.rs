@@ -2,18 +2,27 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, atomic::AtomicU64},
+    fmt,
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
-use parking_lot::Mutex;
 use prometheus_client::{
-    metrics::{counter::Counter, family::Family, gauge::Gauge},
+    collector::Collector,
+    encoding::DescriptorEncoder,
+    metrics::{MetricType, counter::Counter},
     registry::Registry,
 };
 
-type Labels = Vec<(&'static str, String)>;
-type Values = BTreeMap<Labels, f64>;
+type Values = BTreeMap<Vec<(&'static str, String)>, f64>;
+
+/// Computes the gauges when the metrics are scraped, so that no mirror is visited in between.
+pub(crate) trait MirrorGauges: Send + Sync {
+    fn figures(&self) -> Vec<MirrorFigures>;
+
+    /// The topics beyond this many series share one with an empty name, so no lag is hidden.
+    fn max_series(&self) -> usize;
+}
 
 /// What this broker knows about one mirror.
 #[derive(Default)]
@@ -28,34 +37,11 @@ pub(crate) struct MirrorFigures {
     pub(crate) reachable: Option<bool>,
 }
 
-/// Gauges that are replaced as a whole.
-#[derive(Clone, Debug, Default)]
-struct Series {
-    family: Family<Labels, Gauge<f64, AtomicU64>>,
-    shown: Arc<Mutex<Values>>,
-}
-
-impl Series {
-    fn replace(&self, values: Values) {
-        let mut shown = self.shown.lock();
-        if *shown == values {
-            return;
-        }
-        for labels in shown.keys().filter(|labels| !values.contains_key(*labels)) {
-            self.family.remove(labels);
-        }
-        for (labels, value) in &values {
-            self.family.get_or_create(labels).set(*value);
-        }
-        *shown = values;
-    }
-}
-
 /// The metrics. Clones share the values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MirrorMetrics {
-    /// In the order of [`GAUGES`].
-    gauges: [Series; 6],
+    /// Set when the broker has started.
+    pub(crate) gauges: Arc<OnceLock<Weak<dyn MirrorGauges>>>,
     pub(crate) records: Counter,
     pub(crate) bytes: Counter,
 }
@@ -71,53 +57,83 @@ const GAUGES: [(&str, &str); 6] = [
 
 impl MirrorMetrics {
     pub(crate) fn fill(&self, r: &mut Registry) {
-        for ((name, help), series) in GAUGES.into_iter().zip(&self.gauges) {
-            r.register(name, help, series.family.clone());
-        }
         r.register("mirror_records", "Records that mirrors have copied", self.records.clone());
         r.register("mirror_bytes", "Bytes that mirrors have copied", self.bytes.clone());
+        r.register_collector(Box::new(self.clone()));
     }
+}
 
-    /// Replaces all gauges. The topics beyond `max_series` share one series with an empty name, so no lag is hidden.
-    pub(crate) fn replace(&self, all: &[MirrorFigures], max_series: usize) {
-        let mut values: [Values; 6] = Default::default();
-        let [seconds, offsets, max_lag, topics, lost, reachable] = &mut values;
-        for figures in all {
-            let mirror = || ("mirror", figures.mirror.clone());
-            for (topic, (lag, behind)) in &figures.lags {
-                let topic = if 2 * seconds.len() < max_series { topic.clone() } else { String::new() };
-                let labels = vec![mirror(), ("topic", topic)];
-                *offsets.entry(labels.clone()).or_default() += *behind as f64;
-                let largest = seconds.entry(labels).or_default();
-                *largest = lag.as_secs_f64().max(*largest);
+impl Collector for MirrorMetrics {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let Some(gauges) = self.gauges.get().and_then(Weak::upgrade) else { return Ok(()) };
+        let all = GAUGES.into_iter().zip(values(&gauges.figures(), gauges.max_series()));
+        for ((name, help), values) in all.filter(|(_, values)| !values.is_empty()) {
+            let help = format!("{help}.");
+            let mut family = encoder.encode_descriptor(name, &help, None, MetricType::Gauge)?;
+            for (labels, value) in &values {
+                family.encode_family(labels)?.encode_gauge(value)?;
             }
-            max_lag.insert(vec![mirror()], figures.max_lag.as_secs_f64());
-            for (state, count) in &figures.states {
-                topics.insert(vec![mirror(), ("state", (*state).to_owned())], f64::from(*count));
-            }
-            if !figures.states.is_empty() {
-                lost.insert(vec![mirror()], figures.lost_offsets as f64);
-            }
-            reachable.extend(figures.reachable.map(|is| (vec![mirror()], f64::from(u8::from(is)))));
         }
-        for (series, values) in self.gauges.iter().zip(values) {
-            series.replace(values);
-        }
+        Ok(())
     }
+}
+
+/// In the order of [`GAUGES`].
+fn values(all: &[MirrorFigures], max_series: usize) -> [Values; 6] {
+    let mut values: [Values; 6] = Default::default();
+    let [seconds, offsets, max_lag, topics, lost, reachable] = &mut values;
+    for figures in all {
+        let mirror = || ("mirror", figures.mirror.clone());
+        for (topic, (lag, behind)) in &figures.lags {
+            let topic = if 2 * seconds.len() < max_series { topic.clone() } else { String::new() };
+            let labels = vec![mirror(), ("topic", topic)];
+            *offsets.entry(labels.clone()).or_default() += *behind as f64;
+            let largest = seconds.entry(labels).or_default();
+            *largest = lag.as_secs_f64().max(*largest);
+        }
+        max_lag.insert(vec![mirror()], figures.max_lag.as_secs_f64());
+        for (state, count) in &figures.states {
+            topics.insert(vec![mirror(), ("state", (*state).to_owned())], f64::from(*count));
+        }
+        if !figures.states.is_empty() {
+            lost.insert(vec![mirror()], figures.lost_offsets as f64);
+        }
+        reachable.extend(figures.reachable.map(|is| (vec![mirror()], f64::from(u8::from(is)))));
+    }
+    values
 }
 
 #[cfg(test)]
 mod tests {
+    use parking_lot::Mutex;
+
     use super::*;
 
+    /// The lags of one mirror's topics, in seconds.
+    impl MirrorGauges for Mutex<Vec<(&str, u64)>> {
+        fn figures(&self) -> Vec<MirrorFigures> {
+            let lag = |&(topic, seconds): &(&str, u64)| (topic.to_owned(), (Duration::from_secs(seconds), 1));
+            let lags = self.lock().iter().map(lag).collect();
+            vec![MirrorFigures { mirror: "m".to_owned(), lags, ..MirrorFigures::default() }]
+        }
+
+        fn max_series(&self) -> usize {
+            2
+        }
+    }
+
     #[test]
-    fn no_gauge_is_set_while_no_value_changes() {
-        let series = Series::default();
-        let replace = |value| {
-            series.family.clear();
-            series.replace(Values::from([(Labels::new(), value)]));
-            series.family.remove(&Labels::new())
-        };
-        assert_eq!([1.0, 1.0, 2.0].map(replace), [true, false, true]);
+    fn each_scrape_shows_the_current_topics_and_hides_no_lag() {
+        let lags = Arc::new(Mutex::new(vec![("a", 1_u64), ("b", 7), ("c", 3)]));
+        let gauges: Arc<dyn MirrorGauges> = lags.clone();
+        let metrics = MirrorMetrics::default();
+        metrics.gauges.set(Arc::downgrade(&gauges)).unwrap();
+        let registry = tidemill_runtime::Metrics::new();
+        registry.register("broker", &[], |r| metrics.fill(r));
+        let page = registry.encode();
+        assert!(page.contains(r#"mirror_lag_seconds{mirror="m",topic="a"} 1.0"#), "{page}");
+        assert!(page.contains(r#"mirror_lag_seconds{mirror="m",topic=""} 7.0"#), "{page}");
+        lags.lock().clear();
+        assert!(!registry.encode().contains("mirror_lag_seconds"));
     }
 }

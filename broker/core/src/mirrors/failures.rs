@@ -40,6 +40,9 @@ impl Mirrors {
 
     /// This broker's partitions whose last attempt to copy failed, each with its mirror.
     pub(crate) fn failing_partitions(&self) -> Vec<(String, PartitionId)> {
+        if self.progress.lock().values().all(|(_, progress)| progress.error.is_none()) {
+            return Vec::new();
+        }
         let (work, mut found) = (self.work.borrow().clone(), Vec::new());
         for work in work.iter() {
             for partition in &work.partitions {
@@ -54,13 +57,16 @@ impl Mirrors {
     /// The stopped topics of all mirrors, each with its mirror.
     pub(crate) fn stopped_topics(&self) -> Vec<(String, TopicId, StopReason)> {
         let (table, mut found) = (self.last_table(), Vec::new());
-        for mirror in table.mirrors.keys() {
-            for topic in self.topics_of(&table, mirror) {
-                if let MirrorState::Stopped { reason, .. } = topic.copy.state {
-                    found.push((mirror.clone(), topic.record.id, reason));
-                }
+        let metadata = self.metadata.mirror().table();
+        for copy in table.topics.values() {
+            if let (MirrorState::Stopped { reason, .. }, Some(mirror)) = (&copy.state, &copy.mirror)
+                && metadata.topic(copy.topic).is_some()
+                && !metadata.is_tombstone(copy.topic)
+            {
+                found.push((mirror.clone(), copy.topic, *reason));
             }
         }
+        found.sort_by(|a, b| a.0.cmp(&b.0));
         found
     }
 }

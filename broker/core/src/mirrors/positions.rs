@@ -169,7 +169,11 @@ impl Mirrors {
                     quiet_period,
                     has_registry: self.registry_of(&record).is_some(),
                 };
+                let needed_pass = lead.schemas.needs_final_pass();
                 let topics = cutover.decide(lead);
+                if lead.schemas.needs_final_pass() != needed_pass {
+                    self.revised.send_replace(());
+                }
                 if topics.iter().any(|topic| topic.copy.state == MirrorState::Mirroring) {
                     lead.log_warnings(&record.name);
                 }

@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
+use tidemill_runtime::background::Next;
 use tidemill_types::{
     OFFSETS_TOPIC, Offset, TopicId, TopicRecord,
     mirror::{MirrorRecord, MirrorState, MirrorStep, MirrorTopic, PromotedEnd, PromotionMode},
@@ -103,29 +104,26 @@ fn finishing(copy: &MirrorTopic, ends: &[OwnerEnd]) -> MirrorStep {
 
 /// Runs until the broker stops.
 pub(super) async fn run(mirrors: &Mirrors) {
-    let mut work = mirrors.work();
-    loop {
-        let current = work.borrow_and_update().clone();
-        let mut leads = false;
-        for work in current.iter() {
-            if work.led_topics.is_none() {
-                continue;
-            }
-            leads = true;
-            if let Err(error) = Box::pin(mirrors.advance(&work.record)).await {
-                tracing::debug!(mirror = %work.record.name, %error, "a promotion or an adoption must wait; will retry");
-            }
-        }
-        tokio::select! {
-            biased;
-            changed = work.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(INTERVAL), if leads => {}
-        }
-    }
+    let task = mirrors.node.background().task("promotions").on_change(mirrors.revisions()).every(INTERVAL);
+    task.run(|| Box::pin(mirrors.advance_all())).await;
 }
 
 impl Mirrors {
-    async fn advance(&self, mirror: &MirrorRecord) -> Result<(), RequestError> {
+    /// A mirror that fails holds up no other.
+    async fn advance_all(&self) -> Result<Next, String> {
+        let all = self.work.borrow().clone();
+        let mut result = Ok(Next::Idle);
+        for work in all.iter().filter(|work| work.led_topics.is_some()) {
+            match Box::pin(self.advance(&work.record)).await {
+                Ok(Next::Idle) => {}
+                Ok(next) => result = result.and(Ok(next)),
+                Err(error) => result = Err(format!("mirror {}: {error}", work.record.name)),
+            }
+        }
+        result
+    }
+
+    async fn advance(&self, mirror: &MirrorRecord) -> Result<Next, RequestError> {
         let is_forced = |mirror: &MirrorRecord, topic: &OwnTopic| {
             !topic.copy.state.has_left_source()
                 && mirror.promotion_of(&topic.record.name, &topic.copy) == Some(PromotionMode::Forced)
@@ -136,7 +134,7 @@ impl Mirrors {
             .iter()
             .any(|topic| is_forced(mirror, topic) || is_promoting(topic) || topic.copy.flags_offsets)
         {
-            return Ok(());
+            return Ok(Next::Idle);
         }
         let ctx = &round_context();
         let (mut table, record, _) = self.begin_round(ctx, mirror).await?;
@@ -154,7 +152,7 @@ impl Mirrors {
         for topics in adopted.chunks(TOPICS_PER_REQUEST) {
             Box::pin(self.flag_offsets(ctx, &record, topics)).await?;
         }
-        Ok(())
+        Ok(Next::Interval)
     }
 
     /// The topics of a planned promotion wait for all their owners. In a failover, an unavailable topic holds up no other.

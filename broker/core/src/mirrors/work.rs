@@ -1,23 +1,32 @@
 //! Keeps this broker's share of the work in step with the quorum and with the partitions that it owns.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, future::ready, sync::{Arc, Weak}, time::Duration};
 
+use futures::{Stream, StreamExt, stream};
+use tidemill_meta_client::ViewEvent;
 use tidemill_partition_log::{LogState, PartitionLog};
+use tidemill_runtime::background::Next;
 use tidemill_types::{
     GroupName, PartitionId,
+    meta::Change,
     mirror::{self, MirrorRecord, MirrorState, PromotionMode},
 };
 use tokio::{sync::watch, time::Instant};
+use tokio_stream::wrappers::WatchStream;
 
 use super::{Mirrors, lead::Term, promotion, round_context, table::Table};
 use crate::{
     api::{CopyProgress, LedTopic, MirrorWork, MirroredPartition},
     error::RequestError,
-    metrics::mirrors::MirrorFigures,
+    metrics::mirrors::{MirrorFigures, MirrorGauges},
 };
 
-/// How soon a broker sees a change that was made through another.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// The fallback while there are mirrors. It covers a log that has stopped serving and has not left the table of owned partitions.
+const INTERVAL: Duration = Duration::from_secs(60);
+/// How long a round waits for the creation of the offsets topic. The next round continues to wait.
+const OFFSETS_TOPIC_WAIT: Duration = Duration::from_secs(1);
+/// The events of the watch that share one round.
+const MAX_EVENTS: usize = 1_024;
 /// The changes of this time share one read, such as the partitions of a takeover.
 const SETTLE: Duration = Duration::from_millis(20);
 
@@ -25,11 +34,11 @@ type Served = BTreeMap<PartitionId, Arc<PartitionLog>>;
 
 /// Runs until the broker stops.
 pub(crate) async fn run(mirrors: Arc<Mirrors>) {
-    tokio::select! {
-        biased;
-        () = Box::pin(mirrors.keep_work_current()) => {}
-        () = Box::pin(promotion::run(&mirrors)) => {}
-    }
+    mirrors.node.metrics().mirrors.gauges.get_or_init(|| Arc::<Mirrors>::downgrade(&mirrors) as Weak<dyn MirrorGauges>);
+    let task = mirrors.node.background().task("state of mirrors").every(INTERVAL).min_pause(SETTLE);
+    let task = task.on_change(mirrors.table.subscribe()).on_notify(&mirrors.changed);
+    let task = task.on(mirrors.ownership_changes()).on(mirrors.topic_changes());
+    futures::future::join(task.run(|| Box::pin(mirrors.update_work())), promotion::run(&mirrors)).await;
 }
 
 impl Mirrors {
@@ -40,26 +49,42 @@ impl Mirrors {
         self.work.subscribe()
     }
 
-    async fn keep_work_current(&self) {
-        let mut owned = self.ownership.owned().subscribe();
-        loop {
-            owned.mark_unchanged();
-            if let Err(error) = Box::pin(self.update_work()).await {
-                tracing::debug!(%error, "cannot read the mirrors; will retry");
-            }
-            let work = self.work.borrow().clone();
-            self.update_metrics(&work);
-            tokio::select! {
-                biased;
-                () = self.changed.notified() => {}
-                Ok(()) = owned.changed(), if !work.is_empty() => {}
-                () = tokio::time::sleep(INTERVAL) => continue,
-            }
-            tokio::time::sleep(SETTLE).await;
-        }
+    /// Changes whenever the mirrors' table or this broker's duties may have changed, even if the work is the same.
+    #[must_use]
+    pub fn revisions(&self) -> watch::Receiver<()> {
+        self.revised.subscribe()
     }
 
-    async fn update_work(&self) -> Result<(), RequestError> {
+    /// Partitions come and go all the time, and concern only a cluster with mirrors.
+    fn ownership_changes(&self) -> impl Stream<Item = ()> + Send + '_ {
+        let changes = WatchStream::from_changes(self.ownership.owned().subscribe());
+        changes.filter(|_| ready(!self.work.borrow().is_empty())).map(drop)
+    }
+
+    /// The changes of mirrored topics that leave the mirrors' table as it is, such as a new configuration or a deletion.
+    fn topic_changes(&self) -> impl Stream<Item = ()> + Send + '_ {
+        let events = stream::unfold(self.metadata.mirror().events(), |mut events| async move {
+            Some((events.next().await?, events))
+        });
+        let relevant = events.ready_chunks(MAX_EVENTS).filter(|events| ready(self.concern_mirrors(events)));
+        relevant.map(drop)
+    }
+
+    fn concern_mirrors(&self, events: &[ViewEvent]) -> bool {
+        let topics = &self.last_table().topics;
+        let is_mirrored = |change: &Change| match change {
+            Change::Topic(record) => topics.contains_key(&record.id),
+            Change::TopicControl(control) => topics.contains_key(&control.topic),
+            Change::TopicRemoved(id) => topics.contains_key(id),
+            _ => false,
+        };
+        events.iter().any(|event| match event {
+            ViewEvent::Reload => !topics.is_empty(),
+            ViewEvent::Changes(watched) => watched.changes.iter().any(is_mirrored),
+        })
+    }
+
+    async fn update_work(&self) -> Result<Next, RequestError> {
         // Before the read: a new owner must not fetch for a topic that was promoted before it took over.
         let logs = self.ownership.owned().logs();
         let ctx = round_context();
@@ -81,11 +106,12 @@ impl Mirrors {
             }
             is_changed
         });
+        self.revised.send_replace(());
         // Without the offsets topic there is no leader.
         if let Some(name) = table.mirrors.keys().find_map(|name| GroupName::new(name).ok()) {
-            self.groups.offsets_partition(&name, ctx.deadline.at_most(INTERVAL)).await?;
+            self.groups.offsets_partition(&name, ctx.deadline.at_most(OFFSETS_TOPIC_WAIT)).await?;
         }
-        Ok(())
+        Ok(if table.mirrors.is_empty() { Next::Idle } else { Next::Interval })
     }
 
     fn update_leads(&self, table: &Table, served: &Served) {
@@ -143,11 +169,14 @@ impl Mirrors {
             progress.entry(partition.log.id()).or_insert_with(|| (partition.log.epoch(), unknown()));
         }
     }
+}
 
-    fn update_metrics(&self, work: &[MirrorWork]) {
+impl MirrorGauges for Mirrors {
+    fn figures(&self) -> Vec<MirrorFigures> {
+        let work = self.work.borrow().clone();
         let table = self.last_table();
         let mut all = Vec::new();
-        for work in work {
+        for work in work.iter() {
             let mut figures = MirrorFigures { mirror: work.record.name.clone(), ..MirrorFigures::default() };
             for partition in &work.partitions {
                 let Some((status, _)) = self.partition_status(partition) else { continue };
@@ -169,6 +198,10 @@ impl Mirrors {
             }
             all.push(figures);
         }
-        self.node.metrics().mirrors.replace(&all, self.node.config().group_lag_series as usize);
+        all
+    }
+
+    fn max_series(&self) -> usize {
+        self.node.config().group_lag_series as usize
     }
 }

@@ -1,7 +1,7 @@
 //! The loop that keeps a request in flight for each lane of one mirror.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::Arc,
     time::Duration,
 };
@@ -25,6 +25,8 @@ use super::{
 
 /// How often the lag of partitions without a response is reported, and their chores are looked for.
 const TICK: Duration = Duration::from_secs(1);
+/// The end of a round does both for its partitions, so a tick visits them only if it takes longer than an idle long poll.
+const LATE_ROUND: Duration = Duration::from_millis(1_500);
 /// The minimum time between two requests for metadata.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// The minimum time between two commands that store the starts of empty partitions, so that each covers many.
@@ -47,12 +49,14 @@ struct Copier {
     partitions: BTreeMap<PartitionId, Arc<Partition>>,
     /// The partitions that are in no round, in the order of their next turn.
     free: Vec<Arc<Partition>>,
-    /// The lanes that have a round.
-    lanes: BTreeSet<Lane>,
+    /// The lanes that have a round, and when it began.
+    lanes: BTreeMap<Lane, Instant>,
     /// They are tasks, so that the checksums of different lanes use different cores.
     rounds: JoinSet<Finished>,
     background: FuturesUnordered<BoxFuture<'static, Event>>,
     chores: usize,
+    /// Whether a partition may have a chore that had to wait for others.
+    has_waiting_chores: bool,
     /// When metadata may next be requested. `None` while it is.
     next_refresh: Option<Instant>,
     next_periodic_refresh: Instant,
@@ -71,10 +75,11 @@ pub(super) async fn run(context: Arc<Context>, mut work: watch::Receiver<MirrorW
         context,
         partitions: BTreeMap::new(),
         free: Vec::new(),
-        lanes: BTreeSet::new(),
+        lanes: BTreeMap::new(),
         rounds: JoinSet::new(),
         background: FuturesUnordered::new(),
         chores: 0,
+        has_waiting_chores: false,
         next_refresh: Some(now),
         next_tick: now,
         has_new_starts: false,
@@ -171,6 +176,7 @@ impl Copier {
 
     fn start_chore(&mut self, partition: &Arc<Partition>, now: Instant) {
         let on_broker = u32::try_from(self.partitions.len()).unwrap_or(u32::MAX);
+        self.has_waiting_chores |= self.chores >= MAX_CHORES;
         if self.chores < MAX_CHORES
             && let Some(chore) = partition.chore(&self.context, on_broker, now)
         {
@@ -186,7 +192,10 @@ impl Copier {
     fn schedule(&mut self, now: Instant) -> Instant {
         if now >= self.next_tick {
             self.next_tick = now + TICK;
-            for partition in &self.all() {
+            let is_late = self.lanes.values().any(|began| now - *began >= LATE_ROUND);
+            let visits_all = std::mem::take(&mut self.has_waiting_chores) || is_late;
+            let due = if visits_all { self.all() } else { self.free.clone() };
+            for partition in &due {
                 partition.report(&self.context, now);
                 self.start_chore(partition, now);
             }
@@ -201,7 +210,7 @@ impl Copier {
                 None => unrouted.push(partition.clone()),
                 Some(route) => {
                     let lane = Lane { leader: route.leader, is_idle: now - state.last_data >= IDLE_AFTER };
-                    if !self.lanes.contains(&lane) {
+                    if !self.lanes.contains_key(&lane) {
                         let (limit, is_backlogged) = (state.fetch_limit, state.is_backlogged());
                         candidates.push(Candidate { place, lane, limit, is_backlogged });
                     }
@@ -238,7 +247,7 @@ impl Copier {
         let mut slots: Vec<_> = self.free.drain(..).map(Some).collect();
         for plan in lanes::plan(candidates) {
             let partitions = plan.places.iter().filter_map(|place| slots.get_mut(*place)?.take()).collect();
-            self.lanes.insert(plan.lane);
+            self.lanes.insert(plan.lane, Instant::now());
             self.rounds.spawn(round::run(self.context.clone(), plan.lane, partitions, plan.max_wait));
         }
         self.free.extend(slots.into_iter().flatten());
