@@ -1,7 +1,7 @@
-//! A program written against the client of commit 27bdf8e. It matches every enum that a user of the client can reach without a wildcard
+//! A program written against the client of commit b9d16b2e. It matches every enum that a user of the client can reach without a wildcard
 //! arm, so it stops compiling when one gains, loses or reshapes a variant. Change the library then, never these lists.
 //!
-//! `Settlement`, `TransactionError` and `PipelineEvent` are left out: they are `#[non_exhaustive]`.
+//! `Routed`, `Settlement`, `TransactionError` and `PipelineEvent` are left out: they are `#[non_exhaustive]`.
 
 use tidemill_client::{ClientError, ErrorCode, v1};
 
@@ -94,6 +94,13 @@ match_exhaustively! {
     v1::TransactionOutcome { Unspecified, Open, Committed, Aborted, Forgotten }
     v1::user_identity::Kind { ServiceAccount(_), Oidc(_), Certificate(_) }
     v1::CredentialAction { Unspecified, Generate, Remove }
+    v1::header_test::Test { Exists(_), Matches(_), NoneOf(_) }
+    v1::value_test::Test { EqualTo(_), Prefix(_), Suffix(_), Number(_) }
+    v1::SchemaType { Unspecified, Avro, Protobuf, Json }
+    v1::SchemaCompatibility {
+        Unspecified, None, Backward, BackwardTransitive, Forward, ForwardTransitive, Full, FullTransitive,
+    }
+    v1::SubjectMode { Unspecified, ReadWrite, ReadOnly, Import }
 }
 
 #[test]
