@@ -2,12 +2,9 @@
 
 use std::fmt;
 
-use serde_json::Value;
 use tidemill_types::schema_framing::FramingError;
 
-use crate::limits::{
-    BASE_STEPS, MAX_JSON_VALUES, MAX_OUTPUT_BYTES, MAX_RECORD_DEPTH, STEPS_PER_BYTE, printable,
-};
+use crate::limits::{BASE_STEPS, MAX_OUTPUT_BYTES, MAX_RECORD_DEPTH, STEPS_PER_BYTE, printable};
 
 /// Why a record does not fit a schema. Both parts are escaped and of limited length.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,23 +98,4 @@ pub(crate) fn check_output(bytes: usize) -> Result<(), DataError> {
         return Err(DataError::new(format!("the converted record has more than {MAX_OUTPUT_BYTES} bytes")));
     }
     Ok(())
-}
-
-/// Parses JSON with a limited number of values. `serde_json` limits the nesting to 128 levels.
-pub(crate) fn read_json(text: &[u8]) -> Result<Value, DataError> {
-    if text.len() > MAX_JSON_VALUES && count_values(text) > MAX_JSON_VALUES {
-        return Err(DataError::new(format!("the record has more than {MAX_JSON_VALUES} JSON values")));
-    }
-    serde_json::from_slice(text).map_err(|error| DataError::new(format!("invalid JSON: {error}")))
-}
-
-/// Every value but the outermost follows a comma or an opening bracket.
-fn count_values(text: &[u8]) -> usize {
-    let (mut count, mut in_string, mut is_escaped) = (1, false, false);
-    for &byte in text {
-        in_string ^= byte == b'"' && !is_escaped;
-        is_escaped = byte == b'\\' && !is_escaped;
-        count += usize::from(!in_string && matches!(byte, b',' | b'[' | b'{'));
-    }
-    count
 }

@@ -72,6 +72,11 @@ impl<'a> Tokens<'a> {
         (0..narrow(self.tokens.len())).map(|index| Json { document: self, index })
     }
 
+    /// The number of values. Keys do not count.
+    pub(crate) fn value_count(&self) -> usize {
+        1 + self.all().filter(|value| value.is_container()).map(Json::len).sum::<usize>()
+    }
+
     fn expected(&self, what: &str) -> DataError {
         DataError::new(format!("invalid JSON at byte {}: expected {what}", self.position))
     }
@@ -129,7 +134,7 @@ impl<'a> Tokens<'a> {
 
     fn container(&mut self, kind: Kind, close: u8, depth: usize) -> Result<(), DataError> {
         if depth == MAX_NESTING {
-            return Err(DataError::new(format!("values are nested more than {MAX_NESTING} levels deep")));
+            return Err(self.expected(&format!("at most {MAX_NESTING} levels of arrays and objects")));
         }
         let index = self.tokens.len();
         self.push(kind, false, 0, 0);
@@ -240,6 +245,22 @@ impl<'a> Json<'a> {
         let token = self.token();
         let source = if token.is_escaped { &self.document.unescaped } else { self.document.text };
         if self.is_container() { "" } else { &source[token.start as usize..][..self.len()] }
+    }
+
+    /// The contents of a string.
+    pub(crate) fn as_str(self) -> Option<&'a str> {
+        (self.kind() == Kind::String).then(|| self.text())
+    }
+
+    /// The error for finding this value instead of `expected`.
+    pub(crate) fn instead_of(self, expected: &str) -> DataError {
+        let found = match self.kind() {
+            Kind::Null | Kind::Boolean | Kind::Number => self.text().to_owned(),
+            Kind::String if self.len() <= 64 => format!("{:?}", self.text()),
+            Kind::String => format!("a string of {} bytes", self.len()),
+            kind @ (Kind::Array | Kind::Object) => kind.name().to_owned(),
+        };
+        DataError::new(format!("expected {expected}, found {found}"))
     }
 
     /// The items of an array, or the values of an object.

@@ -142,6 +142,15 @@ fn other_json_spellings_are_accepted() {
 }
 
 #[test]
+fn the_keys_of_a_map_can_be_booleans() {
+    let schema = Schema::parse(Format::Protobuf, "message M { map<bool, int32> m = 1; }", &[]).unwrap();
+    let expected = [field(1, &[8, 1, 16, 7]), field(1, &[8, 0, 16, 9])].concat();
+    assert_eq!(schema.from_json(&First, r#"{"m":{"true":7,"false":9}}"#), Ok(expected));
+    let error = schema.from_json(&First, r#"{"m":{"yes":7}}"#).unwrap_err().to_string();
+    assert_eq!(error, r#"m.yes: expected true or false, found "yes""#);
+}
+
+#[test]
 fn invalid_json_names_its_field() {
     for (message, json, start) in [
         (First, "{} x", "invalid JSON"),

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::tables::{EnumType, Field, Tables};
 use super::{Result, list, wire};
 use crate::data::check_output;
-use crate::exact_json::Json;
+use crate::json::tokens::{Json, Kind};
 
 /// Readers ignore the upper half of a varint in a 32-bit field.
 pub(super) fn low_half(bits: u64) -> u32 {
@@ -74,15 +74,15 @@ fn float_to_json(shortest: String) -> String {
 }
 
 /// The bytes of a value, without a tag or a length.
-pub(super) fn from_json(tables: &Tables, field: &Field, json: &Json<'_>) -> Result<Vec<u8>> {
+pub(super) fn from_json(tables: &Tables, field: &Field, json: Json<'_>) -> Result<Vec<u8>> {
     let zigzag = |bits: u64| bits << 1 ^ (bits.cast_signed() >> 63).cast_unsigned();
-    let bits = match (field.kind, json) {
-        (Type::String, Json::String(text)) => return Ok(text.clone().into_bytes()),
+    let bits = match (field.kind, json.kind()) {
+        (Type::String, Kind::String) => return Ok(json.text().as_bytes().to_vec()),
         (Type::String, _) => return Err(json.instead_of("a string")),
         (Type::Bytes | Type::Message | Type::Group, _) => {
             return base64(json).ok_or_else(|| json.instead_of("a string in base64"));
         }
-        (Type::Bool, Json::Bool(value)) => u64::from(*value),
+        (Type::Bool, Kind::Boolean) => u64::from(json.text() == "true"),
         (Type::Bool, _) => return Err(json.instead_of("true or false")),
         (Type::Int32 | Type::Sfixed32, _) => int32(json)?,
         (Type::Uint32 | Type::Fixed32, _) => integer(json, 0, u32::MAX.into())?,
@@ -105,21 +105,17 @@ pub(super) fn from_json(tables: &Tables, field: &Field, json: &Json<'_>) -> Resu
 }
 
 /// Accepts both alphabets, with or without padding.
-fn base64(json: &Json<'_>) -> Option<Vec<u8>> {
-    let Json::String(text) = json else { return None };
+fn base64(json: Json<'_>) -> Option<Vec<u8>> {
+    let text = json.as_str()?;
     STANDARD_NO_PAD.decode(text.trim_end_matches('=').replace('-', "+").replace('_', "/")).ok()
 }
 
 /// Any number may be written in quotes.
-fn number_text<'a>(json: &'a Json<'_>) -> Option<&'a str> {
-    match json {
-        Json::Number(text) => Some(text),
-        Json::String(text) => Some(text),
-        _ => None,
-    }
+fn number_text(json: Json<'_>) -> Option<&str> {
+    matches!(json.kind(), Kind::Number | Kind::String).then(|| json.text())
 }
 
-fn float(kind: Type, json: &Json<'_>) -> Option<u64> {
+fn float(kind: Type, json: Json<'_>) -> Option<u64> {
     let text = number_text(json)?;
     let (bits, is_finite) = if kind == Type::Float {
         text.parse().map(|value: f32| (value.to_bits().into(), value.is_finite())).ok()?
@@ -129,12 +125,12 @@ fn float(kind: Type, json: &Json<'_>) -> Option<u64> {
     (is_finite || matches!(text, "NaN" | "Infinity" | "-Infinity")).then_some(bits)
 }
 
-fn int32(json: &Json<'_>) -> Result<u64> {
+fn int32(json: Json<'_>) -> Result<u64> {
     integer(json, i32::MIN.into(), i32::MAX.into())
 }
 
 /// An integer in two's complement.
-fn integer(json: &Json<'_>, min: i128, max: i128) -> Result<u64> {
+fn integer(json: Json<'_>, min: i128, max: i128) -> Result<u64> {
     number_text(json)
         .and_then(whole_number)
         .filter(|value| (min..=max).contains(value))
@@ -155,10 +151,10 @@ fn whole_number(text: &str) -> Option<i128> {
     if exponent < 0 { (digits % scale == 0).then(|| digits / scale) } else { digits.checked_mul(scale) }
 }
 
-fn enumeration(values: &EnumType, json: &Json<'_>) -> Result<u64> {
-    let bits = match json {
-        Json::Null if values.is_null => Some(0),
-        Json::String(name) => values.numbers.get(name).map(|number| i64::from(*number).cast_unsigned()),
+fn enumeration(values: &EnumType, json: Json<'_>) -> Result<u64> {
+    let bits = match json.kind() {
+        Kind::Null if values.is_null => Some(0),
+        Kind::String => values.numbers.get(json.text()).map(|number| i64::from(*number).cast_unsigned()),
         _ => None,
     };
     bits.or_else(|| int32(json).ok()).ok_or_else(|| {
