@@ -2,14 +2,11 @@
 
 use std::{any::Any, sync::Arc};
 
-use tidemill_broker_core::api::schema_records::{MAX_UNFRAMED_VERSIONS, RecordCodec, WhichMessage};
+use tidemill_broker_core::api::schema_records::{RecordCodec, WhichMessage};
 use tidemill_broker_core::api::schemas::{
     Compatibility, Incompatibility, SchemaForms, SchemaParser, SchemaSource, SchemaType,
 };
-use tidemill_schema::{Defaults, Direction, Finding, Format, Message, Reference, Schema};
-
-// The console and the CLI must try the same versions.
-const _: () = assert!(MAX_UNFRAMED_VERSIONS == tidemill_schema::MAX_UNFRAMED_VERSIONS);
+use tidemill_schema::{Defaults, Direction, Finding, Message, Reference, Schema};
 
 pub(crate) struct Parser;
 
@@ -18,17 +15,12 @@ fn incompatibility(Finding { path, message, fix }: Finding) -> Incompatibility {
 }
 
 fn parse(source: &SchemaSource) -> Result<Schema, String> {
-    let format = match source.schema_type {
-        SchemaType::Avro => Format::Avro,
-        SchemaType::Protobuf => Format::Protobuf,
-        SchemaType::Json => Format::Json,
-    };
     let references: Vec<_> = source
         .references
         .iter()
         .map(|(name, record)| Reference { name, definition: &record.content.text })
         .collect();
-    Schema::parse(format, &source.text, &references).map_err(|error| error.to_string())
+    Schema::parse(source.schema_type.into(), &source.text, &references).map_err(|error| error.to_string())
 }
 
 impl SchemaParser for Parser {

@@ -4,9 +4,6 @@ use crate::finding::Findings;
 use crate::schema::Parsed;
 use crate::{Finding, Format, Message, Schema, avro};
 
-/// The versions of a subject that are tried for a record without a schema id.
-pub const MAX_UNFRAMED_VERSIONS: usize = 100;
-
 impl Schema {
     /// The changes since `earlier` that could give the same bytes another meaning. For Protobuf, it assumes that records
     /// have the file's first message. Use it in addition to [`Self::check`].

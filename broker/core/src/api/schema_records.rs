@@ -5,9 +5,6 @@ use std::any::Any;
 use tidemill_types::schema::{SchemaId, SchemaType, VersionKey};
 pub use tidemill_types::topic_schema::Part;
 
-/// The versions of a subject that are tried for a record without a schema id.
-pub const MAX_UNFRAMED_VERSIONS: usize = 100;
-
 /// Selects a message of a Protobuf schema. The other formats ignore it.
 #[derive(Clone, Copy, Debug)]
 pub enum WhichMessage<'a> {

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
-use tidemill_types::topic_schema::{Framing, Part};
+use tidemill_types::{
+    topic_schema::{Framing, Part},
+    unframed::MAX_UNFRAMED_VERSIONS,
+};
 
 use super::{Result, Schemas, parsing::input_bytes, records, register::Candidate, rules, source};
 use crate::{
     access::{RequestContext, Resource, Work, may_describe},
-    api::{
-        schema_records::MAX_UNFRAMED_VERSIONS,
-        schemas::{Compatibility, Finding, Incompatibility, SchemaRecord, SchemaType, WhichVersion},
-    },
+    api::schemas::{Compatibility, Finding, Incompatibility, SchemaRecord, SchemaType, WhichVersion},
 };
 
 impl Schemas {

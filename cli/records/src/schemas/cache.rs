@@ -4,8 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use tidemill_cli_common::{connect::failed, error::CliError};
 use tidemill_client::{ClientError, ErrorCode, Schemas, v1};
-use tidemill_schema::MAX_UNFRAMED_VERSIONS;
-use tidemill_types::schema_framing::SchemaTag;
+use tidemill_types::{schema_framing::SchemaTag, unframed::MAX_UNFRAMED_VERSIONS};
 
 use super::loaded::Loaded;
 

@@ -10,6 +10,7 @@ use tidemill_types::{
     schema::SchemaId,
     schema_framing::{Frame, SchemaTag},
     topic_schema::{Framing, Part, TopicSchema},
+    unframed::{Candidate, Choice, Next},
 };
 
 use super::{
@@ -209,8 +210,7 @@ async fn framed(
     Ok(Decoded::Json { text, id })
 }
 
-/// Decodes with the first schema that reads all of `data`, or else with the one that reads most. An Avro schema, or the
-/// first message of a Protobuf file, is chosen only if no other contradicts it.
+/// Decodes data without a prefix, with the best of the schemas `ids`.
 async fn plain(
     cache: &mut Cache,
     ids: &[u32],
@@ -218,45 +218,40 @@ async fn plain(
     data: &[u8],
     defaults: Defaults,
 ) -> Result<Decoded, Failure> {
-    let (mut best, mut first_error) = (None::<(usize, Arc<Loaded>, String)>, None);
-    let can_be_ambiguous =
-        |format| format == Format::Avro || (format == Format::Protobuf && message == Message::Name(""));
+    let mut choice = Choice::<Arc<Loaded>>::new(message != Message::Name(""));
+    let mut first_error = None;
+    let mut is_decoded = false;
     for &id in ids {
+        let next = choice.next_step();
+        if matches!(next, Next::Stop) {
+            break;
+        }
         let loaded = match cache.schema(SchemaTag::Id(SchemaId(id))).await {
             // An older version that cannot be loaded must not make every record unreadable.
-            Err(Failure::Record(_)) if best.is_some() => continue,
+            Err(Failure::Record(_)) if is_decoded => continue,
             other => other?,
         };
-        if let Some((0, chosen, _)) = &best
-            && chosen.schema.format() == Format::Protobuf
-            && !chosen.schema.contradicts(&loaded.schema)
-        {
+        let schema = &loaded.schema;
+        if matches!(next, Next::DecodeIfItContradicts(chosen) if !chosen.schema.contradicts(schema)) {
             continue;
         }
-        match loaded.schema.to_json(&message, data) {
-            Ok(text) => {
-                let skipped =
-                    if ids.len() > 1 { loaded.schema.skipped_bytes(&message, data, &text) } else { 0 };
-                match &best {
-                    Some((0, chosen, json))
-                        if skipped == 0 && *json != text && chosen.schema.contradicts(&loaded.schema) =>
-                    {
-                        return Err(Failure::Ambiguous(chosen.id, id));
-                    }
-                    Some((fewest, ..)) if *fewest <= skipped => {}
-                    _ => best = Some((skipped, loaded, text)),
-                }
-                if matches!(&best, Some((0, chosen, _)) if !can_be_ambiguous(chosen.schema.format())) {
-                    break;
-                }
+        let json = match schema.to_json(&message, data) {
+            Ok(json) => json,
+            Err(e) => {
+                first_error.get_or_insert_with(|| format!("schema {id}: {e}"));
+                continue;
             }
-            Err(e) => drop(first_error.get_or_insert_with(|| format!("schema {id}: {e}"))),
+        };
+        is_decoded = true;
+        let skipped = if ids.len() > 1 { schema.skipped_bytes(&message, data, &json) } else { 0 };
+        let candidate = Candidate { version: loaded.clone(), schema_type: schema.format().into(), json, skipped };
+        if let Some(chosen) = choice.offer(candidate).filter(|chosen| chosen.schema.contradicts(schema)) {
+            return Err(Failure::Ambiguous(chosen.id, id));
         }
     }
     let why = || Failure::Record(first_error.unwrap_or_else(|| "the subject has no versions".to_owned()));
-    let (_, chosen, mut text) = best.ok_or_else(why)?;
+    let Candidate { version: chosen, json: mut text, .. } = choice.into_best().ok_or_else(why)?;
     let id = chosen.id;
-    // The versions are compared without defaults, which would make every added field a difference.
     if defaults == Defaults::Show && chosen.schema.format() == Format::Protobuf {
         let shown = chosen.schema.to_json_with(&message, data, defaults);
         text = shown.map_err(|e| Failure::Record(format!("schema {id}: {e}")))?;

@@ -9,6 +9,7 @@ use tidemill_types::{
     schema::{SchemaId, SchemaType},
     schema_framing::{Frame, SchemaTag},
     topic_schema::{Framing, Part},
+    unframed::{Candidate, Choice, MAX_UNFRAMED_VERSIONS, Next},
 };
 use tokio::time::Instant;
 
@@ -17,7 +18,7 @@ use crate::{
     access::{RequestContext, require_caller},
     api::{
         Record,
-        schema_records::{Decoded, MAX_UNFRAMED_VERSIONS, WhichMessage},
+        schema_records::{Decoded, WhichMessage},
         schemas::{Refusal, Registered, RegistryError},
     },
     schemas::{Result, Schemas, rules},
@@ -98,11 +99,12 @@ impl Schemas {
                 Refusal::UnknownSchema.because(why)
             })?;
             let reading = Reading { schemas: self, ctx, table: &table, field, message };
-            Ok(Some(if frame.is_some() {
-                reading.with(first, frame, with_defaults).await?.0
+            let Candidate { version: Registered { version, .. }, schema_type, json, .. } = if frame.is_some() {
+                reading.with(first, frame, with_defaults).await?
             } else {
                 reading.unframed(first, with_defaults).await?
-            }))
+            };
+            Ok(Some(Decoded { json, id: version.id, version: version.key, schema_type }))
         })
     }
 }
@@ -117,90 +119,77 @@ struct Reading<'a> {
 }
 
 impl Reading<'_> {
-    /// Tries the current version and then the others, newest first. The first that reads all of the data wins, or else the one
-    /// that reads most. An Avro version, or the first message of a Protobuf file, wins only if no other contradicts it.
-    async fn unframed(&self, current: Registered, with_defaults: bool) -> Result<Decoded> {
-        let (subject, number) = (current.version.key.subject.clone(), current.version.key.number);
-        let others: Vec<_> =
-            self.table.versions(&subject).filter(|version| version.key.number != number).collect();
-        let mut best = self.with(current, None, false).await;
-        for version in others.into_iter().rev().take(MAX_UNFRAMED_VERSIONS - 1) {
-            match &best {
-                Ok((decoded, 0)) if decoded.schema_type == SchemaType::Protobuf && self.message.is_none() => {
-                    let can_contradict = self.first_messages_differ(decoded.id, version.id).await?;
-                    if !can_contradict {
-                        continue;
-                    }
-                }
-                Ok((decoded, 0)) if decoded.schema_type != SchemaType::Avro => break,
-                Err(RegistryError::Request(_)) => break,
-                _ => {}
-            }
-            let other = rules::registered(self.table, version)?;
-            match (self.with(other, None, false).await, &best) {
-                (Ok((read, 0)), Ok((chosen, 0))) => self.check_agreement(chosen, &read).await?,
-                (Ok(read), _) if !best.as_ref().is_ok_and(|best| best.1 <= read.1) => best = Ok(read),
-                (Err(RegistryError::Request(error)), _) => return Err(error.into()),
-                _ => {}
-            }
+    /// Decodes data without a prefix.
+    async fn unframed(&self, current: Registered, with_defaults: bool) -> Result<Candidate<Registered>> {
+        let subject = current.version.key.subject.clone();
+        let mut choice = Choice::new(self.message.is_some());
+        let error = self.try_versions(current, &mut choice).await?;
+        if let Some(best) = choice.into_best() {
+            let needs_defaults = with_defaults && best.schema_type == SchemaType::Protobuf;
+            return if needs_defaults { self.with(best.version, None, true).await } else { Ok(best) };
         }
         // The topic's framing may have changed since the record was written.
-        if best.is_err()
-            && let Ok(frame) = Frame::read(self.field.header, self.field.data)
+        if let Ok(frame) = Frame::read(self.field.header, self.field.data)
             && let Ok(Some(named)) = find(self.schemas, self.ctx, self.table, &subject, Some(frame.tag))
+            && let Ok(framed) = self.with(named, Some(frame), with_defaults).await
         {
-            best = self.with(named, Some(frame), with_defaults).await.or(best);
-        } else if with_defaults && let Some(version) = self.protobuf_version(best.as_ref().ok()) {
-            // The versions are compared without defaults, which would make every added field a difference.
-            best = self.with(version?, None, true).await;
+            return Ok(framed);
         }
-        best.map(|(decoded, _)| decoded)
+        Err(error.unwrap_or_else(|| invalid(rule::no_version(&subject))))
     }
 
-    /// The version that has read a record, if it is a Protobuf one.
-    fn protobuf_version(&self, read: Option<&(Decoded, usize)>) -> Option<Result<Registered>> {
-        let (decoded, _) = read.filter(|(decoded, _)| decoded.schema_type == SchemaType::Protobuf)?;
-        let version = self.table.versions(&decoded.version.subject).find(|v| v.key == decoded.version)?;
-        Some(rules::registered(self.table, version))
-    }
-
-    /// Costs far less than decoding with `other`. A version that cannot be parsed reads nothing, so it does not differ.
-    async fn first_messages_differ(&self, chosen: SchemaId, other: SchemaId) -> Result<bool> {
-        let chosen = self.schemas.parsed(self.ctx, self.table, chosen).await?.map_err(invalid)?;
-        Ok(self
-            .schemas
-            .parsed(self.ctx, self.table, other)
-            .await?
-            .is_ok_and(|other| chosen.contradicts(&*other)))
-    }
-
-    /// Fails if two complete readings have different values.
-    async fn check_agreement(&self, chosen: &Decoded, other: &Decoded) -> Result<()> {
-        if chosen.json == other.json {
-            return Ok(());
+    /// Offers the versions of the subject to `choice`, and returns the error of the first that cannot decode the data.
+    async fn try_versions(&self, current: Registered, choice: &mut Choice<Registered>) -> Result<Option<RegistryError>> {
+        let key = &current.version.key;
+        let mut versions: Vec<_> = self.table.versions(&key.subject).filter(|version| version.key != *key).collect();
+        versions.push(&current.version);
+        let mut first_error = None;
+        for version in versions.into_iter().rev().take(MAX_UNFRAMED_VERSIONS) {
+            match choice.next_step() {
+                Next::Stop => break,
+                Next::DecodeIfItContradicts(chosen) if !self.contradicts(chosen, version.id).await? => continue,
+                Next::DecodeIfItContradicts(_) | Next::Decode => {}
+            }
+            match self.with(rules::registered(self.table, version)?, None, false).await {
+                Ok(candidate) => {
+                    if let Some(chosen) = choice.offer(candidate)
+                        && self.contradicts(chosen, version.id).await?
+                    {
+                        return Err(invalid(format!(
+                            "it is ambiguous: schemas {} and {} read it as different values",
+                            chosen.version.id, version.id
+                        )));
+                    }
+                }
+                Err(error @ RegistryError::Request(_)) => return Err(error),
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
         }
-        let first = self.schemas.parsed(self.ctx, self.table, chosen.id).await?.map_err(invalid)?;
-        let second = self.schemas.parsed(self.ctx, self.table, other.id).await?.map_err(invalid)?;
+        Ok(first_error)
+    }
+
+    /// A version that cannot be parsed reads nothing, so it contradicts nothing.
+    async fn contradicts(&self, chosen: &Registered, other: SchemaId) -> Result<bool> {
+        let first = self.schemas.parsed(self.ctx, self.table, chosen.version.id).await?.map_err(invalid)?;
+        let Ok(second) = self.schemas.parsed(self.ctx, self.table, other).await? else { return Ok(false) };
+        // For Protobuf, this compares only two names.
+        if chosen.record.content.schema_type == SchemaType::Protobuf {
+            return Ok(first.contradicts(&*second));
+        }
         let job = move || Ok(first.contradicts(&*second));
-        if self.schemas.parsing.run(self.ctx, self.field.data.len(), Box::new(job)).await? {
-            return Err(invalid(format!(
-                "it is ambiguous: schemas {} and {} read it as different values",
-                chosen.id, other.id
-            )));
-        }
-        Ok(())
+        self.schemas.parsing.run(self.ctx, self.field.data.len(), Box::new(job)).await
     }
 
-    /// Decodes with one version. Without a frame, it also returns how many bytes that has skipped.
+    /// Decodes with one version. Skipped bytes are counted only without a frame.
     fn with<'a>(
         &'a self,
         schema: Registered,
         frame: Option<Frame<'a>>,
         with_defaults: bool,
-    ) -> BoxFuture<'a, Result<(Decoded, usize)>> {
+    ) -> BoxFuture<'a, Result<Candidate<Registered>>> {
         Box::pin(async move {
-            let (version, schema_type) = (schema.version, schema.record.content.schema_type);
-            let codec = self.schemas.parsed(self.ctx, self.table, version.id).await?.map_err(invalid)?;
+            let schema_type = schema.record.content.schema_type;
+            let codec = self.schemas.parsed(self.ctx, self.table, schema.version.id).await?.map_err(invalid)?;
             let body =
                 frame.map(|frame| frame.body(schema_type)).transpose().map_err(|e| invalid(e.to_string()))?;
             let (indexes, payload) = body.unzip();
@@ -220,7 +209,7 @@ impl Reading<'_> {
                 .run(self.ctx, self.field.data.len(), Box::new(job))
                 .await?
                 .map_err(invalid)?;
-            Ok((Decoded { json, id: version.id, version: version.key, schema_type }, skipped))
+            Ok(Candidate { version: schema, schema_type, json, skipped })
         })
     }
 }
