@@ -13,9 +13,9 @@ use tidemill_proto::{
     queue_peer::queue_peer_server::QueuePeerServer,
     v1::{
         admin_server::AdminServer, consumer_server::ConsumerServer, control_server::ControlServer,
-        exchanges_server::ExchangesServer, groups_server::GroupsServer, metadata_server::MetadataServer,
+        exchanges_server::ExchangesServer, groups_server::GroupsServer, messages_server::MessagesServer, metadata_server::MetadataServer,
         mirror_tools_server::MirrorToolsServer, mirrors_server::MirrorsServer,
-        producer_server::ProducerServer, schema_import_server::SchemaImportServer,
+        producer_server::ProducerServer, queues_server::QueuesServer, schema_import_server::SchemaImportServer,
         schemas_server::SchemasServer, transaction_peers_server::TransactionPeersServer,
         transactions_server::TransactionsServer, users_server::UsersServer,
     },
@@ -45,13 +45,14 @@ use crate::{
         control::ControlService,
         exchanges::ExchangesService,
         group::GroupService,
-        messages::{BoundedServer, MessagesService},
+        large_method::WithLargeMethod,
+        messages::{MAX_PUBLISH, MessagesService, PUBLISH},
         metadata::MetadataService,
         mirror_tools::MirrorToolsService,
         mirrors::MirrorsService,
         producer::{self, ProducerService},
         queue_peer::{self, QueuePeerService},
-        queues::{BoundedQueues, QueuesService},
+        queues::{MAX_SEND, QueuesService, SEND},
         schema_import::SchemaImportService,
         schemas::SchemasService,
         transactions::TransactionService,
@@ -76,9 +77,9 @@ type Groups = GroupsServer<GroupService>;
 
 /// The services that health checks and reflection report.
 const SERVICES: [&str; 15] = [
-    BoundedServer::NAME,
+    MessagesServer::<MessagesService>::NAME,
     Producer::NAME,
-    BoundedQueues::NAME,
+    QueuesServer::<QueuesService>::NAME,
     ExchangesServer::<ExchangesService>::NAME,
     Consumer::NAME,
     Groups::NAME,
@@ -130,15 +131,25 @@ pub(crate) async fn start(
     let reflection = described().build_v1().map_err(refused)?;
     // Many tools and libraries still ask by the older name of the same service.
     let reflection_alpha = described().build_v1alpha().map_err(refused)?;
+    let messages = MessagesServer::new(MessagesService(slot.clone())).accept_compressed(Gzip);
+    let queues = QueuesServer::new(QueuesService(slot.clone())).accept_compressed(Gzip);
     let router = Routes::default()
-        .add_service(BoundedServer::new(MessagesService(slot.clone()), MAX_MESSAGE))
+        .add_service(WithLargeMethod {
+            path: PUBLISH,
+            large: messages.clone().max_decoding_message_size(MAX_PUBLISH),
+            others: messages.max_decoding_message_size(MAX_MESSAGE),
+        })
         .add_service(Receiving::new(
             ProducerServer::new(ProducerService(slot.clone()))
                 .accept_compressed(Gzip)
                 .max_decoding_message_size(producer::MAX_MESSAGE),
             PRODUCE_STREAM,
         ))
-        .add_service(BoundedQueues::new(QueuesService(slot.clone()), MAX_MESSAGE))
+        .add_service(WithLargeMethod {
+            path: SEND,
+            large: queues.clone().max_decoding_message_size(MAX_SEND),
+            others: queues.max_decoding_message_size(MAX_MESSAGE),
+        })
         .add_service(
             ExchangesServer::new(ExchangesService(slot.clone()))
                 .accept_compressed(Gzip)

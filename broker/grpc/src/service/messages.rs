@@ -1,27 +1,10 @@
 //! `Messages`: publishing and consuming through any broker.
 
-use std::{
-    convert::Infallible,
-    task::{Context, Poll},
-};
-
-use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
+use futures::{StreamExt, stream::BoxStream};
 use tidemill_broker_core::{BrokerSlot, RequestError};
-use tidemill_proto::{
-    inspect,
-    v1::{
-        self,
-        messages_server::{Messages, MessagesServer, SERVICE_NAME},
-    },
-};
+use tidemill_proto::v1::{self, messages_server::Messages};
 use tidemill_types::ErrorCode;
-use tonic::{
-    Request, Response, Status,
-    body::Body,
-    codec::CompressionEncoding::Gzip,
-    server::{Grpc, NamedService},
-};
-use tower::Service;
+use tonic::{Request, Response, Status};
 
 use super::dispatch::Reply;
 use crate::{
@@ -32,9 +15,9 @@ use crate::{
     },
 };
 
-const PUBLISH: &str = "/tidemill.v1.Messages/Publish";
+pub(crate) const PUBLISH: &str = "/tidemill.v1.Messages/Publish";
 /// The largest `Publish` request, in bytes.
-const MAX_PUBLISH: usize = 16 << 20;
+pub(crate) const MAX_PUBLISH: usize = 16 << 20;
 
 /// The service.
 #[derive(Clone)]
@@ -161,49 +144,4 @@ fn check_one_retry_mechanism(r: &v1::PublishRequest) -> Result<(), RequestError>
     };
     let why = format!("it cannot be combined with {others}");
     Err(RequestError::field(ErrorCode::Unsupported, field, &why, "an empty value"))
-}
-
-/// The generated server, except that `Publish` requests may be larger.
-#[derive(Clone)]
-pub(crate) struct BoundedServer {
-    service: MessagesService,
-    generated: MessagesServer<MessagesService>,
-}
-
-impl BoundedServer {
-    /// `max_message` limits requests other than `Publish`.
-    pub(crate) fn new(service: MessagesService, max_message: usize) -> Self {
-        let generated = MessagesServer::new(service.clone())
-            .accept_compressed(Gzip)
-            .max_decoding_message_size(max_message);
-        Self { service, generated }
-    }
-}
-
-impl NamedService for BoundedServer {
-    const NAME: &'static str = SERVICE_NAME;
-}
-
-impl Service<http::Request<Body>> for BoundedServer {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        if request.uri().path() != PUBLISH {
-            return self.generated.call(request);
-        }
-        let service = self.service.clone();
-        let publish = tower::service_fn(move |request| {
-            let service = service.clone();
-            async move { service.publish(request).await }.boxed()
-        });
-        let codec = inspect::codec::<v1::PublishResponse, v1::PublishRequest>(request.extensions());
-        let mut grpc = Grpc::new(codec).accept_compressed(Gzip).max_decoding_message_size(MAX_PUBLISH);
-        async move { Ok(grpc.unary(publish, request).await) }.boxed()
-    }
 }

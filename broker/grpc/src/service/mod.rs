@@ -6,6 +6,7 @@ pub(crate) mod control;
 mod dispatch;
 pub(crate) mod exchanges;
 pub(crate) mod group;
+pub(crate) mod large_method;
 pub(crate) mod messages;
 pub(crate) mod metadata;
 pub(crate) mod mirror_tools;

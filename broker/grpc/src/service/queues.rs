@@ -1,32 +1,15 @@
 //! `Queues`: work queues through any broker.
 
-use std::{
-    convert::Infallible,
-    sync::Arc,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
+use futures::{FutureExt, StreamExt, stream::BoxStream};
 use tidemill_broker_core::{
     Broker, BrokerSlot, Patience, RequestContext, RequestError, UnsentLeases,
     api::{BrowseQueueRequest, QueueOptions, ReceiveRequest, Received, SettleRequest, Settlement},
 };
-use tidemill_proto::{
-    inspect,
-    v1::{
-        self,
-        queues_server::{Queues, QueuesServer, SERVICE_NAME},
-    },
-};
+use tidemill_proto::v1::{self, queues_server::Queues};
 use tidemill_types::user::Permission;
-use tonic::{
-    Request, Response, Status, Streaming,
-    body::Body,
-    codec::CompressionEncoding::Gzip,
-    server::{Grpc, NamedService},
-};
-use tower::Service;
+use tonic::{Request, Response, Status, Streaming};
 
 use super::dispatch::Reply;
 use crate::{
@@ -42,9 +25,9 @@ use crate::{
     unsent::Unsent,
 };
 
-const SEND: &str = "/tidemill.v1.Queues/Send";
+pub(crate) const SEND: &str = "/tidemill.v1.Queues/Send";
 /// The largest `Send` request, in bytes.
-const MAX_SEND: usize = 16 << 20;
+pub(crate) const MAX_SEND: usize = 16 << 20;
 /// Messages or receipts in one request.
 const MAX_ITEMS: usize = 10_000;
 /// The part of a worker's error text that is kept, in bytes.
@@ -396,49 +379,5 @@ impl Queues for QueuesService {
     async fn delete_queue(&self, request: Request<v1::DeleteQueueRequest>) -> Reply<v1::DeleteQueueResponse> {
         let (broker, ctx, r) = self.begin(request)?;
         reply(broker.queues().admin().delete_queue(&ctx, &r.name).await.map(|()| v1::DeleteQueueResponse {}))
-    }
-}
-
-/// The generated server, except that `Send` requests may be larger.
-#[derive(Clone)]
-pub(crate) struct BoundedQueues {
-    service: QueuesService,
-    generated: QueuesServer<QueuesService>,
-}
-
-impl BoundedQueues {
-    /// `max_message` limits requests other than `Send`.
-    pub(crate) fn new(service: QueuesService, max_message: usize) -> Self {
-        let generated =
-            QueuesServer::new(service.clone()).accept_compressed(Gzip).max_decoding_message_size(max_message);
-        Self { service, generated }
-    }
-}
-
-impl NamedService for BoundedQueues {
-    const NAME: &'static str = SERVICE_NAME;
-}
-
-impl Service<http::Request<Body>> for BoundedQueues {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        if request.uri().path() != SEND {
-            return self.generated.call(request);
-        }
-        let service = self.service.clone();
-        let send = tower::service_fn(move |request| {
-            let service = service.clone();
-            async move { service.send(request).await }.boxed()
-        });
-        let codec = inspect::codec::<v1::SendResponse, v1::SendRequest>(request.extensions());
-        let mut grpc = Grpc::new(codec).accept_compressed(Gzip).max_decoding_message_size(MAX_SEND);
-        async move { Ok(grpc.unary(send, request).await) }.boxed()
     }
 }
