@@ -141,9 +141,9 @@ pub(crate) fn group(e: &GroupError) -> Code {
         GroupError::UnknownGroup | GroupError::UnknownMember | GroupError::NotEmpty { .. } => {
             Code::UNKNOWN_MEMBER_ID
         }
+        GroupError::TopicDeleted => Code::UNKNOWN_TOPIC_OR_PARTITION,
         GroupError::TooMany { .. } => Code::GROUP_MAX_SIZE_REACHED,
         GroupError::Invalid { field: "session_timeout_ms", .. } => Code::INVALID_SESSION_TIMEOUT,
-        GroupError::Invalid { field: "topic", .. } => Code::UNKNOWN_TOPIC_OR_PARTITION,
         GroupError::Invalid { field: "metadata", .. } => Code::OFFSET_METADATA_TOO_LARGE,
         _ => Code::INVALID_REQUEST,
     }

@@ -40,6 +40,9 @@ pub enum GroupError {
         /// Who.
         owner: String,
     },
+    /// The member commits while it gives up the partitions of a deleted topic, whose name a new topic may have taken.
+    #[error("the member's topic was deleted")]
+    TopicDeleted,
     /// An unfinished transaction has staged offsets.
     #[error("an unfinished transaction has offsets for it; retry when the transaction has ended")]
     Unstable,
@@ -82,6 +85,7 @@ impl GroupError {
             Self::InstanceInUse { .. } => ErrorCode::InstanceInUse,
             Self::NotEmpty { .. } => ErrorCode::GroupNotEmpty,
             Self::Claimed { .. } => ErrorCode::GroupClaimed,
+            Self::TopicDeleted => ErrorCode::UnknownTopic,
             Self::Unstable => ErrorCode::UnstableOffsets,
             Self::TooMany { .. } => ErrorCode::Overloaded,
             Self::Mode { .. } => ErrorCode::Unsupported,

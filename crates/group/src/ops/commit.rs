@@ -60,7 +60,7 @@ impl Coordinator {
                         // Kafka's commits name their topic, so the old topic's offsets arrive under the new one's id. A member
                         // that is told that its epoch is stale would retry them instead of finishing the revocation.
                         Err(_) if any_partition && revokes_deleted_topic(m, &self.topics) => {
-                            Err(GroupError::invalid("topic", "the member's topic was deleted"))
+                            Err(GroupError::TopicDeleted)
                         }
                         granted => granted,
                     })

@@ -72,7 +72,7 @@ fn a_commit_for_a_re_created_topic_is_refused_without_calling_the_epoch_stale() 
     let who = Identity { group: group(), member: id("a"), instance: None };
     let outcome = w.c.classic_commit(who, revoking.epoch, vec![(new, committed(7))], w.now);
     let refused = w.took(outcome).unwrap().remove(0);
-    assert!(matches!(refused, Err(GroupError::Invalid { field: "topic", .. })), "{refused:?}");
+    assert_eq!(refused, Err(GroupError::TopicDeleted));
     assert_eq!(w.offset(new), None);
 
     let current = poll(&mut w, "a", revoking.epoch, Some(BTreeSet::new()));
