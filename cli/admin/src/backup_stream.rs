@@ -12,6 +12,8 @@ use tidemill_cli_common::{
 use tidemill_metadata::State;
 use tidemill_types::ErrorCode;
 
+use crate::own_thread;
+
 const WRITE: &str = "write the backup to standard output";
 const READ: &str = "read the backup from standard input";
 
@@ -36,17 +38,12 @@ pub(super) fn write(bytes: &[u8]) -> Result<(), CliError> {
     })
 }
 
-/// Reads on a thread of its own, so that Ctrl-C ends the command while the pipe is silent.
 pub(super) async fn read() -> Result<State, CliError> {
     if io::stdin().is_terminal() {
         return Err(CliError::usage(READ, "it is a terminal, and a backup is binary")
             .help("redirect it from a file or a pipe, and run kubectl exec with -i and without -t"));
     }
-    let internal = |why: String| CliError::new(READ, why, ErrorCode::Internal);
-    let (sender, state) = tokio::sync::oneshot::channel();
-    std::thread::Builder::new()
-        .spawn(move || sender.send(State::read_from(io::stdin().lock())).is_ok())
-        .map_err(|e| internal(e.to_string()))?;
-    let state = state.await.map_err(|e| internal(e.to_string()))?;
+    let state = own_thread::run(|| State::read_from(io::stdin().lock())).await;
+    let state = state.map_err(|e| CliError::new(READ, e.to_string(), ErrorCode::Internal))?;
     state.map_err(|e| CliError::new(READ, e.to_string(), ErrorCode::Corrupt))
 }

@@ -6,6 +6,8 @@ use clap::Args;
 use tidemill_cli_common::error::CliError;
 use tidemill_types::{ErrorCode, text::escape};
 
+use crate::own_thread;
+
 /// Whether someone can see a question and answer it.
 pub(super) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
@@ -24,14 +26,12 @@ pub(super) fn ask(consequence: &str) -> Result<(), CliError> {
     }
 }
 
-/// As [`ask`], inside the runtime. The question has its own thread, so that Ctrl-C can end the command without an answer.
+/// As [`ask`], inside the runtime.
 pub(super) async fn ask_async(consequence: String) -> Result<(), CliError> {
-    let (sender, answer) = tokio::sync::oneshot::channel();
-    std::thread::Builder::new().spawn(move || sender.send(ask(&consequence))).map_err(|e| failed(&e))?;
-    answer.await.map_err(|e| failed(&e))?
+    own_thread::run(move || ask(&consequence)).await.map_err(|e| failed(&e))?
 }
 
-fn failed(error: &impl std::fmt::Display) -> CliError {
+fn failed(error: &io::Error) -> CliError {
     CliError::new("cannot ask for confirmation", error.to_string(), ErrorCode::Internal)
 }
 
@@ -44,6 +44,11 @@ pub struct Confirm {
 }
 
 impl Confirm {
+    /// Whether the flag was given.
+    pub(super) fn is_given(self) -> bool {
+        self.yes
+    }
+
     /// Whether [`Self::ask`] will ask. Lookups for the question are needed only then.
     pub(super) fn is_needed(self) -> bool {
         !self.yes && is_interactive()

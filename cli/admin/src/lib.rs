@@ -21,6 +21,7 @@ pub mod mirror;
 mod newly_stopped;
 mod no_effect;
 pub mod offload;
+mod own_thread;
 mod owner;
 pub mod policy;
 pub mod queue;

@@ -20,7 +20,7 @@ use tidemill_types::exchange::HASH_HEADER;
 
 use self::bind::{BindingArgs, DestinationArgs};
 use crate::{
-    confirm::{self, Confirm},
+    confirm::Confirm,
     newly_stopped::StoppedBefore,
 };
 
@@ -131,9 +131,8 @@ pub enum Request {
         /// Fail if the exchange has bindings.
         #[arg(long)]
         if_unused: bool,
-        /// Do not ask for confirmation.
-        #[arg(long, short)]
-        yes: bool,
+        #[command(flatten)]
+        confirm: Confirm,
     },
 }
 
@@ -256,12 +255,9 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             show::bindings(output, &found)
         }
         Request::Route(args) => route::run(&exchanges, args).await,
-        Request::Delete { name, if_unused, yes } => {
+        Request::Delete { name, if_unused, confirm } => {
             let bindings = describe(&exchanges, &name).await?.bindings;
-            if !yes && confirm::is_interactive() {
-                confirm::ask_async(format!("this deletes exchange {name}, which has {bindings} bindings"))
-                    .await?;
-            }
+            confirm.ask(format!("this deletes exchange {name}, which has {bindings} bindings")).await?;
             let request =
                 v1::DeleteExchangeRequest { name: name.clone(), if_unused, claim_uid: String::new() };
             exchanges.delete(request).await.map_err(|e| failed(&e))?;

@@ -28,7 +28,7 @@ pub(crate) use self::settings::pattern_problems;
 pub use self::source_login::SourceLoginArgs;
 pub use self::source_registry::SourceRegistryArgs;
 use self::{promote::PromoteArgs, settings::Settings};
-use crate::confirm;
+use crate::confirm::Confirm;
 
 /// Below `tidemill mirror`.
 #[derive(Debug, Subcommand)]
@@ -113,9 +113,8 @@ pub enum ManageCommand {
         /// An ID that makes the command safe to repeat, because each ID is carried out once. [default: a new one]
         #[arg(long)]
         id: Option<String>,
-        /// Do not ask for confirmation.
-        #[arg(long, short)]
-        yes: bool,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// Continue a stopped topic without the batch that cannot be copied. On a terminal, this asks for confirmation.
     Skip(skip::SkipArgs),
@@ -123,9 +122,8 @@ pub enum ManageCommand {
     Delete {
         /// Mirror name.
         name: String,
-        /// Do not ask for confirmation.
-        #[arg(long, short)]
-        yes: bool,
+        #[command(flatten)]
+        confirm: Confirm,
     },
 }
 
@@ -140,10 +138,6 @@ pub(crate) async fn find(mirrors: &Mirrors, name: &str) -> Result<Option<v1::Mir
 /// The status of a mirror that a command is about to change.
 async fn look_up(mirrors: &Mirrors, name: &str) -> Result<v1::MirrorStatus, CliError> {
     mirrors.describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))
-}
-
-async fn confirm_unless(yes: bool, consequence: String) -> Result<(), CliError> {
-    if yes || !confirm::is_interactive() { Ok(()) } else { confirm::ask_async(consequence).await }
 }
 
 /// Says that a deleted mirror has left topics that nobody can write to.
@@ -199,7 +193,7 @@ async fn resync(
     name: String,
     topics: Vec<String>,
     id: Option<String>,
-    yes: bool,
+    confirm: Confirm,
 ) -> Result<(), CliError> {
     let mirrors = client.mirrors();
     look_up(&mirrors, &name).await?;
@@ -215,7 +209,7 @@ async fn resync(
         .help(format!("`tidemill mirror describe {name}` shows the topics")));
     }
     let listed = topics.join(", ");
-    confirm_unless(yes, format!("this deletes all local records and committed offsets of {listed}")).await?;
+    confirm.ask(format!("this deletes all local records and committed offsets of {listed}")).await?;
     let is_generated = id.is_none();
     let resync = v1::MirrorResync { id: id.unwrap_or_else(|| uuid::Uuid::new_v4().to_string()), topics };
     let request = v1::ResyncTopicsRequest { name: name.clone(), resync: Some(resync) };
@@ -234,9 +228,9 @@ pub(crate) fn deletion_question(name: &str, status: &v1::MirrorStatus) -> String
     format!("this deletes mirror {name}{left}")
 }
 
-async fn delete(mirrors: &Mirrors, name: String, yes: bool) -> Result<(), CliError> {
+async fn delete(mirrors: &Mirrors, name: String, confirm: Confirm) -> Result<(), CliError> {
     let status = look_up(mirrors, &name).await?;
-    confirm_unless(yes, deletion_question(&name, &status)).await?;
+    confirm.ask(deletion_question(&name, &status)).await?;
     let request = v1::DeleteMirrorRequest { name: name.clone(), claim_uid: String::new() };
     mirrors.delete(request).await.map_err(|e| failed(&e))?;
     note_unpromoted(&status);
@@ -258,9 +252,9 @@ async fn execute(client: Client, command: ManageCommand, quiet: bool) -> Result<
         ManageCommand::Promote(args) => promote::run(&client, args).await,
         ManageCommand::Compare(args) => compare::run(&client, args, quiet).await,
         ManageCommand::Revert(args) => revert::run(&client, args, quiet).await,
-        ManageCommand::Resync { name, topics, id, yes } => resync(&client, name, topics, id, yes).await,
+        ManageCommand::Resync { name, topics, id, confirm } => resync(&client, name, topics, id, confirm).await,
         ManageCommand::Skip(args) => skip::run(&mirrors, args).await,
-        ManageCommand::Delete { name, yes } => delete(&mirrors, name, yes).await,
+        ManageCommand::Delete { name, confirm } => delete(&mirrors, name, confirm).await,
     }
 }
 

@@ -12,7 +12,8 @@ use tidemill_types::{mirror::READ_ONLY, units::parse_duration};
 use tokio::time::Instant;
 
 use self::scope::Scope;
-use super::{confirm_unless, look_up, show::offsets};
+use super::{look_up, show::offsets};
+use crate::confirm::Confirm;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 const PROMOTED: &str = "Promoted";
@@ -43,9 +44,8 @@ pub struct PromoteArgs {
     /// Return once the promotion is requested.
     #[arg(long)]
     no_wait: bool,
-    /// Do not ask for confirmation.
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 impl PromoteArgs {
@@ -71,7 +71,7 @@ pub(super) fn named(topics: &[&str]) -> String {
 
 pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliError> {
     let mirrors = &client.mirrors();
-    let PromoteArgs { name, topics, force, cancel, wait, no_wait, yes } = args;
+    let PromoteArgs { name, topics, force, cancel, wait, no_wait, confirm } = args;
     let topics = if topics.is_empty() { vec!["*".to_owned()] } else { topics };
     Names::Topics.warn(&topics);
     let mut scope = Scope::new(&topics, force);
@@ -82,7 +82,7 @@ pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliErr
     if !cancel && !open.is_empty() {
         scope.warn_early(&before);
         let loss = if force { "; records that were not copied stay at the source" } else { "" };
-        confirm_unless(yes, format!("this stops copying {} for good{loss}", named(&open))).await?;
+        confirm.ask(format!("this stops copying {} for good{loss}", named(&open))).await?;
         // A failover must not depend on this step.
         if let Err(error) = Box::pin(warn_of_read_only(client, &open)).await {
             let why = failed(&error).why;

@@ -4,7 +4,7 @@ use clap::Args;
 use tidemill_cli_common::{connect::failed, error::CliError, output};
 use tidemill_client::{Mirrors, v1};
 
-use super::confirm_unless;
+use crate::confirm::Confirm;
 
 /// The arguments of `tidemill mirror skip`.
 #[derive(Debug, Args)]
@@ -19,15 +19,14 @@ pub struct SkipArgs {
     /// The offset that it names.
     #[arg(long, value_parser = clap::value_parser!(i64).range(0..))]
     offset: i64,
-    /// Do not ask for confirmation.
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 pub(super) async fn run(mirrors: &Mirrors, args: SkipArgs) -> Result<(), CliError> {
-    let SkipArgs { name, topic, partition, offset, yes } = args;
+    let SkipArgs { name, topic, partition, offset, confirm } = args;
     let batch = format!("the batch at offset {offset} of {}/{partition}", topic.escape_debug());
-    confirm_unless(yes, format!("this leaves all records of {batch} out of the copy")).await?;
+    confirm.ask(format!("this leaves all records of {batch} out of the copy")).await?;
     let request = v1::SkipBatchRequest { name: name.clone(), topic, partition, offset };
     if mirrors.skip_batch(request).await.map_err(|e| failed(&e))? {
         output::note(&format!("note: `tidemill mirror describe {name}` counts its offsets as lost"));

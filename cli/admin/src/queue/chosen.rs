@@ -4,7 +4,7 @@ use clap::Args;
 use tidemill_cli_common::{connect::failed, error::CliError, output};
 use tidemill_client::{ErrorCode, Queues, v1};
 
-use crate::confirm;
+use crate::confirm::Confirm;
 
 /// `tidemill queue delete-messages`.
 #[derive(Debug, Args)]
@@ -14,16 +14,13 @@ pub struct DeleteMessagesArgs {
     /// Up to 1000 positions, as `queue peek` prints them.
     #[arg(required = true, value_name = "POSITION", value_delimiter = ',')]
     position: Vec<String>,
-    /// Do not ask for confirmation.
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 pub(super) async fn delete(queues: &Queues, args: DeleteMessagesArgs) -> Result<(), CliError> {
-    let DeleteMessagesArgs { name, position: positions, yes } = args;
-    if !yes && confirm::is_interactive() {
-        confirm::ask_async(format!("this deletes {} messages of queue {name}", positions.len())).await?;
-    }
+    let DeleteMessagesArgs { name, position: positions, confirm } = args;
+    confirm.ask(format!("this deletes {} messages of queue {name}", positions.len())).await?;
     let response = queues.delete_messages(&name, positions).await.map_err(|e| failed(&e))?;
     report(&name, ("delete messages of", "deleted"), &response)
 }

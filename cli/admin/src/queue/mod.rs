@@ -31,7 +31,7 @@ use self::{
     settings::{CreateArgs, SettingsArgs},
 };
 use crate::{
-    confirm::{self, Confirm},
+    confirm::Confirm,
     newly_stopped::StoppedBefore,
     no_effect::{self, Config},
     stats::{self, QueueListArgs, View},
@@ -149,9 +149,8 @@ pub struct Receipts {
 pub struct Confirmed {
     /// Queue name.
     name: String,
-    /// Do not ask for confirmation.
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 impl Request {
@@ -288,7 +287,7 @@ impl Receipts {
 
 impl Confirmed {
     async fn confirm(&self, client: &Client, verb: &str) -> Result<(), CliError> {
-        if self.yes || !confirm::is_interactive() {
+        if !self.confirm.is_needed() {
             return Ok(());
         }
         let queue = client
@@ -297,7 +296,7 @@ impl Confirmed {
             .await
             .map_err(|e| connect::lookup_failed(&e, "manage:queue"))?;
         let messages = total(&queue.counts.unwrap_or_default());
-        confirm::ask_async(format!("this {verb} queue {}, which holds {messages} messages", self.name)).await
+        self.confirm.ask(format!("this {verb} queue {}, which holds {messages} messages", self.name)).await
     }
 }
 

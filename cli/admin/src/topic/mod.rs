@@ -104,9 +104,8 @@ pub enum TopicCommand {
         /// Partitions to truncate, comma-separated or repeated. Required with an offset. [default: all partitions]
         #[arg(long, value_name = "N", value_delimiter = ',')]
         partition: Vec<u32>,
-        /// Do not ask for confirmation.
-        #[arg(long, short)]
-        yes: bool,
+        #[command(flatten)]
+        confirm: Confirm,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
@@ -118,9 +117,8 @@ pub enum TopicCommand {
         /// Keep the records for this long, during which applying a manifest of the topic restores it. [default: they are deleted at once]
         #[arg(long, value_name = "DURATION", value_parser = tidemill_types::units::parse_duration)]
         purge_after: Option<Duration>,
-        /// Do not ask for confirmation.
-        #[arg(long, short)]
-        yes: bool,
+        #[command(flatten)]
+        confirm: Confirm,
     },
 }
 
@@ -171,14 +169,14 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
                 warn_of_unused(&client, &config, &topic).await;
                 print(output, vec![topic])
             }
-            TopicCommand::Truncate { name, before, partition, yes, output } => {
-                remove::truncate(&client, &name, before.start, partition, yes, output).await
+            TopicCommand::Truncate { name, before, partition, confirm, output } => {
+                remove::truncate(&client, &name, before.start, partition, confirm, output).await
             }
             TopicCommand::Offload { name, wait, output } => {
                 tiers::offload(global, &client, &name, wait, output).await
             }
-            TopicCommand::Delete { name, purge_after, yes } => {
-                Box::pin(remove::delete(&client, &name, purge_after, yes)).await
+            TopicCommand::Delete { name, purge_after, confirm } => {
+                Box::pin(remove::delete(&client, &name, purge_after, confirm)).await
             }
             TopicCommand::List(args) => list(&client, args).await,
             TopicCommand::Describe { name, output } => Box::pin(describe(&client, &name, output)).await,

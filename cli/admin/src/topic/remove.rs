@@ -15,7 +15,7 @@ use tidemill_cli_common::{
 use tidemill_client::{At, Client, ErrorCode, Isolation, Start, TopicPartition, v1};
 
 use super::{deletion, state};
-use crate::confirm;
+use crate::confirm::{Confirm, ask_async};
 
 /// A time this far in the future is more likely a typo than a request to delete everything.
 const FAR_FUTURE_MS: i64 = 366 * 86_400_000;
@@ -31,12 +31,12 @@ pub(super) async fn delete(
     client: &Client,
     name: &str,
     purge_after: Option<Duration>,
-    yes: bool,
+    confirm: Confirm,
 ) -> Result<(), CliError> {
     if let Some(purge_after) = purge_after {
-        return delete_restorably(client, name, purge_after, yes).await;
+        return delete_restorably(client, name, purge_after, confirm).await;
     }
-    if !yes && confirm::is_interactive() {
+    if confirm.is_needed() {
         let contents = match tokio::time::timeout(COUNT_TIMEOUT, contents(client, name)).await {
             Ok(Ok(contents)) => contents,
             Ok(Err(e)) => {
@@ -51,7 +51,7 @@ pub(super) async fn delete(
             Err(_) => "all its records (counting them timed out)".to_owned(),
         };
         let queues = state::affected_queues(client, name).await;
-        confirm::ask_async(format!("this permanently deletes topic {name} with {contents}{queues}")).await?;
+        confirm.ask(format!("this permanently deletes topic {name} with {contents}{queues}")).await?;
     }
     client.admin().delete_topic(name).await.map_err(|e| failed(&e))
 }
@@ -60,7 +60,7 @@ async fn delete_restorably(
     client: &Client,
     name: &str,
     purge_after: Duration,
-    yes: bool,
+    confirm: Confirm,
 ) -> Result<(), CliError> {
     let error = |why: String, code: ErrorCode| {
         let error = CliError::new(format!("delete topic {name}"), why, code);
@@ -82,7 +82,7 @@ async fn delete_restorably(
         policy: v1::DeletePolicy::Tombstone.into(),
         protect_queue: Some(true),
     };
-    if !yes && confirm::is_interactive() {
+    if confirm.is_needed() {
         deletion::confirm(client, &deletion).await?;
     }
     let result = deletion::request(client, &deletion, false).await?;
@@ -110,7 +110,7 @@ pub(super) async fn truncate(
     name: &str,
     before: Start,
     chosen: Vec<u32>,
-    yes: bool,
+    confirm: Confirm,
     form: Output,
 ) -> Result<(), CliError> {
     match before {
@@ -118,7 +118,7 @@ pub(super) async fn truncate(
             return Err(CliError::usage("--before OFFSET", "an offset applies to a single partition")
                 .help("choose one with --partition, or give a time or latest"));
         }
-        Start::Timestamp(ms) if !yes && ms > now_ms().saturating_add(FAR_FUTURE_MS) => {
+        Start::Timestamp(ms) if !confirm.is_given() && ms > now_ms().saturating_add(FAR_FUTURE_MS) => {
             return Err(CliError::usage("--before", "the time is more than a year in the future")
                 .help("use --before latest to delete all records, or add --yes if the time is right"));
         }
@@ -127,7 +127,7 @@ pub(super) async fn truncate(
     let selected = select(name, partitions(client, name).await?, &chosen)?;
     let cuts = cuts(&client.with_isolation(Isolation::ReadUncommitted), &selected, before).await?;
     wait_for_transactions(client, name, &selected, &cuts).await?;
-    if !yes && confirm::is_interactive() {
+    if confirm.is_needed() {
         preview(client, name, &selected, &cuts).await?;
     }
     let mut rows = Vec::new();
@@ -222,7 +222,7 @@ async fn preview(
         output::note(&format!("and {} more partitions", affected.len() - LISTED));
     }
     let queues = state::affected_queues(client, name).await;
-    confirm::ask_async(format!(
+    ask_async(format!(
         "this permanently deletes up to {} records of topic {name}{queues}",
         count(records(&starts, cuts))
     ))

@@ -23,7 +23,7 @@ use self::{
     settings::{Additions, Removals},
     show::SecretOutput,
 };
-use crate::confirm::{self, Confirm};
+use crate::confirm::Confirm;
 
 /// Below `tidemill user`.
 #[derive(Debug, Subcommand)]
@@ -112,9 +112,8 @@ pub enum UserCommand {
     Delete {
         /// User name.
         name: String,
-        /// Do not ask for confirmation on a terminal.
-        #[arg(long, short)]
-        yes: bool,
+        #[command(flatten)]
+        confirm: Confirm,
     },
 }
 
@@ -267,7 +266,7 @@ async fn execute(
         UserCommand::Routes { name, stopped, unowned, output } => {
             Box::pin(routes::list(&client, name.as_deref(), (stopped, unowned), output)).await
         }
-        UserCommand::Delete { name, yes } => Box::pin(delete(&client, &name, yes)).await,
+        UserCommand::Delete { name, confirm } => Box::pin(delete(&client, &name, confirm)).await,
     }
 }
 
@@ -275,12 +274,12 @@ async fn describe(client: &Client, name: &str) -> Result<v1::User, CliError> {
     client.users().describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))
 }
 
-async fn delete(client: &Client, name: &str, yes: bool) -> Result<(), CliError> {
+async fn delete(client: &Client, name: &str, confirm: Confirm) -> Result<(), CliError> {
     let users = client.users();
     output::warn(Box::pin(route_effects::of_deletion(client, name)).await);
-    if !yes && confirm::is_interactive() {
+    if confirm.is_needed() {
         describe(client, name).await?;
-        confirm::ask_async(format!("this deletes user {name} and disconnects its clients")).await?;
+        confirm.ask(format!("this deletes user {name} and disconnects its clients")).await?;
     }
     let mut deleted = users.delete(name, None).await;
     if deleted.as_ref().is_err_and(|e| e.code == Some(ErrorCode::UserClaimed))
