@@ -15,28 +15,7 @@ use crate::{
     submission::{is_unset, named},
 };
 
-const LEVELS: [Compatibility; 7] = [
-    Compatibility::None,
-    Compatibility::Backward,
-    Compatibility::BackwardTransitive,
-    Compatibility::Forward,
-    Compatibility::ForwardTransitive,
-    Compatibility::Full,
-    Compatibility::FullTransitive,
-];
 const MODES: [SubjectMode; 3] = [SubjectMode::ReadWrite, SubjectMode::ReadOnly, SubjectMode::Import];
-
-fn level_name(level: Compatibility) -> &'static str {
-    match level {
-        Compatibility::None => "NONE",
-        Compatibility::Backward => "BACKWARD",
-        Compatibility::BackwardTransitive => "BACKWARD_TRANSITIVE",
-        Compatibility::Forward => "FORWARD",
-        Compatibility::ForwardTransitive => "FORWARD_TRANSITIVE",
-        Compatibility::Full => "FULL",
-        Compatibility::FullTransitive => "FULL_TRANSITIVE",
-    }
-}
 
 fn mode_name(mode: SubjectMode) -> &'static str {
     match mode {
@@ -59,7 +38,7 @@ fn check_own(call: &Call<'_>, is_set: bool, code: u16, setting: &str) -> Result<
 pub(crate) async fn config(call: &Call<'_>) -> Result<Reply> {
     let settings = call.schemas.settings(call.ctx, call.optional_subject()).await?;
     check_own(call, settings.own.compatibility.is_some(), NO_COMPATIBILITY, "compatibility level")?;
-    Ok(json!({ "compatibilityLevel": level_name(settings.compatibility) }).into())
+    Ok(json!({ "compatibilityLevel": settings.compatibility.api_name() }).into())
 }
 
 pub(crate) async fn set_config(call: &Call<'_>) -> Result<Reply> {
@@ -76,17 +55,17 @@ pub(crate) async fn set_config(call: &Call<'_>) -> Result<Reply> {
         return Ok(json!({ "normalize": true }).into());
     }
     let level =
-        named(given.unwrap_or_default(), "compatibility", INVALID_COMPATIBILITY, &LEVELS, level_name)?;
+        named(given.unwrap_or_default(), "compatibility", INVALID_COMPATIBILITY, &Compatibility::ALL, Compatibility::api_name)?;
     call.schemas
         .configure(call.ctx, call.optional_subject(), SettingChange::Compatibility(Some(level)))
         .await?;
-    Ok(json!({ "compatibility": level_name(level) }).into())
+    Ok(json!({ "compatibility": level.api_name() }).into())
 }
 
 pub(crate) async fn delete_config(call: &Call<'_>) -> Result<Reply> {
     let old =
         call.schemas.configure(call.ctx, call.optional_subject(), SettingChange::Compatibility(None)).await?;
-    Ok(json!({ "compatibilityLevel": level_name(old.compatibility) }).into())
+    Ok(json!({ "compatibilityLevel": old.compatibility.api_name() }).into())
 }
 
 pub(crate) async fn mode(call: &Call<'_>) -> Result<Reply> {

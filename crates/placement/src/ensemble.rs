@@ -41,7 +41,7 @@ pub fn choose_ensemble(
 ) -> Result<Vec<BookieId>, Shortage> {
     let copies = usize::from(replication.copies);
     let needed = if allow_fewer { usize::from(replication.ack_quorum) } else { copies };
-    let mut pool = Pool::new(bookies, &[], exclude, hint);
+    let mut pool = Pool::new(bookies, exclude, hint);
     let writable = pool.candidates.len();
     if writable < needed {
         return Err(Shortage { needed, writable });
@@ -65,25 +65,6 @@ pub fn is_expected(state: BookieState) -> bool {
     matches!(state, BookieState::Rw | BookieState::Limbo)
 }
 
-/// Chooses the bookie that takes the place of a failed one beside those that stay.
-///
-/// As [`choose_ensemble`]; neither one of `staying` nor one of `exclude` (the failed ones, the target of a repair) is
-/// chosen, and a zone that none of the staying is in comes first. For several places call it again with the choice
-/// added to `staying`.
-///
-/// # Errors
-/// [`Shortage`] when there is no spare.
-pub fn choose_replacement(
-    bookies: &[Member],
-    staying: &[BookieId],
-    exclude: &[BookieId],
-    hint: u64,
-) -> Result<BookieId, Shortage> {
-    Pool::new(bookies, staying, exclude, hint)
-        .draw(&[], Replication::default().ack_quorum)
-        .ok_or(Shortage { needed: 1, writable: 0 })
-}
-
 /// Bookies that may be named, best draw first, and where the chosen ones run.
 struct Pool<'a> {
     candidates: Vec<&'a Member>,
@@ -91,18 +72,17 @@ struct Pool<'a> {
 }
 
 impl<'a> Pool<'a> {
-    fn new(bookies: &'a [Member], staying: &[BookieId], exclude: &[BookieId], hint: u64) -> Self {
-        let taken = bookies.iter().filter(|m| staying.contains(&m.id)).map(Location::from).collect();
+    fn new(bookies: &'a [Member], exclude: &[BookieId], hint: u64) -> Self {
         let mut candidates: Vec<_> = bookies
             .iter()
             .filter(|m| m.is_writable_bookie() && m.session.is_some())
-            .filter(|m| !staying.contains(&m.id) && !exclude.contains(&m.id))
+            .filter(|m| !exclude.contains(&m.id))
             .map(|m| (m.restarting, draw(m, hint), m))
             .collect();
         candidates
             .sort_by(|a, b| (a.0.cmp(&b.0)).then(a.1.total_cmp(&b.1)).then_with(|| a.2.id.cmp(&b.2.id)));
         candidates.dedup_by_key(|(_, _, m)| m.id);
-        Self { candidates: candidates.into_iter().map(|(_, _, m)| m).collect(), taken }
+        Self { candidates: candidates.into_iter().map(|(_, _, m)| m).collect(), taken: Vec::new() }
     }
 
     /// The best draw by the priorities of [`choose_ensemble`].
@@ -213,22 +193,6 @@ mod tests {
                     let mut turned = members.clone();
                     turned.reverse();
                     prop_assert_eq!(choose_ensemble(&turned, replication(copies, qa), &exclude, hint, fewer, &[]), Ok(e));
-                }
-            }
-        }
-
-        #[test]
-        fn goals_of_a_replacement(members in members(), hint in any::<u64>(), failed in 0usize..3) {
-            let Ok(e) = choose_ensemble(&members, replication(3, 2), &[], hint, false, &[]) else { return Ok(()) };
-            let staying: Vec<_> = e.iter().copied().filter(|b| *b != e[failed]).collect();
-            let spare: Vec<_> = members.iter()
-                .filter(|m| m.is_writable_bookie() && m.session.is_some() && !e.contains(&m.id)).collect();
-            match choose_replacement(&members, &staying, &[e[failed]], hint) {
-                Err(s) => { prop_assert!(spare.is_empty()); prop_assert_eq!(s.writable, 0); }
-                Ok(b) => {
-                    let new = spare.iter().find(|m| m.id == b).expect("a spare");
-                    let taken: Vec<_> = members.iter().filter(|m| staying.contains(&m.id)).map(|m| &m.zone).collect();
-                    prop_assert!(!taken.contains(&&new.zone) || spare.iter().all(|m| taken.contains(&&m.zone)));
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! The one planner: which broker owns which partition, which bookies hold a ledger.
 //!
 //! Pure functions of what they are given; two callers that see the same plan the same. The quorum's leader runs
-//! [`plan`], whoever creates or changes a ledger runs [`choose_ensemble`] and [`choose_replacement`].
+//! [`plan`], whoever creates a ledger runs [`choose_ensemble`].
 
 mod ensemble;
 mod partitions;
@@ -9,7 +9,7 @@ mod pins;
 mod preference;
 mod spread;
 
-pub use ensemble::{Shortage, choose_ensemble, choose_replacement, is_expected};
+pub use ensemble::{Shortage, choose_ensemble, is_expected};
 pub use partitions::{BrokerView, PartitionView, plan, plan_with_pins};
 pub use pins::{OWNER_PARTITIONS, PIN_LIST, Pins};
 pub use preference::{

@@ -6,8 +6,6 @@ use std::time::Duration;
 pub const SESSION_TTL: Duration = Duration::from_millis(3_000);
 /// Four tries within a TTL.
 pub const SESSION_RENEWAL: Duration = Duration::from_millis(750);
-/// TTL less 20 %, counted from the sending of the last answered renewal.
-pub const SESSION_VALIDITY: Duration = Duration::from_millis(2_400);
 /// Raft heartbeat.
 pub const RAFT_HEARTBEAT: Duration = Duration::from_millis(150);
 /// Raft election time-out, lower bound.
@@ -24,8 +22,6 @@ pub const APPEND_TIME_AHEAD: Duration = Duration::from_secs(60);
 pub const SNAPSHOT_EVERY: u64 = 20_000;
 /// Piece of a streamed snapshot, bytes.
 pub const SNAPSHOT_PIECE: usize = 1 << 20;
-/// Request ids kept per session.
-pub const REQUESTS_KEPT: usize = 1_024;
 
 /// Add time-out: then the same bytes again; not a verdict on the bookie.
 pub const ADD_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,10 +29,6 @@ pub const ADD_TIMEOUT: Duration = Duration::from_secs(2);
 pub const ENSEMBLE_CHANGE_DELAY: Duration = Duration::from_secs(5);
 /// The same after an announced restart.
 pub const ENSEMBLE_CHANGE_DELAY_RESTART: Duration = Duration::from_secs(60);
-/// Unacknowledged bytes per (broker, bookie).
-pub const UNACKED_BYTES_PER_BOOKIE: u64 = 64 << 20;
-/// Ensemble changes of one ledger, then roll.
-pub const ENSEMBLE_CHANGES_PER_LEDGER: u32 = 8;
 /// Roll at this size.
 pub const ROLL_BYTES: u64 = 1 << 30;
 /// Roll a ledger that is not empty at this age.
@@ -45,8 +37,6 @@ pub const ROLL_AGE: Duration = Duration::from_secs(24 * 3600);
 pub const IDLE_CLOSE: Duration = Duration::from_secs(600);
 /// An idle ledger's explicit LAC is sent alone after this long. Until then it may share the sync of another write.
 pub const EXPLICIT_LAC_DELAY: Duration = Duration::from_secs(5);
-/// Floor of the speculative second read's delay.
-pub const SPECULATIVE_READ_FLOOR: Duration = Duration::from_millis(10);
 
 /// The auditor asks an owner to roll, and recovers its ledger itself after.
 pub const REPAIR_GRACE: Duration = Duration::from_secs(60);
@@ -67,8 +57,6 @@ pub const REPAIR_LEAST_SHARE: u32 = 8;
 pub const SEGMENT_BYTES: u64 = 256 << 20;
 /// A commit group closes at this size, bytes.
 pub const GROUP_BYTES: usize = 4 << 20;
-/// An idle lane proves its last group within.
-pub const IDLE_GROUP: Duration = Duration::from_millis(100);
 /// Largest entry, bytes.
 pub const MAX_ENTRY_BYTES: usize = 8 << 20;
 /// Add queue per lane, bytes.

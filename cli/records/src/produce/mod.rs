@@ -29,7 +29,7 @@ use tidemill_cli_common::{
     global::Global,
     output,
     progress::{Progress, bytes, count, per_second, span},
-    values::joined_pairs,
+    values::{joined_pairs, key_value},
 };
 use tidemill_client::{Client, ClientError, HeaderRef, TransactionConfig};
 
@@ -68,7 +68,7 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "TEXT", value_parser = separator, conflicts_with = "json")]
     key_separator: Option<String>,
     /// Add a header to every record. Repeatable. [default: none]
-    #[arg(long = "header", short = 'H', value_name = "KEY=VALUE", value_parser = header)]
+    #[arg(long = "header", short = 'H', value_name = "KEY=VALUE", value_parser = key_value)]
     headers: Vec<(String, String)>,
     /// Write every record to this partition. [default: chosen by the key]
     #[arg(long, short)]
@@ -112,13 +112,6 @@ fn separator(text: &str) -> Result<String, String> {
         "" => Err("expected at least one character".to_owned()),
         r"\t" => Ok("\t".to_owned()),
         _ => Ok(text.to_owned()),
-    }
-}
-
-fn header(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 

@@ -46,14 +46,6 @@ impl Duration {
         i64::try_from(sum).map_err(|_| fail())?;
         Ok(sum)
     }
-
-    /// As the standard library's type.
-    ///
-    /// # Errors
-    /// As [`Self::millis`].
-    pub fn std(&self) -> Result<std::time::Duration, ParseError> {
-        self.millis().map(std::time::Duration::from_millis)
-    }
 }
 
 impl fmt::Display for Duration {

@@ -9,27 +9,10 @@ use uuid::Uuid;
 
 use super::SourceVersion;
 
-/// The name of a level in Confluent's API.
-#[must_use]
-pub fn level_name(level: Compatibility) -> &'static str {
-    match level {
-        Compatibility::None => "NONE",
-        Compatibility::Backward => "BACKWARD",
-        Compatibility::BackwardTransitive => "BACKWARD_TRANSITIVE",
-        Compatibility::Forward => "FORWARD",
-        Compatibility::ForwardTransitive => "FORWARD_TRANSITIVE",
-        Compatibility::Full => "FULL",
-        Compatibility::FullTransitive => "FULL_TRANSITIVE",
-    }
-}
-
 /// The level with this name.
 #[must_use]
 pub fn parse_level(name: &str) -> Option<Compatibility> {
-    use Compatibility::{Backward, BackwardTransitive, Forward, ForwardTransitive, Full, FullTransitive};
-    [Compatibility::None, Backward, BackwardTransitive, Forward, ForwardTransitive, Full, FullTransitive]
-        .into_iter()
-        .find(|level| level_name(*level).eq_ignore_ascii_case(name))
+    Compatibility::ALL.into_iter().find(|level| level.api_name().eq_ignore_ascii_case(name))
 }
 
 /// Clients and registries differ in how they write a field that is not set.

@@ -11,7 +11,7 @@ use tidemill_types::{
 };
 
 pub use self::{
-    json::{is_unset, level_name, normal_metadata, parse_level, positive},
+    json::{is_unset, normal_metadata, parse_level, positive},
     plan::{Importer, Plan},
 };
 

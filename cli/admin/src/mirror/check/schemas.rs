@@ -3,8 +3,8 @@
 use tidemill_auth::login::RegistryLogin;
 use tidemill_kafka_client::{client::SourceFailure, listing::SourceTopic, settings::SourceSetting, survey::Survey};
 use tidemill_metadata::schema_rules::SchemaSource;
-use tidemill_schema::{Format, Reference, Schema};
-use tidemill_types::{schema::SchemaType, topic_schema::PREFIX};
+use tidemill_schema::{Reference, Schema};
+use tidemill_types::topic_schema::PREFIX;
 
 use crate::{
     mirror::findings::{Findings, Severity},
@@ -15,17 +15,12 @@ use crate::{
 const STORAGE_TOPICS: [&str; 2] = ["_schemas", "kafkasql-journal"];
 
 fn validate(source: &SchemaSource) -> Result<(), String> {
-    let format = match source.schema_type {
-        SchemaType::Avro => Format::Avro,
-        SchemaType::Protobuf => Format::Protobuf,
-        SchemaType::Json => Format::Json,
-    };
     let references: Vec<_> = source
         .references
         .iter()
         .map(|(name, record)| Reference { name, definition: &record.content.text })
         .collect();
-    Schema::parse(format, &source.text, &references)
+    Schema::parse(source.schema_type.into(), &source.text, &references)
         .map(drop)
         .map_err(|error| format!("invalid schema: {error}"))
 }

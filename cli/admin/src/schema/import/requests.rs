@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tidemill_client::v1;
 use tidemill_kafka_client::schema_import::{
-    ImportProblem, ImportProblemKind::Unsupported, MAX_IMPORT_ITEMS, RegistrySnapshot, SourceVersion, level_name,
+    ImportProblem, ImportProblemKind::Unsupported, MAX_IMPORT_ITEMS, RegistrySnapshot, SourceVersion,
 };
 use tidemill_types::schema::{MAX_REFERENCES, VersionKey, VersionState};
 
@@ -77,7 +77,7 @@ pub(super) fn split(
         }
         current.levels.push(v1::ImportedSchemaLevel {
             subject: subject.to_string(),
-            level: level_name(*level).to_owned(),
+            level: level.api_name().to_owned(),
         });
     }
     all.push(current);
