@@ -28,11 +28,25 @@ pub(crate) fn complete(command: Command) -> Command {
 /// `path` is the command without the program's name, such as `topic create`.
 fn add_details(command: Command, path: &str) -> Command {
     let footer = format!("{}\n\n{GLOBAL_OPTIONS}", example_section(path));
-    command.mut_args(name_value).after_help(footer.trim_start().to_owned()).mut_subcommands(|subcommand| {
+    let command = hide_vhost_in_create(command.mut_args(name_value));
+    command.after_help(footer.trim_start().to_owned()).mut_subcommands(|subcommand| {
         let path = format!("{path} {}", subcommand.get_name());
         let alias = (subcommand.get_name() == "list").then_some("ls");
         add_details(subcommand.visible_aliases(alias), path.trim_start())
     })
+}
+
+/// `create` inherits `--vhost` from `queue` and `exchange`, but only refuses it with advice.
+fn hide_vhost_in_create(command: Command) -> Command {
+    let inherited = command.get_arguments().find(|arg| arg.get_id() == "vhost" && arg.is_global_set()).cloned();
+    match inherited {
+        // clap passes a global option on only to the commands that do not have it already.
+        Some(vhost) => command.mut_subcommands(|subcommand| match subcommand.get_name() {
+            "create" => subcommand.arg(vhost.clone().hide(true)),
+            _ => subcommand,
+        }),
+        None => command,
+    }
 }
 
 fn example_section(path: &str) -> String {

@@ -161,3 +161,14 @@ fn hidden_forms_still_parse() {
         }
     }
 }
+
+#[test]
+fn only_the_commands_that_accept_vhost_offer_it() {
+    for (line, is_offered) in
+        [("queue create", false), ("exchange create", false), ("queue alter", true), ("exchange bind", true)]
+    {
+        let words = ["tidemill"].into_iter().chain(line.split(' ')).chain(["--help"]);
+        let help = args::command().try_get_matches_from(words).unwrap_err().to_string();
+        assert_eq!(help.contains("--vhost <NAME>"), is_offered, "{line}: {help}");
+    }
+}

@@ -67,7 +67,7 @@ pub(crate) struct UpArgs {
     /// bookie-0.zone=a. Comma-separated or repeated. [default: none]
     #[arg(long = "set", value_name = "ROLE.KEY=VALUE", value_parser = parse_sets)]
     pub(super) set: Vec<Settings>,
-    /// Manifests to apply once the cluster is ready. Comma-separated or repeated. [default: none]
+    /// Manifests to apply before the addresses are printed. Comma-separated or repeated. [default: none]
     #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-")]
     pub(crate) manifests: Vec<PathBuf>,
     #[command(flatten)]

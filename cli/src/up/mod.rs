@@ -111,10 +111,6 @@ impl Cluster {
         let result = match started {
             Ok(id) => {
                 sup.health().has("start");
-                if !global.quiet {
-                    announce(args, plan, id);
-                    secure_files::Files::of(layout.root()).announce(args);
-                }
                 let applied = tokio::select! {
                     applied = Box::pin(configure(global, args, plan)) => applied,
                     () = sup.token().cancelled() => Err(wait::stopped(sup)),
@@ -123,6 +119,11 @@ impl Cluster {
                     sup.fatal("the manifests or the mirror were not applied");
                     self.stop().await;
                     return Err(e);
+                }
+                // Scripts start their clients when they see this, so the manifests must be applied by then.
+                if !global.quiet {
+                    announce(args, plan, id);
+                    secure_files::Files::of(layout.root()).announce(args);
                 }
                 sup.token().cancelled().await;
                 roles::ended(sup)

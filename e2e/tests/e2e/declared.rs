@@ -178,3 +178,15 @@ fn a_thousand_topics_in_one_file_and_an_operator_that_lost_its_lead() -> Result<
     })?;
     cluster.stop()
 }
+
+#[test]
+fn up_does_not_announce_a_cluster_whose_manifests_are_refused() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let data = format!("--data-dir={}", dir.path().join("data").display());
+    let args = ["up", &data, "--listen=127.0.0.1:0", "--http=127.0.0.1:0", "--bookies=1", "-f", "-"];
+    let off = ["--kafka=off", "--sqs=off", "--amqp=off", "--schema-registry=off"];
+    let done = tidemill(&[&args[..], &off].concat(), topic("orders", "  colour: blue\n").as_bytes(), LIMIT)?;
+    refused(&done, 2, &["colour"])?;
+    ensure!(!done.stderr.contains("serves on"), "{done:?}");
+    Ok(())
+}

@@ -158,7 +158,8 @@ fn join(
         incarnation: r.instance.is_none().into(),
         attempt: 0,
         instance: r.instance.clone(),
-        client: ctx.remote.map_or_else(|| "Consume".to_owned(), |remote| format!("Consume from {remote}")),
+        // Joining appends the caller's address.
+        client: if ctx.remote.is_some() { "Consume from" } else { "Consume" }.to_owned(),
         subscription: selection.subscription(),
         session_ms: r.instance.is_none().then_some(SESSION_MS),
         rebalance_ms: Some(REBALANCE_MS),

@@ -105,7 +105,9 @@ async fn a_static_member_keeps_its_partitions_and_replaces_its_old_stream() {
     };
     let stream = consume(&t.brokers[1], pod.clone()).await;
     let _other = consume(&t.brokers[2], in_group()).await;
-    let before = partitions(&stable_with(b, 2).await);
+    let group = stable_with(b, 2).await;
+    assert_eq!(group.members[0].client.matches("127.0.0.1").count(), 1, "{group:?}");
+    let before = partitions(&group);
     drop(stream);
     assert_eq!(partitions(&group_when(b, |g| g.members.iter().any(|m| m.away)).await), before);
 
