@@ -20,6 +20,8 @@ pub enum FollowedTable {
     Tenants = 3,
     /// The addresses of the brokers' listeners.
     Addresses = 4,
+    /// The URL of the cluster's bucket.
+    Bucket = 5,
 }
 
 /// For each [`FollowedTable`], a revision after which it has not changed. It is not stored, and members can disagree about it.
@@ -28,7 +30,7 @@ pub struct TableVersions(pub [u64; Self::LEN]);
 
 impl TableVersions {
     /// The number of tables.
-    pub const LEN: usize = 5;
+    pub const LEN: usize = 6;
 
     /// The versions of a state that was loaded from a snapshot at `revision`.
     #[must_use]
@@ -56,6 +58,7 @@ impl TableVersions {
             (FollowedTable::Mirrors, mirrors != state.mirrors.version),
             (FollowedTable::Tenants, has_new_usage || matches!(action, Some(ControlAction::ChangeTenants(_)))),
             (FollowedTable::Addresses, matches!(action, Some(ControlAction::AdvertiseListeners { .. }))),
+            (FollowedTable::Bucket, matches!(action, Some(ControlAction::SetBucket(_)))),
         ] {
             if has_changed || old_era != era(state) {
                 self.0[table as usize] = revision.0;

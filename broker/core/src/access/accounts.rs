@@ -204,6 +204,10 @@ impl Accounts {
         self.refresh().await.map(|()| self.cached(key))
     }
 
+    pub(super) fn changes(&self) -> watch::Receiver<KnownUsers> {
+        self.users.subscribe()
+    }
+
     pub(super) fn owners(&self) -> Arc<Owners> {
         self.users.cached().owners.clone()
     }

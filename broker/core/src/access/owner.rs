@@ -10,6 +10,7 @@ mod tests;
 use std::sync::Arc;
 
 use tidemill_routing::{Owner, Terms};
+use tidemill_runtime::background::Task;
 use tidemill_types::user::UserRecord;
 
 use self::{
@@ -79,6 +80,11 @@ impl Access {
     /// The users on whom routes depend, as this broker knows them. `None` while authentication is off.
     pub(crate) fn owners(&self) -> Option<Arc<Owners>> {
         (self.mode() != AuthMode::Off).then(|| self.accounts.owners())
+    }
+
+    /// Starts a round of `task` whenever [`Self::owners`] has changed.
+    pub(crate) fn on_new_owners<'a>(&self, task: Task<'a>) -> Task<'a> {
+        task.on_change(self.accounts.changes())
     }
 
     /// The users as the quorum has them now, and as they would be after `change`.

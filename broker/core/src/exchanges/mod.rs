@@ -42,8 +42,6 @@ use crate::{
 
 /// A wait for memory that ends within this time is ordinary back-pressure, and is not reported.
 const BLOCKED_AFTER: Duration = Duration::from_secs(1);
-/// How often the numbers of exchanges and bindings are exported.
-const METRICS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Exchanges and bindings, and the publishers that route messages through them.
 pub struct Exchanges {
@@ -101,17 +99,5 @@ fn unknown_exchange(name: &str) -> RequestError {
 pub(crate) async fn run(exchanges: Arc<Exchanges>) {
     let send_changes = exchanges.changes_task.lock().take();
     let Some(send_changes) = send_changes else { return };
-    let export = async {
-        loop {
-            let counts = exchanges.metadata.mirror().table().routing().counts();
-            exchanges.node.metrics().exchanges.set_counts(counts);
-            tokio::time::sleep(METRICS_INTERVAL).await;
-        }
-    };
-    tokio::select! {
-        biased;
-        () = send_changes => {}
-        () = export => {}
-        () = Box::pin(exchanges.report_stopped()) => {}
-    }
+    tokio::join!(send_changes, exchanges.report_routes());
 }

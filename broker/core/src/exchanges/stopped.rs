@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use tidemill_meta_client::MetaTable;
 use tidemill_queue::{Options, keys};
 use tidemill_routing::Hop;
+use tidemill_runtime::background::Next;
 use tidemill_types::{GroupRecord, Revision, exchange::ExchangeRecord, policy::PolicyRecord};
 use tokio::time::Instant;
 
@@ -17,8 +18,8 @@ use crate::{
     queues::{OwnedRoute, all_queues},
 };
 
-/// How often the version of the users is compared. A report for a request can be this old.
-const POLL: Duration = Duration::from_secs(1);
+/// The shortest time between two searches, except exact ones. A report for a request can be this old.
+const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// How often everything is checked again while an owner has lost access, because any change of a route can then matter.
 const RECHECK: Duration = Duration::from_secs(5);
 /// How often everything is checked again otherwise, if the metadata has changed.
@@ -71,31 +72,39 @@ pub(super) struct Monitor {
 }
 
 impl Exchanges {
-    /// Runs until it is dropped.
-    pub(super) async fn report_stopped(&self) {
-        let mut reported = self.known_stopped_routes();
-        loop {
-            tokio::time::sleep(POLL).await;
-            let stopped = self.find_stopped(Some(RECHECK)).await;
-            let RouteSummary { count, examples } = &stopped.all;
-            self.node.metrics().exchanges.stopped.set(i64::try_from(*count).unwrap_or(i64::MAX));
-            if stopped.all != reported.all {
-                match count {
-                    0 => tracing::info!("all routes that revocations had stopped work again or are deleted"),
-                    count => tracing::warn!(
-                        count,
-                        examples = examples.join("; "),
-                        "revocations have stopped routes; `tidemill user routes --stopped` lists them"
-                    ),
-                }
+    /// Runs until the broker stops.
+    pub(super) async fn report_routes(&self) {
+        let task = self.node.background().task("routes").on_change(self.metadata.mirror().changed());
+        let task = self.catalog.access().on_new_owners(task).every(RECHECK).min_pause(MIN_PAUSE);
+        task.run_with((self, self.known_stopped_routes()), |(this, reported)| Box::pin(this.report(reported)))
+            .await;
+    }
+
+    async fn report(&self, reported: &mut Arc<StoppedRoutes>) -> Next {
+        let metrics = &self.node.metrics().exchanges;
+        metrics.set_counts(self.metadata.mirror().table().routing().counts());
+        let stopped = self.find_stopped(Some(RECHECK)).await;
+        let RouteSummary { count, examples } = &stopped.all;
+        metrics.stopped.set(i64::try_from(*count).unwrap_or(i64::MAX));
+        if stopped.all != reported.all {
+            match count {
+                0 => tracing::info!("all routes that revocations had stopped work again or are deleted"),
+                count => tracing::warn!(
+                    count,
+                    examples = examples.join("; "),
+                    "revocations have stopped routes; `tidemill user routes --stopped` lists them"
+                ),
             }
-            reported = stopped;
         }
+        *reported = stopped;
+        // A change may have been too soon after the last search.
+        let has_lost_access = self.catalog.access().owners().is_some_and(|owners| owners.has_lost_access());
+        if has_lost_access || reported.all.count > 0 { Next::After(MIN_PAUSE) } else { Next::Interval }
     }
 
     /// The routes that are stopped according to this broker's copy of the users.
     pub(crate) async fn stopped_routes(&self) -> Arc<StoppedRoutes> {
-        Box::pin(self.find_stopped(Some(POLL))).await
+        Box::pin(self.find_stopped(Some(MIN_PAUSE))).await
     }
 
     /// As [`Self::stopped_routes`], with the effect of every change in the mirror. Each change costs the next call a search.

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_metadata::FollowedTable;
+use tidemill_runtime::background::Next;
 use tidemill_types::{
     ErrorCode,
     meta::{ControlAction, ControlAnswer, ControlQuery},
@@ -20,7 +22,7 @@ use crate::{
     error::RequestError,
 };
 
-/// The time between two reads of the metadata. A request for the cluster's health reads it too.
+/// The time between two reads of the metadata while its changes are not announced. A request for the cluster's health reads it too.
 const INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -83,22 +85,23 @@ impl Diagnostics {
         Ok(Some(known))
     }
 
-    /// It never returns.
+    /// Runs until the broker stops.
     pub(super) async fn follow_bucket(&self) {
-        loop {
-            let pause = match self.bucket_status().filter(|status| status.url.is_some()) {
-                // A mistyped bucket is not remembered.
-                Some(status) if !status.healthy => RETRY_INTERVAL,
-                status => match self.remember(status.and_then(|status| status.url)).await {
-                    Ok(()) => INTERVAL,
-                    Err(error) => {
-                        tracing::debug!(%error, "cannot compare the bucket with the metadata yet");
-                        RETRY_INTERVAL
-                    }
-                },
-            };
-            tokio::time::sleep(pause).await;
-        }
+        let version = self.metadata.client().table_version(FollowedTable::Bucket);
+        let task = self.node.background().task("bucket URL").on_change(version.clone()).every(INTERVAL);
+        let round = || async {
+            let status = self.bucket_status().filter(|status| status.url.is_some());
+            // A mistyped bucket is not remembered.
+            if status.as_ref().is_some_and(|status| !status.healthy) {
+                return Ok(Next::After(RETRY_INTERVAL));
+            }
+            let is_announced = version.borrow().is_some();
+            let remembered = self.remember(status.and_then(|status| status.url)).await;
+            // Whether ledgers are left in the bucket is not announced, and matters only for a problem.
+            let is_settled = is_announced && self.bucket_findings().is_empty();
+            remembered.map(|()| if is_settled { Next::Idle } else { Next::Interval })
+        };
+        task.min_pause(RETRY_INTERVAL).run(round).await;
     }
 
     async fn remember(&self, own: Option<String>) -> Result<(), RequestError> {

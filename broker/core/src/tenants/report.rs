@@ -1,7 +1,8 @@
-//! Reports to the quorum what tenants use on this broker, and reads what they use in the whole cluster.
+//! Reports to the quorum what tenants use on this broker.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use tidemill_runtime::background::Next;
 use tidemill_types::{
     Epoch, PartitionId, SessionId, TopicId,
     meta::{ControlAction, MAX_BATCH},
@@ -46,19 +47,11 @@ struct Reporter {
 
 /// Runs until the broker stops. While the cluster has no tenants, it sends no requests.
 pub(crate) async fn run(tenants: Arc<Tenants>) {
-    let (mut reporter, mut mirror) = (Reporter::default(), tenants.metadata.mirror().changed());
-    loop {
-        let ctx = RequestContext::system(Deadline::within(TIMEOUT));
-        if let Err(error) = Box::pin(reporter.round(&tenants, &ctx)).await {
-            tracing::debug!(%error, "cannot update what the tenants use; will retry");
-        }
-        tokio::time::sleep(INTERVAL).await;
-        while tenants.all().is_empty() && !tenants.is_stale() {
-            if mirror.changed().await.is_err() {
-                return;
-            }
-        }
-    }
+    let task = tenants.node.background().task("tenant usage").on_change(tenants.known.subscribe());
+    task.every(INTERVAL)
+        .min_pause(INTERVAL)
+        .run_with((&*tenants, Reporter::default()), |(tenants, reporter)| Box::pin(reporter.round(tenants)))
+        .await;
 }
 
 async fn report(tenants: &Tenants, ctx: &RequestContext, change: TenantChange) -> Result<(), RequestError> {
@@ -70,18 +63,19 @@ async fn report(tenants: &Tenants, ctx: &RequestContext, change: TenantChange) -
 }
 
 impl Reporter {
-    async fn round(&mut self, tenants: &Tenants, ctx: &RequestContext) -> Result<(), RequestError> {
-        let all = tenants.current(ctx).await?;
+    async fn round(&mut self, tenants: &Tenants) -> Result<Next, RequestError> {
+        let ctx = &RequestContext::system(Deadline::within(TIMEOUT));
+        let all = tenants.all();
         if all.is_empty() {
             self.sizes.clear();
             self.queues = None;
-            return Ok(());
+            return Ok(Next::Idle);
         }
         let has_sizes = self.report_sizes(tenants, ctx, &all).await?;
         if self.report_queues(tenants, ctx).await? || has_sizes {
             tenants.current(ctx).await?;
         }
-        Ok(())
+        Ok(Next::Interval)
     }
 
     /// Returns whether there was anything to report.
