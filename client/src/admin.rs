@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
-use crate::{Client, ClientError, epoch::Epoch};
+use crate::{Client, ClientError, epoch::{Epoch, call_under_epoch}};
 
 /// Administration through any broker. Each operation retries what can succeed later, within the client's deadline.
 #[derive(Clone, Debug)]
@@ -74,13 +74,7 @@ impl Admin {
         let request =
             v1::AlterTopicRequest { name: name.to_owned(), partitions, config: config.into_iter().collect() };
         let what = format!("alter topic {name}");
-        let answer = self
-            .client
-            .call_any(&what, |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().alter_topic(request).await }
-            })
-            .await?;
+        let answer = call_under_epoch!(self, &what, admin.alter_topic(request.clone())).await?;
         self.topic(&what, answer.topic)
     }
 
@@ -137,12 +131,8 @@ impl Admin {
         Box::pin(async move {
             let request =
                 v1::DeleteRecordsRequest { topic: topic.to_owned(), partition, before: before.unwrap_or(-1) };
-            self.client
-                .call_any(&format!("delete records of {topic}/{partition}"), |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.admin().delete_records(request).await }
-                })
-                .await
+            let what = format!("delete records of {topic}/{partition}");
+            call_under_epoch!(self, &what, admin.delete_records(request.clone())).await
         })
     }
 
@@ -152,11 +142,8 @@ impl Admin {
     /// No response within the deadline.
     pub fn offload_status(&self) -> BoxFuture<'_, Result<Option<v1::OffloadStatus>, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("describe the bucket", |call| {
-                let request = self.epoch.request(&call, v1::DescribeOffloadRequest {});
-                async move { call.admin().describe_offload(request).await }
-            });
-            response.await.map(|r| r.status)
+            let request = v1::DescribeOffloadRequest {};
+            Ok(call_under_epoch!(self, "describe the bucket", admin.describe_offload(request)).await?.status)
         })
     }
 
@@ -170,12 +157,8 @@ impl Admin {
         partition: u32,
     ) -> BoxFuture<'a, Result<v1::PartitionTiers, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("describe the tiers", |call| {
-                let request =
-                    self.epoch.request(&call, v1::TiersRequest { topic: topic.to_owned(), partition });
-                async move { call.admin().describe_tiers(request).await }
-            });
-            response.await
+            let request = v1::TiersRequest { topic: topic.to_owned(), partition };
+            call_under_epoch!(self, "describe the tiers", admin.describe_tiers(request.clone())).await
         })
     }
 
@@ -189,12 +172,8 @@ impl Admin {
         partition: u32,
     ) -> BoxFuture<'a, Result<v1::PartitionTiers, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("offload", |call| {
-                let request =
-                    self.epoch.request(&call, v1::TiersRequest { topic: topic.to_owned(), partition });
-                async move { call.admin().offload_partition(request).await }
-            });
-            response.await
+            let request = v1::TiersRequest { topic: topic.to_owned(), partition };
+            call_under_epoch!(self, "offload", admin.offload_partition(request.clone())).await
         })
     }
 
@@ -204,11 +183,8 @@ impl Admin {
     /// `UNSUPPORTED` without a bucket, the store's error, or no success within the deadline.
     pub fn write_catalog(&self) -> BoxFuture<'_, Result<v1::WriteCatalogResponse, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("write the catalog", |call| {
-                let request = self.epoch.request(&call, v1::WriteCatalogRequest {});
-                async move { call.admin().write_catalog(request).await }
-            });
-            response.await
+            let what = "write the catalog";
+            call_under_epoch!(self, what, admin.write_catalog(v1::WriteCatalogRequest {})).await
         })
     }
 
@@ -218,12 +194,7 @@ impl Admin {
     /// No answer within the deadline.
     pub fn cluster_status(&self) -> BoxFuture<'_, Result<v1::ClusterStatusResponse, ClientError>> {
         Box::pin(async move {
-            self.client
-                .call_any("cluster status", |call| {
-                    let request = self.epoch.request(&call, v1::ClusterStatusRequest {});
-                    async move { call.admin().cluster_status(request).await }
-                })
-                .await
+            call_under_epoch!(self, "cluster status", admin.cluster_status(v1::ClusterStatusRequest {})).await
         })
     }
 
@@ -241,11 +212,8 @@ impl Admin {
     /// As [`Self::health_problems`].
     pub fn health(&self) -> BoxFuture<'_, Result<v1::DescribeHealthResponse, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("check the cluster's health", |call| {
-                let request = self.epoch.request(&call, v1::DescribeHealthRequest {});
-                async move { call.admin().describe_health(request).await }
-            });
-            response.await
+            let what = "check the cluster's health";
+            call_under_epoch!(self, what, admin.describe_health(v1::DescribeHealthRequest {})).await
         })
     }
 
@@ -255,11 +223,8 @@ impl Admin {
     /// `WRONG_STATE` while the brokers have a bucket, or records are stored in it.
     pub fn forget_bucket(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("forget the bucket", |call| {
-                let request = self.epoch.request(&call, v1::ForgetBucketRequest {});
-                async move { call.admin().forget_bucket(request).await }
-            });
-            response.await.map(drop)
+            let what = "forget the bucket";
+            call_under_epoch!(self, what, admin.forget_bucket(v1::ForgetBucketRequest {})).await.map(drop)
         })
     }
 
@@ -272,12 +237,7 @@ impl Admin {
         request: v1::ListLedgersRequest,
     ) -> BoxFuture<'_, Result<v1::ListLedgersResponse, ClientError>> {
         Box::pin(async move {
-            self.client
-                .call_any("list ledgers", |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.admin().list_ledgers(request).await }
-                })
-                .await
+            call_under_epoch!(self, "list ledgers", admin.list_ledgers(request.clone())).await
         })
     }
 
@@ -291,14 +251,9 @@ impl Admin {
         partition: u32,
     ) -> BoxFuture<'a, Result<v1::DescribePartitionResponse, ClientError>> {
         Box::pin(async move {
-            self.client
-                .call_any(&format!("describe partition {topic}/{partition}"), |call| {
-                    let request = self
-                        .epoch
-                        .request(&call, v1::DescribePartitionRequest { topic: topic.to_owned(), partition });
-                    async move { call.admin().describe_partition(request).await }
-                })
-                .await
+            let request = v1::DescribePartitionRequest { topic: topic.to_owned(), partition };
+            let what = format!("describe partition {topic}/{partition}");
+            call_under_epoch!(self, &what, admin.describe_partition(request.clone())).await
         })
     }
 
@@ -314,13 +269,7 @@ impl Admin {
         Box::pin(async move {
             let request = v1::DrainBookieRequest { bookie: bookie.to_owned(), undo };
             let what = format!("drain bookie {bookie}");
-            let answer = self
-                .client
-                .call_any(&what, |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.admin().drain_bookie(request).await }
-                })
-                .await?;
+            let answer = call_under_epoch!(self, &what, admin.drain_bookie(request.clone())).await?;
             needs(&what, answer.bookie)
         })
     }
@@ -336,13 +285,7 @@ impl Admin {
         Box::pin(async move {
             let request = v1::MarkBookieLostRequest { bookie: uuid.to_owned() };
             let what = format!("declare bookie {uuid} lost");
-            let answer = self
-                .client
-                .call_any(&what, |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.admin().mark_bookie_lost(request).await }
-                })
-                .await?;
+            let answer = call_under_epoch!(self, &what, admin.mark_bookie_lost(request.clone())).await?;
             needs(&what, answer.bookie)
         })
     }
@@ -359,13 +302,7 @@ impl Admin {
         Box::pin(async move {
             let request = v1::RetireBookieRequest { bookie: uuid.to_owned() };
             let what = format!("retire bookie {uuid}");
-            let answer = self
-                .client
-                .call_any(&what, |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.admin().retire_bookie(request).await }
-                })
-                .await?;
+            let answer = call_under_epoch!(self, &what, admin.retire_bookie(request.clone())).await?;
             Ok((answer.retired, needs(&what, answer.bookie)?))
         })
     }
@@ -381,13 +318,7 @@ impl Admin {
         Box::pin(async move {
             let request = v1::DescribeBookieRequest { bookie: bookie.to_owned() };
             let what = format!("describe bookie {bookie}");
-            let answer = self
-                .client
-                .call_any(&what, |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.admin().describe_bookie(request).await }
-                })
-                .await?;
+            let answer = call_under_epoch!(self, &what, admin.describe_bookie(request.clone())).await?;
             needs(&what, answer.bookie)
         })
     }
@@ -406,13 +337,7 @@ impl Admin {
         Box::pin(async move {
             let request = v1::ForceCloseLedgerRequest { ledger, accept_loss: execute, dry_run: !execute };
             let what = format!("force-close ledger {ledger}");
-            let answer = self
-                .client
-                .call_any(&what, |call| {
-                    let request = self.epoch.request(&call, request);
-                    async move { call.admin().force_close_ledger(request).await }
-                })
-                .await?;
+            let answer = call_under_epoch!(self, &what, admin.force_close_ledger(request)).await?;
             match answer.ledger {
                 Some(l) => Ok((l, answer.lost)),
                 None => {

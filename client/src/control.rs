@@ -5,7 +5,7 @@ use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 use tonic::{Request, Streaming};
 
-use crate::{Client, ClientError, epoch::Epoch};
+use crate::{Client, ClientError, epoch::{Epoch, call_under_epoch}};
 
 /// The control service through any broker. Each call retries what can succeed later, within the client's deadline; all but
 /// [`Self::acquire_operator_epoch`] may be repeated without harm.
@@ -26,12 +26,7 @@ macro_rules! calls {
                 /// success within the deadline.
                 pub fn $name(&self, request: v1::$request) -> BoxFuture<'_, Result<v1::$response, ClientError>> {
                     Box::pin(async move {
-                        self.client
-                            .call_any($what, |call| {
-                                let request = self.epoch.request(&call, request.clone());
-                                async move { call.control().$name(request).await }
-                            })
-                            .await
+                        call_under_epoch!(self, $what, control.$name(request.clone())).await
                     })
                 }
             )*

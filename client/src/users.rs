@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
-use crate::{Client, ClientError, epoch::Epoch};
+use crate::{Client, ClientError, epoch::{Epoch, call_under_epoch}};
 
 /// Manages users through any broker. Changes need the grant `manage:cluster`, and reads need `describe:cluster`.
 #[derive(Clone, Debug)]
@@ -128,12 +128,8 @@ impl Users {
         request: v1::CheckRoutesRequest,
     ) -> BoxFuture<'_, Result<v1::CheckRoutesResponse, ClientError>> {
         Box::pin(async move {
-            self.client
-                .call_any(&format!("check the routes of user {}", request.name), |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.users().check_routes(request).await }
-                })
-                .await
+            let what = format!("check the routes of user {}", request.name);
+            call_under_epoch!(self, &what, users.check_routes(request.clone())).await
         })
     }
 
@@ -143,13 +139,9 @@ impl Users {
     /// `UNKNOWN_USER`, or no response within the deadline.
     pub fn describe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::User, ClientError>> {
         Box::pin(async move {
-            self.client
-                .call_any(&format!("describe user {name}"), |call| {
-                    let request =
-                        self.epoch.request(&call, v1::DescribeUserRequest { name: name.to_owned() });
-                    async move { call.users().describe_user(request).await }
-                })
-                .await
+            let request = v1::DescribeUserRequest { name: name.to_owned() };
+            let what = format!("describe user {name}");
+            call_under_epoch!(self, &what, users.describe_user(request.clone())).await
         })
     }
 
@@ -162,14 +154,8 @@ impl Users {
             let mut users = Vec::<v1::User>::new();
             loop {
                 let after = users.last().map(|user| user.name.clone()).unwrap_or_default();
-                let page = self
-                    .client
-                    .call_any("list users", |call| {
-                        let request =
-                            self.epoch.request(&call, v1::ListUsersRequest { after: after.clone() });
-                        async move { call.users().list_users(request).await }
-                    })
-                    .await?;
+                let request = v1::ListUsersRequest { after };
+                let page = call_under_epoch!(self, "list users", users.list_users(request.clone())).await?;
                 let is_last = !page.more || page.users.is_empty();
                 users.extend(page.users);
                 if is_last {
@@ -187,10 +173,7 @@ impl Users {
         Box::pin(async move {
             let what = format!("apply tenant {}", tenant.name);
             let body = v1::ApplyTenantRequest { tenant: Some(tenant) };
-            let applied = self.client.call_any(&what, |call| {
-                let request = self.epoch.request(&call, body.clone());
-                async move { call.users().apply_tenant(request).await }
-            });
+            let applied = call_under_epoch!(self, &what, users.apply_tenant(body.clone()));
             applied.await.map(|_| ())
         })
     }
@@ -202,10 +185,8 @@ impl Users {
     pub fn delete_tenant<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool, ClientError>> {
         Box::pin(async move {
             let what = format!("delete tenant {name}");
-            let response = self.client.call_any(&what, |call| {
-                let request = self.epoch.request(&call, v1::DeleteTenantRequest { name: name.to_owned() });
-                async move { call.users().delete_tenant(request).await }
-            });
+            let request = v1::DeleteTenantRequest { name: name.to_owned() };
+            let response = call_under_epoch!(self, &what, users.delete_tenant(request.clone()));
             Ok(response.await?.deleted)
         })
     }
@@ -216,10 +197,7 @@ impl Users {
     /// `PERMISSION_DENIED`, or no response within the deadline.
     pub fn list_tenants(&self) -> BoxFuture<'_, Result<Vec<v1::TenantStatus>, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("list tenants", |call| {
-                let request = self.epoch.request(&call, v1::ListTenantsRequest {});
-                async move { call.users().list_tenants(request).await }
-            });
+            let response = call_under_epoch!(self, "list tenants", users.list_tenants(v1::ListTenantsRequest {}));
             Ok(response.await?.tenants)
         })
     }

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use tidemill_proto::v1;
 
 use super::Admin;
-use crate::ClientError;
+use crate::{ClientError, epoch::call_under_epoch};
 
 impl Admin {
     /// One page of the topics, with their sizes and write rates.
@@ -16,11 +16,8 @@ impl Admin {
         request: v1::ListTopicStatisticsRequest,
     ) -> BoxFuture<'_, Result<v1::ListTopicStatisticsResponse, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("list the statistics of topics", |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().list_topic_statistics(request).await }
-            });
-            response.await
+            let what = "list the statistics of topics";
+            call_under_epoch!(self, what, admin.list_topic_statistics(request.clone())).await
         })
     }
 
@@ -33,11 +30,8 @@ impl Admin {
         request: v1::ListGroupStatisticsRequest,
     ) -> BoxFuture<'_, Result<v1::ListGroupStatisticsResponse, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("list the statistics of groups", |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().list_group_statistics(request).await }
-            });
-            response.await
+            let what = "list the statistics of groups";
+            call_under_epoch!(self, what, admin.list_group_statistics(request.clone())).await
         })
     }
 
@@ -50,11 +44,8 @@ impl Admin {
         request: v1::ListQueueStatisticsRequest,
     ) -> BoxFuture<'_, Result<v1::ListQueueStatisticsResponse, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("list the statistics of queues", |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().list_queue_statistics(request).await }
-            });
-            response.await
+            let what = "list the statistics of queues";
+            call_under_epoch!(self, what, admin.list_queue_statistics(request.clone())).await
         })
     }
 
@@ -67,11 +58,7 @@ impl Admin {
         request: v1::ListConnectionsRequest,
     ) -> BoxFuture<'_, Result<v1::ListConnectionsResponse, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("list connections", |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().list_connections(request).await }
-            });
-            response.await
+            call_under_epoch!(self, "list connections", admin.list_connections(request.clone())).await
         })
     }
 
@@ -84,11 +71,7 @@ impl Admin {
         request: v1::ListWorkersRequest,
     ) -> BoxFuture<'_, Result<v1::ListConnectionsResponse, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("list workers", |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().list_workers(request).await }
-            });
-            response.await
+            call_under_epoch!(self, "list workers", admin.list_workers(request.clone())).await
         })
     }
 
@@ -101,11 +84,7 @@ impl Admin {
         request: v1::DescribeTrafficRequest,
     ) -> BoxFuture<'_, Result<v1::DescribeTrafficResponse, ClientError>> {
         Box::pin(async move {
-            let response = self.client.call_any("describe the cluster's traffic", |call| {
-                let request = self.epoch.request(&call, request);
-                async move { call.admin().describe_traffic(request).await }
-            });
-            response.await
+            call_under_epoch!(self, "describe the cluster's traffic", admin.describe_traffic(request)).await
         })
     }
 }

@@ -5,7 +5,7 @@ use tidemill_proto::v1::{self, reset_offsets_request::To};
 use tidemill_types::user::Permission;
 
 use super::{CommittedPosition, offsets};
-use crate::{Client, ClientError, TopicPartition, epoch::Epoch};
+use crate::{Client, ClientError, TopicPartition, epoch::{Epoch, call_under_epoch}};
 
 /// Administration of groups. Each operation retries what can succeed later, within the client's deadline.
 #[derive(Clone, Debug)]
@@ -254,12 +254,8 @@ impl Groups {
     ) -> BoxFuture<'a, Result<u64, ClientError>> {
         Box::pin(async move {
             let request = v1::ConfigureGroupRequest { group: group.to_owned(), config, version };
-            self.client
-                .call_any(&format!("configure group {group}"), |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.groups().configure_group(request).await }
-                })
-                .await
+            let what = format!("configure group {group}");
+            call_under_epoch!(self, &what, groups.configure_group(request.clone())).await
                 .map(|r| r.version)
         })
     }
