@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::job::Job;
-use crate::{go_program, tree};
+use crate::{conda, go_program, tree};
 
 /// The packages of the binaries that are released.
 const SHIPPED: [&str; 2] = ["tidemill", "tidemill-operator"];
@@ -61,6 +61,17 @@ pub(super) fn rustdoc(job: &Job<'_>) -> anyhow::Result<()> {
 pub(super) fn scripts(job: &Job<'_>) -> anyhow::Result<()> {
     let mut scripts = files(job, ".sh")?.into_iter().chain([".ci/run".to_owned()]);
     scripts.try_for_each(|script| job.exec(&job.workspace.program("bash", &["-n", &script], ".")))
+}
+
+pub(super) fn workflows(job: &Job<'_>) -> anyhow::Result<()> {
+    let actionlint = conda::install(job.workspace, "actionlint", "1.7.12")?.join("bin/actionlint");
+    // It would also run these two linters, but only on machines that happen to have them.
+    let mut command = job.workspace.program(&actionlint.to_string_lossy(), &["-shellcheck=", "-pyflakes="], ".");
+    // Without arguments, it finds the workflows only in a git checkout.
+    for entry in std::fs::read_dir(job.workspace.root().join(".github/workflows"))? {
+        command.arg(entry?.path());
+    }
+    job.exec(&command)
 }
 
 pub(super) fn ruff(job: &Job<'_>) -> anyhow::Result<()> {

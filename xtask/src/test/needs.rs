@@ -112,7 +112,7 @@ pub(super) static NODE_TOOLS: Need = Need::programs(
     "sudo apt-get install containerd containernetworking-plugins iptables conntrack procps openssl binutils",
 );
 pub(super) static MICROMAMBA: Need = Need::programs(
-    "micromamba, to fetch Kubernetes",
+    "micromamba, to fetch Kubernetes and other tools",
     &["micromamba"],
     "conda install -c conda-forge micromamba (or see https://mamba.readthedocs.io)",
 );
