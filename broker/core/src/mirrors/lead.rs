@@ -7,7 +7,7 @@ use std::{
 
 use tidemill_types::{
     Epoch, ErrorCode, Offset, PartitionId, TopicId, TopicName, Version,
-    mirror::{MAX_STOP_DETAIL_BYTES, MirrorRecord},
+    mirror::{MAX_STOP_DETAIL_BYTES, MirrorRecord, MirrorState},
 };
 use tokio::time::Instant;
 
@@ -86,7 +86,29 @@ impl Mirrors {
         ctx: &RequestContext,
         read_for: &MirrorRecord,
     ) -> Result<(Arc<Table>, Arc<MirrorRecord>, Term), RequestError> {
-        let (table, name) = (self.read_table(ctx).await?, &read_for.name);
+        self.round_on(self.read_table(ctx).await?, read_for)
+    }
+
+    /// Like [`Self::begin_round`], but a mirror that copies no topic uses the cached table. It moves no offsets, and its steps are
+    /// conditional.
+    pub(super) async fn begin_periodic_round(
+        &self,
+        ctx: &RequestContext,
+        read_for: &MirrorRecord,
+    ) -> Result<(Arc<Table>, Arc<MirrorRecord>, Term), RequestError> {
+        let table = self.last_table();
+        let is_copying = table.topics.values().any(|copy| {
+            copy.mirror.as_ref() == Some(&read_for.name) && copy.state == MirrorState::Mirroring
+        });
+        if is_copying { self.begin_round(ctx, read_for).await } else { self.round_on(table, read_for) }
+    }
+
+    fn round_on(
+        &self,
+        table: Arc<Table>,
+        read_for: &MirrorRecord,
+    ) -> Result<(Arc<Table>, Arc<MirrorRecord>, Term), RequestError> {
+        let name = &read_for.name;
         let record = table.mirrors.get(name).cloned().ok_or_else(|| unknown_mirror(name))?;
         if record.spec.source != read_for.spec.source {
             return Err(RequestError::new(

@@ -112,7 +112,7 @@ impl Mirrors {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let ctx = &round_context();
-            let (table, record, term) = Box::pin(self.begin_round(ctx, mirror)).await?;
+            let (table, record, term) = Box::pin(self.begin_periodic_round(ctx, mirror)).await?;
             // A group that the mirror has selected since would be missing from the last copy.
             if record.spec.groups != mirror.spec.groups {
                 return Err(RequestError::new(ErrorCode::Conflict, "the mirror selects other groups now"));

@@ -59,7 +59,7 @@ impl Mirrors {
             Box::pin(self.note_cluster(ctx, mirror, &source.cluster)).await?;
             let level = self.metadata.feature_level(ctx).await?;
             for pass in 1..=PASSES {
-                let (table, record, _) = Box::pin(self.begin_round(ctx, mirror)).await?;
+                let (table, record, _) = Box::pin(self.begin_periodic_round(ctx, mirror)).await?;
                 let Plan { mut steps, candidates, mut problems } = self.plan(&table, &record, &source, level);
                 Box::pin(self.compare(ctx, &candidates, &mut steps, &mut problems)).await;
                 let (names, steps): (Vec<_>, Vec<_>) = steps.into_iter().unzip();
@@ -76,6 +76,7 @@ impl Mirrors {
                     self.end_round(&record, record.spec == mirror.spec, &source, problems);
                     break;
                 }
+                self.read_table(ctx).await?;
                 self.metadata.refresh_metadata(ctx).await?;
             }
             Ok(())
@@ -89,7 +90,7 @@ impl Mirrors {
         mirror: &MirrorRecord,
         cluster: &str,
     ) -> Result<(), RequestError> {
-        let (table, record, _) = self.begin_round(ctx, mirror).await?;
+        let (table, record, _) = self.begin_periodic_round(ctx, mirror).await?;
         let is_accepted = {
             let own = table.topics.values().filter(|copy| copy.mirror.as_ref() == Some(&record.name));
             record.accepts_cluster(cluster, own.map(AsRef::as_ref))
@@ -99,7 +100,8 @@ impl Mirrors {
         }
         let change = MirrorChange::SetSourceCluster { version: record.version, cluster: cluster.to_owned() };
         let command = ControlAction::ChangeMirror { name: record.name.clone(), change };
-        self.metadata.control(ctx, "store the source's cluster ID", command).await.map(drop)
+        self.metadata.control(ctx, "store the source's cluster ID", command).await?;
+        self.read_table(ctx).await.map(drop)
     }
 
     fn local_topic(&self, table: &Table, name: &TopicName) -> Option<LocalTopic> {

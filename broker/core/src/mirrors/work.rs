@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, future::ready, sync::{Arc, Weak}, time::Duratio
 use futures::{Stream, StreamExt, stream};
 use tidemill_meta_client::ViewEvent;
 use tidemill_partition_log::{LogState, PartitionLog};
-use tidemill_runtime::background::Next;
 use tidemill_types::{
     GroupName, PartitionId,
     meta::Change,
@@ -21,7 +20,7 @@ use crate::{
     metrics::mirrors::{MirrorFigures, MirrorGauges},
 };
 
-/// The fallback while there are mirrors. It covers a log that has stopped serving and has not left the table of owned partitions.
+/// How often it looks for a log that has stopped serving and has not left the table of owned partitions.
 const INTERVAL: Duration = Duration::from_secs(60);
 /// How long a round waits for the creation of the offsets topic. The next round continues to wait.
 const OFFSETS_TOPIC_WAIT: Duration = Duration::from_secs(1);
@@ -35,9 +34,9 @@ type Served = BTreeMap<PartitionId, Arc<PartitionLog>>;
 /// Runs until the broker stops.
 pub(crate) async fn run(mirrors: Arc<Mirrors>) {
     mirrors.node.metrics().mirrors.gauges.get_or_init(|| Arc::<Mirrors>::downgrade(&mirrors) as Weak<dyn MirrorGauges>);
-    let task = mirrors.node.background().task("state of mirrors").every(INTERVAL).min_pause(SETTLE);
+    let task = mirrors.node.background().task("state of mirrors").min_pause(SETTLE);
     let task = task.on_change(mirrors.table.subscribe()).on_notify(&mirrors.changed);
-    let task = task.on(mirrors.ownership_changes()).on(mirrors.topic_changes());
+    let task = task.on(mirrors.ownership_changes()).on(mirrors.topic_changes()).on(mirrors.stopped_logs());
     futures::future::join(task.run(|| Box::pin(mirrors.update_work())), promotion::run(&mirrors)).await;
 }
 
@@ -59,6 +58,13 @@ impl Mirrors {
     fn ownership_changes(&self) -> impl Stream<Item = ()> + Send + '_ {
         let changes = WatchStream::from_changes(self.ownership.owned().subscribe());
         changes.filter(|_| ready(!self.work.borrow().is_empty())).map(drop)
+    }
+
+    /// Nothing reports these. Looking for them here spares an idle broker the read that a round makes.
+    fn stopped_logs(&self) -> impl Stream<Item = ()> + Send + '_ {
+        let has_stopped = || self.ownership.owned().logs().iter().any(|log| log.state() != LogState::Serving);
+        let ticks = stream::repeat(()).then(|()| tokio::time::sleep(INTERVAL));
+        ticks.filter(move |()| ready(!self.work.borrow().is_empty() && has_stopped()))
     }
 
     /// The changes of mirrored topics that leave the mirrors' table as it is, such as a new configuration or a deletion.
@@ -84,7 +90,7 @@ impl Mirrors {
         })
     }
 
-    async fn update_work(&self) -> Result<Next, RequestError> {
+    async fn update_work(&self) -> Result<(), RequestError> {
         // Before the read: a new owner must not fetch for a topic that was promoted before it took over.
         let logs = self.ownership.owned().logs();
         let ctx = round_context();
@@ -111,7 +117,7 @@ impl Mirrors {
         if let Some(name) = table.mirrors.keys().find_map(|name| GroupName::new(name).ok()) {
             self.groups.offsets_partition(&name, ctx.deadline.at_most(OFFSETS_TOPIC_WAIT)).await?;
         }
-        Ok(if table.mirrors.is_empty() { Next::Idle } else { Next::Interval })
+        Ok(())
     }
 
     fn update_leads(&self, table: &Table, served: &Served) {
