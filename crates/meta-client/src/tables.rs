@@ -12,7 +12,8 @@ use tokio::{sync::watch, time::timeout};
 use crate::MetaClient;
 
 /// The versions become unknown when a renewal takes this long. With the renewal interval, it bounds how long a change goes unnoticed.
-const OVERDUE: Duration = Duration::from_millis(500);
+/// The renewal has turned to another member by then, so the first poll does not wait for the silent one.
+const OVERDUE: Duration = Duration::from_millis(800);
 
 /// Where versions come from.
 #[derive(Clone, Copy, Debug)]

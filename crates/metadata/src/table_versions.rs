@@ -73,3 +73,32 @@ fn affects_usage(change: &Change) -> bool {
     matches!(change, Change::Topic(_) | Change::TopicRemoved(_) | Change::Group(_) | Change::GroupRemoved(_))
         || matches!(change, Change::Member(member) if member.role == MemberRole::Broker)
 }
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::{RequestId, SessionId, meta::ControlCommand, tenant::TenantChange, user::UserName};
+
+    use super::*;
+    use crate::FEATURE_LEVEL;
+
+    #[test]
+    fn a_command_changes_only_the_versions_of_its_tables() {
+        let control = |action| Command::Control(ControlCommand { epoch: None, action });
+        let unknown_user = ControlAction::DeleteUser { name: UserName::new("app").unwrap(), version: 1 };
+        let commands = [
+            (Command::Init { cluster: "6ba7b810-9dad-41d1-80b4-00c04fd430c8".parse().unwrap() }, [0; 6]),
+            (control(ControlAction::RaiseFeatureLevel { level: FEATURE_LEVEL }), [2; 6]),
+            (Command::Tick { wall_ms: 1_000, jump: false }, [2; 6]),
+            (control(unknown_user), [2; 6]),
+            (control(ControlAction::ChangeTenants(TenantChange::Delete("a".to_owned()))), [2, 2, 2, 5, 2, 2]),
+            (control(ControlAction::SetBucket(Some("s3://a".to_owned()))), [2, 2, 2, 5, 2, 6]),
+        ];
+        let mut state = State::default();
+        let mut versions = TableVersions::default();
+        for (revision, (command, expected)) in (1..).zip(commands) {
+            let request = Request { session: SessionId::NONE, request: RequestId(revision), command };
+            versions.apply(&mut state, Revision(revision), &request);
+            assert_eq!(versions.0, expected, "{request:?}");
+        }
+    }
+}

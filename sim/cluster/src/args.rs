@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Parser, ValueEnum};
 use tidemill_runtime::MirrorRules;
 use tidemill_sim_cluster::{
-    overload,
+    idle, overload,
     plan::Plan,
     round_trips,
     run::{Outcome, run},
@@ -44,6 +44,9 @@ pub(crate) struct Args {
     /// Count the round trips to the bookies that a write and a delivery take
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "sabotage", "calm"])]
     round_trips: bool,
+    /// Count the reads of an idle cluster, and revoke a user while watches are broken
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "round_trips", "sabotage", "calm"])]
+    idle: bool,
     /// Turn a rule off: the run has to fail
     #[arg(long, value_enum, requires = "mirror")]
     without: Option<Rule>,
@@ -84,6 +87,7 @@ impl Args {
             (_, true) => ("mirror ", "cargo xtask sim --mirror"),
             _ if self.overload => ("overload ", "cargo xtask sim --overload"),
             _ if self.round_trips => ("round trip ", "sim-cluster --round-trips"),
+            _ if self.idle => ("idle ", "sim-cluster --idle"),
             _ => ("", "cargo xtask sim"),
         }
     }
@@ -97,6 +101,9 @@ impl Args {
         }
         if self.round_trips {
             return round_trips::run(self.seed, trace);
+        }
+        if self.idle {
+            return idle::run(self.seed, trace);
         }
         let plan = self.plan();
         trace.line(format_args!("plan: {plan:?}"));

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tidemill_bookie::BookieConfig;
 use tidemill_broker::BrokerConfig;
-use tidemill_broker_core::SourceConfig;
+use tidemill_broker_core::{AuthMode, SourceConfig};
 use tidemill_meta::MetaConfig;
 use tidemill_mirror::Timing;
 use tidemill_runtime::{
@@ -88,6 +88,8 @@ pub struct Settings {
     pub restore_from: Option<String>,
     /// Brokers also serve AMQP, on its usual port.
     pub amqp: bool,
+    /// Brokers follow the users and schemas, and AMQP needs a password. Bookies scan their ledgers as rarely as in production.
+    pub idle: bool,
     /// The hosts of another cluster's brokers. If there are any, brokers serve Kafka's protocol, run mirrors and use one bookie.
     pub source_brokers: &'static [&'static str],
     /// The network of the overload scenario. With it, the roles have that scenario's settings.
@@ -295,6 +297,10 @@ impl Host {
                 if let Some(node) = node {
                     config = overload::config::bookie(config, node);
                 }
+                if self.settings.idle {
+                    config.gc_pass_ms = BookieConfig::default().gc_pass_ms;
+                    config.scrub_interval_ms = BookieConfig::default().scrub_interval_ms;
+                }
                 let handle = tidemill_bookie::start_on(disk, clock, config, sup, &metrics).await?;
                 if ends.await {
                     handle.stop().await;
@@ -325,6 +331,11 @@ impl Host {
                 };
                 if node.is_some() {
                     config = overload::config::broker(config);
+                }
+                if self.settings.idle {
+                    config.auth = AuthMode::Optional;
+                    config.auth_passwords_without_tls = vec!["amqp".to_owned()];
+                    config.schema_registry_listen = Some(SocketAddr::new(listen.ip(), 8081));
                 }
                 let mut fronts = Vec::new();
                 if self.settings.amqp {

@@ -7,6 +7,7 @@ pub mod clock;
 pub mod fault;
 mod faults;
 pub mod hosts;
+pub mod idle;
 pub mod lines;
 pub mod links;
 pub mod load;

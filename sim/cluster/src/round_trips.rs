@@ -37,6 +37,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         bucket: None,
         restore_from: None,
         amqp: true,
+        idle: false,
         source_brokers: &[],
         network: None,
     };

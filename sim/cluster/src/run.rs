@@ -48,6 +48,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
         bucket: plan.offload.then(crate::bucket::Bucket::new),
         restore_from: None,
         amqp: plan.routing || plan.restore,
+        idle: false,
         source_brokers: &[],
         network: None,
     };

@@ -39,6 +39,7 @@ pub fn run(seed: u64, has_kills: bool, trace: &Trace) -> Result<Outcome> {
             bucket: None,
             restore_from: None,
             amqp: false,
+            idle: false,
             source_brokers: other.brokers,
             network: None,
         };

@@ -75,3 +75,9 @@ fn a_publish_takes_one_round_trip_and_a_delivery_two() {
     let (ok, said) = run(&["--round-trips", "--seed", "1"]);
     assert!(ok, "{said}");
 }
+
+#[test]
+fn an_idle_cluster_does_not_read_and_a_revocation_survives_a_broken_watch() {
+    let (ok, said) = run(&["--idle", "--seed", "1"]);
+    assert!(ok, "{said}");
+}

@@ -8,6 +8,7 @@ use tidemill_meta_client::MetaClient;
 use tidemill_runtime::{
     background::Background,
     net::tls::{ClientCertificate, Mode, Peer, ServerTls},
+    world,
 };
 use tidemill_types::{
     ErrorCode,
@@ -86,7 +87,8 @@ impl From<AuthError> for RequestError {
 impl Access {
     pub(crate) fn new(config: &BrokerConfig, metrics: &AccessMetrics) -> Result<Self, ConfigError> {
         let (mode, internal_tls) = (config.auth, ServerTls::internal_mode());
-        if mode != AuthMode::Off && internal_tls != Mode::Required {
+        // The simulated network has no TLS.
+        if mode != AuthMode::Off && internal_tls != Mode::Required && !world::simulated() {
             let why = "it needs --tls-dir and --internal-tls required, or callers could bypass the broker";
             return Err(ConfigError { key: "auth", why: why.to_owned() });
         }

@@ -3,6 +3,7 @@
 mod amqp;
 pub mod churn;
 pub mod group;
+pub(crate) mod idle;
 pub mod kept;
 pub(crate) mod mirror;
 pub(crate) mod mixed;

@@ -47,6 +47,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         bucket: None,
         restore_from: None,
         amqp: false,
+        idle: false,
         source_brokers: &[],
         network: Some(network.clone()),
     };
