@@ -69,18 +69,16 @@ impl Table for StoredAddresses {
     const ID: FollowedTable = FollowedTable::Addresses;
     const NAME: &'static str = "addresses";
 
-    fn update<'a>(&'a self, copy: &'a watch::Sender<Self::Copy>) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move {
-            if !self.0.has_level(LISTENERS_LEVEL).await? {
-                return Ok(());
-            }
-            let apply = |answer: ControlAnswer| {
-                let ControlAnswer::Listeners(records) = answer else { return Page::Unexpected };
-                copy.send_replace(Arc::new(records.into_iter().map(|record| (record.member, record)).collect()));
-                Page::Last
-            };
-            read_pages::<Self>(self.0.client(), ControlQuery::Listeners, apply).await
-        })
+    async fn update(&self, copy: &watch::Sender<Self::Copy>) -> Result<(), RequestError> {
+        if !self.0.has_level(LISTENERS_LEVEL).await? {
+            return Ok(());
+        }
+        let apply = |answer: ControlAnswer| {
+            let ControlAnswer::Listeners(records) = answer else { return Page::Unexpected };
+            copy.send_replace(Arc::new(records.into_iter().map(|record| (record.member, record)).collect()));
+            Page::Last
+        };
+        read_pages::<Self>(self.0.client(), ControlQuery::Listeners, apply).await
     }
 }
 
@@ -88,10 +86,12 @@ impl Table for StoredAddresses {
 pub(crate) async fn advertise(directory: Arc<Directory>, addresses: BTreeMap<String, Endpoint>) {
     let background = directory.node.background();
     let task = background.task("advertised listeners").on_change(directory.metadata.mirror().changed());
-    let publishing = task.every(RETRY_DELAY).min_pause(SESSION_DELAY).run_with(
-        (&*directory, &addresses, None),
-        |(directory, addresses, published)| Box::pin(directory.publish(addresses, published)),
-    );
+    let publishing = task
+        .every(RETRY_DELAY)
+        .min_pause(SESSION_DELAY)
+        .run_with((&*directory, &addresses, None), |(directory, addresses, published)| {
+            Box::pin(directory.publish(addresses, published))
+        });
     tokio::join!(publishing, directory.addresses.run(background, directory.metadata.client()));
 }
 
@@ -170,8 +170,7 @@ impl Directory {
         for member in
             self.metadata.mirror().table().members_of(MemberRole::Broker).filter(|m| m.session.is_some())
         {
-            let Some(record) = records.get(&member.id).filter(|r| Some(r.session) == member.session)
-            else {
+            let Some(record) = records.get(&member.id).filter(|r| Some(r.session) == member.session) else {
                 is_complete = false;
                 continue;
             };

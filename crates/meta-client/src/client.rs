@@ -29,6 +29,7 @@ pub(crate) struct Inner {
     /// Known from the configuration or learned from the first answer that names it; never changes afterwards.
     pub(crate) cluster: OnceLock<ClusterId>,
     pub(crate) session: Mutex<Option<Session>>,
+    pub(crate) renewals: tokio::sync::watch::Sender<()>,
     pub(crate) tables: Announcements,
     mirror: OnceLock<MetaMirror>,
 }
@@ -49,6 +50,7 @@ impl MetaClient {
                 supervisor: supervisor.clone(),
                 cluster,
                 session: Mutex::new(None),
+                renewals: tokio::sync::watch::Sender::new(()),
                 tables: Announcements::default(),
                 mirror: OnceLock::new(),
             })),

@@ -56,7 +56,10 @@ impl TableVersions {
             (FollowedTable::Users, users != state.users.version),
             (FollowedTable::Schemas, schemas != state.schemas.position),
             (FollowedTable::Mirrors, mirrors != state.mirrors.version),
-            (FollowedTable::Tenants, has_new_usage || matches!(action, Some(ControlAction::ChangeTenants(_)))),
+            (
+                FollowedTable::Tenants,
+                has_new_usage || matches!(action, Some(ControlAction::ChangeTenants(_))),
+            ),
             (FollowedTable::Addresses, matches!(action, Some(ControlAction::AdvertiseListeners { .. }))),
             (FollowedTable::Bucket, matches!(action, Some(ControlAction::SetBucket(_)))),
         ] {

@@ -228,7 +228,9 @@ impl Accounts {
         let table = self.users.cached();
         let account = match key {
             Key::Name(name) => table.by_name.get(name),
-            Key::BuiltIn(name) => self.users.table.built_in.as_ref().filter(|user| user.name.as_str() == name),
+            Key::BuiltIn(name) => {
+                self.users.table.built_in.as_ref().filter(|user| user.name.as_str() == name)
+            }
             Key::TokenDigest(digest) => table.by_digest.get(digest),
             Key::Identity(identity) => table.by_identity.get(identity),
             Key::FirstIdentity(all) => all.iter().find_map(|identity| table.by_identity.get(identity)),
@@ -255,24 +257,22 @@ impl Table for StoredUsers {
     const INTERVAL: Duration = Duration::from_millis(400);
     const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
-    fn update<'a>(&'a self, copy: &'a watch::Sender<KnownUsers>) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move {
-            let quorum = self.quorum()?;
-            let was_hiding = copy.borrow().hides_stored_admin;
-            let is_outdated = was_hiding && feature_level(quorum).await? >= STORED_ADMIN_LEVEL;
-            let known = copy.borrow().version.filter(|_| !is_outdated);
-            let Some((version, mut users)) = read_users(quorum, known).await? else { return Ok(()) };
-            let owners = copy.borrow().owners.clone();
-            let at_upgrade = read_users_at_upgrade(quorum, &owners, &self.cluster).await?;
-            let hides = users.iter().any(|user| self.is_stored_admin(user))
-                && feature_level(quorum).await? < STORED_ADMIN_LEVEL;
-            users.retain(|user| !(hides && self.is_stored_admin(user)));
-            copy.send_modify(|table| {
-                self.install(table, Some(version), users, at_upgrade);
-                table.hides_stored_admin = hides;
-            });
-            Ok(())
-        })
+    async fn update(&self, copy: &watch::Sender<KnownUsers>) -> Result<(), RequestError> {
+        let quorum = self.quorum()?;
+        let was_hiding = copy.borrow().hides_stored_admin;
+        let is_outdated = was_hiding && feature_level(quorum).await? >= STORED_ADMIN_LEVEL;
+        let known = copy.borrow().version.filter(|_| !is_outdated);
+        let Some((version, mut users)) = read_users(quorum, known).await? else { return Ok(()) };
+        let owners = copy.borrow().owners.clone();
+        let at_upgrade = read_users_at_upgrade(quorum, &owners, &self.cluster).await?;
+        let hides = users.iter().any(|user| self.is_stored_admin(user))
+            && feature_level(quorum).await? < STORED_ADMIN_LEVEL;
+        users.retain(|user| !(hides && self.is_stored_admin(user)));
+        copy.send_modify(|table| {
+            self.install(table, Some(version), users, at_upgrade);
+            table.hides_stored_admin = hides;
+        });
+        Ok(())
     }
 }
 

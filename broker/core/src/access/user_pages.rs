@@ -5,7 +5,7 @@ use std::sync::{Arc, atomic::Ordering};
 use tidemill_meta_client::MetaClient;
 use tidemill_routing::TERMS_LEVEL;
 use tidemill_types::{
-    meta::{Answer, ControlAnswer, ControlQuery, Query},
+    meta::{ControlAnswer, ControlQuery},
     user::{UserName, UserRecord},
 };
 
@@ -24,13 +24,9 @@ use crate::{
 type PageQuery = fn(Option<UserName>, Option<u64>) -> ControlQuery;
 
 pub(super) async fn feature_level(quorum: &MetaClient) -> Result<u32, RequestError> {
-    const ACTION: &str = "read the feature level";
-    let read = Deadline::within(StoredUsers::PAGE_TIMEOUT).bound(quorum.read(&Query::Cluster)).await;
+    let read = Deadline::within(StoredUsers::PAGE_TIMEOUT).bound(quorum.cluster_level()).await;
     let read = read.map_err(|_| RequestError::not_ready("it cannot read the users"))?;
-    match read.map_err(|error| RequestError::quorum(ACTION, &error))? {
-        (Answer::Cluster(info), _) => Ok(info.feature_level),
-        _ => Err(RequestError::unexpected_response(ACTION)),
-    }
+    read.map_err(|error| RequestError::quorum("read the feature level", &error))
 }
 
 async fn read_all(

@@ -30,7 +30,10 @@ pub(crate) trait Table: Send + Sync {
     const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
 
     /// Reads the table with [`read_pages`], and changes `copy` if it differs. Calls never overlap, but can be cancelled.
-    fn update<'a>(&'a self, copy: &'a watch::Sender<Self::Copy>) -> BoxFuture<'a, Result<(), RequestError>>;
+    fn update(
+        &self,
+        copy: &watch::Sender<Self::Copy>,
+    ) -> impl Future<Output = Result<(), RequestError>> + Send;
 }
 
 /// What follows a page.
@@ -103,7 +106,11 @@ impl<T: Table> Follower<T> {
 
     /// Makes the copy current as of `since`. Callers share any read that began after that, and start one no sooner than
     /// `spacing` after the previous one.
-    pub(crate) fn refresh(&self, since: Instant, spacing: Duration) -> BoxFuture<'_, Result<(), RequestError>> {
+    pub(crate) fn refresh(
+        &self,
+        since: Instant,
+        spacing: Duration,
+    ) -> BoxFuture<'_, Result<(), RequestError>> {
         Box::pin(async move {
             while !self.is_current(since) {
                 let mut last = self.last_read.lock().await;
@@ -133,7 +140,11 @@ impl<T: Table> Follower<T> {
         self.follow(background, quorum.table_version(T::ID))
     }
 
-    fn follow<'a>(&'a self, background: &Background, version: watch::Receiver<Option<u64>>) -> BoxFuture<'a, ()> {
+    fn follow<'a>(
+        &'a self,
+        background: &Background,
+        version: watch::Receiver<Option<u64>>,
+    ) -> BoxFuture<'a, ()> {
         let task = background.task(T::NAME).on_change(version.clone());
         task.every(T::INTERVAL).min_pause(T::INTERVAL).run(move || {
             let next = if version.borrow().is_some() { Next::Idle } else { Next::Interval };

@@ -25,17 +25,15 @@ impl Table for Number {
     const ID: FollowedTable = FollowedTable::Users;
     const NAME: &'static str = "number";
 
-    fn update<'a>(&'a self, copy: &'a watch::Sender<u64>) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move {
-            self.reads.fetch_add(1, Relaxed);
-            let stored = self.stored.load(Relaxed);
-            sleep(ROUND_TRIP).await;
-            if self.is_down.load(Relaxed) {
-                return Err(RequestError::not_ready("the quorum is down"));
-            }
-            copy.send_if_modified(|copy| std::mem::replace(copy, stored) != stored);
-            Ok(())
-        })
+    async fn update(&self, copy: &watch::Sender<u64>) -> Result<(), RequestError> {
+        self.reads.fetch_add(1, Relaxed);
+        let stored = self.stored.load(Relaxed);
+        sleep(ROUND_TRIP).await;
+        if self.is_down.load(Relaxed) {
+            return Err(RequestError::not_ready("the quorum is down"));
+        }
+        copy.send_if_modified(|copy| std::mem::replace(copy, stored) != stored);
+        Ok(())
     }
 }
 

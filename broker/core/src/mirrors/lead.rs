@@ -65,6 +65,9 @@ pub(super) fn problem(kind: MirrorProblemKind, topic: Option<&TopicName>, messag
     MirrorProblem { kind, topic: topic.cloned(), message: shortened(message, 2 * MAX_STOP_DETAIL_BYTES) }
 }
 
+/// What a round of the leader works with.
+type Round = (Arc<Table>, Arc<MirrorRecord>, Term);
+
 impl Mirrors {
     /// Notes that the leader cannot read the mirror's source. `why` must not change while its cause lasts.
     pub fn report_unreachable(&self, mirror: &MirrorRecord, why: &str) {
@@ -85,7 +88,7 @@ impl Mirrors {
         &self,
         ctx: &RequestContext,
         read_for: &MirrorRecord,
-    ) -> Result<(Arc<Table>, Arc<MirrorRecord>, Term), RequestError> {
+    ) -> Result<Round, RequestError> {
         self.round_on(self.read_table(ctx).await?, read_for)
     }
 
@@ -95,19 +98,16 @@ impl Mirrors {
         &self,
         ctx: &RequestContext,
         read_for: &MirrorRecord,
-    ) -> Result<(Arc<Table>, Arc<MirrorRecord>, Term), RequestError> {
+    ) -> Result<Round, RequestError> {
         let table = self.last_table();
-        let is_copying = table.topics.values().any(|copy| {
-            copy.mirror.as_ref() == Some(&read_for.name) && copy.state == MirrorState::Mirroring
-        });
+        let is_copying = table
+            .topics
+            .values()
+            .any(|copy| copy.mirror.as_ref() == Some(&read_for.name) && copy.state == MirrorState::Mirroring);
         if is_copying { self.begin_round(ctx, read_for).await } else { self.round_on(table, read_for) }
     }
 
-    fn round_on(
-        &self,
-        table: Arc<Table>,
-        read_for: &MirrorRecord,
-    ) -> Result<(Arc<Table>, Arc<MirrorRecord>, Term), RequestError> {
+    fn round_on(&self, table: Arc<Table>, read_for: &MirrorRecord) -> Result<Round, RequestError> {
         let name = &read_for.name;
         let record = table.mirrors.get(name).cloned().ok_or_else(|| unknown_mirror(name))?;
         if record.spec.source != read_for.spec.source {

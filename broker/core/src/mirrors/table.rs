@@ -47,33 +47,31 @@ impl follower::Table for StoredMirrors {
     const ID: FollowedTable = FollowedTable::Mirrors;
     const NAME: &'static str = "mirrors";
 
-    fn update<'a>(&'a self, copy: &'a watch::Sender<Arc<Table>>) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move {
-            let Self(metadata) = self;
-            if !metadata.has_level(MIRRORS_LEVEL).await? {
-                return Ok(());
-            }
-            let known = copy.borrow().version;
-            let mut table = Table::default();
-            let mut version = None;
-            let apply = |answer: ControlAnswer| {
-                let ControlAnswer::Mirrors(page) = answer else { return Page::Unexpected };
-                // If later pages are newer than this version, the next update reads everything again.
-                table.version = *version.get_or_insert(page.version);
-                table.mirrors.extend(page.mirrors.into_iter().map(|m| (m.name.clone(), Arc::new(m))));
-                table.topics.extend(page.topics.into_iter().map(|topic| (topic.topic, Arc::new(topic))));
-                let after = table.topics.keys().next_back().copied();
-                let next = ControlQuery::Mirrors { after, unless_version: None };
-                if page.more { Page::Next(next) } else { Page::Last }
-            };
-            let first = ControlQuery::Mirrors { after: None, unless_version: Some(known) };
-            read_pages::<Self>(metadata.client(), first, apply).await?;
-            if table.version != known {
-                metadata.refresh_metadata(&RequestContext::system(Deadline::NONE)).await?;
-                copy.send_replace(Arc::new(table));
-            }
-            Ok(())
-        })
+    async fn update(&self, copy: &watch::Sender<Arc<Table>>) -> Result<(), RequestError> {
+        let Self(metadata) = self;
+        if !metadata.has_level(MIRRORS_LEVEL).await? {
+            return Ok(());
+        }
+        let known = copy.borrow().version;
+        let mut table = Table::default();
+        let mut version = None;
+        let apply = |answer: ControlAnswer| {
+            let ControlAnswer::Mirrors(page) = answer else { return Page::Unexpected };
+            // If later pages are newer than this version, the next update reads everything again.
+            table.version = *version.get_or_insert(page.version);
+            table.mirrors.extend(page.mirrors.into_iter().map(|m| (m.name.clone(), Arc::new(m))));
+            table.topics.extend(page.topics.into_iter().map(|topic| (topic.topic, Arc::new(topic))));
+            let after = table.topics.keys().next_back().copied();
+            let next = ControlQuery::Mirrors { after, unless_version: None };
+            if page.more { Page::Next(next) } else { Page::Last }
+        };
+        let first = ControlQuery::Mirrors { after: None, unless_version: Some(known) };
+        read_pages::<Self>(metadata.client(), first, apply).await?;
+        if table.version != known {
+            metadata.refresh_metadata(&RequestContext::system(Deadline::NONE)).await?;
+            copy.send_replace(Arc::new(table));
+        }
+        Ok(())
     }
 }
 

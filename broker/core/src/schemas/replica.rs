@@ -45,26 +45,24 @@ impl Table for StoredSchemas {
     const ID: FollowedTable = FollowedTable::Schemas;
     const NAME: &'static str = "schemas";
 
-    fn update<'a>(&'a self, copy: &'a watch::Sender<Self::Copy>) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move {
-            if !self.metadata.has_level(SCHEMAS_LEVEL).await? {
-                return Ok(());
-            }
-            let apply = |answer: ControlAnswer| {
-                let ControlAnswer::Schemas(page) = answer else { return Page::Unexpected };
-                let next = if page.more { Page::Next(ControlQuery::Schemas(page.next)) } else { Page::Last };
-                let (rows, charge) = &mut *self.rows.lock();
-                rows.follow(page);
-                charge.set(rows.memory_bytes());
-                next
-            };
-            let first = ControlQuery::Schemas(self.rows.lock().0.position());
-            read_pages::<Self>(self.metadata.client(), first, apply).await?;
-            let rows = Arc::new(self.rows.lock().0.clone());
-            let position = rows.position();
-            copy.send_if_modified(|copy| std::mem::replace(copy, rows).position() != position);
-            Ok(())
-        })
+    async fn update(&self, copy: &watch::Sender<Self::Copy>) -> Result<(), RequestError> {
+        if !self.metadata.has_level(SCHEMAS_LEVEL).await? {
+            return Ok(());
+        }
+        let apply = |answer: ControlAnswer| {
+            let ControlAnswer::Schemas(page) = answer else { return Page::Unexpected };
+            let next = if page.more { Page::Next(ControlQuery::Schemas(page.next)) } else { Page::Last };
+            let (rows, charge) = &mut *self.rows.lock();
+            rows.follow(page);
+            charge.set(rows.memory_bytes());
+            next
+        };
+        let first = ControlQuery::Schemas(self.rows.lock().0.position());
+        read_pages::<Self>(self.metadata.client(), first, apply).await?;
+        let rows = Arc::new(self.rows.lock().0.clone());
+        let position = rows.position();
+        copy.send_if_modified(|copy| std::mem::replace(copy, rows).position() != position);
+        Ok(())
     }
 }
 

@@ -79,29 +79,26 @@ impl Table for StoredTenants {
     const ID: FollowedTable = FollowedTable::Tenants;
     const NAME: &'static str = "tenants";
 
-    fn update<'a>(&'a self, copy: &'a watch::Sender<Known>) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move {
-            let seen = self.metadata.mirror().table().tenants_revision();
-            let mut all = Vec::new();
-            if self.metadata.has_level(TENANTS_LEVEL).await? {
-                let apply = |answer: ControlAnswer| {
-                    let ControlAnswer::Tenants(found) = answer else { return Page::Unexpected };
-                    all = found;
-                    Page::Last
-                };
-                read_pages::<Self>(self.metadata.client(), ControlQuery::Tenants(None), apply).await?;
-            }
-            let full =
-                all.iter().filter(|status| refusal(status, Origin::Client).is_some()).cloned().collect();
-            let old = copy.borrow().all.clone();
-            self.node.metrics().tenants.replace(&old, &all);
-            let has_changed = *old != all;
-            copy.send_if_modified(|known| {
-                *known = Known { seen, all: Arc::new(all), full };
-                has_changed
-            });
-            Ok(())
-        })
+    async fn update(&self, copy: &watch::Sender<Known>) -> Result<(), RequestError> {
+        let seen = self.metadata.mirror().table().tenants_revision();
+        let mut all = Vec::new();
+        if self.metadata.has_level(TENANTS_LEVEL).await? {
+            let apply = |answer: ControlAnswer| {
+                let ControlAnswer::Tenants(found) = answer else { return Page::Unexpected };
+                all = found;
+                Page::Last
+            };
+            read_pages::<Self>(self.metadata.client(), ControlQuery::Tenants(None), apply).await?;
+        }
+        let full = all.iter().filter(|status| refusal(status, Origin::Client).is_some()).cloned().collect();
+        let old = copy.borrow().all.clone();
+        self.node.metrics().tenants.replace(&old, &all);
+        let has_changed = *old != all;
+        copy.send_if_modified(|known| {
+            *known = Known { seen, all: Arc::new(all), full };
+            has_changed
+        });
+        Ok(())
     }
 }
 

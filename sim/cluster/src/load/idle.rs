@@ -71,7 +71,8 @@ pub(crate) async fn run(seed: u64, metas: Vec<Host>, faults: Requests, trace: Tr
             faults.lock().extend(begin.into_iter().map(|fault| (Duration::ZERO, fault)));
             sleep(Duration::from_millis(20)).await;
             let what = format!("{name} {state} (it leads: {leads})");
-            let served = users.revoke(&mut connection, limit).await.with_context(|| format!("while {what}"))?;
+            let served =
+                users.revoke(&mut connection, limit).await.with_context(|| format!("while {what}"))?;
             trace.line(format_args!("revocation: {what}: served for {served:?}"));
             faults.lock().extend(end.into_iter().map(|fault| (Duration::ZERO, fault)));
             sleep(SETTLE / 2).await;
@@ -102,8 +103,11 @@ async fn fill_tables(source: &Client, client: &Client) -> Result<()> {
         text: r#""string""#.to_owned(),
         ..Default::default()
     };
-    let schema =
-        v1::ApplySchemaRequest { subject: NAME.to_owned(), definition: Some(definition), ..Default::default() };
+    let schema = v1::ApplySchemaRequest {
+        subject: NAME.to_owned(),
+        definition: Some(definition),
+        ..Default::default()
+    };
     client.schemas().apply(schema).await?;
 
     source.admin().create_topic(NAME, 1, Vec::<(String, String)>::new(), true).await?;
@@ -116,7 +120,9 @@ async fn fill_tables(source: &Client, client: &Client) -> Result<()> {
     let mirror = v1::ApplyMirrorRequest { name: NAME.to_owned(), config: Some(config), ..Default::default() };
     mirrors.apply(mirror).await?;
     wait_for_state(client, "Mirroring").await?;
-    mirrors.promote(v1::PromoteTopicsRequest { name: NAME.to_owned(), topics, forced: true, cancel: false }).await?;
+    mirrors
+        .promote(v1::PromoteTopicsRequest { name: NAME.to_owned(), topics, forced: true, cancel: false })
+        .await?;
     wait_for_state(client, "Promoted").await
 }
 
