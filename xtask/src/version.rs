@@ -29,7 +29,8 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     fs::write(&path, with_version(&manifest, &args.version)?).with_context(|| path.display().to_string())?;
     let path = workspace.root().join("client/Cargo.toml");
     let manifest = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-    fs::write(&path, with_dependencies_at(&manifest, &args.version)).with_context(|| path.display().to_string())?;
+    fs::write(&path, with_dependencies_at(&manifest, &args.version))
+        .with_context(|| path.display().to_string())?;
     // This build also updates Cargo.lock.
     let updated = pages::write(workspace, "version")?;
     if !updated {

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use tidemill_runtime::defaults;
 use tidemill_types::TopicConfig;
-pub use tidemill_types::cleanup::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, OVERFLOW_REJECT, RETENTION_OVERFLOW};
+pub use tidemill_types::cleanup::{
+    MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, OVERFLOW_REJECT, RETENTION_OVERFLOW,
+};
 
 /// Limits and times that all partitions of a broker share. A broker replaces the sizes of memory with a
 /// [`LogMemory`](crate::LogMemory).

@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 
-use tidemill_types::{CleanupPolicy, ErrorCode, FieldError, Replication, TopicConfig, mirror::MIRROR_KEYS, text::quoted};
+use tidemill_types::{
+    CleanupPolicy, ErrorCode, FieldError, Replication, TopicConfig, mirror::MIRROR_KEYS, text::quoted,
+};
 
 use crate::{limits, settings as topic_settings};
 
@@ -24,10 +26,7 @@ pub const KEYS: [&str; 10] = [
 ///
 /// # Errors
 /// `UNKNOWN_CONFIG_KEY` with the known ones; `INVALID_ARGUMENT` with key and allowed values.
-pub fn apply(
-    mut config: TopicConfig,
-    changes: &HashMap<String, String>,
-) -> Result<TopicConfig, FieldError> {
+pub fn apply(mut config: TopicConfig, changes: &HashMap<String, String>) -> Result<TopicConfig, FieldError> {
     // In order of key, so that of several wrong ones always the same is named.
     let mut sorted: Vec<_> = changes.iter().collect();
     sorted.sort();

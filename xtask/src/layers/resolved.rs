@@ -23,7 +23,9 @@ fn reached(package: &str, forbidden: &[&str], graph: &BTreeSet<Node>) -> Vec<Str
     let found = graph.iter().map(|node| node.name.as_str()).filter(|name| forbidden.contains(name));
     found
         .map(|name| {
-            format!("`{package}` may not depend on `{name}`: see `cargo tree -p {package} -e normal -i {name}`")
+            format!(
+                "`{package}` may not depend on `{name}`: see `cargo tree -p {package} -e normal -i {name}`"
+            )
         })
         .collect()
 }
@@ -45,7 +47,9 @@ mod tests {
     #[test]
     fn a_server_library_in_the_client_and_the_core_in_the_admin_commands_are_violations() {
         let graph = tree::parse("tonic v1|codegen|\naxum v1||\ntidemill-broker-core v1 (/a)||").unwrap();
-        for ((package, forbidden), expected) in UNREACHABLE.into_iter().zip(["`axum`", "`tidemill-broker-core`"]) {
+        for ((package, forbidden), expected) in
+            UNREACHABLE.into_iter().zip(["`axum`", "`tidemill-broker-core`"])
+        {
             let found = reached(package, forbidden, &graph);
             assert!(found.len() == 1 && found[0].contains(expected), "{found:?}");
         }

@@ -72,8 +72,12 @@ impl Layer {
             | "tidemill-memory"
             | "tidemill-chart"
             | "tidemill-commit" => Self::Base,
-            "tidemill-storage" | "tidemill-metadata" | "tidemill-crd" | "tidemill-topic-config" => Self::Engines,
-            "tidemill-ledger" | "tidemill-offload" | "tidemill-meta-client" | "tidemill-kafka-client" => Self::Clients,
+            "tidemill-storage" | "tidemill-metadata" | "tidemill-crd" | "tidemill-topic-config" => {
+                Self::Engines
+            }
+            "tidemill-ledger" | "tidemill-offload" | "tidemill-meta-client" | "tidemill-kafka-client" => {
+                Self::Clients
+            }
             "tidemill-partition-log" => Self::PartitionLog,
             "tidemill-broker-core" => Self::BrokerCore,
             "tidemill-bookie" | "tidemill-broker" | "tidemill-kafka" | "tidemill-sqs" | "tidemill-amqp"
@@ -90,6 +94,7 @@ impl Layer {
             | "tidemill-sim-locks"
             | "tidemill-sim-storage"
             | "tidemill-e2e"
+            | "tidemill-smoke"
             | "tidemill-bench"
             | "tidemill-features"
             | "xtask" => Self::Tools,

@@ -142,9 +142,14 @@ pub(super) mod tests {
     fn own_settings_are_named_if_they_can_delete_what_the_source_keeps() {
         let broker = BrokerConfig::default();
         let named = |own: &[(&str, &str)], source: &[(&str, &str)]| {
-            let own =
-                copy(&TopicConfig::default(), &settings(own), &broker, FEATURE_LEVEL, &mut SettingDifferences::default())
-                    .unwrap();
+            let own = copy(
+                &TopicConfig::default(),
+                &settings(own),
+                &broker,
+                FEATURE_LEVEL,
+                &mut SettingDifferences::default(),
+            )
+            .unwrap();
             overridden(&own, &settings(source), &broker).join("; ")
         };
         let (compact, size) = ((POLICY, "compact"), ("retention.bytes", "1048576"));

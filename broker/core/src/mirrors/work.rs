@@ -1,6 +1,11 @@
 //! Keeps this broker's share of the work in step with the quorum and with the partitions that it owns.
 
-use std::{collections::BTreeMap, future::ready, sync::{Arc, Weak}, time::Duration};
+use std::{
+    collections::BTreeMap,
+    future::ready,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use futures::{Stream, StreamExt, stream};
 use tidemill_meta_client::ViewEvent;
@@ -33,7 +38,12 @@ type Served = BTreeMap<PartitionId, Arc<PartitionLog>>;
 
 /// Runs until the broker stops.
 pub(crate) async fn run(mirrors: Arc<Mirrors>) {
-    mirrors.node.metrics().mirrors.gauges.get_or_init(|| Arc::<Mirrors>::downgrade(&mirrors) as Weak<dyn MirrorGauges>);
+    mirrors
+        .node
+        .metrics()
+        .mirrors
+        .gauges
+        .get_or_init(|| Arc::<Mirrors>::downgrade(&mirrors) as Weak<dyn MirrorGauges>);
     let task = mirrors.node.background().task("state of mirrors").min_pause(SETTLE);
     let task = task.on_change(mirrors.table.subscribe()).on_notify(&mirrors.changed);
     let task = task.on(mirrors.ownership_changes()).on(mirrors.topic_changes()).on(mirrors.stopped_logs());

@@ -1,10 +1,6 @@
 //! The loop that keeps a request in flight for each lane of one mirror.
 
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_broker_core::api::MirrorWork;

@@ -36,10 +36,11 @@ impl<'a> Remote<'a> {
     pub(super) async fn open(run: &'a Run<'a>, topic: &'a JobTopic) -> Result<Result<Self, Gone>> {
         let origin = Origin { cluster: &topic.copy.source_cluster, topic: topic.copy.source_topic };
         let reader = TopicReader::new(&run.pool, topic.record.name.as_str(), Some(origin));
-        let partitions = match run.retry(|| async { reader.find_leaders().await.map_err(source_failed) }).await? {
-            Ok(partitions) => partitions,
-            Err(gone) => return Ok(Err(gone)),
-        };
+        let partitions =
+            match run.retry(|| async { reader.find_leaders().await.map_err(source_failed) }).await? {
+                Ok(partitions) => partitions,
+                Err(gone) => return Ok(Err(gone)),
+            };
         let (names, mut settings) = ([topic.record.name.to_string()], BTreeMap::new());
         let read = run.retry(|| async {
             read_configs(&run.pool, &names, Some(&SETTINGS)).await.map_err(source_failed)

@@ -27,7 +27,8 @@ pub fn read_configs<'a>(
     Box::pin(async move {
         let keys: Option<Vec<String>> = keys.map(|keys| keys.iter().map(|&key| key.to_owned()).collect());
         let unread = |why: &str| format!("cannot read the topic's configuration: the source returns {why}");
-        let mut found: TopicConfigs = topics.iter().map(|name| (name.clone(), Err(unread("nothing")))).collect();
+        let mut found: TopicConfigs =
+            topics.iter().map(|name| (name.clone(), Err(unread("nothing")))).collect();
         for chunk in topics.chunks(TOPICS_PER_REQUEST) {
             let resources: Vec<_> = chunk
                 .iter()

@@ -140,11 +140,7 @@ impl Connection {
         encode_request_with(&RequestHeader { api, version, correlation_id, client_id }, body).concat()
     }
 
-    async fn exchange(
-        &mut self,
-        api: ApiKey,
-        request: Vec<u8>,
-    ) -> Result<(Bytes, Charge), SourceError> {
+    async fn exchange(&mut self, api: ApiKey, request: Vec<u8>) -> Result<(Bytes, Charge), SourceError> {
         let io = std::mem::replace(&mut self.io, Box::new(tokio::io::empty()));
         let head = self.timeout.run(Box::pin(send(io, request))).await;
         let (io, len, correlation_id) = head.map_err(|e| self.broken(&explain(&e)))?;

@@ -17,7 +17,11 @@ pub enum SourceFailure {
 
 impl From<SourceError> for SourceFailure {
     fn from(error: SourceError) -> Self {
-        if error.is_network() { Self::Unavailable(error.to_string()) } else { Self::Refused(error.to_string()) }
+        if error.is_network() {
+            Self::Unavailable(error.to_string())
+        } else {
+            Self::Refused(error.to_string())
+        }
     }
 }
 
@@ -35,7 +39,12 @@ pub fn check_code(code: Code, action: &str) -> Result<(), SourceFailure> {
         Code::POLICY_VIOLATION => "the topic is read-only, or a policy forbids it",
         Code::UNKNOWN_MEMBER_ID | Code::ILLEGAL_GENERATION => "the group has members; stop them",
         INVALID_TIMESTAMP => "a timestamp is out of range; raise the topic's message.timestamp limits there",
-        _ => return Err(SourceFailure::Unavailable(format!("cannot {action}: the source returns {}", code_name(code)))),
+        _ => {
+            return Err(SourceFailure::Unavailable(format!(
+                "cannot {action}: the source returns {}",
+                code_name(code)
+            )));
+        }
     };
     Err(SourceFailure::Refused(format!("cannot {action} at the source: {why} ({})", code_name(code))))
 }

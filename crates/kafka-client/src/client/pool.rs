@@ -217,11 +217,7 @@ impl Pool {
     }
 
     /// Sends one request to a broker in the latest metadata.
-    pub async fn call<R: Request>(
-        &self,
-        broker: i32,
-        request: &R,
-    ) -> Result<R::Response, SourceError> {
+    pub async fn call<R: Request>(&self, broker: i32, request: &R) -> Result<R::Response, SourceError> {
         let opened = self.opened();
         loop {
             let mut connection = self.lease(broker).await?;

@@ -24,7 +24,11 @@ struct Longest {
 
 impl Default for Timeout {
     fn default() -> Self {
-        Self(Mutex::new(Longest { period_start: Instant::now(), current: Duration::ZERO, previous: Duration::ZERO }))
+        Self(Mutex::new(Longest {
+            period_start: Instant::now(),
+            current: Duration::ZERO,
+            previous: Duration::ZERO,
+        }))
     }
 }
 

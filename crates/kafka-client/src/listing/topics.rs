@@ -102,11 +102,7 @@ fn skipped(metadata: &MetadataResponse, spec: &MirrorSpec) -> Vec<SkippedTopic> 
 fn unlisted(metadata: &MetadataResponse, led: &[TopicName]) -> Vec<String> {
     let known = metadata.topics.iter().filter(|topic| topic.error != Code::UNKNOWN_TOPIC_OR_PARTITION);
     let listed: BTreeSet<&str> = known.filter_map(|topic| topic.name.as_deref()).collect();
-    led.iter()
-        .map(TopicName::as_str)
-        .filter(|name| !listed.contains(name))
-        .map(str::to_owned)
-        .collect()
+    led.iter().map(TopicName::as_str).filter(|name| !listed.contains(name)).map(str::to_owned).collect()
 }
 
 fn unknown_topics(metadata: &MetadataResponse) -> Vec<TopicName> {

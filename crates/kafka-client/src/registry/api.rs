@@ -88,12 +88,7 @@ impl Registry {
     }
 
     /// The request must be safe to repeat.
-    pub fn send(
-        &self,
-        method: &'static str,
-        path: String,
-        json: Option<String>,
-    ) -> Reply<'_, Response> {
+    pub fn send(&self, method: &'static str, path: String, json: Option<String>) -> Reply<'_, Response> {
         Box::pin(async move {
             let (_turn, mut attempt) = (self.turns.acquire().await.map_err(|e| e.to_string())?, 0);
             loop {

@@ -64,7 +64,8 @@ mod tests {
     #[test]
     fn a_reader_waits_while_another_overdraws_the_pool() {
         let pool = Pool::fixed(4 << 20);
-        let [first, second, _third] = [(); 3].map(|()| Arc::new(ReaderMemory::new(pool.count(None, 256 << 10))));
+        let [first, second, _third] =
+            [(); 3].map(|()| Arc::new(ReaderMemory::new(pool.count(None, 256 << 10))));
         for _ in 0..10 {
             assert!(second.part().reserve(3 << 20).now_or_never().is_some());
         }

@@ -10,14 +10,17 @@ use tidemill_types::{
     schema::{GLOBAL, ImportStep, MAX_NAME_BYTES, SchemaAction, SchemaPosition},
 };
 
-pub(super) use self::upstream::UpstreamSlot;
 pub(crate) use self::upstream::Upstream;
+pub(super) use self::upstream::UpstreamSlot;
 use super::{Result, Schemas, parsing::input_bytes, read::uses, rules, source};
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     api::{
         schema_import::{ImportMode, ImportProblem, ImportReport, Plan, RegistrySnapshot, SourceVersion},
-        schemas::{Refusal, Registered, RegistryError, SchemaParser, SchemaRecord, SchemaSource, SubjectVersion, VersionState, WhichSchema},
+        schemas::{
+            Refusal, Registered, RegistryError, SchemaParser, SchemaRecord, SchemaSource, SubjectVersion,
+            VersionState, WhichSchema,
+        },
     },
     error::RequestError,
 };
@@ -69,9 +72,7 @@ impl Schemas {
                 let (parser, owned, bytes) = (self.parser, version.clone(), input_bytes(&input));
                 let parsed = match self.parsing.check_size(bytes) {
                     Ok(()) => {
-                        self.parsing
-                            .run(ctx, bytes, Box::new(move || parse(parser, owned, &input)))
-                            .await
+                        self.parsing.run(ctx, bytes, Box::new(move || parse(parser, owned, &input))).await
                     }
                     Err(error) => Err(error),
                 };

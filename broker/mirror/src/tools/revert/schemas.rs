@@ -22,7 +22,8 @@ struct Missing {
 async fn plan(run: &Run<'_>) -> Result<Option<Missing>> {
     let Some(login) = &run.registry else { return Ok(None) };
     let unreadable = |why| refused(format!("cannot read the source's schema registry: {why}"));
-    let registry = Arc::new(Registry::open_charged(login, run.memory.registry_reader()).await.map_err(unreadable)?);
+    let registry =
+        Arc::new(Registry::open_charged(login, run.memory.registry_reader()).await.map_err(unreadable)?);
     let mut source = registry.read_all().await.map_err(unreadable)?;
     // The number of a purged version is free, and its id is still served.
     let all = source.versions.values().map(|v| &v.version);

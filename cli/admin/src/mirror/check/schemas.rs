@@ -1,7 +1,9 @@
 //! Checks the source's schema registry.
 
 use tidemill_auth::login::RegistryLogin;
-use tidemill_kafka_client::{client::SourceFailure, listing::SourceTopic, settings::SourceSetting, survey::Survey};
+use tidemill_kafka_client::{
+    client::SourceFailure, listing::SourceTopic, settings::SourceSetting, survey::Survey,
+};
 use tidemill_metadata::schema_rules::SchemaSource;
 use tidemill_schema::{Reference, Schema};
 use tidemill_types::topic_schema::PREFIX;

@@ -51,13 +51,12 @@ fn check_settings(topic: &SourceTopic, findings: &mut Findings) {
         findings.add(Blocker, "TopicSkipped", name, &format!("it has more than {MAX_PARTITIONS} partitions"));
     }
     let settings = topic.settings.as_ref().map_err(Clone::clone);
-    let differences =
-        match settings.and_then(|all| setting_differences(all).map_err(|e| e.to_string())) {
-            Ok(differences) => differences,
-            Err(why) => {
-                return findings.add(Blocker, "SettingsUnusable", name, &format!("it is not copied: {why}"));
-            }
-        };
+    let differences = match settings.and_then(|all| setting_differences(all).map_err(|e| e.to_string())) {
+        Ok(differences) => differences,
+        Err(why) => {
+            return findings.add(Blocker, "SettingsUnusable", name, &format!("it is not copied: {why}"));
+        }
+    };
     for change in &differences.changed {
         findings.add(Warning, "SettingsChanged", name, &change.to_string());
     }

@@ -21,8 +21,8 @@ use tidemill_cli_common::{
     table::{self, Output, Row},
 };
 use tidemill_client::{Client, v1};
-use tidemill_kafka_wire::acl::Principal;
 use tidemill_kafka_client::survey::Survey;
+use tidemill_kafka_wire::acl::Principal;
 use tidemill_types::{
     ErrorCode,
     user::{Password, STORED_ADMIN_LEVEL, UserName},

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_kafka_client::survey::{Access, Unread};
 use tidemill_kafka_wire::{
     acl::{self, Principal},
     messages::{DescribedQuotas, QuotaEntity},
 };
-use tidemill_kafka_client::survey::{Access, Unread};
 use tidemill_types::user::{Grant, Password, Quotas, UserName};
 
 use super::verify::Verdict;

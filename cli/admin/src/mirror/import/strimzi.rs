@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::Value;
+use tidemill_kafka_client::survey::Access;
 use tidemill_kafka_wire::{
     Float, acl,
     messages::{DescribedQuotas, NewAcl, QuotaEntity, QuotaValue},
 };
-use tidemill_kafka_client::survey::Access;
 use tidemill_types::user::Password;
 
 use super::plan::{self, SourceUsers};

@@ -110,8 +110,7 @@ fn settings(
         .into_iter()
         .map(|(key, value)| SourceSetting { key, value, is_explicit: true })
         .collect();
-    let differences =
-        setting_differences(&all).map_err(|e| format!("spec.config: {e}"))?;
+    let differences = setting_differences(&all).map_err(|e| format!("spec.config: {e}"))?;
     for key in differences.skipped {
         findings.add(Warning, "SettingsSkipped", name, &format!("{key} is not copied"));
         values.remove(&key);

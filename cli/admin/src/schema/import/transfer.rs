@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_cli_common::{connect, error::CliError};
+use tidemill_client::{Client, v1};
 use tidemill_kafka_client::schema_import::{
     ImportProblem,
     ImportProblemKind::{Conflict, Unsupported, Warning},
     RegistrySnapshot,
 };
-use tidemill_cli_common::{connect, error::CliError};
-use tidemill_client::{Client, v1};
 
 use super::requests;
 
