@@ -1,14 +1,14 @@
 //! `Queues`: work queues through any broker.
 
-use std::{sync::Arc, time::Duration};
+mod receive;
 
-use futures::{FutureExt, StreamExt, stream::BoxStream};
+use std::sync::Arc;
+
 use tidemill_broker_core::{
-    Broker, BrokerSlot, Patience, RequestContext, RequestError, UnsentLeases,
-    api::{BrowseQueueRequest, QueueOptions, ReceiveRequest, Received, SettleRequest, Settlement},
+    Broker, BrokerSlot, RequestContext, RequestError,
+    api::{BrowseQueueRequest, SettleRequest, Settlement},
 };
 use tidemill_proto::v1::{self, queues_server::Queues};
-use tidemill_types::user::Permission;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::dispatch::Reply;
@@ -16,13 +16,10 @@ use crate::{
     charged::Charges,
     context,
     convert::{
-        count,
-        error::broken_stream,
-        messages::{end_of_stream, status},
+        messages::status,
         optional, publisher,
         queue::{self, millis},
     },
-    unsent::Unsent,
 };
 
 pub(crate) const SEND: &str = "/tidemill.v1.Queues/Send";
@@ -32,10 +29,6 @@ pub(crate) const MAX_SEND: usize = 16 << 20;
 const MAX_ITEMS: usize = 10_000;
 /// The part of a worker's error text that is kept, in bytes.
 const MAX_ERROR: usize = 1_024;
-/// One long poll of a stream.
-const STREAM_WAIT: Duration = Duration::from_secs(20);
-/// How long a stream waits for its worker to grant credit after a message's last delivery.
-const LAST_DELIVERY_PAUSE: Duration = Duration::from_secs(5);
 
 /// The service.
 #[derive(Clone)]
@@ -73,98 +66,6 @@ fn error_text(mut text: String) -> Option<String> {
     optional(text)
 }
 
-/// What the responses of one call hold until they have been sent.
-#[derive(Clone, Default)]
-struct Outbox {
-    charges: Charges,
-    unsent: Unsent,
-}
-
-impl Outbox {
-    /// Charges the messages to the broker's memory. Their leases are undone unless the response is sent.
-    async fn respond(
-        &self,
-        broker: &Broker,
-        ctx: &RequestContext,
-        (received, leases): (Received, UnsentLeases),
-    ) -> Result<v1::ReceiveResponse, RequestError> {
-        let bytes = received.messages.iter().map(|m| m.body.len()).sum();
-        self.charges.add(broker.memory().reserve_response(ctx, bytes).await?);
-        self.unsent.set(leases);
-        Ok(queue::received(received))
-    }
-
-    fn into_response<R>(self, body: R) -> Response<R> {
-        let mut response = Response::new(body);
-        response.extensions_mut().insert(self.charges);
-        response.extensions_mut().insert(self.unsent);
-        response
-    }
-}
-
-/// The state of one `ReceiveStream`.
-struct Subscription {
-    broker: Arc<Broker>,
-    ctx: RequestContext,
-    requests: Streaming<v1::ReceiveStreamRequest>,
-    request: ReceiveRequest,
-    credit: u32,
-    /// The queue's options when the stream began.
-    options: Arc<QueueOptions>,
-    /// Whether the previous response was a last delivery, which a bad message in the next one must not spoil.
-    pauses: bool,
-    outbox: Outbox,
-}
-
-impl Subscription {
-    /// Waits for credit and then for messages. Returns `None` when no more credit can come.
-    async fn next(&mut self) -> Result<Option<v1::ReceiveResponse>, RequestError> {
-        if std::mem::take(&mut self.pauses)
-            && let Ok(Some(request)) = tokio::time::timeout(LAST_DELIVERY_PAUSE, self.requests.next()).await
-        {
-            self.credit = self.credit.saturating_add(request.map_err(|e| broken_stream(&e))?.credit);
-        }
-        loop {
-            self.read_credit().await?;
-            if self.credit == 0 {
-                return Ok(None);
-            }
-            if self.ctx.deadline.passed() {
-                return Err(RequestError::deadline());
-            }
-            let request =
-                ReceiveRequest { max_messages: self.credit.min(count(MAX_ITEMS)), ..self.request.clone() };
-            let (received, leases) = self
-                .broker
-                .queues()
-                .consumers()
-                .receive_paced(&self.ctx, request, Patience::Unlimited)
-                .await?;
-            if !received.messages.is_empty() {
-                self.credit = self.credit.saturating_sub(count(received.messages.len()));
-                self.pauses = received.messages.iter().any(|m| self.options.is_last_retry(m.deliveries));
-                return self.outbox.respond(&self.broker, &self.ctx, (received, leases)).await.map(Some);
-            }
-            // A wait ends early near the deadline, and another one would return at once.
-            if self.ctx.deadline.remaining().is_some_and(|left| left < Duration::from_secs(1)) {
-                return Err(RequestError::deadline());
-            }
-        }
-    }
-
-    /// Adds the credit that has arrived, and waits for some if there is none.
-    async fn read_credit(&mut self) -> Result<(), RequestError> {
-        loop {
-            let next = match self.credit {
-                0 => self.requests.next().await,
-                _ => self.requests.next().now_or_never().flatten(),
-            };
-            let Some(request) = next else { return Ok(()) };
-            self.credit = self.credit.saturating_add(request.map_err(|e| broken_stream(&e))?.credit);
-        }
-    }
-}
-
 #[tonic::async_trait]
 impl Queues for QueuesService {
     async fn send(&self, request: Request<v1::SendRequest>) -> Reply<v1::SendResponse> {
@@ -185,50 +86,17 @@ impl Queues for QueuesService {
 
     async fn receive(&self, request: Request<v1::ReceiveRequest>) -> Reply<v1::ReceiveResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        let patience = Patience::Until(ctx.deadline);
-        let received = broker
-            .queues()
-            .consumers()
-            .receive_paced(&ctx, queue::receive_request(r), patience)
-            .await
-            .map_err(status)?;
-        let outbox = Outbox::default();
-        let response = outbox.respond(broker, &ctx, received).await.map_err(status)?;
-        Ok(outbox.into_response(response))
+        receive::once(broker, &ctx, r).await
     }
 
-    type ReceiveStreamStream = BoxStream<'static, Result<v1::ReceiveResponse, Status>>;
+    type ReceiveStreamStream = receive::Responses;
 
     async fn receive_stream(
         &self,
         request: Request<Streaming<v1::ReceiveStreamRequest>>,
     ) -> Reply<Self::ReceiveStreamStream> {
-        let (broker, ctx, mut requests) = self.begin(request)?;
-        let first = requests.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
-        ctx.require_queue(Permission::Read, &first.queue).map_err(status)?;
-        let options = broker.queues().catalog().queue_info(&ctx, &first.queue).await.map_err(status)?.options;
-        let request = ReceiveRequest {
-            queue: first.queue,
-            wait: STREAM_WAIT,
-            lease: first.lease_ms.map(millis),
-            ..ReceiveRequest::default()
-        };
-        let outbox = Outbox::default();
-        let (broker, credit) = (broker.clone(), first.credit);
-        let subscription = Subscription {
-            broker,
-            ctx,
-            requests,
-            request,
-            credit,
-            options,
-            pauses: false,
-            outbox: outbox.clone(),
-        };
-        let responses = futures::stream::try_unfold(subscription, |mut subscription| async move {
-            Ok(subscription.next().await.map_err(end_of_stream)?.map(|response| (response, subscription)))
-        });
-        Ok(outbox.into_response(responses.boxed()))
+        let (broker, ctx, requests) = self.begin(request)?;
+        receive::stream(broker, ctx, requests).await
     }
 
     async fn acknowledge(&self, request: Request<v1::AcknowledgeRequest>) -> Reply<v1::SettleResponse> {

@@ -1,0 +1,173 @@
+//! `Receive` and `ReceiveStream`.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::{FutureExt, StreamExt, stream::BoxStream};
+use tidemill_broker_core::{
+    Broker, Patience, RequestContext, RequestError, UnsentLeases,
+    api::{QueueOptions, ReceiveRequest, Received},
+};
+use tidemill_proto::v1;
+use tidemill_types::user::Permission;
+use tonic::{Response, Status, Streaming};
+
+use super::MAX_ITEMS;
+use crate::{
+    charged::Charges,
+    convert::{
+        count,
+        error::broken_stream,
+        messages::{end_of_stream, status},
+        queue::{self, millis},
+    },
+    service::dispatch::Reply,
+    unsent::Unsent,
+};
+
+/// One long poll of a stream. It is long, because an idle worker costs one request to the coordinator in this time.
+const STREAM_WAIT: Duration = Duration::from_mins(4);
+/// How long a stream waits for its worker to grant credit after a message's last delivery.
+const LAST_DELIVERY_PAUSE: Duration = Duration::from_secs(5);
+
+pub(super) type Responses = BoxStream<'static, Result<v1::ReceiveResponse, Status>>;
+
+pub(super) async fn once(
+    broker: &Broker,
+    ctx: &RequestContext,
+    r: v1::ReceiveRequest,
+) -> Reply<v1::ReceiveResponse> {
+    let patience = Patience::Until(ctx.deadline);
+    let received = broker
+        .queues()
+        .consumers()
+        .receive_paced(ctx, queue::receive_request(r), patience)
+        .await
+        .map_err(status)?;
+    let outbox = Outbox::default();
+    let response = outbox.respond(broker, ctx, received).await.map_err(status)?;
+    Ok(outbox.into_response(response))
+}
+
+pub(super) async fn stream(
+    broker: &Arc<Broker>,
+    ctx: RequestContext,
+    mut requests: Streaming<v1::ReceiveStreamRequest>,
+) -> Reply<Responses> {
+    let first = requests.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
+    ctx.require_queue(Permission::Read, &first.queue).map_err(status)?;
+    let options = broker.queues().catalog().queue_info(&ctx, &first.queue).await.map_err(status)?.options;
+    let request = ReceiveRequest {
+        queue: first.queue,
+        wait: STREAM_WAIT,
+        lease: first.lease_ms.map(millis),
+        ..ReceiveRequest::default()
+    };
+    let outbox = Outbox::default();
+    let (broker, credit) = (broker.clone(), first.credit);
+    let subscription = Subscription {
+        broker,
+        ctx,
+        requests,
+        request,
+        credit,
+        options,
+        pauses: false,
+        outbox: outbox.clone(),
+    };
+    let responses = futures::stream::try_unfold(subscription, |mut subscription| async move {
+        Ok(subscription.next().await.map_err(end_of_stream)?.map(|response| (response, subscription)))
+    });
+    Ok(outbox.into_response(responses.boxed()))
+}
+
+/// What the responses of one call hold until they have been sent.
+#[derive(Clone, Default)]
+struct Outbox {
+    charges: Charges,
+    unsent: Unsent,
+}
+
+impl Outbox {
+    /// Charges the messages to the broker's memory. Their leases are undone unless the response is sent.
+    async fn respond(
+        &self,
+        broker: &Broker,
+        ctx: &RequestContext,
+        (received, leases): (Received, UnsentLeases),
+    ) -> Result<v1::ReceiveResponse, RequestError> {
+        let bytes = received.messages.iter().map(|m| m.body.len()).sum();
+        self.charges.add(broker.memory().reserve_response(ctx, bytes).await?);
+        self.unsent.set(leases);
+        Ok(queue::received(received))
+    }
+
+    fn into_response<R>(self, body: R) -> Response<R> {
+        let mut response = Response::new(body);
+        response.extensions_mut().insert(self.charges);
+        response.extensions_mut().insert(self.unsent);
+        response
+    }
+}
+
+/// The state of one `ReceiveStream`.
+struct Subscription {
+    broker: Arc<Broker>,
+    ctx: RequestContext,
+    requests: Streaming<v1::ReceiveStreamRequest>,
+    request: ReceiveRequest,
+    credit: u32,
+    /// The queue's options when the stream began.
+    options: Arc<QueueOptions>,
+    /// Whether the previous response was a last delivery, which a bad message in the next one must not spoil.
+    pauses: bool,
+    outbox: Outbox,
+}
+
+impl Subscription {
+    /// Waits for credit and then for messages. Returns `None` when no more credit can come.
+    async fn next(&mut self) -> Result<Option<v1::ReceiveResponse>, RequestError> {
+        if std::mem::take(&mut self.pauses)
+            && let Ok(Some(request)) = tokio::time::timeout(LAST_DELIVERY_PAUSE, self.requests.next()).await
+        {
+            self.credit = self.credit.saturating_add(request.map_err(|e| broken_stream(&e))?.credit);
+        }
+        loop {
+            self.read_credit().await?;
+            if self.credit == 0 {
+                return Ok(None);
+            }
+            if self.ctx.deadline.passed() {
+                return Err(RequestError::deadline());
+            }
+            let request =
+                ReceiveRequest { max_messages: self.credit.min(count(MAX_ITEMS)), ..self.request.clone() };
+            let (received, leases) = self
+                .broker
+                .queues()
+                .consumers()
+                .receive_paced(&self.ctx, request, Patience::Unlimited)
+                .await?;
+            if !received.messages.is_empty() {
+                self.credit = self.credit.saturating_sub(count(received.messages.len()));
+                self.pauses = received.messages.iter().any(|m| self.options.is_last_retry(m.deliveries));
+                return self.outbox.respond(&self.broker, &self.ctx, (received, leases)).await.map(Some);
+            }
+            // A wait ends early near the deadline, and another one would return at once.
+            if self.ctx.deadline.remaining().is_some_and(|left| left < Duration::from_secs(1)) {
+                return Err(RequestError::deadline());
+            }
+        }
+    }
+
+    /// Adds the credit that has arrived, and waits for some if there is none.
+    async fn read_credit(&mut self) -> Result<(), RequestError> {
+        loop {
+            let next = match self.credit {
+                0 => self.requests.next().await,
+                _ => self.requests.next().now_or_never().flatten(),
+            };
+            let Some(request) = next else { return Ok(()) };
+            self.credit = self.credit.saturating_add(request.map_err(|e| broken_stream(&e))?.credit);
+        }
+    }
+}
