@@ -37,7 +37,7 @@ impl<S> Relaying<S> {
                 "it knows no live broker at the address in {RELAY_TO}"
             )));
         }
-        self.channels.get(address)
+        self.channels.get(address).map(Arc::unwrap_or_clone)
     }
 }
 

@@ -1,6 +1,9 @@
 //! The connections to other brokers, and which of them are reached through a relay.
 
-use std::collections::{BTreeSet, HashMap};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
 use parking_lot::Mutex;
 use tidemill_broker_core::RequestError;
@@ -12,27 +15,32 @@ use tonic::transport::Channel;
 
 /// A cache of addresses is cleared when it grows beyond this many.
 const MAX_ADDRESSES: usize = 1_000;
+/// A connection takes no further request while this many run on it. That is half of the streams that a broker allows, because
+/// the polls of idle consumers run for minutes, and must not make other requests wait for a stream.
+const MAX_REQUESTS: usize = 512;
 
 pub(crate) fn unreachable(address: &str, why: impl std::fmt::Display) -> RequestError {
     RequestError::new(ErrorCode::NoOwner, format!("cannot reach the broker at {address}: {why}"))
 }
 
-/// One connection to each other broker, opened on first use.
+/// The connections to each other broker, opened when they are needed.
 #[derive(Default)]
-pub(crate) struct Channels(Mutex<HashMap<String, Channel>>);
+pub(crate) struct Channels(Mutex<HashMap<String, Vec<Arc<Channel>>>>);
 
 impl Channels {
-    pub(crate) fn get(&self, address: &str) -> Result<Channel, RequestError> {
+    /// A request counts as running until the result is dropped.
+    pub(crate) fn get(&self, address: &str) -> Result<Arc<Channel>, RequestError> {
         let mut channels = self.0.lock();
-        if let Some(channel) = channels.get(address) {
+        let mut open = channels.get(address).into_iter().flatten();
+        if let Some(channel) = open.find(|channel| Arc::strong_count(channel) <= MAX_REQUESTS) {
             return Ok(channel.clone());
         }
-        let channel =
-            net::Dialer::to(Role::Broker).lazy(&net::endpoint(address).map_err(|e| unreachable(address, e))?);
+        let endpoint = net::endpoint(address).map_err(|e| unreachable(address, e))?;
+        let channel = Arc::new(net::Dialer::to(Role::Broker).lazy(&endpoint));
         if channels.len() >= MAX_ADDRESSES {
             channels.clear();
         }
-        channels.insert(address.to_owned(), channel.clone());
+        channels.entry(address.to_owned()).or_default().push(channel.clone());
         Ok(channel)
     }
 
@@ -98,6 +106,17 @@ impl Routes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_second_connection_is_used_only_while_the_first_is_busy() {
+        let channels = Channels::default();
+        let get = || channels.get("127.0.0.1:1").unwrap();
+        let mut running: Vec<_> = (0..MAX_REQUESTS).map(|_| get()).collect();
+        assert!(running.iter().all(|channel| Arc::ptr_eq(channel, &running[0])));
+        assert!(!Arc::ptr_eq(&get(), &running[0]));
+        running.pop();
+        assert!(Arc::ptr_eq(&get(), &running[0]));
+    }
 
     #[test]
     fn only_a_new_relay_ends_the_requests_on_the_old_route() {

@@ -92,7 +92,8 @@ impl GrpcPeers {
         let mut request = Request::new(message);
         *request.metadata_mut() = self.metadata(ctx, address, relay.is_some())?;
         let channel = self.channels.get(relay.as_deref().unwrap_or(address))?;
-        match abandoned.run_until_cancelled(ctx.deadline.bound(send(channel, request))).await {
+        match abandoned.run_until_cancelled(ctx.deadline.bound(send(Channel::clone(&channel), request))).await
+        {
             Some(Ok(response)) => {
                 response.map(Response::into_inner).map_err(|status| self.failed(address, &status))
             }
@@ -123,7 +124,7 @@ impl GrpcPeers {
         let mut request = Request::new(HealthCheckRequest::default());
         *request.metadata_mut() = self.metadata(ctx, address, relay.is_some())?;
         let first_hop = relay.unwrap_or(address);
-        let mut client = HealthClient::new(self.probe_channels.get(first_hop)?);
+        let mut client = HealthClient::new(Arc::unwrap_or_clone(self.probe_channels.get(first_hop)?));
         let Ok(response) = ctx.deadline.bound(client.check(request)).await else { return Ok(Probe::Late) };
         match response {
             Ok(response) if relay.is_none() || response.metadata().contains_key(RELAYED) => {
