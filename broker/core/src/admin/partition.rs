@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::LogState;
+use tidemill_types::PartitionId;
 
 use super::{Admin, describe::partition_info};
 use crate::{
@@ -17,6 +18,8 @@ use crate::{
 
 /// Timeout for the owner's response.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the owner waits to catch up with the quorum and to finish a takeover.
+const HOLD: Duration = Duration::from_millis(250);
 
 impl Admin {
     /// Describes a partition, also of a deleted topic that is not purged yet. If the owner does not respond, the description
@@ -47,6 +50,11 @@ impl Admin {
                 .map_err(|_| RequestError::deadline())?;
             let view = view.map_err(|e| RequestError::quorum("read the partition", &e))?;
             let view = view.ok_or_else(|| RequestError::unknown_topic(name))?;
+            if view.owner_live && view.partition.owner.is_some_and(|owner| owner.broker == self.node.member())
+            {
+                // After that time it reports what it knows.
+                let _is_current = ctx.deadline.at_most(HOLD).bound(self.catch_up(ctx, id)).await;
+            }
             let status = remote.unwrap_or_else(|| {
                 let deleted = self.metadata.mirror().table().is_tombstone(id.topic);
                 let (state, log) = match self.ownership.owned().get(id) {
@@ -74,6 +82,19 @@ impl Admin {
                 chain,
             })
         })
+    }
+
+    /// Waits until this broker knows every earlier deletion, and has taken the partition over.
+    async fn catch_up(&self, ctx: &RequestContext, id: PartitionId) -> Result<(), RequestError> {
+        self.metadata.refresh_metadata(&ctx.elevated()).await?;
+        let mut changes = self.ownership.owned().subscribe();
+        loop {
+            if let Some(log) = self.ownership.owned().log(id) {
+                log.taken_over().await;
+                return Ok(());
+            }
+            changes.changed().await.map_err(|_| RequestError::stopping())?;
+        }
     }
 }
 

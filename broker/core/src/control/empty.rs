@@ -3,17 +3,19 @@
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use tidemill_types::{ErrorCode, Offset, TopicName};
+use tidemill_partition_log::LogState;
+use tidemill_types::{ErrorCode, Offset, PartitionId, TopicName};
 
 use super::Control;
-use crate::{access::RequestContext, api::PartitionDescription, error::RequestError};
+use crate::{
+    access::RequestContext, api::PartitionDescription, error::RequestError, metadata::live_owner,
+    routing::BACKOFF,
+};
 
 /// Partitions that are checked at the same time.
 const CONCURRENCY: usize = 16;
 /// How long a partition may take to have an owner, and that owner to learn of the deletion.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Delay between two requests to an owner.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Control {
     /// Succeeds if the topic has no records or does not exist. With `deleted`, only an owner that knows of the deletion counts,
@@ -28,8 +30,7 @@ impl Control {
         deleted: bool,
     ) -> Result<(), RequestError> {
         let Ok(topic) = self.metadata.any_topic(name.as_str()) else { return Ok(()) };
-        let checks =
-            (0..topic.count.get()).map(|index| self.check_partition_empty(ctx, name, index, deleted));
+        let checks = topic.partitions().map(|id| self.check_partition_empty(ctx, name, id, deleted));
         stream::iter(checks).buffer_unordered(CONCURRENCY).try_collect().await
     }
 
@@ -37,13 +38,20 @@ impl Control {
         &self,
         ctx: &RequestContext,
         name: &TopicName,
-        partition: u32,
+        id: PartitionId,
         deleted: bool,
     ) -> Result<(), RequestError> {
         // The operator epoch is checked by the command that deletes the topic.
         let ctx =
             RequestContext { operator_epoch: None, ..ctx.with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT)) };
+        let partition = id.index;
+        let has_owner = || {
+            let table = self.metadata.mirror().table();
+            table.partition(id).is_none_or(|record| live_owner(record, &table).is_some())
+        };
+        let mut retry = BACKOFF.start();
         loop {
+            // The owner holds this request briefly while it is behind the quorum or taking the partition over.
             let PartitionDescription { status, chain, .. } =
                 match self.admin.describe_partition(&ctx, name.as_str(), partition).await {
                     Err(e) if e.code() == ErrorCode::UnknownTopic => return Ok(()),
@@ -57,16 +65,18 @@ impl Control {
                 return Err(RequestError::new(ErrorCode::TopicNotEmpty, why));
             }
             let never_written = chain.is_empty() && status.log_start == Offset(0);
-            let confirmed = status.high_watermark.is_some();
+            // During a takeover, the high watermark is not known yet.
+            let confirmed = status.high_watermark.is_some() && status.state != Some(LogState::Recovering);
             let empty = if deleted { confirmed && status.deleted } else { confirmed || never_written };
             if empty {
                 return Ok(());
             }
-            if ctx.deadline.passed() {
+            // An owner that is of an older version or unreachable holds nothing.
+            tokio::time::sleep(retry.next_delay()).await;
+            if !self.metadata.wait_until(ctx.deadline, has_owner).await || ctx.deadline.passed() {
                 let why = format!("the owner of {name}/{partition} did not report whether it is empty");
                 return Err(RequestError::new(ErrorCode::NoOwner, why));
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }

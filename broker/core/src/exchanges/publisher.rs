@@ -1,9 +1,6 @@
 //! Accepts the messages of one client in order: authorizes and routes each, and hands its copies to the lanes.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::sync::{Arc, atomic::Ordering};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -24,14 +21,13 @@ use crate::{
     memory::{Charge, Holder},
     produce::trace,
     queues::sends::copies::Target,
+    routing::BACKOFF,
 };
 
 /// The most memory for the unfinished messages of one publisher.
 const MAX_UNFINISHED_BYTES: usize = 16 << 20;
 /// The memory of a copy while it waits in its lane.
 const COPY_BYTES: usize = 96;
-/// How often a waiting publisher looks at the broker's session.
-const SESSION_POLL: Duration = Duration::from_millis(50);
 
 /// Publishes the messages of one channel or stream. Each destination stores them in the order of the calls.
 ///
@@ -208,6 +204,7 @@ impl Publisher {
             let Lanes { exchanges, progress, .. } = &*self.lanes;
             let (topics, arrived, mut blocked) =
                 (exchanges.sends.validating_topics(targets), Instant::now(), None);
+            let mut retry = BACKOFF.start();
             for topic in &topics {
                 while let Err(error) =
                     exchanges.sends.check_copy_schema(ctx, topic, &message.record, arrived).await
@@ -217,7 +214,7 @@ impl Publisher {
                         return Err(error);
                     }
                     blocked.get_or_insert_with(|| progress.block(&error));
-                    tokio::time::sleep(SESSION_POLL).await;
+                    tokio::time::sleep(retry.next_delay()).await;
                 }
             }
             Ok(topics.iter().map(|topic| topic.id).collect())
@@ -279,16 +276,9 @@ impl Publisher {
 
     /// A bind does not wait for a broker that has lost its session, so this broker may be missing one.
     async fn wait_for_session(&self, ctx: &RequestContext) -> Result<(), RequestError> {
-        let exchanges = &self.lanes.exchanges;
         let cause = RequestError::not_ready("its session with the metadata quorum is not valid");
         let _blocked = self.lanes.progress.block(&cause);
-        while !exchanges.metadata.may_route() {
-            if ctx.deadline.passed() || exchanges.node.stopping().is_cancelled() {
-                return Err(cause);
-            }
-            tokio::time::sleep(SESSION_POLL).await;
-        }
-        Ok(())
+        if self.lanes.exchanges.metadata.wait_until_routing(ctx.deadline).await { Ok(()) } else { Err(cause) }
     }
 
     /// Takes the memory for a message within the fair limit of its connection, or else once the publisher's earlier messages

@@ -6,7 +6,7 @@ use tidemill_meta_client::{MetaTable, Session};
 use tidemill_types::{ErrorCode, Member, MemberRole, PartitionId, PartitionRecord};
 
 use super::Metadata;
-use crate::{error::RequestError, names::address};
+use crate::{deadline::Deadline, error::RequestError, names::address};
 
 /// The partition's owner, as long as the session that acquired it is live.
 pub(crate) fn live_owner<'a>(p: &PartitionRecord, table: &'a MetaTable) -> Option<&'a Member> {
@@ -35,6 +35,18 @@ impl Metadata {
     pub(crate) fn may_route(&self) -> bool {
         let Some(session) = self.client.session().filter(Session::is_valid_now) else { return false };
         self.mirror.table().member(self.node.member()).is_some_and(|own| own.session == Some(session.id()))
+    }
+
+    /// Waits until [`Self::may_route`] holds. Returns false if the deadline passes or the broker stops first.
+    pub(crate) async fn wait_until_routing(&self, deadline: Deadline) -> bool {
+        let mut renewals = self.client.renewals();
+        loop {
+            tokio::select! {
+                biased;
+                may_route = self.wait_until(deadline, || self.may_route()) => return may_route,
+                Ok(()) = renewals.changed() => {}
+            }
+        }
     }
 
     /// A future that resolves with `SESSION_EXPIRED` when this broker's current session ends. Its temporary queues and its

@@ -1,7 +1,7 @@
 //! Brings stored queues in line with their policies. A request does that for its own change. One broker also does it in the
 //! background, for a request that was cut off and for a queue that was created during a change.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::{BoxFuture, join_all};
 use tidemill_meta_client::Changed;
@@ -11,26 +11,41 @@ use tidemill_types::{GroupMode, GroupName, MemberRole, Revision};
 use super::Policies;
 use crate::{access::RequestContext, deadline::Deadline, error::RequestError, metadata::streams::is_stream};
 
-const INTERVAL: Duration = Duration::from_secs(1);
+/// The shortest pause between two rounds.
+const PAUSE: Duration = Duration::from_secs(1);
 /// The next round continues one that takes longer.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
 /// Queues that change at once. They share commands to the quorum.
 pub(super) const CONCURRENCY: usize = 256;
 
 type Step<'a> = BoxFuture<'a, Result<(), RequestError>>;
+type Failure<'a> = (&'a GroupName, RequestError);
 
-/// Runs `step` for every queue, so that one which fails holds up no other, and returns the first error.
+/// Runs `step` for every queue, so that one which fails holds up no other, and returns those that have failed.
+async fn failures<'a>(
+    names: &'a [GroupName],
+    step: &(dyn Fn(&'a GroupName) -> Step<'a> + Sync + '_),
+) -> Vec<Failure<'a>> {
+    let mut failures = Vec::new();
+    for chunk in names.chunks(CONCURRENCY) {
+        let steps: Vec<Step<'a>> = chunk.iter().map(step).collect();
+        let results = join_all(steps).await;
+        failures.extend(chunk.iter().zip(results).filter_map(|(name, result)| Some((name, result.err()?))));
+        tokio::task::yield_now().await;
+    }
+    failures
+}
+
+fn first_error(failures: Vec<Failure<'_>>) -> Result<(), RequestError> {
+    failures.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+}
+
+/// As [`failures`], but it returns the first error.
 pub(super) async fn for_each<'a>(
     names: &'a [GroupName],
     step: &(dyn Fn(&'a GroupName) -> Step<'a> + Sync + '_),
 ) -> Result<(), RequestError> {
-    let mut result = Ok(());
-    for chunk in names.chunks(CONCURRENCY) {
-        let steps: Vec<Step<'a>> = chunk.iter().map(step).collect();
-        result = join_all(steps).await.into_iter().fold(result, Result::and);
-        tokio::task::yield_now().await;
-    }
-    result
+    first_error(failures(names, step).await)
 }
 
 impl Policies {
@@ -50,8 +65,14 @@ impl Policies {
         ctx: &RequestContext,
         names: &[GroupName],
     ) -> Result<(), RequestError> {
-        let streams = for_each(names, &|name| self.queues.streams().apply_policies(ctx, name)).await;
-        for_each(names, &|name| self.queues.configs().apply_policies(ctx, name)).await.and(streams)
+        first_error(self.apply_each(ctx, names).await)
+    }
+
+    async fn apply_each<'a>(&'a self, ctx: &'a RequestContext, names: &'a [GroupName]) -> Vec<Failure<'a>> {
+        let streams = failures(names, &|name| self.queues.streams().apply_policies(ctx, name)).await;
+        let mut all = failures(names, &|name| self.queues.configs().apply_policies(ctx, name)).await;
+        all.extend(streams);
+        all
     }
 
     /// Whether this is the live broker with the lowest ID. Two brokers that both think so only repeat each other's work.
@@ -72,35 +93,35 @@ impl Policies {
     }
 }
 
+/// All queues except the failed ones had these policies at this revision.
+struct Applied {
+    hosts: VirtualHosts,
+    revision: Revision,
+    failed: BTreeSet<GroupName>,
+}
+
 /// Runs until the broker stops.
 pub(crate) async fn run(policies: Arc<Policies>) {
-    // All queues had these policies at this revision.
-    let mut applied: Option<(VirtualHosts, Revision)> = None;
-    let mut is_failing = false;
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        let last = applied.take();
-        if !policies.is_responsible() {
-            continue;
-        }
-        let revision = policies.metadata.mirror().table().revision();
-        let (hosts, ctx) = (
-            policies.queues.catalog().virtual_hosts(),
-            RequestContext::system(Deadline::within(ROUND_TIMEOUT)),
-        );
-        let changed =
-            last.filter(|(old, _)| old.is_same(&hosts)).and_then(|(_, since)| policies.changed_since(since));
-        let result = match changed {
-            Some(names) => policies.apply_to(&ctx, &names).await,
-            None => policies.apply_to(&ctx, &policies.queue_names(None)).await,
-        };
-        match &result {
-            Ok(()) => applied = Some((hosts, revision)),
-            Err(error) if is_failing => {
-                tracing::debug!(%error, "still cannot apply the policies to every queue");
-            }
-            Err(error) => tracing::warn!(%error, "cannot apply the policies to every queue; will retry"),
-        }
-        is_failing = result.is_err();
+    let task = policies.node.background().task("policies").on_change(policies.metadata.mirror().changed());
+    let task = task.first_after(PAUSE).min_pause(PAUSE);
+    task.run_with((&*policies, None), |(policies, applied)| Box::pin(round(policies, applied))).await;
+}
+
+async fn round(policies: &Policies, applied: &mut Option<Applied>) -> Result<(), RequestError> {
+    let last = applied.take();
+    if !policies.is_responsible() {
+        return Ok(());
     }
+    let revision = policies.metadata.mirror().table().revision();
+    let hosts = policies.queues.catalog().virtual_hosts();
+    let due = last.filter(|last| last.hosts.is_same(&hosts)).and_then(|mut last| {
+        last.failed.extend(policies.changed_since(last.revision)?);
+        Some(Vec::from_iter(last.failed))
+    });
+    let names = due.unwrap_or_else(|| policies.queue_names(None));
+    let ctx = RequestContext::system(Deadline::within(ROUND_TIMEOUT));
+    let failures = policies.apply_each(&ctx, &names).await;
+    let failed = failures.iter().map(|(name, _)| (*name).clone()).collect();
+    *applied = Some(Applied { hosts, revision, failed });
+    first_error(failures)
 }

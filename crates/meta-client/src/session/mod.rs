@@ -258,7 +258,14 @@ impl Session {
 }
 
 impl MetaClient {
+    /// A receiver that wakes when a session is opened or renewed, which makes it valid.
+    #[must_use]
+    pub fn renewals(&self) -> watch::Receiver<()> {
+        self.inner.renewals.subscribe()
+    }
+
     fn adopt(&self, session: &Session) {
         *self.inner.session.lock() = Some(session.clone());
+        self.inner.renewals.send_replace(());
     }
 }

@@ -136,6 +136,7 @@ async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -
             attempt.served();
             let ttl = Duration::from_millis(u64::from(ttl));
             session.inner.validity.lock().renewed(sent_boot, sent_real_ms, ttl);
+            client.renewals.send_replace(());
             client.tables.set(Source::Renewal, &answer.table_versions);
             session.set_bookie_is_idle(answer.bookie_is_idle);
             Renewed::Yes
