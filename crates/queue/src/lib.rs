@@ -19,6 +19,7 @@ mod offset_list;
 mod options;
 mod partition;
 pub mod policy;
+mod queue;
 mod retries;
 mod runs;
 mod sizes;
@@ -46,9 +47,10 @@ pub use partition::{
     Admission, Copied, CopyTarget, Footprint, INSPECTION_LEVEL, Length, Listed, MAX_SETTLED_RUNS,
     MessageState, Moving, Overflow, PartitionQueue, SETTLED_LEVEL, SkipReason, Unread,
 };
+pub use queue::Queue;
 pub use runs::Runs;
 pub use state::QueueActivity;
-pub use store::{CONSUMERS, Queue, RETIRED, Store};
+pub use store::{CONSUMERS, RETIRED, Store};
 pub use tally::Tally;
 pub use tidemill_types::RecordFilter as Filter;
 pub use timing::{DELAY_HEADER, MESSAGE_ID_HEADER, REDRIVE_TO_HEADER, TTL_HEADER, Undeliverable};

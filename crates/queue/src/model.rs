@@ -151,7 +151,7 @@ pub struct Totals {
 }
 
 /// The messages of a partition's queue by state.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counts {
     /// In none of the other states.
     pub available: u64,

@@ -80,6 +80,11 @@ impl Timers {
         due.filter_map(|(_, start)| self.run_of(*start))
     }
 
+    /// The earliest time after `time_ms`.
+    pub(crate) fn next_after(&self, time_ms: i64) -> Option<i64> {
+        self.by_time.range((time_ms, u64::MAX)..).next().map(|(at_ms, _)| *at_ms)
+    }
+
     /// Removes the earliest run if its time has come.
     pub(crate) fn pop_due(&mut self, now_ms: i64) -> Option<Range<u64>> {
         let run = self.due(now_ms).next()?;

@@ -8,7 +8,7 @@ pub(crate) mod listeners;
 mod memory;
 pub(crate) mod mirrors;
 mod owned;
-mod queues;
+pub(crate) mod queues;
 pub(crate) mod rates;
 pub(crate) mod recent;
 mod tenants;

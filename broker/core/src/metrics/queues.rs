@@ -1,41 +1,37 @@
 //! The metrics of queues.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, atomic::Ordering},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use parking_lot::Mutex;
 use prometheus_client::{
-    encoding::EncodeLabelSet,
-    metrics::{counter::Counter, family::Family, gauge::Gauge},
+    collector::Collector,
+    encoding::{DescriptorEncoder, NoLabelSet},
+    metrics::{MetricType, counter::Counter, gauge::Gauge},
     registry::{Registry, Unit},
 };
 use tidemill_types::GroupName;
 
-use crate::api::{QueueAccounts, QueueStats};
+use crate::api::QueueAccounts;
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct ByQueue {
-    queue: String,
+/// Each queue in the metrics counts as this many series against `group-lag-series`.
+const SERIES: u32 = 9;
+
+/// The counts of one queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Counted {
+    pub(crate) accounts: QueueAccounts,
+    pub(crate) consumers: usize,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct ByState {
-    queue: String,
-    state: &'static str,
-}
+/// The counts of the queues that this broker coordinates. Their series are built at each scrape. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct QueueSeries(Arc<Mutex<Exported>>);
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct ByOutcome {
-    queue: String,
-    outcome: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct ByReason {
-    queue: String,
-    reason: &'static str,
+#[derive(Debug, Default)]
+struct Exported {
+    queues: BTreeMap<GroupName, Counted>,
+    max_queues: usize,
+    now_ms: i64,
 }
 
 /// The metrics. Clones share the values.
@@ -43,42 +39,38 @@ struct ByReason {
 pub(crate) struct QueueMetrics {
     pub(crate) duplicates: Counter,
     pub(crate) memory: Gauge,
-    queues: Gauge,
-    messages: Family<ByState, Gauge>,
-    oldest: Family<ByQueue, Gauge>,
-    consumers: Family<ByQueue, Gauge>,
-    accepted: Family<ByQueue, Counter>,
-    settled: Family<ByOutcome, Counter>,
-    dropped: Family<ByReason, Counter>,
-    /// The values of the series.
-    exported: Arc<Mutex<BTreeMap<GroupName, (QueueAccounts, usize)>>>,
+    pub(crate) series: QueueSeries,
 }
 
-fn states(name: &GroupName, s: &QueueStats) -> [(ByState, u64); 5] {
-    let all = [
+/// The values of one metric for one queue, each with the value of its second label, if it has one.
+type Values<'a> = &'a dyn Fn(&Counted) -> Vec<(&'static str, u64)>;
+
+fn states(counted: &Counted) -> Vec<(&'static str, u64)> {
+    let s = &counted.accounts.stats;
+    vec![
         ("available", s.available),
         ("in_flight", s.in_flight),
         ("delayed", s.delayed),
         ("moving", s.moving),
         ("unread", s.unread),
-    ];
-    all.map(|(state, count)| (ByState { queue: name.to_string(), state }, count))
+    ]
 }
 
-fn outcomes(name: &GroupName, a: &QueueAccounts) -> [(ByOutcome, u64); 6] {
-    let all = [
+fn outcomes(counted: &Counted) -> Vec<(&'static str, u64)> {
+    let a = &counted.accounts;
+    vec![
         ("acknowledged", a.stats.acknowledged),
         ("dead_lettered", a.stats.dead_lettered),
         ("dropped", a.stats.dropped),
         ("redriven", a.tally.redriven),
         ("filtered", a.tally.filtered),
         ("purged", a.tally.purged),
-    ];
-    all.map(|(outcome, count)| (ByOutcome { queue: name.to_string(), outcome }, count))
+    ]
 }
 
-fn reasons(name: &GroupName, a: &QueueAccounts) -> [(ByReason, u64); 7] {
-    let all = [
+fn reasons(counted: &Counted) -> Vec<(&'static str, u64)> {
+    let a = &counted.accounts;
+    vec![
         ("expired", a.tally.expired),
         ("delivery_limit", a.tally.delivery_limit),
         ("rejected", a.tally.rejected),
@@ -86,82 +78,142 @@ fn reasons(name: &GroupName, a: &QueueAccounts) -> [(ByReason, u64); 7] {
         ("unreadable", a.tally.unreadable),
         ("overflow", a.overflowed),
         ("unknown", a.unexplained()),
-    ];
-    all.map(|(reason, count)| (ByReason { queue: name.to_string(), reason }, count))
+    ]
 }
 
 impl QueueMetrics {
     pub(crate) fn fill(&self, r: &mut Registry) {
-        r.register("queues", "Queues that this broker coordinates", self.queues.clone());
         r.register_with_unit(
             "queue_memory",
             "Memory of the indexes, deliveries and deduplication windows of queues, and of temporary queues",
             Unit::Bytes,
             self.memory.clone(),
         );
-        r.register("queue_messages", "Messages in a queue, by state", self.messages.clone());
-        r.register_with_unit(
-            "queue_oldest_message",
-            "Age of a queue's oldest message",
-            Unit::Seconds,
-            self.oldest.clone(),
-        );
-        r.register("queue_consumers", "Consumers that a queue pushes messages to", self.consumers.clone());
-        r.register("queue_accepted", "Messages that have entered a queue", self.accepted.clone());
-        r.register("queue_settled", "Messages that have left a queue, by outcome", self.settled.clone());
-        r.register("queue_dropped", "Messages that a queue has dropped, by reason", self.dropped.clone());
         r.register(
             "queue_duplicates",
             "Messages that a deduplication window suppressed",
             self.duplicates.clone(),
         );
+        r.register_collector(Box::new(self.series.clone()));
+    }
+}
+
+impl QueueSeries {
+    pub(crate) fn get(&self, name: &GroupName) -> Option<Counted> {
+        self.0.lock().queues.get(name).copied()
     }
 
-    /// Replaces all series. `all` has each queue's counts and number of consumers. `count` includes the queues that have none.
-    pub(crate) fn replace(
-        &self,
-        all: &BTreeMap<GroupName, (QueueAccounts, usize)>,
-        count: usize,
-        now_ms: i64,
-    ) {
-        let mut exported = self.exported.lock();
-        for gone in exported.keys().filter(|name| !all.contains_key(*name)) {
-            for (labels, _) in states(gone, &QueueStats::default()) {
-                self.messages.remove(&labels);
-            }
-            for (labels, _) in outcomes(gone, &QueueAccounts::default()) {
-                self.settled.remove(&labels);
-            }
-            for (labels, _) in reasons(gone, &QueueAccounts::default()) {
-                self.dropped.remove(&labels);
-            }
-            self.accepted.remove(&ByQueue { queue: gone.to_string() });
-            self.consumers.remove(&ByQueue { queue: gone.to_string() });
-            self.oldest.remove(&ByQueue { queue: gone.to_string() });
+    pub(crate) fn all(&self) -> BTreeMap<GroupName, Counted> {
+        self.0.lock().queues.clone()
+    }
+
+    /// Replaces or removes the counts of a queue, and returns the previous ones.
+    pub(crate) fn set(&self, name: &GroupName, counted: Option<Counted>) -> Option<Counted> {
+        let queues = &mut self.0.lock().queues;
+        match counted {
+            Some(counted) => queues.insert(name.clone(), counted),
+            None => queues.remove(name),
         }
-        exported.retain(|name, _| all.contains_key(name));
-        for (name, current @ (accounts, consumers)) in all {
-            let stats = &accounts.stats;
-            // Without a message that ages, equal counts give equal series.
-            if stats.oldest_ms.is_none() && exported.get(name) == Some(current) {
-                continue;
-            }
-            exported.insert(name.clone(), *current);
-            for (labels, count) in states(name, stats) {
-                self.messages.get_or_create(&labels).set(count.cast_signed());
-            }
-            for (labels, count) in outcomes(name, accounts) {
-                self.settled.get_or_create(&labels).inner().store(count, Ordering::Relaxed);
-            }
-            for (labels, count) in reasons(name, accounts) {
-                self.dropped.get_or_create(&labels).inner().store(count, Ordering::Relaxed);
-            }
-            let queue = ByQueue { queue: name.to_string() };
-            self.accepted.get_or_create(&queue).inner().store(accounts.tally.accepted, Ordering::Relaxed);
-            self.consumers.get_or_create(&queue).set(i64::try_from(*consumers).unwrap_or(i64::MAX));
-            let age_ms = stats.oldest_ms.map_or(0, |oldest_ms| now_ms.saturating_sub(oldest_ms).max(0));
-            self.oldest.get_or_create(&queue).set(age_ms / 1_000);
+    }
+
+    /// Sets the time at which ages are measured, and the limit on the number of series.
+    pub(crate) fn refresh(&self, now_ms: i64, max_series: u32) {
+        let mut exported = self.0.lock();
+        exported.now_ms = now_ms;
+        exported.max_queues = (max_series / SERIES) as usize;
+    }
+}
+
+impl Collector for QueueSeries {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        use MetricType::{Counter, Gauge};
+        let exported = self.0.lock();
+        let count = exported.queues.len() as u64;
+        let now_ms = exported.now_ms;
+        let queues: Vec<_> = exported
+            .queues
+            .iter()
+            .take(exported.max_queues)
+            .map(|(name, counted)| (name.clone(), *counted))
+            .collect();
+        drop(exported);
+        encoder
+            .encode_descriptor("queues", "Queues that this broker coordinates.", None, Gauge)?
+            .encode_gauge(&count)?;
+        if queues.is_empty() {
+            return Ok(());
         }
-        self.queues.set(i64::try_from(count).unwrap_or(i64::MAX));
+        let mut encode =
+            |name: &str, help: &str, kind: MetricType, label: Option<&str>, values: Values<'_>| {
+                let unit = (name == "queue_oldest_message").then_some(&Unit::Seconds);
+                let mut family = encoder.encode_descriptor(name, help, unit, kind)?;
+                for (queue, counted) in &queues {
+                    for (detail, value) in values(counted) {
+                        let labels: Vec<(&str, &str)> = std::iter::once(("queue", queue.as_str()))
+                            .chain(label.map(|label| (label, detail)))
+                            .collect();
+                        let mut series = family.encode_family(&labels)?;
+                        match kind {
+                            Counter => series.encode_counter::<NoLabelSet, u64, u64>(&value, None)?,
+                            _ => series.encode_gauge(&value)?,
+                        }
+                    }
+                }
+                Ok(())
+            };
+        let age = |c: &Counted| {
+            let age_ms =
+                c.accounts.stats.oldest_ms.map_or(0, |oldest_ms| now_ms.max(oldest_ms).abs_diff(oldest_ms));
+            vec![("", age_ms / 1_000)]
+        };
+        let consumers = |c: &Counted| vec![("", c.consumers as u64)];
+        let accepted = |c: &Counted| vec![("", c.accounts.tally.accepted)];
+        encode("queue_messages", "Messages in a queue, by state.", Gauge, Some("state"), &states)?;
+        encode("queue_oldest_message", "Age of a queue's oldest message.", Gauge, None, &age)?;
+        encode("queue_consumers", "Consumers that a queue pushes messages to.", Gauge, None, &consumers)?;
+        encode("queue_accepted", "Messages that have entered a queue.", Counter, None, &accepted)?;
+        encode(
+            "queue_settled",
+            "Messages that have left a queue, by outcome.",
+            Counter,
+            Some("outcome"),
+            &outcomes,
+        )?;
+        encode(
+            "queue_dropped",
+            "Messages that a queue has dropped, by reason.",
+            Counter,
+            Some("reason"),
+            &reasons,
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_runtime::Metrics;
+
+    use super::*;
+
+    #[test]
+    fn the_first_queues_have_series_and_their_messages_age_without_an_update() {
+        let (metrics, queues) = (Metrics::new(), QueueMetrics::default());
+        metrics.register("broker", &[], |registry| queues.fill(registry));
+        let mut counted = Counted::default();
+        counted.accounts.stats.oldest_ms = Some(1_000);
+        counted.accounts.tally.expired = 3;
+        for name in ["b", "a"] {
+            queues.series.set(&GroupName::new(name).unwrap(), Some(counted));
+        }
+        queues.series.refresh(8_500, SERIES);
+        let text = metrics.encode();
+        for line in [
+            "tidemill_broker_queues 2",
+            "tidemill_broker_queue_oldest_message_seconds{queue=\"a\"} 7",
+            "tidemill_broker_queue_dropped_total{queue=\"a\",reason=\"expired\"} 3",
+        ] {
+            assert!(text.lines().any(|found| found == line), "{line} is missing in {text}");
+        }
+        assert!(!text.contains("queue=\"b\""), "{text}");
     }
 }

@@ -22,9 +22,8 @@ const ALLOWANCE_DIVISOR: u64 = 4;
 const MAX_ALLOWANCE: Length = Length { messages: 1_000, bytes: 4 << 20 };
 /// Before a refusal, it waits this long for its own writes, which the coordinator may or may not have counted.
 const OWN_WRITES: Duration = Duration::from_millis(250);
-/// How long it waits instead while the queue's consumers have room, and how often it asks again meanwhile.
+/// How long it waits instead while the queue's consumers have room.
 const CONSUMER_WAIT: Duration = Duration::from_secs(5);
-const CONSUMER_POLL: Duration = Duration::from_millis(5);
 /// After the coordinator has not responded, its last report holds for this long. A write must not depend on it.
 const PAUSE: Duration = Duration::from_secs(5);
 /// A queue is woken this often while it gets writes. It keeps reading for longer than that.
@@ -34,6 +33,10 @@ const WAKE_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) trait QueueCoordinators: Send + Sync {
     /// What counts against the queue's limits, including every write that had finished before the call.
     fn queue_length(self: Arc<Self>, queue: GroupName) -> BoxFuture<'static, Result<Measured, RequestError>>;
+
+    /// Waits briefly until the queue differs from `seen`, and returns the value for the next call. The first call returns at once.
+    fn queue_changed(self: Arc<Self>, queue: GroupName, seen: Option<u64>)
+    -> BoxFuture<'static, Option<u64>>;
 
     /// Makes the queue read new records as they arrive, for a while.
     fn wake_queue(self: Arc<Self>, queue: GroupName);
@@ -236,6 +239,7 @@ impl Rooms {
     /// The room that is left after this broker's writes. `None` if the coordinator does not respond.
     async fn find_room(&self, room: &Room, demand: &Demand, fit: Fit) -> Option<Vacancy> {
         let (mut writes, start, mut has_waited) = (room.writing.subscribe(), Instant::now(), false);
+        let mut seen = None;
         loop {
             let writing = *writes.borrow_and_update();
             let reported = self.ask(demand).await?;
@@ -249,7 +253,7 @@ impl Rooms {
                 let wait = if has_no_room(&reported.consumers) { OWN_WRITES } else { CONSUMER_WAIT };
                 let _are_finished = tokio::time::timeout(wait, finished).await;
             } else if left.consumers.expects_credit {
-                tokio::time::sleep(CONSUMER_POLL).await;
+                seen = self.coordinators.clone().queue_changed(demand.queue.clone(), seen).await;
             } else {
                 return Some(left);
             }
@@ -310,6 +314,10 @@ mod tests {
                 .0
                 .map(|messages| Measured { length: Length { messages, bytes: 0 }, ..Measured::default() });
             std::future::ready(length.ok_or_else(RequestError::deadline)).boxed()
+        }
+
+        fn queue_changed(self: Arc<Self>, _: GroupName, _: Option<u64>) -> BoxFuture<'static, Option<u64>> {
+            unreachable!("the queue has no consumers")
         }
 
         fn wake_queue(self: Arc<Self>, _: GroupName) {

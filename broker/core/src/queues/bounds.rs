@@ -7,6 +7,8 @@ use crate::error::{RequestError, quoted};
 /// With its framing, a response stays under the 4 MiB that gRPC clients accept by default.
 pub(super) const DEFAULT_BYTES: u32 = 3 << 20;
 pub(super) const MAX_BYTES: u32 = 16 << 20;
+/// How long a link's poll waits for messages. It is long, because an idle consumer costs one request in this time.
+pub(super) const LINK_WAIT: Duration = Duration::from_mins(4);
 /// The longest attempt ID, deduplication ID and idempotency key.
 const MAX_ID_BYTES: usize = 128;
 

@@ -1,17 +1,23 @@
 //! Runs this broker's queue coordinators, and looks after the queues that no request is using.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::Instant;
 
 use super::{
-    abandoned::delete_abandoned, coordinator::inspection::inspect_all, mover::due::start_movers,
-    parts::Queues, sends::trim, temporary::lifetime,
+    abandoned::delete_abandoned,
+    coordinator::inspection::Inspector,
+    mover::due::start_movers,
+    parts::Queues,
+    sends::{appends, trim},
+    temporary::lifetime,
 };
-use crate::node::Node;
+use crate::{error::RequestError, node::Node};
 
-/// How often idle queues look for new records, and the metrics are updated.
+/// How often the queues that have changed are inspected.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Each queue in the metrics counts as this many series against `group-lag-series`.
-const SERIES: u64 = 9;
+/// What a deleted queue or topic leaves behind is looked for during this time after a change.
+const CLEANUP: Duration = Duration::from_secs(20);
 
 /// Runs until the broker stops.
 pub(crate) async fn run(node: Arc<Node>, queues: Arc<Queues>) {
@@ -21,40 +27,50 @@ pub(crate) async fn run(node: Arc<Node>, queues: Arc<Queues>) {
     let (mut tasks, temporary) = (tokio::task::JoinSet::new(), queues.temporary().clone());
     tasks.spawn(send_changes);
     tasks.spawn(async move { lifetime::run(&temporary).await });
+    let inspector = Inspector::new(queues.coordinator().clone());
+    let upkeep = Upkeep { node: &node, queues: &queues, inspector, changed_at: Instant::now() };
+    let inspection = node.background().task("queue inspection").first_after(INTERVAL).every(INTERVAL);
     tokio::select! {
         biased;
+        () = inspection.run_with(upkeep, |upkeep| Box::pin(upkeep.round())) => {}
         ended = tasks.join_next() => tracing::error!(?ended, "a task of the queues has ended"),
         () = Box::pin(queues.machines().run_stored()) => {}
         () = start_movers(queues.mover()) => {}
         () = Box::pin(delete_abandoned(&queues)) => {}
-        () = Box::pin(inspect(&node, &queues)) => {}
-        () = Box::pin(trim::run(queues.sends())) => {}
+        () = queues.calls().send_notices() => {}
+        () = appends::run(queues.sends()) => {}
+        () = trim::run(queues.sends()) => {}
     }
 }
 
-async fn inspect(node: &Node, queues: &Queues) {
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        queues.machines().sweep();
+struct Upkeep<'a> {
+    node: &'a Node,
+    queues: &'a Queues,
+    inspector: Inspector,
+    changed_at: Instant,
+}
+
+impl Upkeep<'_> {
+    async fn round(&mut self) -> Result<(), RequestError> {
+        let Self { node, queues, .. } = *self;
+        if self.inspector.find_due().await {
+            self.changed_at = Instant::now();
+        }
         queues.sends().sweep();
         queues.mover().sweep();
-        queues.coordinator().sweep();
         queues.share_groups().sweep();
+        queues.machines().reports().sweep();
+        if self.changed_at.elapsed() < CLEANUP {
+            queues.machines().sweep();
+            queues.coordinator().sweep();
+        }
+        let metrics = &node.metrics().queues;
         let memory = queues.machines().memory_used()
             + queues.sends().memory_used()
             + queues.catalog().hosted().pools.used();
-        node.metrics().queues.memory.set(memory.cast_signed());
-        let records = queues.catalog().queue_records();
-        Box::pin(queues.admin().reopen_overdue(&records)).await;
-        let mut all = inspect_all(queues.coordinator(), records).await.unwrap_or_else(|error| {
-            tracing::debug!(%error, "cannot inspect the queues");
-            BTreeMap::new()
-        });
-        queues.coordinator().update_figures(&all);
-        let (count, most) = (all.len(), u64::from(node.config().group_lag_series) / SERIES);
-        while all.len() as u64 > most {
-            all.pop_last();
-        }
-        node.metrics().queues.replace(&all, count, node.clock().realtime_ms());
+        metrics.memory.set(memory.cast_signed());
+        metrics.series.refresh(node.clock().realtime_ms(), node.config().group_lag_series);
+        Box::pin(queues.admin().reopen_overdue(&self.inspector.due_records())).await;
+        self.inspector.inspect().await
     }
 }

@@ -1,17 +1,19 @@
 //! Passes each request about queues to the part that runs it on this broker.
 
-use tidemill_queue::Runs;
+use tidemill_queue::{Queue, Runs};
 
 use super::{
     abandoned::discard_if_abandoned,
+    calls::changes::HOLD,
     calls::requests::{
-        Account, AcquireShare, Admit, Append, Browse, CatchUp, CloseMove, CopyProgress, CopyStarts,
-        CountRefused, DeleteChosen, DeleteTemporary, Describe, Forget, GiveBack, GroupUsage, Inspect,
-        LocalHandler, Measure, Needed, OpenShare, OtherHandlers, Peek, PollLink, Purge, PurgeWaiting, Put,
-        QueueHandlers, ReadSettled, ReadShare, Receive, Redrive, RedriveChosen, ReleaseShare, ResetShare,
-        Settle, SettleShare, StoreRecord, UpdateLink, WriteMove,
+        Account, AcquireShare, Admit, Append, AwaitChange, Browse, CatchUp, CloseMove, CopyProgress,
+        CopyStarts, CountRefused, DeleteChosen, DeleteTemporary, Describe, Forget, GiveBack, GroupUsage,
+        Inspect, LocalHandler, Measure, Needed, OpenShare, OtherHandlers, Peek, PollLink, Purge,
+        PurgeWaiting, Put, QueueHandlers, ReadSettled, ReadShare, Receive, Redrive, RedriveChosen,
+        ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord, TakeNotices, UpdateLink, WriteMove,
     },
     coordinator::maintain::PurgeScope,
+    machines::reports::Report,
     parts::Queues,
 };
 use crate::routing::handle_requests;
@@ -172,6 +174,15 @@ handle_requests! {
     }
 
     CountRefused => |CountRefused(count)| { queues.coordinator().count_refused(ctx, &queue, count).await }
+
+    AwaitChange => |AwaitChange(seen)| {
+        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
+        let changed = activity.handle.park(queue.clone(), move |machine| {
+            let current = machine.store.queue(&queue).map_or(0, Queue::fingerprint);
+            (Some(current) != seen).then_some(current)
+        });
+        ctx.deadline.at_most(HOLD).bound(changed).await.map_or(Ok(seen), |current| current.map(Some))
+    }
 }
 
 handle_requests! {
@@ -191,4 +202,15 @@ handle_requests! {
     WriteMove => |request| { queues.sends().write_move_here(ctx, request).await }
 
     CloseMove => |request| { queues.sends().close_move_here(ctx, request).await }
+
+    TakeNotices => |TakeNotices { notices, .. }| {
+        queues.calls().check_notices(&notices)?;
+        for (partition, queue) in notices {
+            match queue {
+                Some(queue) => queues.machines().reports().add(&queue, Report::Changed),
+                None => queues.sends().trim_soon(std::iter::once(partition)),
+            }
+        }
+        Ok(())
+    }
 }

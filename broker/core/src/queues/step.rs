@@ -9,5 +9,10 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The context of one step of a background task.
 pub(super) fn step_context() -> RequestContext {
-    RequestContext::system(Deadline::within(STEP_TIMEOUT))
+    waiting_context(Duration::ZERO)
+}
+
+/// The same for a step that first waits up to `wait`.
+pub(super) fn waiting_context(wait: Duration) -> RequestContext {
+    RequestContext::system(Deadline::within(wait + STEP_TIMEOUT))
 }

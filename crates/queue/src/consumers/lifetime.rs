@@ -54,9 +54,7 @@ impl Queue {
 
     /// Abandons a queue that has been unused for too long, and returns [`Self::is_abandoned`]. The time starts at the first call.
     pub fn expire(&mut self, options: &Options, now: Now) -> bool {
-        let expires_ms = options.expires_ms.filter(|_| self.consumer_count() == 0);
-        self.consumers.is_expiring = expires_ms.is_some();
-        if let Some(expires_ms) = expires_ms {
+        if let Some(expires_ms) = options.expires_ms.filter(|_| self.consumer_count() == 0) {
             let unused = now.mono.saturating_sub(*self.consumers.used_at.get_or_insert(now.mono));
             if unused >= Duration::from_millis(expires_ms) && !self.consumers.roster.abandoned {
                 self.consumers.record(RosterChange::Abandoned(true));

@@ -31,7 +31,7 @@ pub use self::{
     protocol::{ConsumerState, Granted, Held, Poll, Polled, Refusal, Role, Update, Updated},
     room::{ConsumerRoom, Vacancy},
 };
-use crate::{Event, event::Change};
+use crate::{Event, Now, Options, event::Change};
 
 /// The most consumers of one queue. A snapshot has all of them in one event.
 pub const MAX_CONSUMERS: usize = 10_000;
@@ -127,7 +127,7 @@ pub(crate) struct Consumers {
     /// By slot.
     outboxes: BTreeMap<u16, Outbox>,
     /// How many more messages each holder takes, unless that is 0.
-    credit: BTreeMap<u64, u32>,
+    pub(crate) credit: BTreeMap<u64, u32>,
     /// In a queue with a length limit, the holders that have more room than credit, each with the time of its latest lease.
     windowed: BTreeMap<u64, Duration>,
     /// How many messages the receives that wait would take, as last reported.
@@ -138,8 +138,6 @@ pub(crate) struct Consumers {
     turn: usize,
     /// When the queue was last used, if this coordinator knows.
     used_at: Option<Duration>,
-    /// Whether the queue was on its way to expire when that was last checked.
-    is_expiring: bool,
     journal: Vec<Event>,
 }
 
@@ -171,9 +169,15 @@ impl Consumers {
         }
     }
 
-    /// Whether the queue is about to expire or to be deleted, so that it has to be checked again.
-    pub(crate) fn has_timer(&self) -> bool {
-        self.is_expiring || self.roster.abandoned
+    /// The time until the queue expires, or zero while it waits to be deleted or for credit.
+    pub(crate) fn next_visit(&self, options: &Options, now: Now) -> Option<Duration> {
+        let awaits_credit =
+            self.behind_since.is_some_and(|since| now.mono < since.saturating_add(room::BURST));
+        if self.roster.abandoned || awaits_credit {
+            return Some(Duration::ZERO);
+        }
+        let expires_ms = options.expires_ms.filter(|_| self.roster.consumers.is_empty())?;
+        Some(self.used_at?.saturating_add(Duration::from_millis(expires_ms)).saturating_sub(now.mono))
     }
 
     pub(crate) fn take_journal(&mut self) -> Vec<Event> {

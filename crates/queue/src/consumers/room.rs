@@ -13,7 +13,7 @@ use crate::{Length, Now, Options, Queue};
 /// How long after its latest lease a consumer is expected to renew its credit.
 const RENEWAL: Duration = Duration::from_secs(2);
 /// How long a backlog may exceed the limits while consumers renew their credit. After that they count as too slow.
-const BURST: Duration = Duration::from_secs(5);
+pub(super) const BURST: Duration = Duration::from_secs(5);
 
 /// What the consumers of a queue take. Brokers send it to each other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

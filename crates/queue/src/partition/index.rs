@@ -1,6 +1,6 @@
 //! Follows the partition: takes in new messages, and lets go of those that expire or are deleted.
 
-use std::ops::Range;
+use std::{ops::Range, time::Duration};
 
 use super::PartitionQueue;
 use crate::{
@@ -150,6 +150,25 @@ impl PartitionQueue {
     pub fn advance(&mut self, options: &Options, now: Now) {
         self.instant.clear();
         self.advance_except_instant(options, now);
+    }
+
+    /// The time until a lease, a delay or a time to live ends. It is zero while moves or memory have to be looked after.
+    pub(crate) fn next_visit(&self, options: &Options, now: Now) -> Option<Duration> {
+        let oldest_ms = self.backlog.oldest_ms()?;
+        if self.has_pending() || self.is_short_of_memory() {
+            return Some(Duration::ZERO);
+        }
+        // What has expired and is still here is held. Its release is a use of the queue.
+        let own_ttl_ms = self.backlog.expiring.next_after(now.wall_ms);
+        let queue_ttl_ms = options.ttl_at(oldest_ms).and_then(|ttl_ms| {
+            let mut ends =
+                self.backlog.ages.values().map(|(_, last_ms)| last_ms.saturating_add_unsigned(ttl_ms));
+            ends.find(|end_ms| *end_ms > now.wall_ms)
+        });
+        let ends =
+            [own_ttl_ms, queue_ttl_ms, self.backlog.delayed.next_after(i64::MIN)].into_iter().flatten();
+        let waits = ends.map(|end_ms| Duration::from_millis(end_ms.max(now.wall_ms).abs_diff(now.wall_ms)));
+        waits.chain(self.deadlines.first().map(|(deadline, _)| deadline.saturating_sub(now.mono))).min()
     }
 
     /// Expires the messages with a time to live of 0 that no consumer has taken.

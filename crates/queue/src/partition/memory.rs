@@ -90,6 +90,11 @@ impl PartitionQueue {
         memory > self.limits.index - self.limits.index / 4
     }
 
+    /// Whether its limits hold it back, so that it has to learn when other queues have freed memory.
+    pub(super) fn is_short_of_memory(&self) -> bool {
+        self.index_is_nearly_full(self.index_memory()) || self.first_deliveries_left() == 0
+    }
+
     /// Whether the index has room for another message.
     #[must_use]
     pub fn has_room(&self) -> bool {

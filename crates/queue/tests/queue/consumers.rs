@@ -241,14 +241,16 @@ fn a_queue_is_abandoned_when_its_last_consumer_leaves() {
     assert!(!expire(&mut w, 0));
     end_sessions(&mut w, &[1], LIVE_AT);
     w.fail_over();
-    assert!(expire(&mut w, 0) && !w.whole().is_idle());
+    assert!(expire(&mut w, 0));
+    assert_eq!(w.next_visit_ms(), Some(0));
     assert_eq!(a.consume(&mut w, 2, PLAIN, ANY), Some(Refusal::Deleted));
 }
 
 #[test]
 fn a_queue_expires_only_while_nobody_uses_it() {
     let (mut w, mut a) = (World::new(false, &[(keys::EXPIRES, "100")]), Broker::new(1));
-    assert!(!expire(&mut w, 0) && !expire(&mut w, 99) && !w.whole().is_idle());
+    assert!(!expire(&mut w, 0) && !expire(&mut w, 99));
+    assert_eq!(w.next_visit_ms(), Some(1));
     w.receive(1);
     assert!(!expire(&mut w, 99));
     a.consume(&mut w, 1, PLAIN, ANY);

@@ -53,6 +53,10 @@ impl World {
         value
     }
 
+    pub(crate) fn next_visit_ms(&self) -> Option<u128> {
+        self.store.queue(&self.name).unwrap().next_visit(&self.options, self.now).map(|wait| wait.as_millis())
+    }
+
     pub(crate) fn commit(&mut self) {
         for record in self.store.drain(&self.name) {
             self.append(&record);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_queue::{GeneratedName, Options, Sharing, Tally, keys};
-use tidemill_types::{GroupConfig, GroupRecord};
+use tidemill_types::{GroupConfig, GroupRecord, QUEUE_ID_LEVEL};
 
 use super::QueueAdmin;
 use crate::{
@@ -118,9 +118,7 @@ impl QueueAdmin {
         ctx: &RequestContext,
         queue: &Definition,
     ) -> Result<QueueAccounts, RequestError> {
-        // The periodic check has not run yet just after a start, or after the level was raised.
-        Box::pin(self.catalog.check_tally_level(std::slice::from_ref(&queue.record))).await;
-        if self.catalog.allows_tally(queue.options.id) {
+        if self.catalog.allows_tally(queue.options.id) || self.catalog.has_level(QUEUE_ID_LEVEL).await {
             return self.calls.call_queue(ctx, queue.name(), Account).await;
         }
         let stats = self.calls.call_queue(ctx, queue.name(), Describe).await?;

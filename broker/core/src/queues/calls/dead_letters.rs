@@ -10,8 +10,6 @@ use crate::access::RequestContext;
 
 /// The longest wait. The messages move later if it ends first.
 pub(in crate::queues) const TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause between two requests for the number of messages that are being moved.
-const POLL: Duration = Duration::from_millis(20);
 
 impl QueueCalls {
     /// Waits briefly, on any broker, until the queue has no message that is being moved.
@@ -23,12 +21,13 @@ impl QueueCalls {
         let wait = ctx.deadline.remaining().map_or(TIMEOUT, |left| TIMEOUT.min(left / 2));
         let ctx = ctx.with_deadline(ctx.deadline.at_most(wait));
         Box::pin(async move {
+            let mut seen = None;
             while self.call_queue(&ctx, name, Describe).await.is_ok_and(|stats| stats.moving > 0) {
                 if ctx.deadline.passed() {
                     tracing::debug!(queue = %name, "a queue that is to be deleted still has dead letters");
                     return;
                 }
-                tokio::time::sleep(POLL).await;
+                seen = self.await_change(ctx.deadline, name, seen).await;
             }
         })
     }

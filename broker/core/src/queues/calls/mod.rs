@@ -2,6 +2,7 @@
 
 mod barrier;
 mod call;
+pub(super) mod changes;
 pub(super) mod dead_letters;
 pub(super) mod requests;
 mod responsible;
@@ -12,7 +13,7 @@ mod wire_tests;
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use self::requests::LocalHandler;
+use self::{changes::Outbox, requests::LocalHandler};
 use super::catalog::Catalog;
 use crate::{error::RequestError, groups::Groups, metadata::Metadata, node::Node, routing::Router};
 
@@ -25,6 +26,7 @@ pub struct QueueCalls {
     catalog: Arc<Catalog>,
     /// Runs the requests that this broker is responsible for. Its parts make requests too, so it is set after they exist.
     local: OnceLock<Weak<dyn LocalHandler>>,
+    outbox: Outbox,
 }
 
 impl QueueCalls {
@@ -35,7 +37,7 @@ impl QueueCalls {
         groups: Arc<Groups>,
         catalog: Arc<Catalog>,
     ) -> Self {
-        Self { local: OnceLock::new(), node, metadata, router, groups, catalog }
+        Self { local: OnceLock::new(), outbox: Outbox::default(), node, metadata, router, groups, catalog }
     }
 
     /// Only the first call has an effect.

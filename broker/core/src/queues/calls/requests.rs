@@ -13,6 +13,7 @@ use tidemill_types::{
 };
 
 use super::{
+    changes::Notice,
     responsible::{Queue, Session},
     wire::{FromClient, Inspected, Leased, Outcomes},
 };
@@ -183,6 +184,10 @@ declare_requests! {
     /// then run out.
     GiveBack(attempt: u64) -> ()
     where tag = [26], response_tag = [0], target = Queue(queue), level = 0, repeatable = true
+
+    /// Waits briefly until the queue's fingerprint is not this one, and returns it. An older broker refuses it as malformed.
+    AwaitChange(seen: Option<u64>) -> Option<u64>
+    where tag = [27], response_tag = [20], target = Queue(queue), level = 0, repeatable = true
 }
 
 declare_requests! {
@@ -209,4 +214,8 @@ declare_requests! {
     /// Refuses further batches of a move's producer, and returns whether the one with these sequence numbers was written.
     CloseMove { partition: PartitionId, producer: i64, first: i32, last: i32 } -> bool
     where tag = [5], response_tag = [18], target = Owner(partition), level = MOVES_LEVEL, repeatable = true
+
+    /// Delivers notices for partitions that have the same owner as this one. An older broker refuses it as malformed.
+    TakeNotices { partition: PartitionId, notices: Vec<Notice> } -> ()
+    where tag = [6], response_tag = [0], target = Owner(partition), level = 0, repeatable = true
 }

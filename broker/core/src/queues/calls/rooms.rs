@@ -28,6 +28,14 @@ impl QueueCoordinators for QueueCalls {
         })
     }
 
+    fn queue_changed(
+        self: Arc<Self>,
+        queue: GroupName,
+        seen: Option<u64>,
+    ) -> BoxFuture<'static, Option<u64>> {
+        Box::pin(async move { self.await_change(Deadline::NONE, &queue, seen).await })
+    }
+
     fn wake_queue(self: Arc<Self>, queue: GroupName) {
         tokio::spawn(async move {
             // Counting keeps the feeds running, and brokers of all versions know this request.

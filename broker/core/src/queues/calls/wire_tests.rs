@@ -119,6 +119,9 @@ fn requests_to_manage_a_queue_keep_their_bytes() {
     let settled = tidemill_queue::Runs::from_ranges([22..24, 25..26]);
     assert_eq!(operation(CopyProgress(vec![(PARTITION, 21, settled)])), [25, 1, 8, 5, 21, 2, 22, 2, 1, 1]);
     assert_eq!(operation(CountRefused(7)), [23, 7]);
+    assert_eq!(operation(AwaitChange(Some(7))), [27, 1, 7]);
+    let notices = vec![(PARTITION, Some(name("q"))), (PARTITION, None)];
+    assert_eq!(bytes(TakeNotices { partition: PARTITION, notices }), [6, 8, 5, 2, 8, 5, 1, 1, b'q', 8, 5, 0]);
 }
 
 #[test]

@@ -168,8 +168,11 @@ impl Catalog {
 
     /// A stored queue as this broker's mirror has it.
     pub(in crate::queues) fn stored_definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
-        let record = self.metadata.mirror().table().group(name).filter(|record| is_queue(record)).cloned();
-        Ok(Definition::of(self, record.ok_or_else(|| unknown_queue(name))?))
+        Ok(Definition::of(self, self.stored_record(name).ok_or_else(|| unknown_queue(name))?))
+    }
+
+    pub(in crate::queues) fn stored_record(&self, name: &GroupName) -> Option<Arc<GroupRecord>> {
+        self.metadata.mirror().table().group(name).filter(|record| is_queue(record)).cloned()
     }
 
     /// A queue, even if it or its topic was created through another broker a moment ago.

@@ -1,35 +1,31 @@
 //! The feature levels that queues need.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::time::Duration;
 
-use tidemill_queue::{DELIVERY_LEVEL, Options, keys};
-use tidemill_types::{GroupConfig, GroupRecord, QUEUE_ID_LEVEL, meta::QUEUE_CHANGES_LEVEL};
+use tidemill_queue::{DELIVERY_LEVEL, Options};
+use tidemill_types::{GroupConfig, QUEUE_ID_LEVEL, meta::QUEUE_CHANGES_LEVEL};
 
 use super::Catalog;
 use crate::{access::RequestContext, deadline::Deadline, error::RequestError};
 
-/// How long the counts wait for the quorum to report the feature level.
+/// How long a check waits for the quorum to report the feature level.
 const LEVEL_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Catalog {
     /// Whether the cluster is known to allow the tally of a queue with this ID. Only feature level 11 assigns IDs.
     pub(in crate::queues) fn allows_tally(&self, queue_id: u64) -> bool {
-        queue_id != 0 || self.tally_level.load(Ordering::Relaxed)
+        queue_id != 0 || self.metadata.known_level() >= QUEUE_ID_LEVEL
     }
 
-    /// Looks up the feature level while one of these queues is too old to prove it.
-    pub(in crate::queues) async fn check_tally_level(&self, queues: &[Arc<GroupRecord>]) {
-        if self.allows_tally(0) || queues.iter().all(|queue| queue.config.settings.get(keys::ID).is_some()) {
-            return;
+    /// Whether the cluster is known to have this feature level. The quorum is asked only until it has been reached.
+    pub(in crate::queues) async fn has_level(&self, level: u32) -> bool {
+        let ctx = RequestContext::system(Deadline::within(LEVEL_TIMEOUT));
+        if self.metadata.known_level() < level
+            && let Err(error) = Box::pin(self.metadata.feature_level(&ctx)).await
+        {
+            tracing::debug!(%error, "cannot read the feature level; will retry");
         }
-        match self.metadata.feature_level(&RequestContext::system(Deadline::within(LEVEL_TIMEOUT))).await {
-            Ok(level) if level >= QUEUE_ID_LEVEL => self.tally_level.store(true, Ordering::Relaxed),
-            Ok(_) => {}
-            Err(error) => tracing::debug!(%error, "cannot read the feature level; will retry"),
-        }
+        self.metadata.known_level() >= level
     }
 
     /// The quorum is asked only until the level has been reached.

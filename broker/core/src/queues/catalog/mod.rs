@@ -23,10 +23,7 @@ pub(super) mod temporary;
 pub(super) mod topics;
 mod unique;
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicU64},
-};
+use std::sync::{Arc, atomic::AtomicU64};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -46,8 +43,6 @@ pub struct Catalog {
     /// Creations and deletions on their way to the quorum, and the task that sends them until it is started.
     changes: Batches<QueueChanges>,
     changes_task: Mutex<Option<BoxFuture<'static, ()>>>,
-    /// Whether this broker has seen a feature level that lets queues without an ID store their tally.
-    tally_level: AtomicBool,
     /// Numbers this broker's requests.
     requests: AtomicU64,
 }
@@ -64,7 +59,6 @@ impl Catalog {
             hosted: Opaque::new(HostedQueues::new(TemporaryPools::of(node.pools()))),
             changes,
             changes_task: Mutex::new(Some(changes_task)),
-            tally_level: AtomicBool::new(false),
             requests: AtomicU64::new(0),
             node,
             access,

@@ -31,8 +31,6 @@ use crate::{
 pub(in crate::queues) const ATTEMPTS: u32 = 10;
 /// How long a change waits for the queue to read its topics, and for the coordinator to learn of it.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause between two checks of whether the queue has read its topics.
-const POLL: Duration = Duration::from_millis(50);
 
 impl GroupConfigs {
     /// Replaces the validated configuration of a group of any mode, if `version` is its current one. `config` has no
@@ -180,6 +178,7 @@ impl GroupConfigs {
         let queries: Vec<_> = queue.partitions().map(|id| (id, OffsetSpec::Latest)).collect();
         let ends = self.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;
         let ends = ends.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let mut seen = None;
         loop {
             let stable = self.reads.partition_offsets(ctx, &queries).await;
             let stable = stable.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -198,7 +197,8 @@ impl GroupConfigs {
                     "the current settings until it has read them, because the change must not apply to them";
                 return Err(RequestError::field(ErrorCode::InvalidArgument, "settings", &why, allowed));
             }
-            tokio::time::sleep(POLL).await;
+            // The end of a transaction moves the queue's cursor too.
+            seen = self.calls.await_change(patience, queue.name(), seen).await;
         }
     }
 

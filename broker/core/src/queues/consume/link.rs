@@ -71,10 +71,12 @@ impl QueueLink {
     pub(super) fn change<T>(&self, operation: impl FnOnce(&mut Link<Content>) -> T) -> (T, u64) {
         let mut state = self.state.lock();
         let before = state.link.changes();
+        let was_idle = state.link.is_idle();
         let value = operation(&mut state.link);
         let after = state.link.changes();
+        let has_become_idle = !was_idle && state.link.is_idle();
         drop(state);
-        if after != before {
+        if after != before || has_become_idle {
             self.changed.notify_one();
         }
         (value, after)

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use tidemill_meta_client::Session;
 use tidemill_queue::{Granted, Poll, Refusal, Update, Updated};
 use tidemill_types::{ErrorCode, TopicId};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     Consumers,
@@ -22,10 +22,14 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     memory::Charge,
-    queues::calls::{
-        requests::{PollLink, UpdateLink},
-        wire::Leased,
+    queues::{
+        bounds::LINK_WAIT,
+        calls::{
+            requests::{PollLink, UpdateLink},
+            wire::Leased,
+        },
     },
+    routing::Scoped,
 };
 
 /// An idle link ends after this long. It stays meanwhile, because a client that gets single messages comes back soon.
@@ -97,6 +101,8 @@ impl Task<'_> {
                 self.complete(&updated);
             } else if self.leave_table() {
                 return End::Idle;
+            } else if !self.is_idle() {
+                self.link.changed.notified().await;
             } else if timeout(LINGER, self.link.changed.notified()).await.is_err() {
                 self.link.change(|link| {
                     if link.is_idle() {
@@ -105,6 +111,10 @@ impl Task<'_> {
                 });
             }
         }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.link.state.lock().link.is_idle()
     }
 
     /// Repeats an update until it gets a response. `None` if the queue was deleted.
@@ -176,12 +186,10 @@ impl Task<'_> {
                 return End::Failed(error);
             }
             let poll = Arc::new(self.link.state.lock().link.poll());
-            match self
-                .consumers
-                .calls
-                .call_queue(&self.ctx, name, PollLink { id: *id, poll: poll.clone() })
-                .await
-            {
+            let request = || Scoped(name.clone(), PollLink { id: *id, poll: poll.clone() });
+            let retries_until = Deadline::within(2 * LINK_WAIT);
+            let waits_until = Instant::now() + LINK_WAIT;
+            match self.consumers.calls.long_poll(&self.ctx, retries_until, Some(waits_until), request).await {
                 Ok(leased) if leased.needs_update => {
                     awaited = self.link.change(tidemill_queue::Link::resend).1;
                 }

@@ -33,7 +33,7 @@ use crate::{
     },
 };
 
-/// A waiting request reads the queue's definition again, and keeps its feeds running, this often.
+/// A waiting request renews a queue that expires this often, and reads the options of a temporary queue again.
 const RECHECK: Duration = Duration::from_secs(5);
 /// The size of a message's ID, receipt and numbers in a response, besides its topic's name.
 const MESSAGE_OVERHEAD: usize = 128;
@@ -162,8 +162,10 @@ impl Coordinator {
                 // Their records no longer exist, or they are withheld.
                 continue;
             }
-            self.follow(activity, &queue);
-            awaited = self.lease_later(ctx, activity, &queue, receive, wait.at_most(RECHECK)).await?;
+            self.follow_for(activity, &queue, wait.remaining().unwrap_or_default());
+            let rechecks = queue.options.expires_ms.is_some() || queue.storage.hosted().is_some();
+            let until = if rechecks { wait.at_most(RECHECK) } else { wait };
+            awaited = self.lease_later(ctx, activity, &queue, receive, until).await?;
             if self.node.stopping().is_cancelled() {
                 return Err(RequestError::stopping());
             }

@@ -19,11 +19,12 @@ use crate::{
     memory::Charge,
     queues::{
         bodies::read::Read,
+        bounds::LINK_WAIT,
         catalog::{definition::Definition, start},
         headers,
         machines::{activity::Activity, feeds::Progress, machine::Changes},
         records::{signed, unsigned},
-        step::step_context,
+        step::{step_context, waiting_context},
     },
     routing::BACKOFF,
 };
@@ -34,10 +35,12 @@ const LARGE_READ_BYTES: u32 = 1 << 20;
 const SMALL_READ_BYTES: u32 = 32 << 10;
 /// A partition's events are stored at once when they exceed this size.
 const MAX_JOURNAL_BYTES: usize = 256 << 10;
-/// How long one read waits for records.
+/// How long a feed waits for memory, for a promotion, or after an error that a retry does not cure.
 const POLL: Duration = Duration::from_secs(5);
 /// Feeds keep waiting for records this long after a request.
 const LINGER: Duration = Duration::from_secs(30);
+/// The longest that one read waits for records.
+const MAX_WAIT: Duration = LINK_WAIT.saturating_add(LINGER);
 
 impl Coordinator {
     /// Starts the feed of a partition unless it runs. If no request wants it, it ends once it has caught up.
@@ -65,7 +68,19 @@ impl Coordinator {
         activity: &Arc<Activity>,
         queue: &Definition,
     ) -> Vec<watch::Receiver<Progress>> {
-        activity.feeds.lock().wanted_until = Some(Instant::now() + LINGER);
+        self.follow_for(activity, queue, Duration::ZERO)
+    }
+
+    /// The same for a request that waits up to `wait`.
+    pub(super) fn follow_for(
+        self: &Arc<Self>,
+        activity: &Arc<Activity>,
+        queue: &Definition,
+        wait: Duration,
+    ) -> Vec<watch::Receiver<Progress>> {
+        let mut feeds = activity.feeds.lock();
+        feeds.wanted_until = feeds.wanted_until.max(Some(Instant::now() + wait + LINGER));
+        drop(feeds);
         queue.log_partitions().map(|id| self.feed(activity, id)).collect()
     }
 }
@@ -124,6 +139,7 @@ struct Feed {
 impl Feed {
     async fn run(self) {
         let (mut retry, mut cursor, mut next) = (BACKOFF.start(), None, Next::Wait);
+        let mut reopened = self.activity.reopened.subscribe();
         loop {
             if cursor.is_some() && self.coordinator.catalog.is_mirrored(self.id.topic) {
                 if !Box::pin(self.wait_for_promotion(cursor)).await {
@@ -138,7 +154,7 @@ impl Feed {
                 continue;
             }
             let wait = match cursor {
-                Some(from) if next == Next::Wait => self.wait_locally(from).await,
+                Some(from) if next == Next::Wait => self.wait_locally(from, &mut reopened).await,
                 _ => Duration::ZERO,
             };
             let queue = self.coordinator.machines.definition_for(&self.activity).ok();
@@ -148,7 +164,7 @@ impl Feed {
             };
             let step = match cursor {
                 None => Box::pin(self.open(&queue)).await.map(|at| (at, Next::Wait)),
-                Some(from) => Box::pin(self.read(&queue, from, wait, next)).await,
+                Some(from) => Box::pin(self.read(&queue, from, wait, next, &mut reopened)).await,
             };
             self.activity.feeds.lock().note(self.id, step.as_ref().err());
             next = Next::Wait;
@@ -227,17 +243,22 @@ impl Feed {
 
     /// Waits for records if this broker serves the partition, because a waiting fetch takes several times the memory.
     /// Returns how long the next read may wait.
-    async fn wait_locally(&self, from: u64) -> Duration {
-        if !self.activity.feeds.lock().is_wanted() {
-            return Duration::ZERO;
+    async fn wait_locally(&self, from: u64, reopened: &mut watch::Receiver<()>) -> Duration {
+        let wait = self.activity.feeds.lock().wanted_for().min(MAX_WAIT);
+        if wait.is_zero() {
+            return wait;
         }
         let Some(log) =
             self.coordinator.ownership.owned().log(self.id).filter(|log| log.state() == LogState::Serving)
         else {
-            return POLL;
+            return wait;
         };
-        let visible = log.wait_for_visible(signed(from), Isolation::ReadCommitted);
-        let _nothing_arrived = tokio::time::timeout(POLL, visible).await;
+        tokio::select! {
+            biased;
+            () = log.wait_for_visible(signed(from), Isolation::ReadCommitted) => {}
+            _ = reopened.changed() => {}
+            () = tokio::time::sleep(wait) => {}
+        }
         Duration::ZERO
     }
 
@@ -297,13 +318,20 @@ impl Feed {
         from: u64,
         wait: Duration,
         after: Next,
+        reopened: &mut watch::Receiver<()>,
     ) -> Result<(Option<u64>, Next), RequestError> {
         let Some(topic) = queue.topic(self.id.topic) else { return Ok((None, Next::Wait)) };
         let charge = self.reserve(wait, after).await;
-        let (ctx, max_bytes) =
-            (step_context(), if charge.is_some() { LARGE_READ_BYTES } else { SMALL_READ_BYTES });
-        let Read { chunks, next, log_start, has_more } =
-            self.coordinator.bodies.read_records(&ctx, (topic, self.id), from, max_bytes, wait).await?;
+        let ctx = waiting_context(wait);
+        let max_bytes = if charge.is_some() { LARGE_READ_BYTES } else { SMALL_READ_BYTES };
+        let Read { chunks, next, log_start, has_more } = tokio::select! {
+            biased;
+            read = self.coordinator.bodies.read_records(&ctx, (topic, self.id), from, max_bytes, wait) => read?,
+            _ = reopened.changed(), if !wait.is_zero() => return Ok((None, Next::Wait)),
+        };
+        if self.coordinator.catalog.is_mirrored(self.id.topic) {
+            return Ok((Some(from), Next::Wait));
+        }
         // The options may have changed during the wait.
         let options = self
             .coordinator

@@ -14,6 +14,7 @@ use crate::{
     error::RequestError,
     queues::{
         bodies::leases::LeaseRead,
+        bounds::LINK_WAIT,
         calls::wire::Leased,
         catalog::definition::{Definition, unknown_queue},
         machines::{
@@ -23,8 +24,10 @@ use crate::{
     },
 };
 
-/// How long a poll waits. Each one keeps the queue's feeds running for longer than that.
-const POLL_WAIT: Duration = Duration::from_secs(10);
+/// A poll's wait ends this long before its deadline, so that the records can be read.
+const READ_TIME: Duration = Duration::from_secs(15);
+/// It waits at least this long, unless its deadline is earlier.
+const MIN_WAIT: Duration = Duration::from_secs(5);
 /// The response to a poll takes no further message once it has this many bytes.
 const POLL_BYTES: usize = 2 << 20;
 
@@ -118,15 +121,24 @@ impl Coordinator {
         poll: Arc<Poll>,
     ) -> Result<Leased, RequestError> {
         let (activity, mut queue) = self.linked_queue(ctx, (name, id)).await?;
-        self.follow(&activity, &queue);
+        let mut reopened = activity.reopened.subscribe();
+        let left = ctx.deadline.remaining().unwrap_or_default();
+        let wait = left.saturating_sub(READ_TIME).clamp(MIN_WAIT, LINK_WAIT);
+        self.follow_for(&activity, &queue, wait);
         let mut watch = activity.link_watches.take(&activity, &poll)?;
-        let Ok(polled) = ctx.deadline.at_most(POLL_WAIT).bound(watch.next()).await else {
-            return Ok(Leased::default());
+        let polled = tokio::select! {
+            biased;
+            polled = watch.next() => polled,
+            () = self.node.stopping().cancelled() => return Err(RequestError::stopping()),
+            _ = reopened.changed() => return Ok(Leased::default()),
+            () = ctx.deadline.at_most(wait).wait() => return Ok(Leased::default()),
         };
         let Polled::Leases(leases) = polled? else {
             return Ok(Leased { needs_update: true, ..Leased::default() });
         };
-        if leases.iter().any(|granted| queue.topic(granted.lease.partition.topic).is_none()) {
+        if self.catalog.is_replaced(&queue)
+            || leases.iter().any(|granted| queue.topic(granted.lease.partition.topic).is_none())
+        {
             queue = self.machines.definition_for(&activity)?;
         }
         activity.link_watches.keep(watch, &leases);

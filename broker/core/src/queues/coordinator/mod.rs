@@ -25,12 +25,13 @@ mod test_support;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tidemill_types::GroupName;
 
-use self::{figures::Figures, redrive_room::RedriveTurns};
+use self::redrive_room::RedriveTurns;
 use super::{bodies::Bodies, calls::QueueCalls, catalog::Catalog, machines::Machines, mover::Mover};
 use crate::{
-    admin::Admin, fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, node::Node,
-    ownership::Ownership,
+    admin::Admin, fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, metrics::rates::Rates,
+    node::Node, ownership::Ownership,
 };
 
 /// Serves the requests for the queues that this broker coordinates, and feeds them with new records.
@@ -48,7 +49,7 @@ pub(crate) struct Coordinator {
     mover: Arc<Mover>,
     /// The memory of the feeds that read much at once.
     large_reads: Pool,
-    figures: Mutex<Figures>,
+    acknowledged: Mutex<Rates<GroupName, 1>>,
     redrive_turns: RedriveTurns,
 }
 
@@ -69,7 +70,7 @@ impl Coordinator {
     ) -> Self {
         Self {
             large_reads: node.pools().queue_reads.clone(),
-            figures: Mutex::default(),
+            acknowledged: Mutex::default(),
             redrive_turns: RedriveTurns::default(),
             node,
             metadata,

@@ -84,6 +84,8 @@ impl Coordinator {
             records.extend(machine.store.drain(&name));
             (Changes { records, touched: vec![name], ..Changes::default() }, ())
         });
-        reopened.await
+        reopened.await?;
+        activity.reopened.send_replace(());
+        Ok(())
     }
 }

@@ -48,6 +48,8 @@ pub(in crate::queues) struct Activity {
     pub(in crate::queues) handle: Handle<QueueMachine>,
     pub(in crate::queues) storage: Storage,
     pub(in crate::queues) feeds: Mutex<Feeds>,
+    /// Ends the long waits of feeds and polls when a partition is closed or opened again, or becomes or stops being a mirror.
+    pub(in crate::queues) reopened: tokio::sync::watch::Sender<()>,
     pub(in crate::queues) link_watches: LinkWatches,
     pub(in crate::queues) withheld: Mutex<Withheld>,
     /// Only the holder fetches bodies, because others probably need the same records.
@@ -244,6 +246,7 @@ impl Machines {
             _memory: self.node.pools().objects.count(None, storage.hosted().map_or(ACTIVITY_BYTES, |_| 0)),
             storage,
             feeds: Mutex::default(),
+            reopened: tokio::sync::watch::Sender::new(()),
             link_watches: LinkWatches::default(),
             withheld: Mutex::default(),
             reading: tokio::sync::Mutex::default(),

@@ -14,8 +14,8 @@ const GRACE_SWEEPS: u32 = 5;
 
 struct End {
     offset: u64,
-    /// When the partition was last known to exist.
-    seen: Instant,
+    /// When a sweep first found the partition deleted.
+    missed: Option<Instant>,
     /// The sweeps in a row that found it deleted and no coordinator paused.
     sweeps: u32,
 }
@@ -25,9 +25,9 @@ pub(in crate::queues) struct KnownEnds(Mutex<BTreeMap<PartitionId, End>>);
 
 impl KnownEnds {
     pub(in crate::queues) fn note(&self, ends: impl Iterator<Item = (PartitionId, u64)>) {
-        let (mut known, seen) = (self.0.lock(), Instant::now());
+        let mut known = self.0.lock();
         for (id, offset) in ends {
-            let end = known.entry(id).or_insert(End { offset, seen, sweeps: 0 });
+            let end = known.entry(id).or_insert(End { offset, missed: None, sweeps: 0 });
             end.offset = end.offset.max(offset);
         }
     }
@@ -42,11 +42,9 @@ impl KnownEnds {
         let now = Instant::now();
         self.0.lock().retain(|id, end| {
             let is_present = exists(*id);
-            if is_present {
-                end.seen = now;
-            }
+            end.missed = (!is_present).then(|| end.missed.unwrap_or(now));
             end.sweeps = if is_present || is_paused { 0 } else { end.sweeps + 1 };
-            end.sweeps < GRACE_SWEEPS && now < end.seen + KEEP
+            end.sweeps < GRACE_SWEEPS && end.missed.is_none_or(|missed| now < missed + KEEP)
         });
     }
 }
@@ -74,6 +72,8 @@ mod tests {
         assert_eq!(after_sweeps(&ends, 1, false, false), None);
 
         ends.note([(ID, 5)].into_iter());
+        tokio::time::advance(KEEP).await;
+        assert_eq!(after_sweeps(&ends, 1, false, true), Some(5), "no sweep runs while nothing changes");
         tokio::time::advance(KEEP).await;
         assert_eq!(after_sweeps(&ends, 1, false, true), None);
     }

@@ -1,6 +1,6 @@
 //! The progress of the feeds of one queue.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use tidemill_queue::{Now, Options, PartitionQueue};
 use tidemill_types::PartitionId;
@@ -52,8 +52,13 @@ impl Feeds {
         self.errors.extend(error.map(|error| (id, error.clone())));
     }
 
+    /// How much longer requests want the feeds to wait for records.
+    pub(in crate::queues) fn wanted_for(&self) -> Duration {
+        self.wanted_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+    }
+
     pub(in crate::queues) fn is_wanted(&self) -> bool {
-        self.wanted_until.is_some_and(|until| Instant::now() < until)
+        !self.wanted_for().is_zero()
     }
 }
 

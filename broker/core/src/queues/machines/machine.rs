@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Weak},
 };
 
 use tidemill_meta_client::{Changed, MetaTable};
@@ -18,6 +18,7 @@ use super::{
     ends::KnownEnds,
     reports::{Report, Reports},
     sessions::Sessions,
+    visits::Visits,
 };
 use crate::{
     coordinator::machine::{Effects, Pieces, StateMachine},
@@ -128,7 +129,8 @@ pub(crate) struct QueueMachine {
     /// Whether the queues without an ID have been told to store their tally.
     tallies: bool,
     sessions: Sessions,
-    /// The memory of all queues at the last tick, and of what they have read since.
+    visits: Visits,
+    /// The memory of all queues at their last visits, and of what they have read since.
     share: Share,
 }
 
@@ -151,6 +153,7 @@ impl QueueMachine {
             is_temporary: false,
             tallies: false,
             sessions: Sessions::default(),
+            visits: Visits::default(),
             share,
         }
     }
@@ -291,6 +294,13 @@ impl QueueMachine {
         }
     }
 
+    fn interrupt_waits(&self, name: &GroupName) {
+        let activity = self.active.lock().get(name).and_then(Weak::upgrade);
+        if let Some(activity) = activity {
+            activity.reopened.send_replace(());
+        }
+    }
+
     /// Reads changed options, and forgets the partitions that no longer belong to a queue, or belong to an earlier one
     /// with its name. A queue that continues keeps their counts.
     pub(in crate::queues) fn reconcile(&mut self) -> Changes {
@@ -341,6 +351,7 @@ impl QueueMachine {
         for name in &changed {
             // This also makes the next tick visit it, which serves its consumers and starts an expiry that it has just been given.
             if self.apply_pause(name) {
+                self.interrupt_waits(name);
                 changes.touched.push(name.clone());
             }
         }
@@ -353,9 +364,11 @@ impl QueueMachine {
                 }
                 Departure::TopicRemoved => changes.records.extend(self.store.retire(&name, id, false)),
             }
+            self.interrupt_waits(&name);
             self.active.lock().remove(&name);
             if self.store.queue(&name).is_none() {
                 self.options.remove(&name);
+                self.visits.note(&name, 0, None);
             }
             changes.touched.push(name);
         }
@@ -400,52 +413,56 @@ impl StateMachine for QueueMachine {
 
     /// It takes all events that are not stored yet, as the snapshot that may follow requires.
     fn tick(&mut self, now: tidemill_group::Now, _stalled: bool) -> Changes {
+        let now = queue_time(now);
         self.metadata_changes.mark_unchanged();
         self.needs_tick = false;
         let mut changes = self.reconcile();
-        self.end_sessions(queue_time(now));
+        self.end_sessions(now);
         let tallies = self.catalog.allows_tally(0);
         if std::mem::replace(&mut self.tallies, tallies) != tallies {
             self.store.wake_all();
         }
-        let mut memory = 0;
+        self.visits.wake_due(&mut self.store, now);
         let records = self.store.sweep(|name, queue| {
+            let mut report = |report| changes.reports.push((name.clone(), report));
+            if !self.is_temporary {
+                report(Report::Changed);
+            }
             if tallies {
-                queue.partitions.values_mut().for_each(|p| p.store_tally(queue_time(now)));
+                queue.partitions.values_mut().for_each(|p| p.store_tally(now));
             }
-            let options = self.options.get(name).map(|(_, options)| options);
-            if options.is_some_and(|options| queue.expire(options, queue_time(now))) {
-                changes.reports.push((name.clone(), Report::Abandoned));
-            }
-            if queue.partitions.values().all(|p| p.is_empty()) {
-                return;
-            }
+            let mut memory = 0;
             for partition in queue.partitions.values_mut().filter(|p| !p.is_empty()) {
                 let used = partition.memory();
                 memory += used.index + used.deliveries;
                 partition.limit_memory(memory_limits(&self.pool, used));
                 if partition.admission() != Admission::All {
-                    changes.reports.push((name.clone(), Report::Restricted));
+                    report(Report::Restricted);
                 }
             }
-            let Some(options) = options else { return };
-            queue.dispatch(options, queue_time(now));
-            changes.touched.push(name.clone());
-            if queue.partitions.values().any(|p| p.has_pending()) {
-                changes.reports.push((name.clone(), Report::MovesDue));
+            let Some((_, options)) = self.options.get(name) else {
+                return self.visits.note(name, memory, None);
+            };
+            if queue.expire(options, now) {
+                report(Report::Abandoned);
             }
+            if queue.partitions.values().any(|p| !p.is_empty()) {
+                queue.dispatch(options, now);
+                if queue.partitions.values().any(|p| p.has_pending()) {
+                    report(Report::MovesDue);
+                }
+                changes.touched.push(name.clone());
+            }
+            self.visits.note(name, memory, queue.next_visit(options, now));
         });
-        self.share.set(memory);
+        self.share.set(self.visits.total_memory());
         changes.records.extend(records);
         changes
     }
 
     fn is_idle(&self) -> bool {
-        // Nothing but a tick notices that a temporary queue has ended.
-        if self.is_temporary {
-            return self.store.queues().next().is_none();
-        }
-        !self.needs_tick && self.store.is_idle() && self.unchecked.is_empty() && self.sessions.are_applied
+        let has_work = self.needs_tick || !self.unchecked.is_empty() || !self.sessions.are_applied;
+        !has_work && self.store.is_idle() && self.visits.is_idle()
     }
 
     fn durable(&mut self, changes: &Changes) {

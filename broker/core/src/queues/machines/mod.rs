@@ -7,9 +7,10 @@ pub(super) mod feeds;
 pub(super) mod machine;
 mod polls;
 mod redrives;
-mod reports;
+pub(super) mod reports;
 mod run;
 mod sessions;
+mod visits;
 mod waiting;
 pub(super) mod withheld;
 
@@ -105,7 +106,5 @@ impl Machines {
         let is_paused = handles.iter().any(|(_, handle)| !handle.is_serving() || handle.disks_are_full());
         let table = self.metadata.mirror().table();
         self.ends.sweep(|id| table.topic(id.topic).is_some(), is_paused);
-        drop(table);
-        self.reports.sweep();
     }
 }

@@ -21,6 +21,8 @@ pub(in crate::queues) enum Report {
     Abandoned,
     /// The queue does not admit every send.
     Restricted,
+    /// The queue's counts may have changed.
+    Changed,
 }
 
 /// The queues that wait for one task.
@@ -47,6 +49,7 @@ impl Worklist {
 pub(in crate::queues) struct Reports {
     moves_due: Worklist,
     abandoned: Worklist,
+    changed: Mutex<BTreeSet<GroupName>>,
     /// Each with the time of its latest report.
     restricted: Mutex<BTreeMap<GroupName, Instant>>,
 }
@@ -56,6 +59,9 @@ impl Reports {
         match report {
             Report::MovesDue => self.moves_due.add(name),
             Report::Abandoned => self.abandoned.add(name),
+            Report::Changed => {
+                self.changed.lock().insert(name.clone());
+            }
             Report::Restricted => {
                 self.restricted.lock().insert(name.clone(), Instant::now());
             }
@@ -70,6 +76,10 @@ impl Reports {
     /// Waits for queues that are to be deleted.
     pub(in crate::queues) async fn take_abandoned(&self) -> BTreeSet<GroupName> {
         self.abandoned.take().await
+    }
+
+    pub(in crate::queues) fn take_changed(&self) -> BTreeSet<GroupName> {
+        std::mem::take(&mut *self.changed.lock())
     }
 
     pub(in crate::queues) fn is_restricted(&self, name: &GroupName) -> bool {

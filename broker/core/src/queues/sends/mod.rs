@@ -1,6 +1,7 @@
 //! Sending through any broker, and deduplication and trimming at the owner of a partition.
 
 mod admission;
+pub(super) mod appends;
 mod checks;
 pub(crate) mod copies;
 mod dedup;
@@ -18,7 +19,10 @@ mod storage;
 pub(super) mod trim;
 mod window;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
+
+use parking_lot::Mutex;
+use tidemill_types::PartitionId;
 
 use self::{admission::Admissions, dedup::Appenders, dropped::DropLog, start::Started};
 use super::{calls::QueueCalls, catalog::Catalog};
@@ -41,6 +45,8 @@ pub struct Sends {
     appenders: Appenders,
     started: Started,
     drop_log: DropLog,
+    /// The partitions that may have records to free since the last round of [`trim`].
+    untrimmed: Mutex<BTreeSet<PartitionId>>,
 }
 
 impl Sends {
@@ -59,6 +65,7 @@ impl Sends {
             appenders: Appenders::new(node.pools().deduplicated_writes.clone()),
             started: Started::default(),
             drop_log: DropLog::default(),
+            untrimmed: Mutex::default(),
             node,
             metadata,
             ownership,

@@ -1,7 +1,5 @@
 //! Puts messages in a temporary queue, through any broker.
 
-use std::time::Duration;
-
 use futures::future::BoxFuture;
 use tidemill_types::{ErrorCode, GroupName};
 
@@ -19,8 +17,6 @@ use crate::{
 
 /// One request to the host takes no further record after this many bytes.
 const REQUEST_BYTES: usize = 1 << 20;
-/// The pause before a message is offered again while consumers make room for it.
-const CREDIT_PAUSE: Duration = Duration::from_millis(5);
 
 impl Sends {
     /// Puts records in the temporary queue with this name and ID, in order, and returns the offset of each. After one fails
@@ -38,6 +34,7 @@ impl Sends {
             let (total, mut results) = (records.len(), Vec::with_capacity(records.len()));
             // A request is refused as a whole. After that they start with one record, and double.
             let mut max_count = total;
+            let mut seen = None;
             while results.len() < total {
                 let (rest, mut bytes) = (&records[results.len()..], 0);
                 let fitting = rest.iter().take(max_count).take_while(|record| {
@@ -61,9 +58,12 @@ impl Sends {
                         max_count = 1;
                         continue;
                     }
-                    Err(error) if Full::of(&error) == Some(Full::Credit) && !ctx.deadline.passed() => {
-                        tokio::time::sleep(CREDIT_PAUSE).await;
-                        continue;
+                    Err(error) if Full::of(&error) == Some(Full::Credit) => {
+                        seen = self.calls.await_change(ctx.deadline, name, seen).await;
+                        if !ctx.deadline.passed() {
+                            continue;
+                        }
+                        error
                     }
                     Err(error) => error,
                 };

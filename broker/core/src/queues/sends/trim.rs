@@ -1,8 +1,9 @@
-//! Delete on acknowledgement: a partition's owner frees the records that no queue needs any more.
+//! Delete on acknowledgement: a partition's owner frees the records that no queue needs any more. It checks a partition
+//! from a change of it or of its queues until a check of the whole log has left nothing to do.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future::BoxFuture, stream};
 use tidemill_partition_log::{LogState, PartitionLog, tier};
 use tidemill_types::{Offset, PartitionId};
 use tokio::time::Instant;
@@ -10,7 +11,11 @@ use tokio::time::Instant;
 use super::{Sends, window};
 use crate::{
     error::RequestError,
-    queues::{calls::requests::Needed, records::signed, step::step_context},
+    queues::{
+        calls::{changes::NOTICES_LEVEL, requests::Needed},
+        records::signed,
+        step::step_context,
+    },
     tenants::Origin,
 };
 
@@ -24,6 +29,8 @@ const WHOLE_INTERVAL: Duration = Duration::from_secs(300);
 const WHOLE_INTERVAL_WHEN_FULL: Duration = Duration::from_secs(4);
 /// Partitions that are checked at once.
 const CONCURRENCY: usize = 4;
+/// The limit of a check that includes the last ledger.
+const WHOLE: Offset = Offset(i64::MAX);
 
 /// When a partition is checked next.
 struct Schedule {
@@ -44,7 +51,7 @@ impl Schedule {
     fn due(&mut self, now: Instant, log_start: Offset, last_ledger: Offset, is_full: bool) -> Option<Offset> {
         if now >= self.whole_at + if is_full { WHOLE_INTERVAL_WHEN_FULL } else { WHOLE_INTERVAL } {
             self.whole_at = now;
-            return Some(Offset(i64::MAX));
+            return Some(WHOLE);
         }
         let rolled = last_ledger != self.last_ledger;
         if last_ledger <= log_start || !(rolled || now >= self.closed_at) {
@@ -56,31 +63,50 @@ impl Schedule {
     }
 }
 
-pub(in crate::queues) async fn run(sends: &Arc<Sends>) {
-    let mut schedules: BTreeMap<PartitionId, Schedule> = BTreeMap::new();
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        let mut logs = sends.ownership.owned().logs();
-        logs.retain(|log| {
-            log.high_watermark() > log.log_start() && sends.catalog.deletes_on_ack(log.id().topic)
-        });
-        logs.sort_by_key(|log| log.id());
-        schedules.retain(|id, _| logs.binary_search_by_key(id, |log| log.id()).is_ok());
-        let (now, mut checks) = (Instant::now(), Vec::new());
-        for log in
-            logs.into_iter().filter(|log| log.state() == LogState::Serving && !log.write_mode().is_mirror())
-        {
-            let schedule = schedules.entry(log.id()).or_insert_with(|| Schedule::new(now));
-            // A check that is due during a hold stays due.
-            if !is_held(sends, &log)
-                && let Some(limit) =
-                    schedule.due(now, log.log_start(), log.last_ledger_start(), is_full(sends, &log))
-            {
-                checks.push(check(sends, log, limit));
-            }
-        }
-        stream::iter(checks).buffer_unordered(CONCURRENCY).collect::<()>().await;
+impl Sends {
+    /// Makes these partitions be checked, if this broker owns them.
+    pub(in crate::queues) fn trim_soon(&self, ids: impl Iterator<Item = PartitionId>) {
+        self.untrimmed.lock().extend(ids);
     }
+}
+
+/// Runs until it is dropped.
+pub(in crate::queues) fn run(sends: &Sends) -> BoxFuture<'_, ()> {
+    let task = sends.node.background().task("delete on acknowledgement").every(INTERVAL);
+    task.run_with((sends, BTreeMap::new()), |(sends, schedules)| Box::pin(round(sends, schedules)))
+}
+
+async fn round(sends: &Sends, schedules: &mut BTreeMap<PartitionId, Schedule>) {
+    let now = Instant::now();
+    for id in std::mem::take(&mut *sends.untrimmed.lock()) {
+        schedules.entry(id).or_insert_with(|| Schedule::new(now));
+    }
+    let mut checks = Vec::new();
+    schedules.retain(|id, schedule| {
+        let Some(log) = sends.ownership.owned().log(*id).filter(|log| may_have_unneeded(sends, log)) else {
+            return false;
+        };
+        // A check that is due during a hold stays due.
+        if log.state() == LogState::Serving
+            && !is_held(sends, &log)
+            && let Some(limit) =
+                schedule.due(now, log.log_start(), log.last_ledger_start(), is_full(sends, &log))
+        {
+            checks.push(check(sends, log, limit));
+        }
+        true
+    });
+    for finished in
+        stream::iter(checks).buffer_unordered(CONCURRENCY).collect::<Vec<_>>().await.iter().flatten()
+    {
+        schedules.remove(finished);
+    }
+}
+
+fn may_have_unneeded(sends: &Sends, log: &PartitionLog) -> bool {
+    log.high_watermark() > log.log_start()
+        && sends.catalog.deletes_on_ack(log.id().topic)
+        && !log.write_mode().is_mirror()
 }
 
 fn is_full(sends: &Sends, log: &PartitionLog) -> bool {
@@ -101,24 +127,29 @@ fn is_held(sends: &Sends, log: &PartitionLog) -> bool {
             .is_some_and(|topic| tier::is_enabled(&topic.config))
 }
 
-async fn check(sends: &Arc<Sends>, log: Arc<PartitionLog>, limit: Offset) {
-    if let Err(error) = Box::pin(free(sends, &log, limit)).await {
+/// Returns the partition if it needs no further check until the next notice.
+async fn check(sends: &Sends, log: Arc<PartitionLog>, limit: Offset) -> Option<PartitionId> {
+    let is_done = Box::pin(free(sends, &log, limit)).await.unwrap_or_else(|error| {
         tracing::debug!(partition = %log.id(), %error, "cannot delete acknowledged records; will retry");
-    }
+        false
+    });
+    let gets_notices = sends.metadata.known_level() >= NOTICES_LEVEL;
+    (is_done && limit == WHOLE && gets_notices && !is_full(sends, &log)).then(|| log.id())
 }
 
-async fn free(sends: &Arc<Sends>, log: &Arc<PartitionLog>, limit: Offset) -> Result<(), RequestError> {
+/// Returns whether a later check with this limit would free nothing more, unless something changes.
+async fn free(sends: &Sends, log: &Arc<PartitionLog>, limit: Offset) -> Result<bool, RequestError> {
     let (ctx, id) = (&step_context(), log.id());
     // A queue that was created before this point keeps everything that it has not read.
     sends.metadata.refresh_metadata(ctx).await?;
     let Some(name) =
         sends.metadata.live_topic_name(id.topic).filter(|_| sends.catalog.deletes_on_ack(id.topic))
     else {
-        return Ok(());
+        return Ok(true);
     };
     let (topic, readers) = (sends.metadata.topic(&name)?, sends.catalog.queues_of_topic(&name));
     if readers.is_empty() {
-        return Ok(());
+        return Ok(true);
     }
     let failed = |e| sends.ownership.read_error(&topic, id, &e);
     let (mut needed, mut end) = (Vec::<Range<Offset>>::new(), log.high_watermark().min(limit));
@@ -127,22 +158,21 @@ async fn free(sends: &Arc<Sends>, log: &Arc<PartitionLog>, limit: Offset) -> Res
         needed.extend(runs.ranges().map(|run| signed(run.start)..signed(run.end)));
         end = end.min(signed(from));
     }
+    let unneeded_end = end;
     // A new owner rebuilds the deduplication window from the log.
     if let Some(window_ms) = sends.catalog.longest_window(&topic) {
         let since_ms = sends.node.clock().realtime_ms().saturating_sub_unsigned(window_ms);
         end = end.min(window::appended_after(log, since_ms).await.map_err(failed)?);
     }
     if is_held(sends, log) {
-        return Ok(());
+        return Ok(false);
     }
     let floor = needed.iter().map(|run| run.start).fold(end, Offset::min);
     if floor > log.log_start() {
         log.advance_log_start(floor).await.map_err(failed)?;
     }
-    if floor < end {
-        log.retain(needed, end).await.map_err(failed)?;
-    }
-    Ok(())
+    let has_rewritten = floor < end && log.retain(needed, end).await.map_err(failed)?;
+    Ok(end == unneeded_end && !has_rewritten)
 }
 
 #[cfg(test)]

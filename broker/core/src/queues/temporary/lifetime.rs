@@ -11,7 +11,10 @@ use std::{
     time::Duration,
 };
 
-use futures::future::{BoxFuture, join_all};
+use futures::{
+    future::{BoxFuture, join_all},
+    stream,
+};
 use parking_lot::Mutex;
 use tidemill_auth::credential;
 use tidemill_meta_client::Session;
@@ -39,24 +42,31 @@ use crate::{
     },
 };
 
-/// How often left-over records are looked for.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest pause between two sweeps.
+/// The shortest pause between two comparisons of the queues with their records.
 const SWEEP_PAUSE: Duration = Duration::from_millis(50);
+/// The same after changes that rarely leave anything to do.
+const CHANGE_PAUSE: Duration = Duration::from_secs(1);
 /// How long the end of a queue waits for its record to be deleted.
 pub(super) const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the coordinator of this broker's temporary queues until it is dropped.
 pub(in crate::queues) async fn run(temporary: &Arc<TemporaryQueues>) {
-    let sweep = async {
-        loop {
-            let _is_signalled = tokio::time::timeout(SWEEP_INTERVAL, temporary.orphaned.notified()).await;
-            temporary.delete_orphans().await;
-            temporary.follow_policies();
-            temporary.update_records().await;
-            tokio::time::sleep(SWEEP_PAUSE).await;
+    let changes = stream::unfold(temporary.metadata.mirror().changed(), |mut metadata| async move {
+        tokio::time::sleep(CHANGE_PAUSE).await;
+        tokio::select! {
+            biased;
+            changed = metadata.changed() => changed.ok()?,
+            () = temporary.ended.notified() => {}
         }
-    };
+        Some(((), metadata))
+    });
+    let task =
+        temporary.node.background().task("temporary queues").on(changes).on_notify(&temporary.orphaned);
+    let sweep = task.min_pause(SWEEP_PAUSE).run(move || async move {
+        let deleted = temporary.delete_orphans().await;
+        temporary.follow_policies();
+        temporary.update_records().await.and(deleted)
+    });
     tokio::select! {
         biased;
         () = temporary.machines.run_temporary() => {}
@@ -66,6 +76,7 @@ pub(in crate::queues) async fn run(temporary: &Arc<TemporaryQueues>) {
 }
 
 async fn follow_sessions(temporary: &TemporaryQueues) {
+    let mut renewals = temporary.metadata.client().renewals();
     loop {
         // In this order, so that a queue of a later session is not among them.
         let (all, session) = (temporary.catalog.hosted().all(), temporary.live_session());
@@ -77,7 +88,10 @@ async fn follow_sessions(temporary: &TemporaryQueues) {
             Some(session) => {
                 session.lost().await;
             }
-            None => tokio::time::sleep(SWEEP_PAUSE).await,
+            None => {
+                // The sender lives in the client.
+                let _renewed = renewals.changed().await;
+            }
         }
     }
 }
@@ -225,6 +239,7 @@ impl TemporaryQueues {
         }
         hosted.messages.lock().close();
         drop(hosted.slot.lock().take());
+        self.ended.notify_one();
         if let Err(error) = self.machines.temporary().submit(|machine, _| machine.reconcile()) {
             tracing::debug!(queue = %hosted.name(), %error, "the state of a temporary queue is removed at the next tick");
         }
@@ -233,27 +248,24 @@ impl TemporaryQueues {
     /// Deletes the record of a queue that has ended, and with it the queue's bindings. After a failure, the sweep does that.
     pub(super) fn remove_record<'a>(&'a self, hosted: &'a Hosted) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if hosted.is_recorded.load(Ordering::SeqCst) {
-                self.delete_record(hosted.name().clone(), hosted.id).await;
+            if hosted.is_recorded.load(Ordering::SeqCst)
+                && let Err(error) = self.delete_record(hosted.name().clone(), hosted.id).await
+            {
+                tracing::debug!(%error, "cannot delete the record of a temporary queue; will retry");
             }
         })
     }
 
-    async fn delete_record(&self, name: GroupName, id: u64) {
+    async fn delete_record(&self, name: GroupName, id: u64) -> Result<(), RequestError> {
         let (ctx, action) =
             (RequestContext::system(Deadline::within(RECORD_TIMEOUT)), format!("delete queue {name}"));
         // A rejection means that the record is gone already.
-        if let Err(error) = self
-            .catalog
-            .change_queue(&ctx, &action, QueueChange::Delete { name, id, topic: None, version: None })
-            .await
-        {
-            tracing::debug!(%error, "cannot delete the record of a temporary queue; will retry");
-        }
+        let change = QueueChange::Delete { name, id, topic: None, version: None };
+        self.catalog.change_queue(&ctx, &action, change).await.map(drop)
     }
 
-    async fn delete_orphans(&self) {
-        let Ok(session) = self.own_session() else { return };
+    async fn delete_orphans(&self) -> Result<(), RequestError> {
+        let Ok(session) = self.own_session() else { return Ok(()) };
         let mut deletions = Vec::new();
         let records: Vec<_> = self.metadata.mirror().table().temporary_queues().cloned().collect();
         for record in records.iter().filter(|record| record.config.host_session() == Some(session)) {
@@ -262,7 +274,7 @@ impl TemporaryQueues {
                 deletions.push(self.delete_record(record.name.clone(), id));
             }
         }
-        join_all(deletions).await;
+        join_all(deletions).await.into_iter().collect()
     }
 
     /// Runs a [`DeleteTemporary`] on the broker that holds the queue. Nothing comes between the check and the end of the queue.

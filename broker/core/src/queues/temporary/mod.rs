@@ -26,6 +26,8 @@ pub struct TemporaryQueues {
     machines: Arc<Machines>,
     /// Signals that a queue has ended, and that its record is left in the metadata.
     orphaned: Notify,
+    /// Signals that a queue has ended, whose record is probably being deleted.
+    ended: Notify,
     /// The policies that all queues were last compared with.
     followed: Mutex<VirtualHosts>,
 }
@@ -41,6 +43,7 @@ impl TemporaryQueues {
     ) -> Self {
         Self {
             orphaned: Notify::new(),
+            ended: Notify::new(),
             followed: Mutex::default(),
             node,
             metadata,

@@ -7,7 +7,7 @@ use tidemill_queue::Options;
 use tidemill_types::{GroupRecord, meta::QueueChange};
 
 use super::{TemporaryQueues, lifetime::RECORD_TIMEOUT};
-use crate::{access::RequestContext, deadline::Deadline, queues::hosted::table::Hosted};
+use crate::{access::RequestContext, deadline::Deadline, error::RequestError, queues::hosted::table::Hosted};
 
 impl TemporaryQueues {
     /// Gives every queue the effect of the current policies. It costs nothing unless those have changed.
@@ -44,9 +44,10 @@ impl TemporaryQueues {
     }
 
     /// Copies changed settings to the records by which other brokers know the queues. The next sweep repeats what fails.
-    pub(super) async fn update_records(&self) {
+    pub(super) async fn update_records(&self) -> Result<(), RequestError> {
         let ctx = &RequestContext::system(Deadline::within(RECORD_TIMEOUT));
         let records: Vec<_> = self.metadata.mirror().table().temporary_queues().cloned().collect();
+        let action = "update a temporary queue";
         let mut updates = Vec::new();
         for stored in records {
             let (id, version) = (stored.queue_id(), stored.version);
@@ -63,13 +64,10 @@ impl TemporaryQueues {
                     version,
                     settings: own.config.settings.clone(),
                 };
-                updates.push(self.catalog.change_queue(ctx, "update a temporary queue", change));
+                updates.push(self.catalog.change_queue(ctx, action, change));
             }
         }
-        if let Some(failure) =
-            join_all(updates).await.into_iter().find(|result| !matches!(result, Ok(Ok(()))))
-        {
-            tracing::debug!(?failure, "cannot update the record of a temporary queue; will retry");
-        }
+        let mut results = join_all(updates).await.into_iter();
+        results.try_for_each(|result| result?.map_err(|rejection| RequestError::rejected(action, &rejection)))
     }
 }
