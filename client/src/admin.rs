@@ -6,7 +6,10 @@ use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
-use crate::{Client, ClientError, epoch::{Epoch, call_under_epoch}};
+use crate::{
+    Client, ClientError,
+    epoch::{Epoch, call_under_epoch},
+};
 
 /// Administration through any broker. Each operation retries what can succeed later, within the client's deadline.
 #[derive(Clone, Debug)]
@@ -236,9 +239,9 @@ impl Admin {
         &self,
         request: v1::ListLedgersRequest,
     ) -> BoxFuture<'_, Result<v1::ListLedgersResponse, ClientError>> {
-        Box::pin(async move {
-            call_under_epoch!(self, "list ledgers", admin.list_ledgers(request.clone())).await
-        })
+        Box::pin(
+            async move { call_under_epoch!(self, "list ledgers", admin.list_ledgers(request.clone())).await },
+        )
     }
 
     /// Owner, state and chain of a partition.

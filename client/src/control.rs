@@ -5,7 +5,10 @@ use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 use tonic::{Request, Streaming};
 
-use crate::{Client, ClientError, epoch::{Epoch, call_under_epoch}};
+use crate::{
+    Client, ClientError,
+    epoch::{Epoch, call_under_epoch},
+};
 
 /// The control service through any broker. Each call retries what can succeed later, within the client's deadline; all but
 /// [`Self::acquire_operator_epoch`] may be repeated without harm.

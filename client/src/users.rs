@@ -6,7 +6,10 @@ use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
-use crate::{Client, ClientError, epoch::{Epoch, call_under_epoch}};
+use crate::{
+    Client, ClientError,
+    epoch::{Epoch, call_under_epoch},
+};
 
 /// Manages users through any broker. Changes need the grant `manage:cluster`, and reads need `describe:cluster`.
 #[derive(Clone, Debug)]
@@ -197,7 +200,8 @@ impl Users {
     /// `PERMISSION_DENIED`, or no response within the deadline.
     pub fn list_tenants(&self) -> BoxFuture<'_, Result<Vec<v1::TenantStatus>, ClientError>> {
         Box::pin(async move {
-            let response = call_under_epoch!(self, "list tenants", users.list_tenants(v1::ListTenantsRequest {}));
+            let response =
+                call_under_epoch!(self, "list tenants", users.list_tenants(v1::ListTenantsRequest {}));
             Ok(response.await?.tenants)
         })
     }

@@ -13,11 +13,12 @@ use tidemill_proto::{
     queue_peer::queue_peer_server::QueuePeerServer,
     v1::{
         admin_server::AdminServer, consumer_server::ConsumerServer, control_server::ControlServer,
-        exchanges_server::ExchangesServer, groups_server::GroupsServer, messages_server::MessagesServer, metadata_server::MetadataServer,
-        mirror_tools_server::MirrorToolsServer, mirrors_server::MirrorsServer,
-        producer_server::ProducerServer, queues_server::QueuesServer, schema_import_server::SchemaImportServer,
-        schemas_server::SchemasServer, transaction_peers_server::TransactionPeersServer,
-        transactions_server::TransactionsServer, users_server::UsersServer,
+        exchanges_server::ExchangesServer, groups_server::GroupsServer, messages_server::MessagesServer,
+        metadata_server::MetadataServer, mirror_tools_server::MirrorToolsServer,
+        mirrors_server::MirrorsServer, producer_server::ProducerServer, queues_server::QueuesServer,
+        schema_import_server::SchemaImportServer, schemas_server::SchemasServer,
+        transaction_peers_server::TransactionPeersServer, transactions_server::TransactionsServer,
+        users_server::UsersServer,
     },
 };
 use tidemill_runtime::{Supervisor, net};

@@ -54,8 +54,13 @@ pub(crate) async fn set_config(call: &Call<'_>) -> Result<Reply> {
     if given.is_none() && call.body["normalize"] == true {
         return Ok(json!({ "normalize": true }).into());
     }
-    let level =
-        named(given.unwrap_or_default(), "compatibility", INVALID_COMPATIBILITY, &Compatibility::ALL, Compatibility::api_name)?;
+    let level = named(
+        given.unwrap_or_default(),
+        "compatibility",
+        INVALID_COMPATIBILITY,
+        &Compatibility::ALL,
+        Compatibility::api_name,
+    )?;
     call.schemas
         .configure(call.ctx, call.optional_subject(), SettingChange::Compatibility(Some(level)))
         .await?;

@@ -38,7 +38,8 @@ fn add_details(command: Command, path: &str) -> Command {
 
 /// `create` inherits `--vhost` from `queue` and `exchange`, but only refuses it with advice.
 fn hide_vhost_in_create(command: Command) -> Command {
-    let inherited = command.get_arguments().find(|arg| arg.get_id() == "vhost" && arg.is_global_set()).cloned();
+    let inherited =
+        command.get_arguments().find(|arg| arg.get_id() == "vhost" && arg.is_global_set()).cloned();
     match inherited {
         // clap passes a global option on only to the commands that do not have it already.
         Some(vhost) => command.mut_subcommands(|subcommand| match subcommand.get_name() {

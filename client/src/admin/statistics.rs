@@ -70,9 +70,9 @@ impl Admin {
         &self,
         request: v1::ListWorkersRequest,
     ) -> BoxFuture<'_, Result<v1::ListConnectionsResponse, ClientError>> {
-        Box::pin(async move {
-            call_under_epoch!(self, "list workers", admin.list_workers(request.clone())).await
-        })
+        Box::pin(
+            async move { call_under_epoch!(self, "list workers", admin.list_workers(request.clone())).await },
+        )
     }
 
     /// The cluster's traffic during the last hours.

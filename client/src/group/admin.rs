@@ -5,7 +5,10 @@ use tidemill_proto::v1::{self, reset_offsets_request::To};
 use tidemill_types::user::Permission;
 
 use super::{CommittedPosition, offsets};
-use crate::{Client, ClientError, TopicPartition, epoch::{Epoch, call_under_epoch}};
+use crate::{
+    Client, ClientError, TopicPartition,
+    epoch::{Epoch, call_under_epoch},
+};
 
 /// Administration of groups. Each operation retries what can succeed later, within the client's deadline.
 #[derive(Clone, Debug)]
@@ -255,8 +258,7 @@ impl Groups {
         Box::pin(async move {
             let request = v1::ConfigureGroupRequest { group: group.to_owned(), config, version };
             let what = format!("configure group {group}");
-            call_under_epoch!(self, &what, groups.configure_group(request.clone())).await
-                .map(|r| r.version)
+            call_under_epoch!(self, &what, groups.configure_group(request.clone())).await.map(|r| r.version)
         })
     }
 

@@ -19,10 +19,7 @@ use tidemill_routing::ON_REFUSAL;
 use tidemill_types::exchange::HASH_HEADER;
 
 use self::bind::{BindingArgs, DestinationArgs};
-use crate::{
-    confirm::Confirm,
-    newly_stopped::StoppedBefore,
-};
+use crate::{confirm::Confirm, newly_stopped::StoppedBefore};
 
 /// The commands that manage exchanges.
 #[derive(Debug, Subcommand)]
@@ -131,6 +128,7 @@ pub enum Request {
         /// Fail if the exchange has bindings.
         #[arg(long)]
         if_unused: bool,
+        /// Confirmation.
         #[command(flatten)]
         confirm: Confirm,
     },

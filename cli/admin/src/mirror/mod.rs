@@ -113,6 +113,7 @@ pub enum ManageCommand {
         /// An ID that makes the command safe to repeat, because each ID is carried out once. [default: a new one]
         #[arg(long)]
         id: Option<String>,
+        /// Confirmation.
         #[command(flatten)]
         confirm: Confirm,
     },
@@ -122,6 +123,7 @@ pub enum ManageCommand {
     Delete {
         /// Mirror name.
         name: String,
+        /// Confirmation.
         #[command(flatten)]
         confirm: Confirm,
     },
@@ -252,7 +254,9 @@ async fn execute(client: Client, command: ManageCommand, quiet: bool) -> Result<
         ManageCommand::Promote(args) => promote::run(&client, args).await,
         ManageCommand::Compare(args) => compare::run(&client, args, quiet).await,
         ManageCommand::Revert(args) => revert::run(&client, args, quiet).await,
-        ManageCommand::Resync { name, topics, id, confirm } => resync(&client, name, topics, id, confirm).await,
+        ManageCommand::Resync { name, topics, id, confirm } => {
+            resync(&client, name, topics, id, confirm).await
+        }
         ManageCommand::Skip(args) => skip::run(&mirrors, args).await,
         ManageCommand::Delete { name, confirm } => delete(&mirrors, name, confirm).await,
     }

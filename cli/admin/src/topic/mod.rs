@@ -104,6 +104,7 @@ pub enum TopicCommand {
         /// Partitions to truncate, comma-separated or repeated. Required with an offset. [default: all partitions]
         #[arg(long, value_name = "N", value_delimiter = ',')]
         partition: Vec<u32>,
+        /// Confirmation.
         #[command(flatten)]
         confirm: Confirm,
         /// Output format.
@@ -117,6 +118,7 @@ pub enum TopicCommand {
         /// Keep the records for this long, during which applying a manifest of the topic restores it. [default: they are deleted at once]
         #[arg(long, value_name = "DURATION", value_parser = tidemill_types::units::parse_duration)]
         purge_after: Option<Duration>,
+        /// Confirmation.
         #[command(flatten)]
         confirm: Confirm,
     },

@@ -112,6 +112,7 @@ pub enum UserCommand {
     Delete {
         /// User name.
         name: String,
+        /// Confirmation.
         #[command(flatten)]
         confirm: Confirm,
     },

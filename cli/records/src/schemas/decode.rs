@@ -244,7 +244,8 @@ async fn plain(
         };
         is_decoded = true;
         let skipped = if ids.len() > 1 { schema.skipped_bytes(&message, data, &json) } else { 0 };
-        let candidate = Candidate { version: loaded.clone(), schema_type: schema.format().into(), json, skipped };
+        let candidate =
+            Candidate { version: loaded.clone(), schema_type: schema.format().into(), json, skipped };
         if let Some(chosen) = choice.offer(candidate).filter(|chosen| chosen.schema.contradicts(schema)) {
             return Err(Failure::Ambiguous(chosen.id, id));
         }

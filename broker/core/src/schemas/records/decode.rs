@@ -99,7 +99,8 @@ impl Schemas {
                 Refusal::UnknownSchema.because(why)
             })?;
             let reading = Reading { schemas: self, ctx, table: &table, field, message };
-            let Candidate { version: Registered { version, .. }, schema_type, json, .. } = if frame.is_some() {
+            let Candidate { version: Registered { version, .. }, schema_type, json, .. } = if frame.is_some()
+            {
                 reading.with(first, frame, with_defaults).await?
             } else {
                 reading.unframed(first, with_defaults).await?
@@ -139,15 +140,22 @@ impl Reading<'_> {
     }
 
     /// Offers the versions of the subject to `choice`, and returns the error of the first that cannot decode the data.
-    async fn try_versions(&self, current: Registered, choice: &mut Choice<Registered>) -> Result<Option<RegistryError>> {
+    async fn try_versions(
+        &self,
+        current: Registered,
+        choice: &mut Choice<Registered>,
+    ) -> Result<Option<RegistryError>> {
         let key = &current.version.key;
-        let mut versions: Vec<_> = self.table.versions(&key.subject).filter(|version| version.key != *key).collect();
+        let mut versions: Vec<_> =
+            self.table.versions(&key.subject).filter(|version| version.key != *key).collect();
         versions.push(&current.version);
         let mut first_error = None;
         for version in versions.into_iter().rev().take(MAX_UNFRAMED_VERSIONS) {
             match choice.next_step() {
                 Next::Stop => break,
-                Next::DecodeIfItContradicts(chosen) if !self.contradicts(chosen, version.id).await? => continue,
+                Next::DecodeIfItContradicts(chosen) if !self.contradicts(chosen, version.id).await? => {
+                    continue;
+                }
                 Next::DecodeIfItContradicts(_) | Next::Decode => {}
             }
             match self.with(rules::registered(self.table, version)?, None, false).await {
@@ -189,7 +197,8 @@ impl Reading<'_> {
     ) -> BoxFuture<'a, Result<Candidate<Registered>>> {
         Box::pin(async move {
             let schema_type = schema.record.content.schema_type;
-            let codec = self.schemas.parsed(self.ctx, self.table, schema.version.id).await?.map_err(invalid)?;
+            let codec =
+                self.schemas.parsed(self.ctx, self.table, schema.version.id).await?.map_err(invalid)?;
             let body =
                 frame.map(|frame| frame.body(schema_type)).transpose().map_err(|e| invalid(e.to_string()))?;
             let (indexes, payload) = body.unzip();
