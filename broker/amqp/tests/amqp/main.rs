@@ -10,6 +10,8 @@ mod dead_letters;
 mod declaring;
 mod harness;
 mod imports;
+#[path = "../../../tests/in_process/mod.rs"]
+mod in_process;
 mod limits;
 mod management;
 mod memory;

@@ -1,13 +1,9 @@
-//! A cluster of one quorum member, some bookies and some brokers on free ports.
+//! Brokers with gRPC clients in a cluster of this process.
 
-use std::{collections::HashMap, future::Future, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
 use bytes::Bytes;
-use tempfile::TempDir;
-use tidemill_bookie::{BookieConfig, BookieHandle};
 use tidemill_broker::{BrokerConfig, BrokerHandle};
-use tidemill_meta::{MetaConfig, MetaHandle};
-use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_proto::{
     convert::code_of,
     v1::{
@@ -17,21 +13,12 @@ use tidemill_proto::{
 };
 use tidemill_record::{BatchBuilder, Compression, Limits, ProducerFields};
 use tidemill_runtime::{Health, Metrics, Supervisor};
-use tidemill_types::{ClusterId, ErrorCode};
+use tidemill_types::ErrorCode;
 use tonic::{Status, transport::Channel};
 use tonic_types::StatusExt;
 
-/// A condition that has not come true by then never will.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-pub(crate) struct Cluster {
-    pub(crate) sup: Supervisor,
-    pub(crate) meta_addr: String,
-    pub(crate) client: MetaClient,
-    pub(crate) meta: Option<MetaHandle>,
-    pub(crate) bookies: Vec<BookieHandle>,
-    _dir: TempDir,
-}
+use crate::in_process::series;
+pub(crate) use crate::in_process::{Cluster, within};
 
 pub(crate) struct Broker {
     pub(crate) handle: BrokerHandle,
@@ -42,58 +29,6 @@ pub(crate) struct Broker {
 }
 
 impl Cluster {
-    /// A quorum member and bookies; the cluster has no id yet.
-    pub(crate) async fn uninitialised(bookies: usize) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let sup = Supervisor::new(Health::new());
-        let listen = "127.0.0.1:0".parse().unwrap();
-        let config = MetaConfig {
-            data_dir: dir.path().join("meta"),
-            listen,
-            // A new broker gets its partitions at once, and not in the middle of a test.
-            rebalance_after_ms: 1,
-            ..MetaConfig::default()
-        };
-        let meta = tidemill_meta::start(config, &sup, &Metrics::new()).await.unwrap();
-        let meta_addr = meta.addr().to_string();
-        let mut started = Vec::new();
-        for i in 0..bookies {
-            let config = BookieConfig {
-                data_dirs: vec![dir.path().join(format!("bookie-{i}"))],
-                listen,
-                name: format!("bookie-{i}"),
-                meta: vec![meta_addr.clone()],
-                segment_bytes: 32 << 20,
-                ..BookieConfig::default()
-            };
-            started.push(tidemill_bookie::start(config, &sup, &Metrics::new()).await.unwrap());
-        }
-        let client = MetaClient::connect(MetaClientConfig::new(vec![meta_addr.clone()]), &sup);
-        Self { sup, meta_addr, client, meta: Some(meta), bookies: started, _dir: dir }
-    }
-
-    pub(crate) async fn initialise(&self) {
-        let id = ClusterId(uuid::Uuid::new_v4());
-        self.client.initialize(id, std::slice::from_ref(&self.meta_addr)).await.unwrap();
-    }
-
-    pub(crate) async fn start(bookies: usize) -> Self {
-        let c = Self::uninitialised(bookies).await;
-        c.initialise().await;
-        within("bookies", c.sup.health().ready()).await;
-        c
-    }
-
-    pub(crate) fn config(&self, name: &str) -> BrokerConfig {
-        BrokerConfig {
-            listen: "127.0.0.1:0".parse().unwrap(),
-            name: name.to_owned(),
-            meta: vec![self.meta_addr.clone()],
-            memory_bytes: 128 << 20,
-            ..BrokerConfig::default()
-        }
-    }
-
     /// Starts a broker; does not wait until it serves.
     pub(crate) async fn start_broker(&self, config: BrokerConfig) -> Broker {
         let sup = Supervisor::new(Health::new());
@@ -108,16 +43,6 @@ impl Cluster {
         let b = self.start_broker(self.config(name)).await;
         within("a broker", b.sup.health().ready()).await;
         b
-    }
-
-    pub(crate) async fn stop(mut self) {
-        for b in &self.bookies {
-            b.stop().await;
-        }
-        if let Some(m) = self.meta.take() {
-            m.stop().await;
-        }
-        self.sup.stop().await;
     }
 }
 
@@ -234,12 +159,8 @@ impl Broker {
 
     /// Value of a metric.
     pub(crate) fn metric(&self, name: &str) -> f64 {
-        let text = self.metrics.encode();
-        let line = text
-            .lines()
-            .find(|l| l.starts_with(name) && !l.starts_with('#'))
-            .unwrap_or_else(|| panic!("{name}: {text}"));
-        line.rsplit(' ').next().unwrap().parse().unwrap()
+        let value = series(&self.metrics, |line| line.starts_with(name));
+        value.unwrap_or_else(|| panic!("{name}: {}", self.metrics.encode())).parse().unwrap()
     }
 }
 
@@ -265,10 +186,6 @@ pub(crate) fn field(status: &Status) -> (String, String) {
     let v =
         status.get_details_bad_request().unwrap_or_else(|| panic!("no field: {status:?}")).field_violations;
     (v[0].field.clone(), v[0].description.clone())
-}
-
-pub(crate) async fn within<T>(what: &str, f: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, f).await.unwrap_or_else(|_| panic!("{what}: not in time"))
 }
 
 /// Asks again until there is an answer.

@@ -12,6 +12,8 @@ mod harness;
 mod health;
 mod hostile;
 mod huge;
+#[path = "../../../tests/in_process/mod.rs"]
+mod in_process;
 mod life;
 mod long_lists;
 mod markers;

@@ -1,36 +1,32 @@
-//! Clusters of one quorum member, one bookie and one broker, on free ports.
+//! Clusters in this process, each with one broker that has a Kafka listener and can mirror.
 
 use std::{
     net::SocketAddr,
-    sync::Arc,
+    ops::Deref,
     time::{Duration, Instant},
 };
 
-use tempfile::TempDir;
-use tidemill_bookie::{BookieConfig, BookieHandle};
-use tidemill_broker::{BrokerConfig, Front};
+use tidemill_broker::BrokerConfig;
 use tidemill_broker_core::{
-    Broker, Deadline, FrontContext, ListenerName, RequestContext, SourceConfig,
+    SourceConfig,
     api::{ApplyMirror, ExpiredProducer, MirrorProblemKind, MirrorStatus, Payload, ProduceRequest},
-    listener::{Authentication, Listener, Operation, Policy, QuotaPolicy},
 };
-use tidemill_meta::{MetaConfig, MetaHandle};
-use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_mirror::Timing;
-use tidemill_runtime::{Health, Metrics, Supervisor, SystemClock, net};
+use tidemill_runtime::net;
 use tidemill_types::{
-    ClusterId, Epoch,
+    Epoch,
     meta::Adoption,
     mirror::{MirrorPromotion, MirrorSpec, MirrorState, PromotionMode, StopReason},
     user::NamePattern,
 };
 use tokio::runtime::Runtime;
 
-use crate::kafka::{Kafka, redriven_batch};
+pub(crate) use crate::in_process::{ANY_PORT, PATIENCE};
+use crate::{
+    in_process::{BlockingCluster, Node, series},
+    kafka::{Kafka, redriven_batch},
+};
 
-/// What has not happened by then never will.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-pub(crate) const ANY_PORT: &str = "127.0.0.1:0";
 /// The name of each cluster's only mirror.
 pub(crate) const MIRROR: &str = "m";
 /// The name of the source that a cluster of a [`pair`] has.
@@ -49,18 +45,9 @@ pub(crate) struct Site {
 }
 
 pub(crate) struct Cluster {
-    pub(crate) core: Arc<Broker>,
-    pub(crate) ctx: RequestContext,
-    /// That of a request from another broker.
-    broker_ctx: RequestContext,
     pub(crate) address: SocketAddr,
-    pub(crate) metrics: Metrics,
-    broker_sup: Supervisor,
-    meta: Option<MetaHandle>,
-    bookie: BookieHandle,
-    sup: Supervisor,
-    runtime: Runtime,
-    _dir: TempDir,
+    broker: Node,
+    members: BlockingCluster,
 }
 
 pub(crate) fn source(name: &str, address: SocketAddr) -> SourceConfig {
@@ -103,79 +90,33 @@ impl Site {
 
     pub(crate) fn start(self, mirror_sources: Vec<SourceConfig>) -> Cluster {
         let Self { runtime, socket } = self;
-        let (dir, address, listen) =
-            (tempfile::tempdir().unwrap(), socket.local_addr(), ANY_PORT.parse().unwrap());
-        let (sup, meta, bookie) = runtime.block_on(Box::pin(async {
-            let sup = Supervisor::new(Health::new());
-            let config = MetaConfig { data_dir: dir.path().join("meta"), listen, ..MetaConfig::default() };
-            let meta = tidemill_meta::start(config, &sup, &Metrics::new()).await.unwrap();
-            let voters = vec![meta.addr().to_string()];
-            let config = BookieConfig {
-                data_dirs: vec![dir.path().join("bookie")],
-                listen,
-                name: "bookie-0".to_owned(),
-                meta: voters.clone(),
-                segment_bytes: 32 << 20,
-                ..BookieConfig::default()
-            };
-            let bookie = tidemill_bookie::start(config, &sup, &Metrics::new()).await.unwrap();
-            let quorum = MetaClient::connect(MetaClientConfig::new(voters.clone()), &sup);
-            quorum.initialize(ClusterId(uuid::Uuid::new_v4()), &voters).await.unwrap();
-            tokio::time::timeout(PATIENCE, sup.health().ready()).await.unwrap();
-            (sup, meta, bookie)
-        }));
+        let address = socket.local_addr();
+        let members = BlockingCluster::start(runtime);
         let config = BrokerConfig {
-            listen,
             kafka_listen: Some(address),
             // A mirror must not create topics even if its source would let it.
             kafka_auto_create_topics: true,
-            meta: vec![meta.addr().to_string()],
-            memory_bytes: 128 << 20,
-            max_copies: Some(1),
-            internal_partitions: 1,
             mirror_sources,
-            ..BrokerConfig::default()
+            ..members.config("broker-0")
         };
-        let metrics = Metrics::new();
-        let (broker_sup, core, ctx, broker_ctx) = runtime.block_on(Box::pin(async {
-            let (sup, (sender, context)) = (Supervisor::new(Health::new()), tokio::sync::oneshot::channel());
-            let spy = Front::new("test", move |context| async move { drop(sender.send(context)) });
-            let fronts = vec![
-                tidemill_kafka::front(socket, &config),
-                tidemill_mirror::front_with(&config, TIMING),
-                spy,
-            ];
-            let started =
-                tidemill_broker::start_with_fronts(Arc::new(SystemClock), config, fronts, &sup, &metrics);
-            started.await.unwrap();
-            tokio::time::timeout(PATIENCE, sup.health().ready()).await.unwrap();
-            let context: FrontContext = context.await.unwrap();
-            let (core, ctx) = (context.slot.get().unwrap().clone(), open_context(&context, false).await);
-            (sup, core, ctx, open_context(&context, true).await)
-        }));
-        let meta = Some(meta);
-        Cluster { core, ctx, broker_ctx, address, metrics, broker_sup, meta, bookie, sup, runtime, _dir: dir }
+        let broker = members.start_node(config, |config| {
+            vec![tidemill_kafka::front(socket, config), tidemill_mirror::front_with(config, TIMING)]
+        });
+        Cluster { address, broker, members }
     }
 }
 
-async fn open_context(context: &FrontContext, is_forwarded: bool) -> RequestContext {
-    let policy = Policy {
-        name: ListenerName("test"),
-        max_connections: 1,
-        authentication: Authentication::PerConnection,
-        quota: QuotaPolicy::Refuse,
-        operations: Vec::new(),
-    };
-    let session = Listener::new(policy, context).attach(net::ConnectionInfo::default()).unwrap();
-    let mut request = session.request(Operation::OTHER);
-    assert!(request.trust_broker(is_forwarded, None).await.unwrap());
-    request.admit(0, Deadline::NONE).await.unwrap().ctx
+impl Deref for Cluster {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        &self.broker
+    }
 }
 
 impl Cluster {
     pub(crate) fn run<T>(&self, work: impl Future<Output = T>) -> T {
-        let work = Box::pin(work);
-        self.runtime.block_on(async { tokio::time::timeout(PATIENCE, work).await.expect("it took too long") })
+        self.members.run(work)
     }
 
     /// Writes a record to partition 0 as a redrive does, and returns its offset.
@@ -259,23 +200,8 @@ impl Cluster {
 
     /// The value of the first series with this name.
     pub(crate) fn metric(&self, name: &str) -> u64 {
-        let text = self.metrics.encode();
-        let line = text.lines().find(|line| line.starts_with(name));
-        line.unwrap_or_else(|| panic!("no series {name}")).rsplit(' ').next().unwrap().parse().unwrap()
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        let meta = self.meta.take();
-        self.runtime.block_on(Box::pin(async {
-            self.broker_sup.stop().await;
-            self.bookie.stop().await;
-            if let Some(meta) = meta {
-                meta.stop().await;
-            }
-            self.sup.stop().await;
-        }));
+        let value = series(&self.metrics, |line| line.starts_with(name));
+        value.unwrap_or_else(|| panic!("no series {name}")).parse().unwrap()
     }
 }
 

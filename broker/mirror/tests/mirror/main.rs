@@ -5,6 +5,8 @@ mod copying;
 mod cutover;
 mod faults;
 mod harness;
+#[path = "../../../tests/in_process/mod.rs"]
+mod in_process;
 mod kafka;
 mod logins;
 mod omissions;

@@ -26,19 +26,18 @@ mod temporary;
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_broker::{BrokerConfig, BrokerHandle, Front};
+use tidemill_broker::BrokerConfig;
 use tidemill_broker_core::{
-    Broker, Deadline, FrontContext, ListenerName, RequestContext, RequestError,
+    Deadline, RequestContext, RequestError,
     api::{
         OutgoingMessage, QueueSpec, QueueStats, ReceiveRequest, ReceivedMessage, SentMessage, SettleRequest,
         Settlement, queue_keys as keys,
     },
-    listener::{Authentication, Listener, Operation, Policy, QuotaPolicy},
 };
-use tidemill_runtime::{Health, Metrics, Supervisor, SystemClock};
 use tidemill_types::ErrorCode;
 
 use crate::harness::{Cluster, eventually, within};
+pub(crate) use crate::in_process::Node;
 
 /// A lease that never runs out during a test.
 const LONG: (&str, &str) = (keys::LEASE, "3600000");
@@ -56,46 +55,15 @@ fn forwarded_ctx() -> RequestContext {
     CONTEXTS.get().unwrap()[1].with_deadline(Deadline::within(TIMEOUT))
 }
 
-async fn admit(context: &FrontContext, is_forwarded: bool) -> RequestContext {
-    let policy = Policy {
-        name: ListenerName("test"),
-        max_connections: 1,
-        authentication: Authentication::PerConnection,
-        quota: QuotaPolicy::Refuse,
-        operations: Vec::new(),
-    };
-    let session = Listener::new(policy, context).attach(Default::default()).unwrap();
-    let mut request = session.request(Operation::OTHER);
-    assert!(request.trust_broker(is_forwarded, None).await.unwrap());
-    request.admit(0, Deadline::NONE).await.unwrap().ctx
-}
-
-pub(crate) struct Node {
-    pub(crate) core: Arc<Broker>,
-    pub(crate) handle: BrokerHandle,
-    sup: Supervisor,
-    metrics: Metrics,
-}
-
 impl Node {
     pub(crate) async fn start(cluster: &Cluster, name: &str) -> Self {
         Self::start_with(cluster.config(name)).await
     }
 
     pub(crate) async fn start_with(config: BrokerConfig) -> Self {
-        let (sup, metrics) = (Supervisor::new(Health::new()), Metrics::new());
-        let (tx, context) = tokio::sync::oneshot::channel();
-        let front = Front::new("test", move |context| async move { drop(tx.send(context)) });
-        let config = BrokerConfig { internal_partitions: 1, ..config };
-        let started =
-            tidemill_broker::start_with_fronts(Arc::new(SystemClock), config, vec![front], &sup, &metrics);
-        let handle = started.await.unwrap();
-        within("a broker", sup.health().ready()).await;
-        let context = context.await.unwrap();
-        let contexts = [admit(&context, false).await, admit(&context, true).await];
-        CONTEXTS.get_or_init(|| contexts);
-        let core = context.slot.get().unwrap().clone();
-        Self { core, handle, sup, metrics }
+        let node = Self::with_fronts(BrokerConfig { internal_partitions: 1, ..config }, Vec::new()).await;
+        CONTEXTS.get_or_init(|| [node.ctx.clone(), node.broker_ctx.clone()]);
+        node
     }
 
     async fn create(&self, name: &str, settings: &[(&str, &str)]) {
