@@ -1,33 +1,42 @@
-//! Records and unpacks the data directories in `e2e/fixtures`, one for each feature level.
+//! The data directories in `e2e/fixtures`, one for each feature level.
 
 use std::{
     fs::{self, File},
     net::SocketAddr,
     path::{Path, PathBuf},
-    process::Command,
 };
 
 use anyhow::{Result, ensure};
-use flate2::read::GzDecoder;
 use tidemill_e2e::{Options, security::SecureCluster};
-use tokio::runtime::Runtime;
 
-use super::{LIMIT, data, wait_until};
+use super::{archive, data, set::Set};
 
-/// A fixture has the same objects twice, with these prefixes. One set is in the snapshot of the metadata, and the other only in the
-/// log after it.
+/// A fixture has the same objects twice, usually with these prefixes. One set is in the snapshot of the metadata, and the other only
+/// in the log after it.
 pub(super) const IN_SNAPSHOT: &str = "in-snapshot";
 pub(super) const IN_LOG: &str = "in-log";
 /// A fixture's part of the data directory. Certificates expire, so they are not in it.
 const STORED: [&str; 3] = ["meta-0", "bookie-0", "up.json"];
 
-/// The fixture of this feature level.
+/// The fixture of a feature level.
 #[derive(Clone, Copy)]
-pub(super) struct Fixture(pub(super) u32);
+pub(super) struct Fixture {
+    pub(super) level: u32,
+    /// The prefixes of the set in the snapshot, and of the set in the log.
+    pub(super) prefixes: [&'static str; 2],
+    /// Texts that the snapshot of the metadata contains.
+    pub(super) in_snapshot: &'static [&'static str],
+    /// A text of the second set, which the snapshot does not contain.
+    pub(super) only_in_log: &'static str,
+}
 
 impl Fixture {
-    fn path(self) -> PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("fixtures/level-{}.tar.gz", self.0))
+    pub(super) const fn new(level: u32, in_snapshot: &'static [&'static str]) -> Self {
+        Self { level, prefixes: [IN_SNAPSHOT, IN_LOG], in_snapshot, only_in_log: IN_LOG }
+    }
+
+    pub(super) fn path(self) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("fixtures/level-{}.tar.gz", self.level))
     }
 
     pub(super) fn check_absent(self) -> Result<()> {
@@ -35,12 +44,21 @@ impl Fixture {
         Ok(())
     }
 
+    /// Checks that the snapshot of the metadata in the directory `data` has the first set, and not the second.
+    pub(super) fn check_snapshot(self, data: &Path) -> Result<()> {
+        for text in self.in_snapshot {
+            ensure!(is_in_a_snapshot(data, text)?, "{text} is not in the snapshot");
+        }
+        ensure!(!is_in_a_snapshot(data, self.only_in_log)?, "{} is in the snapshot", self.only_in_log);
+        Ok(())
+    }
+
     pub(super) fn unpack(self, folder: &Path) -> Result<()> {
-        Ok(tar::Archive::new(GzDecoder::new(File::open(self.path())?)).unpack(folder)?)
+        archive::unpack(&File::open(self.path())?, folder)
     }
 
     /// A stopped cluster with the fixture's data, and with new certificates.
-    pub(super) fn open_secure(self, options: Options) -> Result<SecureCluster> {
+    pub(super) fn open(self, options: Options) -> Result<SecureCluster> {
         let bookies = (0..options.bookies).map(|n| format!("bookie-{n}"));
         let mut secure = SecureCluster::start(options)?;
         secure.cluster.kill_all()?;
@@ -49,19 +67,26 @@ impl Fixture {
             fs::remove_dir_all(data.join(member))?;
         }
         self.unpack(&data)?;
+        self.check_snapshot(&data)?;
         Ok(secure)
     }
 
-    /// Writes the fixture from the data directory of a stopped cluster, with the further `entries` of that directory.
-    pub(super) fn record(self, data: &Path, entries: &[&str]) -> Result<()> {
-        self.archive(data, &[&STORED[..], entries].concat())
+    /// A running cluster with the fixture's data.
+    pub(super) fn start(self, options: Options) -> Result<SecureCluster> {
+        let mut secure = self.open(options)?;
+        secure.cluster.up()?;
+        Ok(secure)
     }
 
-    /// Writes the fixture from exactly these entries of a folder. It needs GNU tar.
-    pub(super) fn archive(self, folder: &Path, entries: &[&str]) -> Result<()> {
-        let mut tar = Command::new("tar");
-        tar.args(["--sparse", "--sort=name", "--owner=0", "--group=0", "-czf"]).arg(self.path());
-        tidemill_e2e::run(tar.arg("-C").arg(folder).args(entries), b"", LIMIT)?.ok().map(drop)
+    /// Both sets of objects in a cluster with the fixture's data.
+    pub(super) fn sets(self, secure: &SecureCluster) -> [Set<'_>; 2] {
+        self.prefixes.map(|prefix| Set { secure, prefix })
+    }
+
+    /// Writes the fixture from the data directory of a stopped cluster, with the further `entries` of that directory.
+    pub(super) fn write(self, data: &Path, entries: &[&str]) -> Result<()> {
+        self.check_snapshot(data)?;
+        archive::pack(&self.path(), data, &[&STORED[..], entries].concat())
     }
 }
 
@@ -73,13 +98,12 @@ pub(super) fn options() -> Options {
 }
 
 /// [`options`] with further values for `--set`.
-pub(super) fn options_with(settings: impl IntoIterator<Item = String>, snapshot_often: bool) -> Options {
-    let often = snapshot_often.then(|| "meta.snapshot-every=10".to_owned());
-    Options { set: options().set.into_iter().chain(settings).chain(often).collect(), ..options() }
+pub(super) fn options_with(settings: impl IntoIterator<Item = String>) -> Options {
+    Options { set: options().set.into_iter().chain(settings).collect(), ..options() }
 }
 
-pub(super) fn options_with_amqp(amqp: SocketAddr, snapshot_often: bool) -> Options {
-    options_with([format!("broker.amqp-listen={amqp}")], snapshot_often)
+pub(super) fn options_with_amqp(amqp: SocketAddr) -> Options {
+    options_with([format!("broker.amqp-listen={amqp}")])
 }
 
 pub(super) fn is_in_a_snapshot(data: &Path, name: &str) -> Result<bool> {
@@ -94,24 +118,4 @@ pub(super) fn is_in_a_snapshot(data: &Path, name: &str) -> Result<bool> {
         }
     }
     Ok(false)
-}
-
-/// Checks that the snapshot of the metadata has all these texts, and nothing of the second set.
-pub(super) fn check_first_set_is_in_snapshot<'a>(
-    data: &Path,
-    texts: impl IntoIterator<Item = &'a str>,
-) -> Result<()> {
-    for text in texts {
-        ensure!(is_in_a_snapshot(data, text)?, "{text} is not in the snapshot");
-    }
-    ensure!(!is_in_a_snapshot(data, IN_LOG)?, "{IN_LOG} is in the snapshot");
-    Ok(())
-}
-
-/// Returns once a snapshot of the metadata has every earlier change. Each new credential of the user `marker` is a log entry.
-pub(super) fn force_snapshot(secure: &SecureCluster, runtime: &Runtime, marker: &str) -> Result<()> {
-    wait_until("a snapshot of the metadata", || {
-        runtime.block_on(secure.user(marker, &[]))?;
-        is_in_a_snapshot(&secure.cluster.data(), marker)
-    })
 }

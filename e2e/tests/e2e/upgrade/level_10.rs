@@ -11,7 +11,8 @@ use tonic::Code;
 
 use super::{
     LIMIT,
-    fixture::{Fixture, IN_LOG, IN_SNAPSHOT, is_in_a_snapshot, options, options_with},
+    fixture::{Fixture, IN_LOG, IN_SNAPSHOT, is_in_a_snapshot, options},
+    recording::snapshot_often,
 };
 use crate::orders;
 
@@ -25,7 +26,7 @@ struct Credentials {
     revoked: Vec<String>,
 }
 
-const FIXTURE: Fixture = Fixture(10);
+const FIXTURE: Fixture = Fixture::new(10, &[IN_SNAPSHOT]);
 
 /// A user with every field.
 fn user(name: &str) -> v1::User {
@@ -54,11 +55,9 @@ fn user(name: &str) -> v1::User {
 
 #[tokio::test]
 async fn data_of_feature_level_10_opens_whole() -> Result<()> {
-    let mut secure = FIXTURE.open_secure(options())?;
+    let mut secure = FIXTURE.start(options())?;
     let data = secure.cluster.data();
-    assert!(is_in_a_snapshot(&data, IN_SNAPSHOT)? && !is_in_a_snapshot(&data, IN_LOG)?);
     let credentials: Credentials = serde_json::from_slice(&fs::read(data.join(CREDENTIALS))?)?;
-    secure.cluster.up()?;
 
     let mut users = UsersClient::new(secure.channel().await?);
     let list = with_token(&secure.admin, v1::ListUsersRequest::default())?;
@@ -87,7 +86,7 @@ async fn data_of_feature_level_10_opens_whole() -> Result<()> {
 #[ignore = "writes e2e/fixtures/level-10.tar.gz, which must never change"]
 async fn record_feature_level_10() -> Result<()> {
     FIXTURE.check_absent()?;
-    let mut secure = SecureCluster::start(options_with([], true))?;
+    let mut secure = SecureCluster::start(snapshot_often(options()))?;
     let data = secure.cluster.data();
     orders::create(&secure).await?;
 
@@ -110,7 +109,6 @@ async fn record_feature_level_10() -> Result<()> {
     let rotated = secure.apply_user(user(IN_LOG)).await?.token;
     applied.push(secure.apply_user(user(IN_LOG)).await?);
     secure.cluster.kill_all()?;
-    ensure!(is_in_a_snapshot(&data, IN_SNAPSHOT)? && !is_in_a_snapshot(&data, IN_LOG)?);
 
     let valid = applied.into_iter().filter_map(|response| {
         let user = response.user?;
@@ -118,5 +116,5 @@ async fn record_feature_level_10() -> Result<()> {
     });
     let credentials = Credentials { valid: valid.collect(), revoked: vec![deleted, rotated] };
     fs::write(data.join(CREDENTIALS), serde_json::to_vec_pretty(&credentials)?)?;
-    FIXTURE.record(&data, &[CREDENTIALS])
+    FIXTURE.write(&data, &[CREDENTIALS])
 }

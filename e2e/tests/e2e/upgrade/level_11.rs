@@ -3,27 +3,16 @@
 //! The fixture has the same queues twice. One set is in the snapshots of the metadata and of the queue state, and the other only in the
 //! logs after them.
 
-use std::path::Path;
-
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use tidemill_e2e::security::SecureCluster;
+use tidemill_e2e::Cluster;
 
 use super::{
     data,
-    fixture::{
-        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options, options_with,
-    },
-    wait_until,
+    fixture::{Fixture, IN_SNAPSHOT, options},
+    recording::Recording,
+    set::{Set, force_state_snapshot},
 };
-
-const INTERNAL_SETTINGS: [&str; 5] = [
-    "internal.id",
-    "internal.dedup.salt",
-    "internal.earlier",
-    "internal.read.only.topics",
-    "internal.trimmed.topics",
-];
 
 /// The counts of each queue that are not 0.
 const COUNTS: [(&str, &str); 10] = [
@@ -42,100 +31,30 @@ const COUNTS: [(&str, &str); 10] = [
     ("@dead", "accepted=1 redriven=1"),
 ];
 
-const FIXTURE: Fixture = Fixture(11);
+const FIXTURE: Fixture = Fixture::new(
+    11,
+    &[
+        IN_SNAPSHOT,
+        "internal.id",
+        "internal.dedup.salt",
+        "internal.earlier",
+        "internal.read.only.topics",
+        "internal.trimmed.topics",
+    ],
+);
 
-/// Runs commands on one set of queues and topics. In a command, `@` stands for the prefix of their names.
-pub(super) struct Set<'a> {
-    pub(super) secure: &'a SecureCluster,
-    pub(super) prefix: &'a str,
-}
-
-impl Set<'_> {
-    /// Runs a command whose arguments contain no spaces.
-    pub(super) fn run_as(&self, token: &str, line: &str, input: &str) -> Result<String> {
-        let line = line.replace('@', &format!("{}-", self.prefix));
-        let args: Vec<&str> = line.split(' ').chain(["--quiet"]).collect();
-        Ok(self.secure.cli(token, &args, input.as_bytes())?.ok().with_context(|| line.clone())?.stdout)
+fn check_counts(set: &Set<'_>) -> Result<()> {
+    for (queue, expected) in COUNTS {
+        assert_eq!(set.counts(queue)?, expected, "{queue} of {}", set.prefix);
     }
-
-    pub(super) fn run(&self, line: &str) -> Result<String> {
-        self.run_as(&self.secure.admin, line, "")
-    }
-
-    /// Gives a command so many lines of input.
-    pub(super) fn write(&self, line: &str, count: usize) -> Result<()> {
-        self.run_as(&self.secure.admin, line, &"message\n".repeat(count)).map(drop)
-    }
-
-    pub(super) fn json(&self, line: &str) -> Result<Value> {
-        Ok(serde_json::from_str(&self.run(&format!("{line} -o json"))?)?)
-    }
-
-    pub(super) fn create_topic(&self, name: &str) -> Result<()> {
-        self.run(&format!("topic create {name} --retention unlimited")).map(drop)
-    }
-
-    /// Creates a topic that keeps its records, and a queue with the same name. `flags` is empty or begins with a space.
-    pub(super) fn create(&self, name: &str, flags: &str) -> Result<()> {
-        self.create_topic(name)?;
-        self.run(&format!("queue create {name} --topic {name}{flags}")).map(drop)
-    }
-
-    /// Receives one message, and runs `queue ack`, `queue release` or `queue reject` on it.
-    pub(super) fn settle(&self, verb: &str, queue: &str) -> Result<()> {
-        let receipt = self.run(&format!("queue receive {queue} --wait 30s -o receipt"))?;
-        self.run(&format!("queue {verb} {queue} {}", receipt.trim())).map(drop)
-    }
-
-    /// The counts in the form of [`COUNTS`]. The queue first reads its topic, and stores what it has read.
-    pub(super) fn counts(&self, queue: &str) -> Result<String> {
-        let queue = self.json(&format!("queue describe {queue}"))?;
-        let totals = "accepted available inFlight delayed moving acknowledged deadLettered redriven filtered purged dropped";
-        let reasons = "expired deliveryLimit rejected overflow deleted unreadable unknown";
-        let mut counts = Vec::new();
-        for (object, keys) in [(&queue, totals), (&queue["droppedBy"], reasons)] {
-            for key in keys.split(' ') {
-                let count = object[key].as_u64().with_context(|| format!("no {key} in {queue}"))?;
-                if count > 0 {
-                    counts.push(format!("{key}={count}"));
-                }
-            }
-        }
-        Ok(counts.join(" "))
-    }
-
-    pub(super) fn wait_for_count(&self, queue: &str, count: &str) -> Result<()> {
-        wait_until(&format!("{count} in {queue}"), || Ok(self.counts(queue)?.split(' ').any(|c| c == count)))
-    }
-
-    fn check_counts(&self) -> Result<()> {
-        for (queue, expected) in COUNTS {
-            assert_eq!(self.counts(queue)?, expected, "{queue} of {}", self.prefix);
-        }
-        Ok(())
-    }
-
-    /// Above 0 once a snapshot has replaced the earlier events of all queues.
-    pub(super) fn state_log_start(&self) -> Result<u64> {
-        let topic = self.json("topic describe __queue_state")?;
-        topic["partitions"][0]["logStart"].as_u64().with_context(|| format!("no log start in {topic}"))
-    }
-}
-
-fn check_metadata_snapshot(data: &Path) -> Result<()> {
-    check_first_set_is_in_snapshot(data, INTERNAL_SETTINGS.into_iter().chain([IN_SNAPSHOT]))
+    Ok(())
 }
 
 #[test]
 fn data_of_feature_level_11_opens_whole() -> Result<()> {
-    let mut secure = FIXTURE.open_secure(options())?;
-    let data = secure.cluster.data();
-    check_metadata_snapshot(&data)?;
-    secure.cluster.up()?;
-
-    for prefix in [IN_SNAPSHOT, IN_LOG] {
-        let set = Set { secure: &secure, prefix };
-        set.check_counts()?;
+    let mut secure = FIXTURE.start(options())?;
+    for set in FIXTURE.sets(&secure) {
+        check_counts(&set)?;
         check_settings(&set)?;
         check_headers(&set)?;
     }
@@ -255,45 +174,21 @@ fn record(set: &Set<'_>, reader: &str) -> Result<()> {
     record_tally(set)?;
     record_settings(set, reader)?;
     record_headers(set)?;
-    set.check_counts()
-}
-
-/// A snapshot of the queue state starts after 4 MiB of events. Each release stores its error, which compresses well.
-pub(super) fn force_state_snapshot(set: &Set<'_>) -> Result<()> {
-    set.run("queue create filler")?;
-    set.write("queue send filler", 200)?;
-    let error = "e".repeat(1_000);
-    wait_until("a snapshot of the queue state", || {
-        let receipts = set.run("queue receive filler --max 200 --wait 30s -o receipt")?;
-        set.run(&format!("queue release filler {} --error {error}", receipts.trim().replace('\n', " ")))?;
-        Ok(set.state_log_start()? > 0)
-    })?;
-    set.run("queue delete filler --yes").map(drop)
+    check_counts(set)
 }
 
 #[test]
 #[ignore = "writes e2e/fixtures/level-11.tar.gz, which must never change"]
 fn record_feature_level_11() -> Result<()> {
-    FIXTURE.check_absent()?;
-    let runtime = tokio::runtime::Runtime::new()?;
-    let mut secure = SecureCluster::start(options_with([], true))?;
-    let data = secure.cluster.data();
-    let reader = runtime.block_on(secure.user("reader", &["read:topic:*", "manage:group:*"]))?;
+    let mut recording = Recording::start(FIXTURE, options())?;
+    let reader =
+        recording.runtime.block_on(recording.secure.user("reader", &["read:topic:*", "manage:group:*"]))?;
+    record(&recording.set(), &reader)?;
+    force_state_snapshot(&recording.set())?;
+    let log_start = recording.set().state_log_start()?;
 
-    let set = Set { secure: &secure, prefix: IN_SNAPSHOT };
-    record(&set, &reader)?;
-    force_state_snapshot(&set)?;
-    let log_start = set.state_log_start()?;
-    force_snapshot(&secure, &runtime, "last-change")?;
-
-    secure.cluster.stop()?;
-    *secure.cluster.options_mut() = options();
-    secure.cluster.up()?;
-    let set = Set { secure: &secure, prefix: IN_LOG };
-    record(&set, &reader)?;
-    ensure!(set.state_log_start()? == log_start, "a second snapshot has replaced the events");
-    secure.cluster.kill_all()?;
-    check_metadata_snapshot(&data)?;
-
-    FIXTURE.record(&data, &[])
+    recording.restart(Cluster::stop)?;
+    record(&recording.set(), &reader)?;
+    ensure!(recording.set().state_log_start()? == log_start, "a second snapshot has replaced the events");
+    recording.finish(&[])
 }

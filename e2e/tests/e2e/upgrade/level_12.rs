@@ -24,9 +24,10 @@ use tokio::runtime::Runtime;
 
 use super::{
     data,
-    fixture::{Fixture, IN_LOG, IN_SNAPSHOT, force_snapshot, is_in_a_snapshot, options, options_with},
+    fixture::{Fixture, IN_LOG, IN_SNAPSHOT, is_in_a_snapshot, options, options_with},
     kafka::Kafka,
-    level_11::Set,
+    recording::{Recording, force_snapshot, snapshot_often},
+    set::Set,
     wait_until,
 };
 
@@ -58,35 +59,28 @@ const TOPIC_KEYS: [(&str, &str); 3] = [
 /// The generated tokens, by user.
 type Tokens = BTreeMap<String, String>;
 
-const FIXTURE: Fixture = Fixture(12);
+const FIXTURE: Fixture = Fixture::new(
+    12,
+    &[
+        "in-snapshot-annotated",
+        "user:in-snapshot-reader",
+        "annotation.note",
+        "internal.newest.topic",
+        "internal.subscribed",
+        "/bucket",
+    ],
+);
 
 fn name(set: &Set<'_>, suffix: &str) -> String {
     format!("{}-{suffix}", set.prefix)
 }
 
 /// Starts the stopped cluster with its bucket. The site is fixed, so the bucket's `writer` object fits wherever the directory is.
-fn start_with_bucket(secure: &mut SecureCluster, snapshot_often: bool) -> Result<()> {
+fn start_with_bucket(secure: &mut SecureCluster) -> Result<()> {
     let offload = format!("broker.offload={}", secure.cluster.data().join(BUCKET).display());
     *secure.cluster.options_mut() =
-        options_with([offload, "broker.offload-site=fixture".to_owned()], snapshot_often);
+        snapshot_often(options_with([offload, "broker.offload-site=fixture".to_owned()]));
     secure.cluster.up()
-}
-
-/// Looks for what no response shows.
-fn check_snapshot(data: &Path, prefix: &str) -> Result<()> {
-    let own = [format!("{prefix}-annotated"), format!("user:{prefix}-reader")];
-    let keys = ["annotation.note", "internal.newest.topic", "internal.subscribed"];
-    for text in own.iter().map(String::as_str).chain(keys) {
-        ensure!(is_in_a_snapshot(data, text)?, "{text} is not in the snapshot");
-    }
-    Ok(())
-}
-
-fn check_recorded_snapshot(data: &Path) -> Result<()> {
-    check_snapshot(data, IN_SNAPSHOT)?;
-    ensure!(is_in_a_snapshot(data, &format!("/{BUCKET}"))?, "the bucket's URL is not in the snapshot");
-    ensure!(!is_in_a_snapshot(data, IN_LOG)?, "{IN_LOG} is in the snapshot");
-    Ok(())
 }
 
 /// Joins a share group, which creates its queue or adds the topics to it.
@@ -115,15 +109,13 @@ fn log_in(set: &Set<'_>, tokens: &Tokens, user: &str) -> Result<Kafka> {
 #[test]
 fn data_of_feature_level_12_opens_whole() -> Result<()> {
     let runtime = Runtime::new()?;
-    let mut secure = FIXTURE.open_secure(options())?;
+    let mut secure = FIXTURE.open(options())?;
     let data = secure.cluster.data();
-    check_recorded_snapshot(&data)?;
     let tokens: Tokens = serde_json::from_slice(&fs::read(data.join(TOKENS))?)?;
     check_restore(&data.join(BUCKET))?;
-    start_with_bucket(&mut secure, true)?;
+    start_with_bucket(&mut secure)?;
 
-    for prefix in [IN_SNAPSHOT, IN_LOG] {
-        let set = Set { secure: &secure, prefix };
+    for set in FIXTURE.sets(&secure) {
         check_users(&set, &runtime, &tokens)?;
         check_topics_and_queues(&set, &tokens)?;
     }
@@ -134,8 +126,8 @@ fn data_of_feature_level_12_opens_whole() -> Result<()> {
     ensure!(!data.join(BUCKET).join("conflict").exists(), "the cluster has lost its writer tokens");
 
     force_snapshot(&secure, &runtime, "after-the-upgrade")?;
-    for prefix in [IN_SNAPSHOT, IN_LOG] {
-        check_snapshot(&data, prefix)?;
+    for text in FIXTURE.in_snapshot.iter().chain(&["in-log-annotated", "user:in-log-reader"]) {
+        ensure!(is_in_a_snapshot(&data, text)?, "{text} is not in the new snapshot");
     }
     secure.cluster.kill_all()
 }
@@ -240,24 +232,19 @@ fn record(set: &Set<'_>, runtime: &Runtime, tokens: &mut Tokens) -> Result<()> {
 #[test]
 #[ignore = "writes e2e/fixtures/level-12.tar.gz, which must never change"]
 fn record_feature_level_12() -> Result<()> {
-    FIXTURE.check_absent()?;
-    let (runtime, mut tokens) = (Runtime::new()?, Tokens::new());
     let mut secure = SecureCluster::start(options())?;
     let data = secure.cluster.data();
     secure.cluster.stop()?;
     fs::create_dir(data.join(BUCKET))?;
+    start_with_bucket(&mut secure)?;
+    let mut recording = Recording::new(FIXTURE, secure)?;
+    let mut tokens = Tokens::new();
+    record(&recording.set(), &recording.runtime, &mut tokens)?;
 
-    start_with_bucket(&mut secure, true)?;
-    record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &runtime, &mut tokens)?;
-    force_snapshot(&secure, &runtime, "last-change")?;
-    secure.cluster.stop()?;
-
-    start_with_bucket(&mut secure, false)?;
-    record(&Set { secure: &secure, prefix: IN_LOG }, &runtime, &mut tokens)?;
-    secure.cluster.kill_all()?;
-    check_recorded_snapshot(&data)?;
+    recording.restart(Cluster::stop)?;
+    record(&recording.set(), &recording.runtime, &mut tokens)?;
+    recording.secure.cluster.kill_all()?;
     check_restore(&data.join(BUCKET))?;
-
     fs::write(data.join(TOKENS), serde_json::to_vec_pretty(&tokens)?)?;
-    FIXTURE.record(&data, &[BUCKET, TOKENS])
+    recording.finish(&[BUCKET, TOKENS])
 }

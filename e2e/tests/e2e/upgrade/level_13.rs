@@ -6,7 +6,7 @@
 //!
 //! The prefix of a set is also a virtual host. So `@-held` is the stored name of the AMQP queue `held`.
 
-use std::{net::SocketAddr, path::Path};
+use std::net::SocketAddr;
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
@@ -17,16 +17,15 @@ use tidemill_amqp_wire::{
         QueueDeclare, QueueDelete, QueuePurge,
     },
 };
-use tidemill_e2e::security::{SecureCluster, with_token};
+use tidemill_e2e::{Cluster, security::with_token};
 use tidemill_proto::v1::{self, users_client::UsersClient};
 use tokio::runtime::Runtime;
 
 use super::{
     amqp::Amqp,
-    fixture::{
-        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options_with_amqp,
-    },
-    level_11::{Set, force_state_snapshot},
+    fixture::{Fixture, options_with_amqp},
+    recording::Recording,
+    set::{Set, force_state_snapshot},
 };
 
 /// An AMQP name that is not valid as a stored one.
@@ -58,7 +57,18 @@ metadata: {name: @claimed}
 spec: {clusterRef: {name: demo}, type: Direct, bindings: [{exchange: @events, key: claimed}]}
 ";
 
-const FIXTURE: Fixture = Fixture(13);
+pub(super) const FIXTURE: Fixture = Fixture::new(
+    13,
+    &[
+        "in-snapshot-events",
+        "in-snapshot--temporary",
+        "internal.session",
+        "internal.exclusive",
+        "declared.durable",
+        "amqp.name",
+        "amqp.alternate",
+    ],
+);
 
 fn expand(set: &Set<'_>, text: &str) -> String {
     text.replace('@', &format!("{}-", set.prefix))
@@ -105,22 +115,11 @@ fn publish_order(amqp: &mut Amqp) -> Result<()> {
     amqp.publish(method, &properties)
 }
 
-fn check_metadata_snapshot(data: &Path) -> Result<()> {
-    let own = ["events", "-temporary"].map(|name| format!("{IN_SNAPSHOT}-{name}"));
-    let keys = ["internal.session", "internal.exclusive", "declared.durable", "amqp.name", "amqp.alternate"];
-    check_first_set_is_in_snapshot(data, own.iter().map(String::as_str).chain(keys))
-}
-
 #[test]
 fn data_of_feature_level_13_opens_whole() -> Result<()> {
     let (runtime, amqp) = (Runtime::new()?, tidemill_e2e::free()?);
-    let mut secure = FIXTURE.open_secure(options_with_amqp(amqp, false))?;
-    let data = secure.cluster.data();
-    check_metadata_snapshot(&data)?;
-    secure.cluster.up()?;
-
-    for prefix in [IN_SNAPSHOT, IN_LOG] {
-        let set = Set { secure: &secure, prefix };
+    let mut secure = FIXTURE.start(options_with_amqp(amqp))?;
+    for set in FIXTURE.sets(&secure) {
         check_exchanges(&set)?;
         check_grant(&set, &runtime)?;
         check_queues(&set)?;
@@ -294,27 +293,14 @@ fn record(set: &Set<'_>, runtime: &Runtime, address: SocketAddr) -> Result<Amqp>
 #[test]
 #[ignore = "writes e2e/fixtures/level-13.tar.gz, which must never change"]
 fn record_feature_level_13() -> Result<()> {
-    FIXTURE.check_absent()?;
-    let (runtime, amqp) = (Runtime::new()?, tidemill_e2e::free()?);
-    let mut secure = SecureCluster::start(options_with_amqp(amqp, true))?;
-    let data = secure.cluster.data();
+    let amqp = tidemill_e2e::free()?;
+    let mut recording = Recording::start(FIXTURE, options_with_amqp(amqp))?;
+    let _open_at_the_first_kill = record(&recording.set(), &recording.runtime, amqp)?;
+    force_state_snapshot(&recording.set())?;
+    let log_start = recording.set().state_log_start()?;
 
-    let set = Set { secure: &secure, prefix: IN_SNAPSHOT };
-    let connection = record(&set, &runtime, amqp)?;
-    force_state_snapshot(&set)?;
-    let log_start = set.state_log_start()?;
-    force_snapshot(&secure, &runtime, "last-change")?;
-    secure.cluster.kill_all()?;
-    drop(connection);
-
-    *secure.cluster.options_mut() = options_with_amqp(amqp, false);
-    secure.cluster.up()?;
-    let set = Set { secure: &secure, prefix: IN_LOG };
-    let connection = record(&set, &runtime, amqp)?;
-    ensure!(set.state_log_start()? == log_start, "a second snapshot has replaced the events");
-    secure.cluster.kill_all()?;
-    drop(connection);
-    check_metadata_snapshot(&data)?;
-
-    FIXTURE.record(&data, &[])
+    recording.restart(Cluster::kill_all)?;
+    let _open_at_the_second_kill = record(&recording.set(), &recording.runtime, amqp)?;
+    ensure!(recording.set().state_log_start()? == log_start, "a second snapshot has replaced the events");
+    recording.finish(&[])
 }

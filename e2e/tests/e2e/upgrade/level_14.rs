@@ -3,26 +3,24 @@
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
-use std::{net::SocketAddr, path::Path};
+use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tidemill_amqp_wire::methods::QueueDeclare;
-use tidemill_e2e::security::SecureCluster;
-use tokio::runtime::Runtime;
+use tidemill_e2e::Cluster;
 
 use super::{
     amqp::Amqp,
-    fixture::{
-        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options_with_amqp,
-    },
-    level_11::Set,
+    fixture::{Fixture, options_with_amqp},
+    recording::Recording,
+    set::Set,
     wait_until,
 };
 
 const PRECONDITION_FAILED: u16 = 406;
 
-const FIXTURE: Fixture = Fixture(14);
+const FIXTURE: Fixture = Fixture::new(14, &["in-snapshot-shop", "retention.overflow", "internal.paused"]);
 
 fn tenant(set: &Set<'_>, name: &str) -> Result<Value> {
     let all = set.json("tenant list")?;
@@ -39,13 +37,6 @@ fn refused(result: Result<()>, why: &str) -> Result<()> {
 
 fn generated() -> QueueDeclare {
     QueueDeclare { exclusive: true, ..QueueDeclare::default() }
-}
-
-fn check_metadata_snapshot(data: &Path) -> Result<()> {
-    check_first_set_is_in_snapshot(
-        data,
-        [format!("{IN_SNAPSHOT}-shop").as_str(), "retention.overflow", "internal.paused"],
-    )
 }
 
 fn check(set: &Set<'_>) -> Result<()> {
@@ -66,12 +57,8 @@ fn check(set: &Set<'_>) -> Result<()> {
 #[test]
 fn data_of_feature_level_14_opens_whole() -> Result<()> {
     let address = tidemill_e2e::free()?;
-    let mut secure = FIXTURE.open_secure(options_with_amqp(address, false))?;
-    let data = secure.cluster.data();
-    check_metadata_snapshot(&data)?;
-    secure.cluster.up()?;
-    for prefix in [IN_SNAPSHOT, IN_LOG] {
-        let set = Set { secure: &secure, prefix };
+    let mut secure = FIXTURE.start(options_with_amqp(address))?;
+    for set in FIXTURE.sets(&secure) {
         check(&set)?;
         set.run("queue resume @paused")?;
         set.settle("ack", "@paused")?;
@@ -109,24 +96,13 @@ fn record(set: &Set<'_>, address: SocketAddr) -> Result<Amqp> {
 #[test]
 #[ignore = "writes e2e/fixtures/level-14.tar.gz, which must never change"]
 fn record_feature_level_14() -> Result<()> {
-    FIXTURE.check_absent()?;
-    let (runtime, address) = (Runtime::new()?, tidemill_e2e::free()?);
-    let mut secure = SecureCluster::start(options_with_amqp(address, true))?;
-    let data = secure.cluster.data();
+    let address = tidemill_e2e::free()?;
+    let mut recording = Recording::start(FIXTURE, options_with_amqp(address))?;
+    let _open_at_the_first_kill = record(&recording.set(), address)?;
 
-    let connection = record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, address)?;
-    force_snapshot(&secure, &runtime, "last-change")?;
-    secure.cluster.kill_all()?;
-    drop(connection);
-
-    *secure.cluster.options_mut() = options_with_amqp(address, false);
-    secure.cluster.up()?;
-    let earlier = Set { secure: &secure, prefix: IN_SNAPSHOT };
+    recording.restart(Cluster::kill_all)?;
+    let [earlier, _] = FIXTURE.sets(&recording.secure);
     wait_until("the end of the old session", || Ok(tenant(&earlier, "shop")?["usage"]["queues"] == 0))?;
-    let connection = record(&Set { secure: &secure, prefix: IN_LOG }, address)?;
-    secure.cluster.kill_all()?;
-    drop(connection);
-    check_metadata_snapshot(&data)?;
-
-    FIXTURE.record(&data, &[])
+    let _open_at_the_second_kill = record(&recording.set(), address)?;
+    recording.finish(&[])
 }

@@ -3,7 +3,7 @@
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
-use std::{net::SocketAddr, path::Path, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -13,13 +13,12 @@ use tokio::runtime::Runtime;
 
 use super::{
     data,
-    fixture::{
-        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, is_in_a_snapshot, options, options_with,
-    },
+    fixture::{Fixture, IN_LOG, IN_SNAPSHOT, is_in_a_snapshot, options, options_with},
+    recording::snapshot_often,
     wait_until,
 };
 
-const FIXTURE: Fixture = Fixture(15);
+const FIXTURE: Fixture = Fixture::new(15, &["in-snapshot-mirror", "mirror.promoted.digest", "read.only"]);
 
 /// One set of objects in one cluster. In a name or a command, `@` stands for the prefix of their names.
 struct Set<'a> {
@@ -111,13 +110,6 @@ impl<'a> Set<'a> {
     }
 }
 
-fn check_metadata_snapshot(data: &Path) -> Result<()> {
-    check_first_set_is_in_snapshot(
-        data,
-        [format!("{IN_SNAPSHOT}-mirror").as_str(), "mirror.promoted.digest", "read.only"],
-    )
-}
-
 /// It changes nothing.
 fn check(set: &Set<'_>) -> Result<()> {
     for (topic, expected, range, offsets) in [
@@ -149,7 +141,7 @@ fn data_of_feature_level_15_opens_whole() -> Result<()> {
     // The brokers have no source, so the mirrors connect to nothing.
     let mut cluster = Cluster::with_data(options(), |root| {
         FIXTURE.unpack(&root.join("data"))?;
-        check_metadata_snapshot(&root.join("data"))
+        FIXTURE.check_snapshot(&root.join("data"))
     })?;
     for prefix in [IN_SNAPSHOT, IN_LOG] {
         let set = Set::new(&cluster, prefix)?;
@@ -216,9 +208,9 @@ fn record(source: &Cluster, target: &mut Cluster, prefix: &str) -> Result<()> {
     check(&target)
 }
 
-fn target_options(source: SocketAddr, snapshot_often: bool) -> Options {
+fn target_options(source: SocketAddr) -> Options {
     let sources = json!([{"name": "old", "bootstrap-servers": [source.to_string()]}]);
-    options_with([format!("broker.mirror-sources={sources}")], snapshot_often)
+    options_with([format!("broker.mirror-sources={sources}")])
 }
 
 #[test]
@@ -227,7 +219,7 @@ fn record_feature_level_15() -> Result<()> {
     FIXTURE.check_absent()?;
     let kafka = tidemill_e2e::free()?;
     let source = Cluster::with_args(options(), &[&format!("--kafka={kafka}")], &[])?;
-    let mut target = Cluster::start(target_options(kafka, true))?;
+    let mut target = Cluster::start(snapshot_often(target_options(kafka)))?;
     let (data, mut changes) = (target.data(), 0);
 
     record(&source, &mut target, IN_SNAPSHOT)?;
@@ -239,11 +231,9 @@ fn record_feature_level_15() -> Result<()> {
     })?;
     target.kill_all()?;
 
-    *target.options_mut() = target_options(kafka, false);
+    *target.options_mut() = target_options(kafka);
     target.up()?;
     record(&source, &mut target, IN_LOG)?;
     target.kill_all()?;
-    check_metadata_snapshot(&data)?;
-
-    FIXTURE.record(&data, &[])
+    FIXTURE.write(&data, &[])
 }

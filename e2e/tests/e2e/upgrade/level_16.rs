@@ -18,28 +18,29 @@ mod streams;
 mod subject_claims;
 mod validation;
 
-use std::{net::SocketAddr, path::Path};
+use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
 use serde_json::json;
-use tidemill_e2e::{Options, security::SecureCluster};
+use tidemill_e2e::{Cluster, Options};
 use tidemill_kafka_wire::{
     Code,
     messages::{ConfigChange, ConfigChanges, IncrementalAlterConfigsRequest},
 };
-use tokio::runtime::Runtime;
 
 use super::{
-    fixture::{
-        Fixture, IN_LOG, IN_SNAPSHOT, check_first_set_is_in_snapshot, force_snapshot, options, options_with,
-        options_with_amqp,
-    },
+    fixture::{Fixture, IN_LOG, IN_SNAPSHOT, options, options_with, options_with_amqp},
     kafka::Kafka,
-    level_11::Set,
     level_12::subscribe,
+    level_13,
+    recording::Recording,
+    set::Set,
 };
 
-const FIXTURE: Fixture = Fixture(16);
+pub(super) const FIXTURE: Fixture = Fixture::new(
+    16,
+    &["in-snapshot-team/", "in-snapshot-node", "internal.owner", "\u{10FFFF}owner", "exchange.on.refusal"],
+);
 pub(super) const GRANTS: &str = "--allow all:queue:@* --allow all:exchange:@*";
 /// Kafka's numbers for the resource type of a group, and for setting a key.
 const GROUP: i8 = 32;
@@ -53,14 +54,6 @@ pub(super) fn with_three_bookies(options: Options) -> Options {
 /// It is too long for the history of a dead letter, so it gets a header of its own.
 fn long_key() -> String {
     "k".repeat(300)
-}
-
-fn check_metadata_snapshot(data: &Path) -> Result<()> {
-    let owner = format!("{IN_SNAPSHOT}-team/");
-    check_first_set_is_in_snapshot(
-        data,
-        [&owner, &format!("{IN_SNAPSHOT}-node"), "internal.owner", "\u{10FFFF}owner", "exchange.on.refusal"],
-    )
 }
 
 /// The routes that pass these filters and start in the set, with `@` for its prefix.
@@ -119,13 +112,10 @@ fn check_share_owner(set: &Set<'_>) -> Result<()> {
 #[test]
 fn data_of_feature_level_16_opens_whole() -> Result<()> {
     let amqp = tidemill_e2e::free()?;
-    let (registry, mut options) = (tidemill_e2e::free()?, options_with_amqp(amqp, false));
+    let (registry, mut options) = (tidemill_e2e::free()?, options_with_amqp(amqp));
     options.set.push(schemas::setting(registry));
-    let mut secure = FIXTURE.open_secure(with_three_bookies(options))?;
-    check_metadata_snapshot(&secure.cluster.data())?;
-    secure.cluster.up()?;
-    for prefix in [IN_SNAPSHOT, IN_LOG] {
-        let set = Set { secure: &secure, prefix };
+    let mut secure = FIXTURE.start(with_three_bookies(options))?;
+    for set in FIXTURE.sets(&secure) {
         moves::check(&set)?;
         check_owners(&set)?;
         set.run("exchange publish @events message")?;
@@ -135,8 +125,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
         }
         check_new_rule(&set)?;
     }
-    for prefix in [IN_SNAPSHOT, IN_LOG] {
-        let set = Set { secure: &secure, prefix };
+    for set in FIXTURE.sets(&secure) {
         check_headers(&set)?;
         denials::check(&set)?;
         logins::check(&set)?;
@@ -156,8 +145,7 @@ fn data_of_feature_level_16_opens_whole() -> Result<()> {
 
 #[test]
 fn routes_of_an_earlier_level_are_listed_and_work_without_an_owner() -> Result<()> {
-    let mut secure = Fixture(13).open_secure(options())?;
-    secure.cluster.up()?;
+    let mut secure = level_13::FIXTURE.start(options())?;
     let set = Set { secure: &secure, prefix: IN_LOG };
     let before = routes(&set, "--unowned")?;
     let binding = "exchange @unrouted -> queue @other".to_owned();
@@ -244,7 +232,6 @@ fn record(set: &Set<'_>, source: &mirrors::Source, management: SocketAddr) -> Re
 #[test]
 #[ignore = "writes e2e/fixtures/level-16.tar.gz, which must not change once the level is released"]
 fn record_feature_level_16() -> Result<()> {
-    FIXTURE.check_absent()?;
     let source = mirrors::Source::start()?;
     let management = tidemill_e2e::free()?;
     let amqp = tidemill_e2e::free()?;
@@ -258,25 +245,20 @@ fn record_feature_level_16() -> Result<()> {
             format!("broker.amqp-listen={amqp}"),
         ]
     };
-    let mut secure = SecureCluster::start(with_three_bookies(options_with(node(IN_SNAPSHOT), true)))?;
-    let data = secure.cluster.data();
+    let record_set = |set: &Set<'_>| {
+        schemas::create(set, registry)?;
+        streams::create(set, amqp)?;
+        record(set, &source, management)
+    };
+    let mut recording = Recording::start(FIXTURE, with_three_bookies(options_with(node(IN_SNAPSHOT))))?;
+    record_set(&recording.set())?;
+    mirrors::settle(&recording.set(), &source)?;
 
-    schemas::create(&Set { secure: &secure, prefix: IN_SNAPSHOT }, registry)?;
-    streams::create(&Set { secure: &secure, prefix: IN_SNAPSHOT }, amqp)?;
-    record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source, management)?;
-    mirrors::settle(&Set { secure: &secure, prefix: IN_SNAPSHOT }, &source)?;
-    force_snapshot(&secure, &Runtime::new()?, "last-change")?;
-    secure.cluster.stop()?;
-
-    *secure.cluster.options_mut() =
-        Options { processes: true, ..with_three_bookies(options_with(node(IN_LOG), false)) };
-    secure.cluster.up()?;
-    schemas::create(&Set { secure: &secure, prefix: IN_LOG }, registry)?;
-    streams::create(&Set { secure: &secure, prefix: IN_LOG }, amqp)?;
-    record(&Set { secure: &secure, prefix: IN_LOG }, &source, management)?;
-    moves::record(&secure)?;
-    mirrors::settle(&Set { secure: &secure, prefix: IN_LOG }, &source)?;
-    secure.cluster.kill_all()?;
-    check_metadata_snapshot(&data)?;
-    FIXTURE.record(&data, &["bookie-1", "bookie-2"])
+    *recording.secure.cluster.options_mut() =
+        Options { processes: true, ..with_three_bookies(options_with(node(IN_LOG))) };
+    recording.restart(Cluster::stop)?;
+    record_set(&recording.set())?;
+    moves::record(&recording.secure)?;
+    mirrors::settle(&recording.set(), &source)?;
+    recording.finish(&["bookie-1", "bookie-2"])
 }

@@ -4,36 +4,33 @@
 //! The fixture continues that of level 16, because only an upgraded cluster has users from before. It adds the same objects twice.
 //! One set is in the snapshot of the metadata, and the other only in the log after it.
 
-use std::{net::SocketAddr, path::Path};
+use std::net::SocketAddr;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use serde_json::json;
-use tokio::runtime::Runtime;
+use tidemill_e2e::Cluster;
 
 use super::{
-    fixture::{self, Fixture, force_snapshot, is_in_a_snapshot, options, options_with},
+    fixture::{self, Fixture, options, options_with},
     kafka::Kafka,
-    level_11::Set,
-    level_16::{GRANTS, logins, routes, with_three_bookies},
+    level_16::{self, GRANTS, logins, routes, with_three_bookies},
+    recording::{Recording, snapshot_often},
+    set::Set,
 };
 
-const FIXTURE: Fixture = Fixture(17);
+const FIXTURE: Fixture = Fixture {
+    level: 17,
+    prefixes: [IN_SNAPSHOT, "second"],
+    in_snapshot: &["first-reader/", "first-rabbit/", "user:admin/", "fetch.merge.batches"],
+    only_in_log: "second-reader",
+};
 const IN_SNAPSHOT: &str = "first";
-const IN_LOG: &str = "second";
 const PASSWORD: &str = "not the token";
 
 /// The objects of level 16 whose owner was deleted after the upgrade, at the same time as this set was added.
 fn older<'a>(set: &Set<'a>) -> Set<'a> {
     let prefix = if set.prefix == IN_SNAPSHOT { fixture::IN_SNAPSHOT } else { fixture::IN_LOG };
     Set { secure: set.secure, prefix }
-}
-
-fn check_metadata_snapshot(data: &Path) -> Result<()> {
-    for text in ["first-reader/", "first-rabbit/", "user:admin/", "fetch.merge.batches"] {
-        ensure!(is_in_a_snapshot(data, text)?, "{text} is not in the snapshot");
-    }
-    ensure!(!is_in_a_snapshot(data, "second-reader")?, "the second set is in the snapshot");
-    Ok(())
 }
 
 /// Each owner keeps its route or loses it only because of its terms. It changes nothing.
@@ -48,16 +45,13 @@ fn check_routes(set: &Set<'_>) -> Result<()> {
 
 #[test]
 fn data_of_feature_level_17_opens_whole() -> Result<()> {
-    let mut secure = FIXTURE.open_secure(with_three_bookies(options()))?;
-    check_metadata_snapshot(&secure.cluster.data())?;
-    secure.cluster.up()?;
-    for prefix in [IN_SNAPSHOT, IN_LOG] {
-        let set = Set { secure: &secure, prefix };
+    let mut secure = FIXTURE.start(with_three_bookies(options()))?;
+    for set in FIXTURE.sets(&secure) {
         check_routes(&set)?;
         set.run("exchange publish @-events message")?;
         assert_eq!(set.counts("@-q1")?, "accepted=1 available=1");
         assert_eq!(set.json("queue describe @-q1")?["policySettings"], json!({ "queue.max.length": "5" }));
-        assert_eq!(set.run(&format!("policy list --vhost {prefix} -o name"))?.lines().count(), 2);
+        assert_eq!(set.run(&format!("policy list --vhost {} -o name", set.prefix))?.lines().count(), 2);
         assert_ne!(set.json("queue describe @-qx")?["policySettings"]["queue.max.length"], "5");
         let token = set.run("user rotate @rabbit -o token")?;
         assert_eq!(set.run_as(token.trim(), "queue receive @-q1 --wait 30s -o value", "")?, "message\n");
@@ -116,23 +110,13 @@ fn record_stored_admin(set: &Set<'_>) -> Result<()> {
 #[test]
 #[ignore = "writes e2e/fixtures/level-17.tar.gz, which must not change once the level is released"]
 fn record_feature_level_17() -> Result<()> {
-    FIXTURE.check_absent()?;
     let management = tidemill_e2e::free()?;
-    let options =
-        |snapshot_often| with_three_bookies(options_with([logins::setting(management)], snapshot_often));
-    let mut secure = Fixture(16).open_secure(options(true))?;
-    let data = secure.cluster.data();
+    let options = snapshot_often(with_three_bookies(options_with([logins::setting(management)])));
+    let mut recording = Recording::new(FIXTURE, level_16::FIXTURE.start(options)?)?;
+    record(&recording.set(), management)?;
+    record_stored_admin(&recording.set())?;
 
-    secure.cluster.up()?;
-    record(&Set { secure: &secure, prefix: IN_SNAPSHOT }, management)?;
-    record_stored_admin(&Set { secure: &secure, prefix: IN_SNAPSHOT })?;
-    force_snapshot(&secure, &Runtime::new()?, "last-of-level-17")?;
-    secure.cluster.stop()?;
-
-    *secure.cluster.options_mut() = options(false);
-    secure.cluster.up()?;
-    record(&Set { secure: &secure, prefix: IN_LOG }, management)?;
-    secure.cluster.kill_all()?;
-    check_metadata_snapshot(&data)?;
-    FIXTURE.record(&data, &["bookie-1", "bookie-2"])
+    recording.restart(Cluster::stop)?;
+    record(&recording.set(), management)?;
+    recording.finish(&["bookie-1", "bookie-2"])
 }

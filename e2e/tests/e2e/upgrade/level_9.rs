@@ -10,9 +10,9 @@ use serde_json::Value;
 use tidemill_client::{Client, ClientConfig, SendRecord, TransactionConfig, v1};
 use tidemill_e2e::{Cluster, Options};
 
-use super::{LIMIT, data, fixture::Fixture};
+use super::{LIMIT, archive, data, fixture::Fixture};
 
-const FIXTURE: Fixture = Fixture(9);
+const FIXTURE: Fixture = Fixture::new(9, &[]);
 
 /// Starts a cluster whose bucket is a folder in `root`, where the data directory is too.
 fn start(root: &Path) -> Result<Cluster> {
@@ -130,5 +130,5 @@ fn record_feature_level_9() -> Result<()> {
     run("queue receive ordered --ack")?;
 
     cluster.kill_all()?;
-    FIXTURE.archive(root.path(), &["data", "bucket"])
+    archive::pack(&FIXTURE.path(), root.path(), &["data", "bucket"])
 }

@@ -2,6 +2,7 @@
 
 mod amqp;
 mod api;
+mod archive;
 mod commands;
 mod data;
 mod features;
@@ -17,6 +18,8 @@ mod level_16;
 mod level_17;
 mod level_9;
 mod record;
+mod recording;
+mod set;
 mod unfinished;
 mod unpacked;
 

@@ -11,7 +11,7 @@ use flate2::{Compression, write::GzEncoder};
 use prost::Message;
 use tidemill_e2e::Cluster;
 
-use super::{LIMIT, api, commands, data, releases_dir};
+use super::{LIMIT, api, archive, commands, data, releases_dir};
 
 const BINARY_RECORD: &str = r#"{"key":{"base64":"AP8="},"value":{"base64":"AAEC/w=="},"headers":[{"key":"h","value":"1"},{"key":"h","value":"2"}],"timestamp":1000}"#;
 
@@ -57,8 +57,5 @@ fn record_this_commit() -> Result<()> {
     }
     contents.finish()?;
     cluster.kill_all()?;
-    // Segments are preallocated and mostly empty.
-    let mut tar = Command::new("tar");
-    tar.args(["--sparse", "--sort=name", "--owner=0", "--group=0", "-czf"]).arg(release.join("data.tar.gz"));
-    run(tar.arg("-C").arg(cluster.root()).arg("data")).map(drop)
+    archive::pack(&release.join("data.tar.gz"), cluster.root(), &["data"])
 }

@@ -12,7 +12,7 @@ use flate2::read::GzDecoder;
 use serde_json::Value;
 use tidemill_e2e::{Cluster, Options};
 
-use super::data;
+use super::{archive::unpack, data};
 
 /// The unpacked `data.tar.gz`. It must outlive the clusters that it starts.
 pub(super) struct Unpacked {
@@ -26,7 +26,7 @@ impl Unpacked {
         let archive = File::open(release.join("data.tar.gz"))?;
         archive.lock()?;
         let root = tempfile::tempdir()?;
-        tar::Archive::new(GzDecoder::new(&archive)).unpack(root.path())?;
+        unpack(&archive, root.path())?;
         Ok(Self { root, _lock: archive })
     }
 

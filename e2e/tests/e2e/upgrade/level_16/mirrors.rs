@@ -9,7 +9,7 @@ use tidemill_proto::v1::{self, producer_client::ProducerClient};
 use tidemill_record::{BatchBuilder, Compression, HeaderRef, Limits};
 use tokio::runtime::Runtime;
 
-use crate::upgrade::{data, fixture::options, level_11::Set, wait_until};
+use crate::upgrade::{data, fixture::options, set::Set, wait_until};
 
 /// The cluster that the recorded mirrors copy from.
 pub(super) struct Source {

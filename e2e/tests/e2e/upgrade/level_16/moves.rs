@@ -9,7 +9,7 @@ use tidemill_types::GroupName;
 
 use crate::upgrade::{
     fixture::{IN_LOG, IN_SNAPSHOT},
-    level_11::{Set, force_state_snapshot},
+    set::{Set, force_state_snapshot},
 };
 
 /// Replays the stored state of all queues. Returns whether the move of `@moving` lists a message that is gone, after each of

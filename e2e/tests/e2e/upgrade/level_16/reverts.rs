@@ -3,7 +3,7 @@
 use anyhow::Result;
 use tidemill_e2e::Cluster;
 
-use crate::upgrade::{data, level_11::Set, wait_until};
+use crate::upgrade::{data, set::Set, wait_until};
 
 /// The brokers know `source` as `old`.
 pub(super) fn create(set: &Set<'_>, source: &Cluster) -> Result<()> {
