@@ -19,9 +19,9 @@ use std::{
 
 use crate::common::*;
 use parking_lot::Mutex;
-use tidemill_runtime::io::{CrashPlan, Disk};
+use tidemill_runtime::io::{CrashPlan, Disk, read_all};
 use tidemill_storage::*;
-use tidemill_types::{EntryId, LanePosition, LedgerId};
+use tidemill_types::{EntryHeader, EntryId, LanePosition, LedgerId};
 
 /// What the callers were told.
 #[derive(Clone, Debug, Default)]
@@ -337,11 +337,38 @@ fn many_subsets_of_few_moments() {
     }
 }
 
+/// The entries that the block at `at` of a sealed segment holds or indexes. `docs/formats/segment.md` has the layout.
+fn entries_of_block(segment: &[u8], at: usize) -> BTreeSet<(u64, i64)> {
+    const BLOCK: usize = 4096;
+    const ROW_BYTES: usize = 12;
+    const ROWS_PER_PAGE: usize = 340;
+    let number = |at: usize| u32::from_be_bytes(segment[at..at + 4].try_into().unwrap()) as usize;
+    let footer = segment.len() - BLOCK;
+    assert_eq!(&segment[footer..footer + 4], b"TMFT");
+    let rows = number(footer + 28);
+    // The lower half of eight bytes.
+    let index = number(footer + 52);
+    let mut entries = BTreeSet::new();
+    for n in 0..rows {
+        let page = index + n / ROWS_PER_PAGE * BLOCK;
+        let row = page + n % ROWS_PER_PAGE * ROW_BYTES;
+        let start = number(row + 4);
+        let end = start + number(row + 8);
+        if page == at || (start < at + BLOCK && at < end) {
+            let header = EntryHeader::parse(&segment[start..end]).unwrap();
+            entries.insert((header.ledger.0, header.entry.0));
+        }
+    }
+    entries
+}
+
 /// Power is lost, then a block of the segment that was being written is hurt at rest: turned over, or told as never written. Either
 /// the boot finds a loss, or the position that it reports is below the one that was synced (R16), or everything is there.
+/// The exception is a sealed segment, which a boot does not scan: reads report the entries of the damaged block as corrupt.
 #[test]
 fn damage_after_a_crash_is_no_torn_tail() {
     let (mut found, mut told_by_position) = (0, 0);
+    let mut told_by_reads = 0;
     for n in (60..900).step_by(67) {
         let bench = Bench::new(n, 1);
         let told: Shared = Shared::default();
@@ -357,6 +384,7 @@ fn damage_after_a_crash_is_no_torn_tail() {
         let name = whole.positions.first().map(|p| format!("{:08x}.seg", p.segment));
         let Some(newest) = newest.into_iter().find(|i| Some(&i.name) == name.as_ref()) else { continue };
         let path = std::path::Path::new("/lane0").join(&newest.name);
+        let undamaged = read_all(&bench.disk, &path, newest.len).unwrap().unwrap();
         for at in (4096..newest.len).step_by(4096) {
             for hole in [false, true] {
                 let what = format!("n {n}, {} at {at}, hole {hole}", path.display());
@@ -378,10 +406,17 @@ fn damage_after_a_crash_is_no_torn_tail() {
                 } else if report.positions < whole.positions {
                     told_by_position += 1;
                 } else if newest.len < bench.config.segment_bytes {
-                    // Sealing has shortened it. A boot does not scan it, so reads report the damage.
-                    let mut intact = told.clone();
-                    intact.acked.retain(|&(ledger, e)| read(&engine, ledger, e) != ReadOutcome::Corrupt);
-                    intact.sent.retain(|sent| intact.acked.contains(sent) || !told.acked.contains(sent));
+                    // Sealing has shortened it.
+                    let mut corrupt = told.sent.clone();
+                    corrupt.retain(|&(ledger, e)| read(&engine, ledger, e) == ReadOutcome::Corrupt);
+                    // A seal that the crash interrupted may have no footer. The boot scans that segment, so nothing is corrupt.
+                    if !corrupt.is_empty() {
+                        told_by_reads += 1;
+                        let excused = entries_of_block(&undamaged, at as usize);
+                        assert!(corrupt.is_subset(&excused), "{what}: {corrupt:?} exceeds {excused:?}");
+                    }
+                    let intact =
+                        Told { acked: &told.acked - &corrupt, sent: &told.sent - &corrupt, ..told.clone() };
                     check(&engine, &report, &intact, &what);
                 } else {
                     check(&engine, &report, &told, &what);
@@ -390,4 +425,5 @@ fn damage_after_a_crash_is_no_torn_tail() {
         }
     }
     assert!(found > 20 && told_by_position > 5, "{found} {told_by_position}");
+    assert!(told_by_reads > 0, "no power loss followed a seal");
 }
