@@ -1,15 +1,29 @@
 #!/usr/bin/env bash
 # Not `sh`: dash drops variables with a hyphen in their name, such as CARGO_BIN_EXE_sim-cluster.
-# `cargo xtask` starts the compiler through this script. It changes how the tests of the `dev` profile are compiled, and leaves the
-# product's libraries and binaries alone. Cargo does not rebuild anything when the script changes.
+# `cargo xtask` starts the compiler through this script. It changes how the tests of the `dev` profile are compiled, and makes a
+# crate's first compilation faster. Cargo does not rebuild anything when the script changes.
 
-previous='' out_dir=''
+previous='' out_dir='' suffix='' cache='' without_cache=()
 for argument; do
-    [[ $previous != --out-dir ]] || out_dir=$argument
+    case "$previous $argument" in
+        "--out-dir "*) out_dir=$argument ;;
+        "-C extra-filename="*) suffix=${argument#*=} ;;
+        "-C incremental="*) cache=${argument#*=} ;;
+    esac
+    if [[ $previous == -C && $argument == incremental=* ]]; then
+        unset "without_cache[$((${#without_cache[@]} - 1))]"
+    else
+        without_cache[${#without_cache[@]}]=$argument
+    fi
     previous=$argument
 done
 # Cargo caps the lints of third-party crates.
 [[ ${1##*/} == rustc && " $* " != *" --cap-lints "* && $out_dir =~ /debug/(deps|examples|build/[^/]+)$ ]] || exec "$@"
+
+# Filling the incremental cache slows a build down, and pays only if the crate changes. So it starts with the second compilation.
+if [[ -n $cache && ! -e $out_dir/$CARGO_CRATE_NAME$suffix.d ]] && ! compgen -G "$cache/$CARGO_CRATE_NAME-*" >/dev/null; then
+    set -- "${without_cache[@]}"
+fi
 
 # Cargo gives a package's tests the optimisation level of its library. For these, optimising takes longer than running them.
 case "$CARGO_PKG_NAME $CARGO_CRATE_NAME $* " in

@@ -2,7 +2,6 @@
 
 mod changed_topics;
 mod chaos;
-mod checker;
 mod comfort;
 mod compaction;
 mod consistency;
@@ -24,5 +23,5 @@ mod repair;
 mod security;
 mod transactions;
 mod upgrade;
-mod usage;
+mod verify;
 mod zones;

@@ -11,12 +11,12 @@ use cargo_metadata::camino::{Utf8Path, Utf8PathBuf};
 use cargo_metadata::diagnostic::DiagnosticLevel;
 use cargo_metadata::{Message, Package};
 
+use super::groups::{self, selection};
 use super::job::Job;
 use crate::kube::output;
-use crate::workspace::FEATURES;
 
 /// Examples are compiled as tests, which leaves out the code generation for their `main`.
-const BUILD: [&str; 6] = ["test", "--no-run", "--locked", "--workspace", "--tests", "--examples"];
+const BUILD: [&str; 5] = ["test", "--no-run", "--locked", "--tests", "--examples"];
 /// The line that clippy's driver adds to a target's dep-info file.
 const DRIVER_MARK: &str = "# env-dep:CLIPPY_ARGS";
 
@@ -24,16 +24,18 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     if job.args.full {
         return cargo_clippy(job, ["--workspace".to_owned()]);
     }
-    job.exec(job.workspace.cargo(&BUILD).arg("--quiet"))?;
-    let members = job.workspace.metadata()?.packages;
-    let build = Build::read(&output(job.workspace.cargo(&BUILD).arg("--message-format=json"))?, &members)?;
+    let members = groups::compiled(job)?;
+    let packages = selection(&members);
+    job.exec(job.workspace.cargo(&BUILD).args(&packages).arg("--quiet"))?;
+    let messages = output(job.workspace.cargo(&BUILD).args(&packages).arg("--message-format=json"))?;
+    let build = Build::read(&messages, &members)?;
     ensure!(build.warnings == 0, "{} warnings, which are listed above", build.warnings);
     let unlinted = build.unlinted(&members);
     if unlinted.is_empty() {
         return Ok(());
     }
     println!("clippy: checking what was compiled without clippy's driver: {}", unlinted.join(", "));
-    cargo_clippy(job, [FEATURES].into_iter().chain(unlinted).map(|name| format!("--package={name}")))
+    cargo_clippy(job, selection(members.iter().filter(|member| unlinted.contains(&member.name.as_str()))))
 }
 
 fn cargo_clippy(job: &Job<'_>, selection: impl IntoIterator<Item = String>) -> anyhow::Result<()> {
@@ -73,13 +75,13 @@ impl Build {
         Ok(build)
     }
 
-    /// The packages with a target that the driver has not seen. [`FEATURES`] has no code.
+    /// The packages with a target that the driver has not seen.
     fn unlinted<'a>(&self, members: &'a [Package]) -> Vec<&'a str> {
         let is_linted = |member: &Package| {
             let mut targets = member.targets.iter();
             targets.all(|target| self.linted.contains(&(member.id.repr.clone(), target.src_path.clone())))
         };
-        let unlinted = members.iter().filter(|member| member.name.as_str() != FEATURES && !is_linted(member));
+        let unlinted = members.iter().filter(|member| !is_linted(member));
         unlinted.map(|member| member.name.as_str()).collect()
     }
 }
@@ -116,6 +118,22 @@ mod tests {
             "debug/build/a-b-1f/build_script_build-1f.d"
         );
         assert_eq!(found("debug/tidemill"), None);
+    }
+
+    #[test]
+    fn every_library_and_binary_is_also_compiled_as_a_test() {
+        let members = Workspace::find().unwrap().metadata().unwrap().packages;
+        // The wrapper lints these crates by their folder.
+        for member in members.iter().filter(|member| !member.manifest_path.as_str().contains("/sim/threads/"))
+        {
+            for target in member.targets.iter().filter(|target| target.is_lib() || target.is_bin()) {
+                assert!(
+                    target.test,
+                    "with `test = false`, clippy checks all dependencies of {} again",
+                    member.name
+                );
+            }
+        }
     }
 
     #[test]

@@ -74,6 +74,11 @@ impl<'a> Job<'a> {
     /// Like [`Job::exec`], and also fails if the command reports no test: a filter that matches nothing proves nothing.
     pub(super) fn exec_tests(&self, command: &Command) -> anyhow::Result<()> {
         self.exec(command)?;
+        self.ensure_a_test_ran()
+    }
+
+    /// Fails unless a command of this step has reported a test that passed.
+    pub(super) fn ensure_a_test_ran(&self) -> anyhow::Result<()> {
         ensure!(self.output.lock().unwrap_or_else(PoisonError::into_inner).totals.passed > 0, "no test ran");
         Ok(())
     }

@@ -153,7 +153,7 @@ mod tests {
             assert_ne!(step.name, "workspace");
             outcome(step, "build-tests")
         });
-        assert_eq!(failed(&outcomes), ["build-tests", "build-size", "workspace"]);
+        assert_eq!(failed(&outcomes), ["build-tests", "workspace"]);
     }
 
     #[test]

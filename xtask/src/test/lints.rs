@@ -66,7 +66,8 @@ pub(super) fn scripts(job: &Job<'_>) -> anyhow::Result<()> {
 pub(super) fn workflows(job: &Job<'_>) -> anyhow::Result<()> {
     let actionlint = conda::install(job.workspace, "actionlint", "1.7.12")?.join("bin/actionlint");
     // It would also run these two linters, but only on machines that happen to have them.
-    let mut command = job.workspace.program(&actionlint.to_string_lossy(), &["-shellcheck=", "-pyflakes="], ".");
+    let mut command =
+        job.workspace.program(&actionlint.to_string_lossy(), &["-shellcheck=", "-pyflakes="], ".");
     // Without arguments, it finds the workflows only in a git checkout.
     for entry in std::fs::read_dir(job.workspace.root().join(".github/workflows"))? {
         command.arg(entry?.path());

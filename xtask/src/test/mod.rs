@@ -1,7 +1,9 @@
 //! `cargo xtask test`: every check and every test, as a table of named steps.
 
+mod binaries;
 mod clippy;
 mod cpu;
+mod groups;
 mod job;
 mod lanes;
 mod libraries;
@@ -28,19 +30,16 @@ use summary::{Outcome, Summary};
 #[derive(clap::Args, Default)]
 pub(crate) struct Args {
     /// Run only the tests of this crate
-    #[arg(short, long, value_name = "CRATE", conflicts_with_all = ["all", "quick", "only", "list"])]
+    #[arg(short, long, value_name = "CRATE", conflicts_with_all = ["all", "only", "list"])]
     package: Option<String>,
     /// With --package: run only tests whose name contains one of these strings
     #[arg(requires = "package", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Also run the steps that need other programs or root, and the check of the shipped features
+    /// Also run the simulation, the benchmarks' tests, all tests with real processes, and the steps that need other programs or root
     #[arg(long)]
     all: bool,
-    /// Leave out the simulation and the steps that start clusters
-    #[arg(long)]
-    quick: bool,
     /// Like --all, with rustdoc and the long form of each suite that has one
-    #[arg(long, conflicts_with = "quick")]
+    #[arg(long)]
     full: bool,
     /// Run one step at a time and stop at the first failure
     #[arg(long)]
@@ -53,12 +52,22 @@ pub(crate) struct Args {
     list: bool,
 }
 
+impl Args {
+    /// Whether the run has the steps and the packages that `--all` adds.
+    fn includes_all(&self) -> bool {
+        self.all || self.full
+    }
+}
+
 /// Runs the selected steps and returns whether none of them failed.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let in_ci = env::var("CI").is_ok_and(|value| value == "true");
     let nextest = needs::NEXTEST.is_met();
     if !nextest {
-        println!("note: using `cargo test`; for a faster run: {}", needs::NEXTEST.command);
+        println!(
+            "note: without nextest, a test that hangs is never stopped; to install it: {}",
+            needs::NEXTEST.command
+        );
     }
     let job = Job::new(workspace, args, nextest);
     if let Some(package) = &args.package {
@@ -84,10 +93,24 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let mut outcomes =
         lanes::run(&plan.runnable, parallel, args.fail_fast, |step, shared| job.run_step(step, shared));
     outcomes.extend(plan.skipped.into_iter().map(|(step, needs)| Outcome::skipped(step.name, needs, in_ci)));
-    let summary = Summary::new(outcomes);
+    let mut summary = Summary::new(outcomes);
+    if !args.includes_all() && args.only.is_empty() {
+        summary.note = Some(added_by_all());
+    }
     println!("\nThe steps took {:.0} s in total.", started.elapsed().as_secs_f64());
     print!("{summary}");
     Ok(summary.passed())
+}
+
+/// What a run without `--all` has left out.
+fn added_by_all() -> String {
+    let added = STEPS.iter().filter(|step| !step.is_default() && !step.is_long());
+    let names: Vec<&str> = added.map(|step| step.name).collect();
+    format!(
+        "`cargo xtask test --all` adds the simulation, the benchmarks' tests, the other tests with real processes, \
+         the client suites, Kubernetes and more checks.\nIts further steps, which `--list` describes: {}.",
+        names.join(", ")
+    )
 }
 
 fn select(args: &Args) -> anyhow::Result<Vec<&'static Step>> {
@@ -97,7 +120,7 @@ fn select(args: &Args) -> anyhow::Result<Vec<&'static Step>> {
     }
     let included = |step: &Step| args.full || args.list || (args.all && !step.is_long()) || step.is_default();
     let selected = |step: &&Step| match args.only.as_slice() {
-        [] => included(step) && (!args.quick || step.is_quick()),
+        [] => included(step),
         names => names.iter().any(|name| name == step.name),
     };
     Ok(STEPS.iter().filter(selected).collect())
@@ -137,8 +160,21 @@ mod tests {
         let plan = Plan::new(&select(&Args::default()).unwrap(), |_| Vec::new());
         assert_eq!(
             names(&plan.runnable).join(" "),
-            "fmt layers features sizes build build-tests build-size clippy doctests simulation e2e workspace"
+            "fmt layers features sizes build-tests clippy doctests workspace"
         );
+        let is_toolchain =
+            |need: &Need| [&needs::RUSTFMT, &needs::CLIPPY].iter().any(|tool| std::ptr::eq(*tool, need));
+        assert!(plan.runnable.iter().flat_map(|step| step.needs).all(|&need| is_toolchain(need)));
+    }
+
+    #[test]
+    fn a_default_run_names_the_steps_that_all_adds() {
+        let note = added_by_all();
+        assert!(
+            ["models,", "simulation,", "bench-tests,", " e2e,"].iter().all(|name| note.contains(name)),
+            "{note}"
+        );
+        assert!(["workspace", "rustdoc"].iter().all(|name| !note.contains(name)), "{note}");
     }
 
     #[test]

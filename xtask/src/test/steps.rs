@@ -1,5 +1,6 @@
 //! The table of steps.
 
+use super::groups::Group;
 use super::job::Job;
 use super::lanes::Lane;
 use super::needs::{
@@ -25,23 +26,15 @@ pub(super) struct Step {
 }
 
 impl Step {
-    /// Whether the step runs without `--all`. It must need only the Rust toolchain, and reuse the libraries that the tests
-    /// are built with.
+    /// Whether the step runs without `--all`. It must need only the Rust toolchain, and compile only [`Group::Default`].
     pub(super) fn is_default(&self) -> bool {
-        let toolchain = |need: &&Need| [&RUSTFMT, &CLIPPY].iter().any(|tool| std::ptr::eq(*tool, *need));
-        self.needs.iter().all(toolchain) && self.name != "release-features" && !self.is_long()
+        ["fmt", "layers", "features", "sizes", "build-tests", "clippy", "doctests", "workspace"]
+            .contains(&self.name)
     }
 
     /// Whether only `--full` runs the step, because it analyses all of our crates once more.
     pub(super) fn is_long(&self) -> bool {
         self.name == "rustdoc"
-    }
-
-    /// Whether `--quick` includes the step.
-    pub(super) fn is_quick(&self) -> bool {
-        let is_check = matches!(self.lane, Lane::First | Lane::Code);
-        (is_check && !["build", "simulation"].contains(&self.name))
-            || ["workspace", "ruff", "mypy"].contains(&self.name)
     }
 }
 
@@ -120,6 +113,14 @@ pub(super) static STEPS: &[Step] = &[
         run: lints::ruff,
     },
     Step {
+        name: "workflows",
+        about: "the GitHub workflows pass actionlint",
+        lane: Lane::Clients,
+        needs: &[&MICROMAMBA],
+        after: &[],
+        run: lints::workflows,
+    },
+    Step {
         name: "mypy",
         about: "Python code other than tests passes mypy",
         lane: Lane::Clients,
@@ -129,7 +130,15 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "build-tests",
-        about: "all other tests compile",
+        about: "the binaries and the tests of the `workspace` step compile",
+        lane: Lane::Code,
+        needs: &[],
+        after: &[],
+        run: suites::build_default,
+    },
+    Step {
+        name: "build-rest",
+        about: "the simulation, the benchmarks and all other tests compile",
         lane: Lane::Code,
         needs: &[],
         after: &[],
@@ -140,12 +149,12 @@ pub(super) static STEPS: &[Step] = &[
         about: "the amount of compiled code stays within its budget",
         lane: Lane::Code,
         needs: &[],
-        after: &["build-tests"],
+        after: &["build-rest"],
         run: |job| job.xtask(&["build-size"]),
     },
     Step {
         name: "clippy",
-        about: "all targets pass clippy without warnings",
+        about: "the compiled packages pass clippy without warnings",
         lane: Lane::Code,
         needs: &[&CLIPPY],
         after: &[],
@@ -235,11 +244,27 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "workspace",
-        about: "the unit and integration tests of all crates, and the model checks",
+        about: "the unit and in-process tests of the product, and a few tests with real processes",
         lane: Lane::Clusters,
         needs: &[],
         after: &["build-tests"],
-        run: suites::workspace,
+        run: |job| suites::group(job, Group::Default),
+    },
+    Step {
+        name: "models",
+        about: "the tests in sim: model checks, thread schedules, and the drivers against the models",
+        lane: Lane::Clusters,
+        needs: &[],
+        after: &["build-rest"],
+        run: |job| suites::group(job, Group::Simulation),
+    },
+    Step {
+        name: "bench-tests",
+        about: "the tests of the benchmarks",
+        lane: Lane::Clusters,
+        needs: &[],
+        after: &["build-rest"],
+        run: |job| suites::group(job, Group::Benchmarks),
     },
     Step {
         name: "examples-rust",

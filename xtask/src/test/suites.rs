@@ -1,17 +1,20 @@
-//! The steps that run Rust tests, with nextest if it is installed and with `cargo test` if not.
+//! The steps that run Rust tests, with nextest if it is installed.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::{env, fs};
+use std::{env, fs, thread};
 
 use anyhow::{Context, ensure};
 use cargo_metadata::{Message, Package};
 
+use super::binaries;
+use super::groups::{self, Group};
 use super::job::Job;
 use super::needs::{self, GIT, LUA, MINIO, NETWORK_TOOLS, Need, ROOT, SCRIPT, VALGRIND};
 use crate::workspace::{FEATURES, Workspace};
 
 const E2E: &str = "tidemill-e2e";
+const SMOKE: &str = "tidemill-smoke";
 /// The test binary of [`E2E`] that `cargo xtask e2e` runs, as one process.
 const KUBERNETES: &str = "kubernetes";
 /// The test binary of [`E2E`] that needs the programs of the client libraries.
@@ -100,15 +103,30 @@ pub(super) fn built_binary(workspace: &Workspace, name: &str) -> anyhow::Result<
     Ok(fs::read_to_string(record(workspace, &format!("{name}-binary.txt"))?)?)
 }
 
-pub(super) fn workspace(job: &Job<'_>) -> anyhow::Result<()> {
-    // Excluding a crate changes no features, because `FEATURES` stays selected.
-    let mut command = tests(job, &["--workspace", "--exclude", E2E, "--tests"].map(String::from));
+/// One cargo command for the binaries and the tests, so that no CPU waits for the end of another.
+pub(super) fn build_default(job: &Job<'_>) -> anyhow::Result<()> {
+    let mut build = job.workspace.cargo(&["build", "--locked", "--bins", "--tests"]);
+    job.exec(build.args(groups::selection(&Group::Default.members(job.workspace)?)))
+}
+
+/// Runs the tests of a group's packages, except those that have a step of their own.
+pub(super) fn group(job: &Job<'_>, group: Group) -> anyhow::Result<()> {
+    let members = group.members(job.workspace)?;
+    let mut skip: Vec<&str> =
+        SPECIAL.iter().filter(|tests| tests.package != E2E).flat_map(Special::skip_args).collect();
     if !job.args.full {
-        command.args(FULL_ONLY.iter().flat_map(|&name| ["--skip", name]));
+        skip.extend(FULL_ONLY.iter().flat_map(|&name| ["--skip", name]));
     }
-    job.exec_tests(
-        command.args(SPECIAL.iter().filter(|tests| tests.package != E2E).flat_map(Special::skip_args)),
-    )
+    if !job.nextest {
+        return binaries::run(job, &members, &skip);
+    }
+    let mut selection = groups::selection(&members);
+    selection.push("--tests".to_owned());
+    if !job.args.includes_all() {
+        // Many tests wait for servers, and no other lane uses the CPUs in the meantime.
+        selection.push(format!("--test-threads={}", 2 * thread::available_parallelism()?.get()));
+    }
+    job.exec_tests(tests(job, &selection).args(skip))
 }
 
 pub(super) fn e2e(job: &Job<'_>) -> anyhow::Result<()> {
@@ -131,9 +149,10 @@ pub(super) fn kubernetes(job: &Job<'_>) -> anyhow::Result<()> {
 
 /// Runs rustdoc's tests only for crates that have any: it takes seconds to find out that a crate has none.
 pub(super) fn doctests(job: &Job<'_>) -> anyhow::Result<()> {
-    let (metadata, files) = (job.workspace.metadata()?, job.workspace.files()?);
+    let members = groups::compiled(job)?;
+    let files = job.workspace.files()?;
     let mut packages = Vec::new();
-    for package in &metadata.packages {
+    for package in &members {
         let library = package.targets.iter().find(|target| target.is_lib() && target.doctest);
         let Some(sources) = library.and_then(|library| library.src_path.parent()) else { continue };
         for file in
@@ -152,7 +171,7 @@ pub(super) fn doctests(job: &Job<'_>) -> anyhow::Result<()> {
 pub(super) fn package(job: &Job<'_>, package: &str, in_ci: bool) -> anyhow::Result<bool> {
     let mut command = tests(job, &package_selection(job.workspace, package)?);
     command.args(&job.args.filters);
-    if package == E2E {
+    if [E2E, SMOKE].contains(&package) {
         command.args(e2e_harness_args(job));
         if !job.workspace.cargo_dev("build", &["tidemill"]).status()?.success() {
             return Ok(false);

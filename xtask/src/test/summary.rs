@@ -70,33 +70,38 @@ impl Outcome {
 }
 
 /// The report. Its last line is `N passed, N failed`, which CI reads.
-pub(super) struct Summary(Vec<Outcome>);
+pub(super) struct Summary {
+    outcomes: Vec<Outcome>,
+    /// Printed before the last line.
+    pub(super) note: Option<String>,
+}
 
 impl Summary {
     pub(super) fn new(outcomes: Vec<Outcome>) -> Self {
-        Self(outcomes)
+        Self { outcomes, note: None }
     }
 
     /// Whether something ran and nothing failed.
     pub(super) fn passed(&self) -> bool {
-        self.0.iter().any(|outcome| outcome.totals.passed > 0) && !self.0.iter().any(Outcome::failed)
+        self.outcomes.iter().any(|outcome| outcome.totals.passed > 0)
+            && !self.outcomes.iter().any(Outcome::failed)
     }
 }
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let failed = || self.0.iter().filter(|outcome| outcome.failed());
+        let failed = || self.outcomes.iter().filter(|outcome| outcome.failed());
         for outcome in failed().filter(|outcome| !outcome.took.is_zero()) {
             write!(f, "\n== from the output of {}\n{}", outcome.step, outcome.output)?;
         }
         writeln!(f, "\n{:<16} {:>7} {:>7} {:>8} {:>8}", "step", "passed", "failed", "seconds", "CPU")?;
-        for Outcome { step, totals: Totals { passed, failed }, took, cpu, missing, .. } in &self.0 {
+        for Outcome { step, totals: Totals { passed, failed }, took, cpu, missing, .. } in &self.outcomes {
             let (took, cpu) = (took.as_secs_f64(), cpu.as_secs_f64());
             let skipped = if missing.is_empty() { "" } else { "  skipped" };
             writeln!(f, "{step:<16} {passed:>7} {failed:>7} {took:>8.1} {cpu:>8.1}{skipped}")?;
         }
         writeln!(f)?;
-        for Outcome { step, missing, .. } in &self.0 {
+        for Outcome { step, missing, .. } in &self.outcomes {
             missing.iter().try_for_each(|need| writeln!(f, "SKIPPED {step}: {need}"))?;
         }
         for Outcome { step, output, error, .. } in failed() {
@@ -106,8 +111,12 @@ impl fmt::Display for Summary {
             // CI may keep only the last lines of the report.
             output.first_errors().try_for_each(|line| writeln!(f, "  {line}"))?;
         }
-        let sum =
-            |count: fn(&Totals) -> u64| self.0.iter().map(|outcome| count(&outcome.totals)).sum::<u64>();
+        if let Some(note) = &self.note {
+            writeln!(f, "{note}\n")?;
+        }
+        let sum = |count: fn(&Totals) -> u64| {
+            self.outcomes.iter().map(|outcome| count(&outcome.totals)).sum::<u64>()
+        };
         writeln!(f, "{} passed, {} failed", sum(|totals| totals.passed), sum(|totals| totals.failed))
     }
 }

@@ -82,22 +82,6 @@ fn lines_in_are_lines_out_also_after_everything_was_killed_in_the_middle() -> Re
 }
 
 #[test]
-fn verify_finds_nothing_wrong_while_members_die() -> Result<()> {
-    let cluster = Cluster::start(Options { brokers: 2, ..Options::default() })?;
-    let server = cluster.server();
-    let verify = thread::spawn(move || {
-        tidemill(&["verify", "--duration=12s", "--server", server.as_str()], b"", LIMIT)
-    });
-    for name in ["bookie-0", "broker-1", "bookie-2"] {
-        let old = cluster.pid(name)?;
-        cluster.kill(name)?;
-        cluster.restarted(name, old)?;
-    }
-    let done = verify.join().map_err(|_| anyhow::anyhow!("verify panicked"))??;
-    done.ok().map(drop)
-}
-
-#[test]
 fn commands_show_what_is_there_and_refuse_what_is_not() -> Result<()> {
     let mut cluster = Cluster::start(Options::default())?;
     at(&cluster, &["topic", "create", "a", "--partitions=2", "--retention=1h"], b"")?.ok()?;
