@@ -1,7 +1,8 @@
 //! The weekly comparison: all replicas of a CLOSED ledger say the same.
 //!
 //! Every member is asked for the head of every entry. A head holds position, length and the digest of the body, and has a
-//! digest of its own; that a body fits its digest is what each bookie's scrub looks at.
+//! digest of its own; that a body fits its digest is what each bookie's scrub looks at. Small entries are read whole and in runs,
+//! because a bookie needs a separate read for each head.
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -13,7 +14,9 @@ use tidemill_ledger::{
     core::{ReadAnswer, repair::span},
     transport::{ReadSpec, Target, Transport},
 };
-use tidemill_types::{BookieId, BookieState, ClusterId, EntryHeader, EntryId, EntryRange, LedgerRecord};
+use tidemill_types::{
+    BookieId, BookieState, ClusterId, EntryHeader, EntryId, EntryRange, EntryRun, LedgerRecord,
+};
 
 use super::divergence::Divergence;
 
@@ -21,6 +24,8 @@ use super::divergence::Divergence;
 const RUN: i64 = 10_000;
 /// Bytes of one call.
 const CALL_BYTES: u32 = 4 << 20;
+/// Below this mean size of a ledger's entries, sending them whole costs less than reading each head.
+const SMALL_ENTRY_BYTES: u64 = 2 << 10;
 /// A call without an answer for so long has none.
 const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
@@ -141,16 +146,25 @@ async fn heads(
 ) -> Result<Vec<u64>, bool> {
     let mut out = Vec::new();
     let mut next = first;
+    let spec = |first, header_only| ReadSpec {
+        ledger: record.id,
+        first,
+        last,
+        max_bytes: CALL_BYTES,
+        header_only,
+        fence: false,
+    };
+    while next <= last && has_small_entries(record) {
+        let pieces =
+            tokio::time::timeout(TIMEOUT, transport.read_run(target.clone(), spec(next, false))).await;
+        let run = EntryRun::verify(record.id, next, last, pieces.map_err(|_| false)?.map_err(|_| false)?);
+        // A run does not say why it ends, so the heads decide about the rest.
+        let Some(end) = run.end() else { break };
+        out.extend(run.iter().map(|entry| fingerprint(entry.header())));
+        next = end;
+    }
     while next <= last {
-        let spec = ReadSpec {
-            ledger: record.id,
-            first: next,
-            last,
-            max_bytes: CALL_BYTES,
-            header_only: true,
-            fence: false,
-        };
-        let items = tokio::time::timeout(TIMEOUT, transport.read(target.clone(), spec)).await;
+        let items = tokio::time::timeout(TIMEOUT, transport.read(target.clone(), spec(next, true))).await;
         let before = next;
         for (entry, answer) in items.map_err(|_| false)? {
             if entry != next {
@@ -163,7 +177,7 @@ async fn heads(
                     if h.ledger != record.id || h.entry != entry {
                         return Err(false);
                     }
-                    out.push(u64::from(h.head_crc) << 32 | u64::from(h.body_crc));
+                    out.push(fingerprint(&h));
                     next = next.next();
                 }
                 ReadAnswer::Negative(_) => return Err(true),
@@ -177,9 +191,21 @@ async fn heads(
     Ok(out)
 }
 
+fn has_small_entries(record: &LedgerRecord) -> bool {
+    let entries = record.last_entry.map_or(0, |last| last.next().0.unsigned_abs());
+    record.length.is_some_and(|length| length < entries.saturating_mul(SMALL_ENTRY_BYTES))
+}
+
+fn fingerprint(header: &EntryHeader) -> u64 {
+    u64::from(header.head_crc) << 32 | u64::from(header.body_crc)
+}
+
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::{
+        collections::BTreeMap,
+        sync::atomic::{AtomicUsize, Ordering},
+    };
 
     use bytes::Bytes;
     use futures::future::{BoxFuture, FutureExt, ready};
@@ -190,17 +216,18 @@ mod tests {
     };
     use tidemill_types::{
         Endpoint, Entry, Epoch, Fragment, FragmentSeq, Incarnation, LedgerId, LedgerState, MemberId,
-        PartitionId, TopicId, Version,
+        PartitionId, RunPiece, TopicId, Version,
     };
     use uuid::Uuid;
 
     use super::*;
 
-    /// Answers reads alone.
-    struct Heads(BTreeMap<(BookieId, i64), Bytes>);
+    /// Answers reads alone, and counts the requests for heads. It sends a run only where it was given whole entries.
+    struct Heads(BTreeMap<(BookieId, i64), Bytes>, AtomicUsize);
 
     impl Transport for Heads {
         fn read(&self, t: Target, spec: ReadSpec) -> BoxFuture<'static, Vec<ReadItem>> {
+            self.1.fetch_add(1, Ordering::Relaxed);
             let mut out = Vec::new();
             // Two at a time, as a byte limit would have it.
             for e in (spec.first.0..=spec.last.0).take(2) {
@@ -213,6 +240,10 @@ mod tests {
                 }
             }
             ready(out).boxed()
+        }
+        fn read_run(&self, t: Target, spec: ReadSpec) -> BoxFuture<'static, Result<Vec<RunPiece>, Unknown>> {
+            let entries = (spec.first.0..=spec.last.0).take(3).map_while(|e| self.0.get(&(t.bookie, e)));
+            ready(Ok(entries.cloned().map(RunPiece::from).collect())).boxed()
         }
         fn open_adds(&self, _: Target) -> BoxFuture<'static, Result<AddStream, NoStream>> {
             ready(Err(NoStream(Unknown::Closed))).boxed()
@@ -235,10 +266,12 @@ mod tests {
         MemberId(Uuid::from_u128(n))
     }
 
+    fn entry(e: i64, body: &'static [u8]) -> Entry {
+        Entry::encode(LedgerId(1), EntryId(e), EntryId(-1), 0, b"env", &[Bytes::from_static(body)]).unwrap()
+    }
+
     fn head(e: i64, body: &'static [u8]) -> Bytes {
-        let entry =
-            Entry::encode(LedgerId(1), EntryId(e), EntryId(-1), 0, b"env", &[Bytes::from_static(body)]);
-        let entry = entry.unwrap();
+        let entry = entry(e, body);
         entry.bytes().slice(..entry.header().head_len())
     }
 
@@ -272,7 +305,7 @@ mod tests {
             repair: None,
             created_ms: 0,
         };
-        (Heads(copies), Arc::new((1..=3).map(info).collect()), record)
+        (Heads(copies, AtomicUsize::new(0)), Arc::new((1..=3).map(info).collect()), record)
     }
 
     async fn run(t: &Heads, table: &Arc<BookieTable>, record: &LedgerRecord) -> Compared {
@@ -305,6 +338,29 @@ mod tests {
             t.0.remove(&(other, 0));
             assert_eq!(differences(run(&t, &table, &record).await), [(3, None)], "one is incomplete");
         }
+    }
+
+    #[tokio::test]
+    async fn small_entries_are_compared_in_runs() {
+        let (mut t, table, mut record) = world();
+        for ((_, e), bytes) in &mut t.0 {
+            *bytes = entry(*e, b"body").bytes().clone();
+        }
+        assert_eq!(run(&t, &table, &record).await, Compared::Same { copies: 10 });
+        t.0.insert((b(2), 3), entry(3, b"evil").bytes().clone());
+        assert_eq!(differences(run(&t, &table, &record).await), [(3, None)]);
+        assert_eq!(*t.1.get_mut(), 0);
+
+        t.0.insert((b(2), 3), head(3, b"body"));
+        assert_eq!(run(&t, &table, &record).await, Compared::Same { copies: 10 }, "a body is unreadable");
+        assert_eq!(std::mem::take(t.1.get_mut()), 1);
+        record.length = Some(5 * SMALL_ENTRY_BYTES);
+        assert_eq!(run(&t, &table, &record).await, Compared::Same { copies: 10 });
+        assert_eq!(*t.1.get_mut(), 6);
+
+        record.length = Some(0);
+        t.0.remove(&(b(2), 4));
+        assert_eq!(run(&t, &table, &record).await, Compared::Lacks { bookie: b(2), limbo_count: 3 });
     }
 
     #[tokio::test]
