@@ -73,9 +73,7 @@ pub use access::{
     Access, Credentials, Expressions, ListenerName, Method, Patience, Pause, Principal, Profile,
     RequestContext, ScramExchange, Work,
 };
-pub use access::{
-    PendingSignature, SignatureError, SignatureFault, SignedHead, next_connection,
-};
+pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead, next_connection};
 pub use admin::Admin;
 pub use broker::{Broker, BrokerSlot};
 pub use bucket::{Offload, recovery::Recovery};

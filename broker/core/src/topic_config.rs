@@ -5,11 +5,7 @@ use std::collections::HashMap;
 use tidemill_runtime::defaults;
 use tidemill_types::{CleanupPolicy, TopicConfig, mirror::MIRROR_KEYS};
 
-use crate::{
-    config::BrokerConfig,
-    error::RequestError,
-    limits, topic_settings,
-};
+use crate::{config::BrokerConfig, error::RequestError, limits, topic_settings};
 
 /// [`tidemill_topic_config::apply`], with the replication clamped to what the cluster can hold.
 pub(crate) fn apply(

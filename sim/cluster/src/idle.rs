@@ -24,7 +24,7 @@ const TICK: Duration = Duration::from_millis(10);
 /// Runs one seed.
 ///
 /// # Errors
-/// The idle cluster has read from its quorum, or a revocation was late.
+/// The idle cluster has read from its quorum or visited a queue, or a revocation was late.
 pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
     let plan = Plan { heal_at: LONGEST, latency: Duration::from_millis(2), ..Plan::new(seed, false) };
     let machines = Machines::default();
@@ -58,7 +58,8 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
     }
     let requests = Requests::default();
     let metas = METAS.iter().filter_map(|name| hosts.get(*name).cloned()).collect();
-    let scenario = Box::pin(idle::run(seed, metas, requests.clone(), trace.clone()));
+    let broker = hosts.get(BROKER).cloned().ok_or_else(|| anyhow!("there is no broker"))?;
+    let scenario = Box::pin(idle::run(seed, metas, broker, requests.clone(), trace.clone()));
     let done = Arc::new(Mutex::new(None));
     let result = done.clone();
     sim.client(CLIENT, async move {

@@ -8,8 +8,8 @@ use tidemill_meta::{MetaConfig, MetaHandle};
 use tidemill_meta_client::{MetaClient, MetaClientConfig, RenewalReport, Session};
 use tidemill_runtime::{Health, Metrics, Supervisor};
 use tidemill_types::{
-    BookieId, BookieState, ClusterId, EntryId, Epoch, Incarnation, LedgerId, LedgerRecord, Member, MemberId, MemberRole,
-    PartitionId, TopicConfig, TopicId, TopicName,
+    BookieId, BookieState, ClusterId, EntryId, Epoch, Incarnation, LedgerId, LedgerRecord, Member, MemberId,
+    MemberRole, PartitionId, TopicConfig, TopicId, TopicName,
     member::Endpoint,
     meta::{AcquireItem, Answer, CloseLedger, CreateLedger, MemberSpec, Query},
 };

@@ -61,10 +61,11 @@ pub(crate) async fn run(offload: Arc<Offload>) {
     let garbage = tasks.task("bucket garbage").first_after(interval * WAITING_ROUNDS).every(interval);
     let orphans = tasks.task("bucket orphans").first_after(FIRST_SCAN).every(SCAN_INTERVAL);
     tokio::join!(
-        garbage.backoff(Backoff::new(interval / 8, interval)).run_with(
-            (&*offload, bucket, Purged::new()),
-            |(offload, bucket, purged)| Box::pin(delete_garbage(offload, bucket, purged)),
-        ),
+        garbage
+            .backoff(Backoff::new(interval / 8, interval))
+            .run_with((&*offload, bucket, Purged::new()), |(offload, bucket, purged)| Box::pin(
+                delete_garbage(offload, bucket, purged)
+            ),),
         orphans.backoff(SCAN_RETRY).run(|| delete_orphans(&offload, bucket)),
     );
 }

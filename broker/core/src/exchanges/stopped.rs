@@ -76,8 +76,10 @@ impl Exchanges {
     pub(super) async fn report_routes(&self) {
         let task = self.node.background().task("routes").on_change(self.metadata.mirror().changed());
         let task = self.catalog.access().on_new_owners(task).every(RECHECK).min_pause(MIN_PAUSE);
-        task.run_with((self, self.known_stopped_routes()), |(this, reported)| Box::pin(this.report(reported)))
-            .await;
+        task.run_with((self, self.known_stopped_routes()), |(this, reported)| {
+            Box::pin(this.report(reported))
+        })
+        .await;
     }
 
     async fn report(&self, reported: &mut Arc<StoppedRoutes>) -> Next {

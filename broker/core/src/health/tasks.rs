@@ -29,7 +29,11 @@ fn of_task(ctx: &RequestContext, failure: &Failure) -> Finding {
     let is_shown = kinds.into_iter().all(|kind| ctx.is_unrestricted(kind));
     let error = if is_shown { failure.error.as_str() } else { "the broker's log has the error" };
     let since = Timestamp::from_second(failure.since_ms / 1_000).unwrap_or(Timestamp::MAX);
-    Finding::new(TASK_FAILING, Subject::Task(failure.task), format!("has been failing since {since}: {error}"))
+    Finding::new(
+        TASK_FAILING,
+        Subject::Task(failure.task),
+        format!("has been failing since {since}: {error}"),
+    )
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ pub(crate) mod listeners;
 mod memory;
 pub(crate) mod mirrors;
 mod owned;
-pub(crate) mod queues;
+mod queues;
 pub(crate) mod rates;
 pub(crate) mod recent;
 mod tenants;
@@ -28,6 +28,7 @@ use prometheus_client::{
 };
 use tidemill_runtime::{Metrics, background::Background};
 
+pub(crate) use self::queues::Counted;
 use self::{compaction::CompactionMetrics, lag::LagMetrics, memory::MemoryMetrics};
 use crate::{access::metrics::AccessMetrics, memory::Memory};
 
@@ -215,7 +216,10 @@ impl BrokerMetrics {
         r.register(
             "partitions_owned",
             "Partitions that this broker serves",
-            owned::ServedPartitions { held: self.partitions_owned.clone(), unavailable: self.unavailable.clone() },
+            owned::ServedPartitions {
+                held: self.partitions_owned.clone(),
+                unavailable: self.unavailable.clone(),
+            },
         );
         r.register(
             "partitions_opening",

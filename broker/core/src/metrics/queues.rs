@@ -38,6 +38,7 @@ struct Exported {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QueueMetrics {
     pub(crate) duplicates: Counter,
+    pub(crate) inspections: Counter,
     pub(crate) memory: Gauge,
     pub(crate) series: QueueSeries,
 }
@@ -93,6 +94,11 @@ impl QueueMetrics {
             "queue_duplicates",
             "Messages that a deduplication window suppressed",
             self.duplicates.clone(),
+        );
+        r.register(
+            "queue_inspections",
+            "Times that a queue was counted after a change",
+            self.inspections.clone(),
         );
         r.register_collector(Box::new(self.series.clone()));
     }

@@ -41,7 +41,12 @@ impl QuorumAccess {
         let (tx, bookies) = watch::channel(table(&mirror));
         sup.spawn_until_stop("bookie table", follow(mirror, tx));
         let allows_read_only_bookies = Arc::new(AtomicBool::new(true));
-        let level = follow_level(background.clone(), client.clone(), bookies.clone(), allows_read_only_bookies.clone());
+        let level = follow_level(
+            background.clone(),
+            client.clone(),
+            bookies.clone(),
+            allows_read_only_bookies.clone(),
+        );
         sup.spawn_until_stop("feature level for full disks", level);
         let take_overs = Batches::start(client.clone(), sup);
         let recoveries = Batches::start(client.clone(), sup);

@@ -7,8 +7,8 @@ use tidemill_types::schema::GLOBAL;
 use super::Result;
 use crate::{
     api::schemas::{
-        Compatibility, Imported, Refusal, Registered, SchemaRecord, SettingChange,
-        SubjectMode, SubjectSettings, SubjectVersion, VersionState, WhichVersion,
+        Compatibility, Imported, Refusal, Registered, SchemaRecord, SettingChange, SubjectMode,
+        SubjectSettings, SubjectVersion, VersionState, WhichVersion,
     },
     error::RequestError,
 };

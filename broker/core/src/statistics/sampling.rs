@@ -65,7 +65,9 @@ impl Statistics {
         }
         self.prune(&last.committed, now);
         // The samples stay one interval apart, however long each takes.
-        Next::After(Duration::from_secs((step + 1) * INTERVAL.as_secs()).saturating_sub(self.started.elapsed()))
+        Next::After(
+            Duration::from_secs((step + 1) * INTERVAL.as_secs()).saturating_sub(self.started.elapsed()),
+        )
     }
 
     /// Forgets deleted topics and groups, and the brokers that stopped before the history begins.

@@ -9,10 +9,7 @@ use tidemill_types::{
 };
 
 use super::{Users, unknown_user};
-use crate::{
-    access::RequestContext,
-    error::RequestError,
-};
+use crate::{access::RequestContext, error::RequestError};
 
 /// Whether a request is meant to create its user, rather than to change one.
 #[derive(Clone, Copy, PartialEq, Eq)]

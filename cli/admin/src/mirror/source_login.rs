@@ -7,8 +7,8 @@ use std::{
 
 use clap::Args;
 use tidemill_auth::login::{MskLogin, OauthLogin};
-use tidemill_kafka_client::config::{SaslMechanism, SourceConfig, SourceSasl, SourceTls};
 use tidemill_cli_common::error::{CliError, unreadable};
+use tidemill_kafka_client::config::{SaslMechanism, SourceConfig, SourceSasl, SourceTls};
 
 /// The command that includes these flags has the source's addresses in an argument with the ID `mirror_from`.
 #[derive(Clone, Debug, Args)]

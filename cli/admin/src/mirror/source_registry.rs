@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use tidemill_auth::login::RegistryLogin;
-use tidemill_kafka_client::config::SourceConfig;
 use tidemill_cli_common::error::CliError;
+use tidemill_kafka_client::config::SourceConfig;
 
 use super::source_login::existing;
 

@@ -30,7 +30,8 @@ pub(crate) struct LacChecks {
 impl Shared {
     pub(crate) fn check_lac_at(&self, ledger: LedgerId, at: Duration) {
         let step = (self.config.explicit_lac_delay / STEPS_PER_DELAY).as_nanos().max(1);
-        let at = Duration::from_nanos(u64::try_from(at.as_nanos().next_multiple_of(step)).unwrap_or(u64::MAX));
+        let at =
+            Duration::from_nanos(u64::try_from(at.as_nanos().next_multiple_of(step)).unwrap_or(u64::MAX));
         let mut timers = self.lac_checks.timers.lock();
         if timers.next_deadline().is_none_or(|first| at < first) {
             self.lac_checks.wake.notify_one();

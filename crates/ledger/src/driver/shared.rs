@@ -12,9 +12,9 @@ use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    LedgerConfig, duplicates::DuplicateBudget, explicit_lac::LacChecks, fences::Fences,
-    headroom::Headroom, link::Link, local_reads::StalledBookies, patience::LastResponses,
-    read_times::ReadTimes, write_backs::WriteBacks, writer::WriterShared,
+    LedgerConfig, duplicates::DuplicateBudget, explicit_lac::LacChecks, fences::Fences, headroom::Headroom,
+    link::Link, local_reads::StalledBookies, patience::LastResponses, read_times::ReadTimes,
+    write_backs::WriteBacks, writer::WriterShared,
 };
 use crate::{
     BookieTable, LedgerMeta, Locality, Traffic,

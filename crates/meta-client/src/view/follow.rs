@@ -56,7 +56,8 @@ async fn stream(client: &Inner, mirror: &MetaMirror) -> Result<(), MetaError> {
     };
     let mut stub = client.quorum.stub(&address).await.map_err(|e| unavailable(e.to_string()))?;
     let from_revision = mirror.revision().unwrap_or_default().0;
-    let request = WatchRequest { cluster: client.cluster_bytes(), from_revision, topics_only: false, tables: true };
+    let request =
+        WatchRequest { cluster: client.cluster_bytes(), from_revision, topics_only: false, tables: true };
     let mut events = tokio::time::timeout(SILENCE, stub.watch(request))
         .await
         .map_err(|_| failed("the request timed out".to_owned()))?
@@ -95,7 +96,12 @@ impl Pieces {
 }
 
 /// Applies one message of the stream.
-fn take(client: &Inner, mirror: &MetaMirror, pieces: &mut Pieces, event: WatchEvent) -> Result<(), MetaError> {
+fn take(
+    client: &Inner,
+    mirror: &MetaMirror,
+    pieces: &mut Pieces,
+    event: WatchEvent,
+) -> Result<(), MetaError> {
     let shared = &mirror.inner;
     match event.event {
         Some(Event::View(bytes)) => {

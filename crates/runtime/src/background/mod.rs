@@ -232,7 +232,8 @@ impl<'a> Task<'a> {
             Err(error) => {
                 self.reporter.failed(error);
                 let longest = self.interval.map_or(MAX_RETRY_DELAY, |interval| interval.min(MAX_RETRY_DELAY));
-                let delay = self.backoff.unwrap_or(Backoff::new(MIN_RETRY_DELAY, longest)).delay(self.failures);
+                let delay =
+                    self.backoff.unwrap_or(Backoff::new(MIN_RETRY_DELAY, longest)).delay(self.failures);
                 self.failures = self.failures.saturating_add(1);
                 Some(delay)
             }

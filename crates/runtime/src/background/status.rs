@@ -83,7 +83,9 @@ impl Background {
         let mut all: Vec<Status> =
             self.tasks.lock().iter().filter_map(Weak::upgrade).map(|status| status.lock().clone()).collect();
         // The last of each name is kept.
-        all.sort_by_key(|status| (status.failing.as_ref().map(|f| Reverse(f.since)), -status.last_success_ms));
+        all.sort_by_key(|status| {
+            (status.failing.as_ref().map(|f| Reverse(f.since)), -status.last_success_ms)
+        });
         all.into_iter().map(|status| (status.task, status)).collect()
     }
 }
@@ -92,7 +94,8 @@ impl Collector for Background {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let statuses = self.statuses();
         let mut gauge = |name: &str, help: &str, value: fn(&Status) -> i64| {
-            let mut family = encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
+            let mut family =
+                encoder.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Gauge)?;
             for (task, status) in &statuses {
                 family.encode_family(&[("task", *task)])?.encode_gauge(&value(status))?;
             }
@@ -103,9 +106,13 @@ impl Collector for Background {
             "Unix time of the task's last successful round, or 0.",
             |status| status.last_success_ms / 1_000,
         )?;
-        gauge("background_task_failing", "Time for which all rounds of the task have failed, or 0.", |status| {
-            status.failing.as_ref().map_or(0, |failing| failing.since.elapsed().as_secs().cast_signed())
-        })
+        gauge(
+            "background_task_failing",
+            "Time for which all rounds of the task have failed, or 0.",
+            |status| {
+                status.failing.as_ref().map_or(0, |failing| failing.since.elapsed().as_secs().cast_signed())
+            },
+        )
     }
 }
 

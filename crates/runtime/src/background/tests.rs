@@ -61,7 +61,8 @@ async fn a_round_decides_when_the_next_one_starts() {
 async fn triggers_during_a_round_cause_one_more_after_the_pause() {
     static NOTIFY: Notify = Notify::const_new();
     let (changes, changed) = watch::channel(());
-    let task = background().task("t").every(SECOND).on_change(changed).on_notify(&NOTIFY).min_pause(2 * SECOND);
+    let task =
+        background().task("t").every(SECOND).on_change(changed).on_notify(&NOTIFY).min_pause(2 * SECOND);
     let mut running = Running::start(task, Ok(Next::Idle));
     assert_eq!(running.next_round().await, Some(Duration::ZERO));
     changes.send_replace(());

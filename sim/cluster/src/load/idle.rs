@@ -42,7 +42,13 @@ const MAX_REVOCATION: Duration = Duration::from_secs(2);
 const MAX_REVOCATION_WITHOUT_LEADER: Duration = Duration::from_secs(3);
 
 /// `metas` are the hosts of [`METAS`]. It writes no records and compares no replicas.
-pub(crate) async fn run(seed: u64, metas: Vec<Host>, faults: Requests, trace: Trace) -> Result<(usize, u64)> {
+pub(crate) async fn run(
+    seed: u64,
+    metas: Vec<Host>,
+    broker: Host,
+    faults: Requests,
+    trace: Trace,
+) -> Result<(usize, u64)> {
     let source = start(&[SOURCE_META], SOURCE_BROKER, mix(seed)).await?;
     let client = start(&METAS, BROKER, mix(seed) ^ 1).await?;
     Box::pin(fill_tables(&source, &client)).await?;
@@ -80,6 +86,7 @@ pub(crate) async fn run(seed: u64, metas: Vec<Host>, faults: Requests, trace: Tr
         }
     }
     check_idle(&metas, &mut connection).await.context("after the faults")?;
+    Box::pin(super::idle_queues::check(&client, &broker, &mut connection)).await?;
     tasks.stop().await;
     Ok((0, 0))
 }

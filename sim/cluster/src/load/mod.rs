@@ -4,6 +4,7 @@ mod amqp;
 pub mod churn;
 pub mod group;
 pub(crate) mod idle;
+mod idle_queues;
 pub mod kept;
 pub(crate) mod mirror;
 pub(crate) mod mixed;

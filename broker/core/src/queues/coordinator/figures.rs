@@ -6,7 +6,7 @@ use tidemill_types::GroupName;
 use tokio::time::Instant;
 
 use super::Coordinator;
-use crate::{api::QueueStats, metrics::queues::Counted};
+use crate::{api::QueueStats, metrics::Counted};
 
 impl Coordinator {
     /// Replaces the counts of some queues. `None` stands for one that is not coordinated here.

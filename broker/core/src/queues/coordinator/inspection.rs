@@ -17,7 +17,7 @@ use super::{Coordinator, counts};
 use crate::{
     coordinator::handle::Handle,
     error::RequestError,
-    metrics::queues::Counted,
+    metrics::Counted,
     queues::{
         calls::changes::NOTICES_LEVEL, catalog::definition::Definition, machines::machine::QueueMachine,
         records::unsigned, state_topic, step::step_context,
@@ -204,6 +204,7 @@ impl Coordinator {
 
     fn act_on(self: &Arc<Self>, handle: &Handle<QueueMachine>, found: &Found) {
         let Found { name, partitions, counted, behind } = found;
+        self.node.metrics().queues.inspections.inc();
         for &(id, log_start) in behind {
             let activity = self.machines.activity_at(handle, name);
             self.feed(&activity, id);

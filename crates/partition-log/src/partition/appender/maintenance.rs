@@ -102,7 +102,8 @@ impl Appender {
     /// The start of this partition's next round of checks, unless the ledger is still too young by then.
     fn next_placement_check(&self, open: &OpenLedger) -> Duration {
         let phase = self.owner.id.topic.0.wrapping_add(self.owner.id.index.into()) % PLACEMENT_CHECK_SECONDS;
-        let next_round = (open.placement_checked.as_secs() + phase + 1).next_multiple_of(PLACEMENT_CHECK_SECONDS);
+        let next_round =
+            (open.placement_checked.as_secs() + phase + 1).next_multiple_of(PLACEMENT_CHECK_SECONDS);
         Duration::from_secs(next_round - phase).max(open.opened + PLACEMENT_ROLL_AGE)
     }
 

@@ -135,7 +135,8 @@ impl<'a> Compactor<'a> {
             if changed || p.running {
                 self.owner.maintain_soon();
             } else {
-                let deadlines = [p.horizon_ms.map(Deadline::Confirmed), p.lag_deadline_ms.map(Deadline::Quorum)];
+                let deadlines =
+                    [p.horizon_ms.map(Deadline::Confirmed), p.lag_deadline_ms.map(Deadline::Quorum)];
                 deadlines.into_iter().flatten().for_each(|deadline| self.owner.maintain_at(deadline));
             }
             let due = changed && !p.running && now >= p.not_before;
