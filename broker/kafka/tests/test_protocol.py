@@ -78,13 +78,13 @@ class Partition(Connection):
         self.topic, self.prefix = topic, len(one_partition(topic))
         wait_until("the partition to open", lambda: self.fetch(offset)[0] == 0)
 
-    def send_produce(self, records, acks=-1, correlation=1):
-        body = struct.pack(">hhi", -1, acks, 60_000) + one_partition(self.topic) + struct.pack(">i", len(records))
+    def send_produce(self, records, acks=-1, correlation=1, timeout_ms=60_000):
+        body = struct.pack(">hhi", -1, acks, timeout_ms) + one_partition(self.topic) + struct.pack(">i", len(records))
         self.send(PRODUCE, 3, body + records, correlation)
 
-    def produce(self, records, acks=-1):
+    def produce(self, records, acks=-1, timeout_ms=60_000):
         """Return the error code and the base offset."""
-        self.send_produce(records, acks)
+        self.send_produce(records, acks, timeout_ms=timeout_ms)
         return struct.unpack_from(">hq", self.receive()[1], self.prefix)
 
     def fetch_body(self, offset, max_bytes=1 << 20, wait_ms=0):

@@ -11,6 +11,8 @@ from cluster import wait_until
 from helpers import WAIT, start
 from test_protocol import API_VERSIONS, Connection, Partition, batch
 
+NOT_ENOUGH_REPLICAS = 19
+
 
 def metric(cluster, name):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -36,7 +38,8 @@ def test_a_producer_waits_while_the_disks_are_full(disk):
         assert events.produce(batch()) == (0, 0)
         space = os.statvfs(disk)
         (disk / "ballast").write_bytes(bytes(space.f_bavail * space.f_frsize - (3 << 20)))
-        wait_until("full disks", lambda: probe.produce(batch())[0] != 0)
+        # The write that finds the disk full waits for its whole timeout. Only later ones are refused.
+        wait_until("full disks", lambda: probe.produce(batch(), timeout_ms=1_000)[0] == NOT_ENOUGH_REPLICAS)
 
         failed = metric(cluster, "produce_failed")
         for _ in range(20):
