@@ -4,10 +4,11 @@ use std::sync::{
 };
 
 use futures::future::join_all;
+use tidemill_runtime::SystemClock;
 use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::{config::BrokerConfig, node::test_support::node};
 
 const ROUND_TRIP: Duration = Duration::from_millis(10);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -41,8 +42,8 @@ fn following(version: Option<u64>) -> (Arc<Follower<Number>>, watch::Sender<Opti
     let follower = Arc::new(Follower::new(Number::default()));
     let (announce, versions) = watch::channel(version);
     let running = follower.clone();
-    let node = node(BrokerConfig::default());
-    tokio::spawn(async move { running.follow(node.background(), versions).await });
+    let background = Background::new(Arc::new(SystemClock), CancellationToken::new());
+    tokio::spawn(async move { running.follow(&background, versions).await });
     (follower, announce)
 }
 
