@@ -46,8 +46,44 @@ pub(crate) async fn run(mirrors: Arc<Mirrors>) {
         .get_or_init(|| Arc::<Mirrors>::downgrade(&mirrors) as Weak<dyn MirrorGauges>);
     let task = mirrors.node.background().task("state of mirrors").min_pause(SETTLE);
     let task = task.on_change(mirrors.table.subscribe()).on_notify(&mirrors.changed);
-    let task = task.on(mirrors.ownership_changes()).on(mirrors.topic_changes()).on(mirrors.stopped_logs());
+    let task = task.on(ownership_changes(&mirrors)).on(topic_changes(&mirrors)).on(stopped_logs(&mirrors));
     futures::future::join(task.run(|| Box::pin(mirrors.update_work())), promotion::run(&mirrors)).await;
+}
+
+/// Partitions come and go all the time, and concern only a cluster with mirrors.
+fn ownership_changes(mirrors: &Mirrors) -> impl Stream<Item = ()> + Send + '_ {
+    let changes = WatchStream::from_changes(mirrors.ownership.owned().subscribe());
+    changes.filter(|_| ready(!mirrors.work.borrow().is_empty())).map(drop)
+}
+
+/// Nothing reports these. Looking for them here spares an idle broker the read that a round makes.
+fn stopped_logs(mirrors: &Mirrors) -> impl Stream<Item = ()> + Send + '_ {
+    let has_stopped = || mirrors.ownership.owned().logs().iter().any(|log| log.state() != LogState::Serving);
+    let ticks = stream::repeat(()).then(|()| tokio::time::sleep(INTERVAL));
+    ticks.filter(move |()| ready(!mirrors.work.borrow().is_empty() && has_stopped()))
+}
+
+/// The changes of mirrored topics that leave the mirrors' table as it is, such as a new configuration or a deletion.
+fn topic_changes(mirrors: &Mirrors) -> impl Stream<Item = ()> + Send + '_ {
+    let events = stream::unfold(mirrors.metadata.mirror().events(), |mut events| async move {
+        Some((events.next().await?, events))
+    });
+    let relevant = events.ready_chunks(MAX_EVENTS).filter(|events| ready(concern_mirrors(mirrors, events)));
+    relevant.map(drop)
+}
+
+fn concern_mirrors(mirrors: &Mirrors, events: &[ViewEvent]) -> bool {
+    let topics = &mirrors.last_table().topics;
+    let is_mirrored = |change: &Change| match change {
+        Change::Topic(record) => topics.contains_key(&record.id),
+        Change::TopicControl(control) => topics.contains_key(&control.topic),
+        Change::TopicRemoved(id) => topics.contains_key(id),
+        _ => false,
+    };
+    events.iter().any(|event| match event {
+        ViewEvent::Reload => !topics.is_empty(),
+        ViewEvent::Changes(watched) => watched.changes.iter().any(is_mirrored),
+    })
 }
 
 impl Mirrors {
@@ -62,42 +98,6 @@ impl Mirrors {
     #[must_use]
     pub fn revisions(&self) -> watch::Receiver<()> {
         self.revised.subscribe()
-    }
-
-    /// Partitions come and go all the time, and concern only a cluster with mirrors.
-    fn ownership_changes(&self) -> impl Stream<Item = ()> + Send + '_ {
-        let changes = WatchStream::from_changes(self.ownership.owned().subscribe());
-        changes.filter(|_| ready(!self.work.borrow().is_empty())).map(drop)
-    }
-
-    /// Nothing reports these. Looking for them here spares an idle broker the read that a round makes.
-    fn stopped_logs(&self) -> impl Stream<Item = ()> + Send + '_ {
-        let has_stopped = || self.ownership.owned().logs().iter().any(|log| log.state() != LogState::Serving);
-        let ticks = stream::repeat(()).then(|()| tokio::time::sleep(INTERVAL));
-        ticks.filter(move |()| ready(!self.work.borrow().is_empty() && has_stopped()))
-    }
-
-    /// The changes of mirrored topics that leave the mirrors' table as it is, such as a new configuration or a deletion.
-    fn topic_changes(&self) -> impl Stream<Item = ()> + Send + '_ {
-        let events = stream::unfold(self.metadata.mirror().events(), |mut events| async move {
-            Some((events.next().await?, events))
-        });
-        let relevant = events.ready_chunks(MAX_EVENTS).filter(|events| ready(self.concern_mirrors(events)));
-        relevant.map(drop)
-    }
-
-    fn concern_mirrors(&self, events: &[ViewEvent]) -> bool {
-        let topics = &self.last_table().topics;
-        let is_mirrored = |change: &Change| match change {
-            Change::Topic(record) => topics.contains_key(&record.id),
-            Change::TopicControl(control) => topics.contains_key(&control.topic),
-            Change::TopicRemoved(id) => topics.contains_key(id),
-            _ => false,
-        };
-        events.iter().any(|event| match event {
-            ViewEvent::Reload => !topics.is_empty(),
-            ViewEvent::Changes(watched) => watched.changes.iter().any(is_mirrored),
-        })
     }
 
     async fn update_work(&self) -> Result<(), RequestError> {
