@@ -298,13 +298,17 @@ impl BrokerMetrics {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_runtime::SystemClock;
+    use tokio_util::sync::CancellationToken;
+
     use super::*;
 
     #[test]
     fn every_metric_is_documented() {
         let metrics = Metrics::new();
-        let node = crate::node::test_support::node(crate::config::BrokerConfig::default());
-        node.metrics().register(&metrics, "broker-0", node.memory(), node.background());
+        let memory = Memory::new(&crate::config::BrokerConfig::default());
+        let background = Background::new(Arc::new(SystemClock), CancellationToken::new());
+        BrokerMetrics::new().register(&metrics, "broker-0", &memory, &background);
         let page = include_str!("../../../../docs/reference/metrics.md");
         let text = metrics.encode();
         let names: Vec<&str> =
