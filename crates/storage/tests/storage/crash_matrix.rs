@@ -369,7 +369,12 @@ fn entries_of_block(segment: &[u8], at: usize) -> BTreeSet<(u64, i64)> {
 fn damage_after_a_crash_is_no_torn_tail() {
     let (mut found, mut told_by_position) = (0, 0);
     let mut told_by_reads = 0;
-    for n in (60..900).step_by(67) {
+    for n in 60..900 {
+        // Few crashes leave a sealed segment as the newest one, so every operation is tried until one has.
+        let is_sampled = n % 67 == 60;
+        if !is_sampled && told_by_reads > 0 {
+            continue;
+        }
         let bench = Bench::new(n, 1);
         let told: Shared = Shared::default();
         bench.disk.lose_power_after(n);
@@ -383,6 +388,11 @@ fn damage_after_a_crash_is_no_torn_tail() {
         // A prepared segment may follow it.
         let name = whole.positions.first().map(|p| format!("{:08x}.seg", p.segment));
         let Some(newest) = newest.into_iter().find(|i| Some(&i.name) == name.as_ref()) else { continue };
+        // Sealing shortens a segment.
+        let is_sealed = newest.len < bench.config.segment_bytes;
+        if !is_sampled && !is_sealed {
+            continue;
+        }
         let path = std::path::Path::new("/lane0").join(&newest.name);
         let undamaged = read_all(&bench.disk, &path, newest.len).unwrap().unwrap();
         for at in (4096..newest.len).step_by(4096) {
@@ -405,8 +415,7 @@ fn damage_after_a_crash_is_no_torn_tail() {
                     }
                 } else if report.positions < whole.positions {
                     told_by_position += 1;
-                } else if newest.len < bench.config.segment_bytes {
-                    // Sealing has shortened it.
+                } else if is_sealed {
                     let mut corrupt = told.sent.clone();
                     corrupt.retain(|&(ledger, e)| read(&engine, ledger, e) == ReadOutcome::Corrupt);
                     // A seal that the crash interrupted may have no footer. The boot scans that segment, so nothing is corrupt.
