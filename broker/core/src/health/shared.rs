@@ -1,7 +1,7 @@
 //! The failures that follow from the metadata, and so are the same on every broker.
 
 use tidemill_meta_client::MetaTable;
-use tidemill_types::{BookieState, MemberRole, Replication, TopicId};
+use tidemill_types::{BookieState, MemberRole, PartitionId, Replication, TopicId};
 
 use super::{
     Diagnostics,
@@ -18,6 +18,9 @@ impl Diagnostics {
         if self.offload.is_restored() {
             findings.extend(topics_with_too_few_bookies(&self.metadata.mirror().table()));
         }
+        let ownerless = without_owner(&self.metadata.mirror().table());
+        let no_owner = |id| Finding::new("NoOwner", Subject::Partition(id), "has no owner");
+        findings.extend(self.lastingly_ownerless(ownerless).into_iter().map(no_owner));
         findings.extend(self.lasting(self.shared_suspects()));
         findings.extend(self.stopped_mirror_topics());
         findings
@@ -25,7 +28,7 @@ impl Diagnostics {
 
     /// What is normal for a moment, and a failure if it lasts.
     pub(super) fn shared_suspects(&self) -> Vec<Finding> {
-        let mut suspects = without_owner(&self.metadata.mirror().table());
+        let mut suspects = Vec::new();
         if self.groups.is_restoring() {
             let text = "does not serve some groups until their restored offsets are stored";
             suspects.push(Finding::new("RestorePending", Subject::Cluster, text));
@@ -39,13 +42,14 @@ pub(super) fn is_in_use(table: &MetaTable, topic: TopicId) -> bool {
     table.topic(topic).is_some_and(|topic| !topic.deleting) && !table.is_tombstone(topic)
 }
 
-fn without_owner(table: &MetaTable) -> Vec<Finding> {
+/// The partitions in use that have no live owner, in order.
+pub(super) fn without_owner(table: &MetaTable) -> Vec<PartitionId> {
     if table.all_partitions_are_owned() {
         return Vec::new();
     }
     let orphans =
         table.partitions().filter(|p| live_owner(p, table).is_none() && is_in_use(table, p.id.topic));
-    orphans.map(|p| Finding::new("NoOwner", Subject::Partition(p.id), "has no owner")).collect()
+    orphans.map(|p| p.id).collect()
 }
 
 /// The numbers of live bookies.

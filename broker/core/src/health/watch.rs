@@ -7,12 +7,14 @@ use std::{
 };
 
 use tidemill_runtime::background::Next;
+use tidemill_types::PartitionId;
 use tokio::time::Instant;
 
 use super::{
     Diagnostics,
     finding::{Finding, LASTING, Subject},
     local::UPLOADS_FAILING,
+    shared::without_owner,
     tasks::TASK_FAILING,
 };
 use crate::{access::RequestContext, deadline::Deadline};
@@ -21,19 +23,34 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Since when each suspect has been seen at every look.
 #[derive(Default)]
-pub(super) struct Suspects(BTreeMap<(&'static str, Subject), Instant>);
+pub(super) struct Suspects {
+    findings: BTreeMap<(&'static str, Subject), Instant>,
+    /// The partitions without an owner, in order. They are kept as plain IDs, because every broker sees all of them, and there are
+    /// most of them while the cluster is busiest.
+    ownerless: Vec<(PartitionId, Instant)>,
+}
 
 impl Suspects {
     fn observe(&mut self, current: &[Finding], now: Instant) {
-        let before = std::mem::take(&mut self.0);
+        let before = std::mem::take(&mut self.findings);
         for key in current.iter().map(|finding| (finding.reason, finding.subject.clone())) {
             let since = before.get(&key).copied().unwrap_or(now);
-            self.0.insert(key, since);
+            self.findings.insert(key, since);
         }
     }
 
     fn has_lasted(&self, finding: &Finding, now: Instant) -> bool {
-        self.0.get(&(finding.reason, finding.subject.clone())).is_some_and(|since| now >= *since + LASTING)
+        let since = self.findings.get(&(finding.reason, finding.subject.clone()));
+        since.is_some_and(|since| now >= *since + LASTING)
+    }
+
+    fn observe_ownerless(&mut self, current: &[PartitionId], now: Instant) {
+        self.ownerless = current.iter().map(|id| (*id, self.ownerless_since(*id).unwrap_or(now))).collect();
+    }
+
+    fn ownerless_since(&self, id: PartitionId) -> Option<Instant> {
+        let index = self.ownerless.binary_search_by_key(&id, |(id, _)| *id).ok()?;
+        Some(self.ownerless[index].1)
     }
 }
 
@@ -56,6 +73,14 @@ impl Diagnostics {
         current
     }
 
+    /// Those of these partitions that have had no owner for a while.
+    pub(super) fn lastingly_ownerless(&self, mut current: Vec<PartitionId>) -> Vec<PartitionId> {
+        let suspects = self.suspects.lock();
+        let now = Instant::now();
+        current.retain(|id| suspects.ownerless_since(*id).is_some_and(|since| now >= since + LASTING));
+        current
+    }
+
     /// Logs the problems whose reasons are not in `logged`, and returns all current reasons.
     fn look(&self, logged: &BTreeSet<&'static str>) -> BTreeSet<&'static str> {
         let ctx = &RequestContext::system(Deadline::NONE);
@@ -63,6 +88,8 @@ impl Diagnostics {
         suspects.extend(self.local_suspects());
         suspects.extend(self.failing_tasks(ctx));
         self.suspects.lock().observe(&suspects, Instant::now());
+        let ownerless = without_owner(&self.metadata.mirror().table());
+        self.suspects.lock().observe_ownerless(&ownerless, Instant::now());
 
         let mut findings = self.local_findings(ctx);
         let reasons: BTreeSet<_> = findings.iter().map(|finding| finding.reason).collect();
@@ -98,5 +125,17 @@ mod tests {
         suspects.observe(&[], at(10));
         suspects.observe(seen, at(15));
         assert!(!suspects.has_lasted(&finding, at(24)));
+    }
+
+    #[test]
+    fn a_partition_is_without_an_owner_since_the_first_look_of_an_unbroken_series() {
+        let [a, b, c] = [0, 1, 2].map(|index| PartitionId { topic: tidemill_types::TopicId(1), index });
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut suspects = Suspects::default();
+        suspects.observe_ownerless(&[a, b, c], at(0));
+        suspects.observe_ownerless(&[b, c], at(5));
+        suspects.observe_ownerless(&[a, b], at(10));
+        assert_eq!([a, b, c].map(|id| suspects.ownerless_since(id)), [Some(at(10)), Some(at(0)), None]);
     }
 }
