@@ -120,7 +120,9 @@ class Shell:
 
     def end_page(self) -> None:
         """Stop the page's background commands, except the cluster."""
-        self._execute("for job in $page_jobs; do kill $job || true; wait $job || true; done 2>/dev/null; page_jobs=")
+        # A job that bash has only just forked can miss a signal, so it gets another one every five seconds.
+        stop = "n=0; while kill -0 $job; do ((n++ % 50)) || kill $job || true; sleep 0.1; done"
+        self._execute(f"for job in $page_jobs; do {stop}; done 2>/dev/null; page_jobs=")
 
     def printed(self) -> str:
         """Return the output of the last block so far."""
