@@ -11,7 +11,7 @@ use crate::{
     faults::{Faults, Requests},
     hosts::{CLIENT, Host, PORT, Role, Settings},
     lines::Lines,
-    load::idle::{self, BOOKIE, BROKER, METAS, SOURCE_BOOKIE, SOURCE_BROKER, SOURCE_META},
+    load::idle::{self, BOOKIE, BROKER, METAS, OPEN_BROKER, SOURCE_BOOKIE, SOURCE_BROKER, SOURCE_META},
     plan::Plan,
     run::{LONGEST, Outcome, simulation},
     trace::Trace,
@@ -30,9 +30,10 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
     let machines = Machines::default();
     let mut sim = simulation(&plan, TICK, &machines);
     let mut hosts = BTreeMap::new();
-    for (metas, bookie, broker) in
-        [(METAS.as_slice(), BOOKIE, BROKER), ([SOURCE_META].as_slice(), SOURCE_BOOKIE, SOURCE_BROKER)]
-    {
+    for (metas, bookie, brokers) in [
+        (METAS.as_slice(), BOOKIE, [BROKER, OPEN_BROKER].as_slice()),
+        ([SOURCE_META].as_slice(), SOURCE_BOOKIE, [SOURCE_BROKER].as_slice()),
+    ] {
         let settings = Settings {
             meta: metas.iter().map(|name| format!("{name}:{PORT}")).collect(),
             roll: LONGEST,
@@ -46,7 +47,9 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
             network: None,
         };
         let metas = metas.iter().map(|name| (*name, Role::Meta));
-        for (name, role) in metas.chain([(bookie, Role::Bookie), (broker, Role::Broker)]) {
+        let brokers = brokers.iter().map(|name| (*name, Role::Broker));
+        for (name, role) in metas.chain([(bookie, Role::Bookie)]).chain(brokers) {
+            let settings = Settings { idle: name != OPEN_BROKER, ..settings.clone() };
             let seed = seed.wrapping_mul(31).wrapping_add(hosts.len() as u64 + 1);
             let host = Host::new(name, role, seed, &settings, &machines, trace);
             hosts.insert(name.to_owned(), host.clone());

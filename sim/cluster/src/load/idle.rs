@@ -2,15 +2,9 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use tidemill_client::{Client, v1};
-use tidemill_meta_client::{MetaClient, MetaClientConfig};
-use tidemill_runtime::{Health, Supervisor};
-use tidemill_types::{
-    ClusterId, RequestId, SessionId,
-    meta::{Command, ControlAction, ControlAnswer, ControlCommand, ControlQuery, Request},
-    user::{Grant, Password, Permission, Quotas, Secret, UserCredentials, UserName, UserRecord},
-};
+use anyhow::{Context, Result, ensure};
+use tidemill_client::{Client, ClientConfig, v1};
+use tidemill_types::ClusterId;
 use tokio::time::{Instant, sleep};
 
 use super::{amqp::Connection, mirror::eventually, record::mix};
@@ -25,6 +19,8 @@ use crate::{
 pub(crate) const METAS: [&str; 3] = ["meta-0", "meta-1", "meta-2"];
 pub(crate) const BOOKIE: &str = "bookie-0";
 pub(crate) const BROKER: &str = "broker-0";
+/// It has no authentication, so a client without TLS may change users there.
+pub(crate) const OPEN_BROKER: &str = "broker-1";
 pub(crate) const SOURCE_META: &str = "source-meta";
 pub(crate) const SOURCE_BOOKIE: &str = "source-bookie";
 pub(crate) const SOURCE_BROKER: &str = "source-broker";
@@ -52,8 +48,7 @@ pub(crate) async fn run(
     let source = start(&[SOURCE_META], SOURCE_BROKER, mix(seed)).await?;
     let client = start(&METAS, BROKER, mix(seed) ^ 1).await?;
     Box::pin(fill_tables(&source, &client)).await?;
-    let tasks = Supervisor::new(Health::new());
-    let users = Users::new(MetaClient::connect(MetaClientConfig::new(addresses(&METAS)), &tasks))?;
+    let users = Users::connect().await?;
     let mut connection = users.create_and_log_in().await?;
     check_idle(&metas, &mut connection).await?;
 
@@ -87,7 +82,6 @@ pub(crate) async fn run(
     }
     check_idle(&metas, &mut connection).await.context("after the faults")?;
     Box::pin(super::idle_queues::check(&client, &broker, &mut connection)).await?;
-    tasks.stop().await;
     Ok((0, 0))
 }
 
@@ -163,40 +157,25 @@ async fn check_idle(metas: &[Host], connection: &mut Connection) -> Result<()> {
     Ok(())
 }
 
-/// Changes the user in the quorum, so that the broker does not know of it.
-struct Users {
-    quorum: MetaClient,
-    guest: UserRecord,
-}
+/// Changes the user through [`OPEN_BROKER`], so that [`BROKER`] learns of it only from the quorum.
+struct Users(Client);
 
 impl Users {
-    fn new(quorum: MetaClient) -> Result<Self> {
-        let mut credential = UserCredentials::None;
-        tidemill_auth::password::set(&mut credential, &Password::new(GUEST)?)?;
-        let guest = UserRecord {
-            name: UserName::new(GUEST)?,
-            version: 0,
-            identities: Vec::new(),
-            grants: vec![Grant::cluster(Permission::Manage)],
-            quotas: Quotas::default(),
-            credential,
-            signing_key: Secret([1; 32]),
-            claim: None,
-        };
-        Ok(Self { quorum, guest })
-    }
-
-    async fn send(&self, action: ControlAction) -> Result<()> {
-        let command = Command::Control(ControlCommand { epoch: None, action });
-        let request = Request { session: SessionId::NONE, request: RequestId(0), command };
-        match self.quorum.propose_request(&request).await? {
-            Ok(_) => Ok(()),
-            Err(rejection) => bail!("the quorum rejected the change of the user: {rejection}"),
-        }
+    async fn connect() -> Result<Self> {
+        let open = format!("{OPEN_BROKER}:{PORT}");
+        let connect_to = vec![(format!("{BROKER}:{PORT}"), open.clone())];
+        let config = ClientConfig { connect_to, ..ClientConfig::new([open]) };
+        Ok(Self(eventually(OPEN_BROKER, async || Ok(Client::connect(config.clone()).await?)).await?))
     }
 
     async fn create_and_log_in(&self) -> Result<Connection> {
-        self.send(ControlAction::PutUser(self.guest.clone().into())).await?;
+        let grants = vec!["manage:cluster".to_owned()];
+        let request = v1::ApplyUserRequest {
+            user: Some(v1::User { name: GUEST.to_owned(), grants, ..Default::default() }),
+            password: Some(GUEST.to_owned()),
+            ..Default::default()
+        };
+        self.0.users().apply(request).await?;
         let mut connection = eventually("a login", async || Connection::open(BROKER).await).await?;
         // The reads that the new user causes must not be what finds the revocation.
         connection.next(Instant::now() + MAX_REVOCATION).await?;
@@ -205,17 +184,12 @@ impl Users {
 
     /// Deletes the user, and returns for how long the broker has served it after that.
     async fn revoke(&self, connection: &mut Connection, limit: Duration) -> Result<Duration> {
-        let delete = eventually("the deletion", async || {
-            let name = self.guest.name.clone();
-            match self.quorum.control_query(ControlQuery::User(name.clone())).await?.0 {
-                ControlAnswer::User(Some(user)) => {
-                    self.send(ControlAction::DeleteUser { name, version: user.version }).await
-                }
-                _ => Ok(()),
-            }
-        });
         let deleted = std::cell::Cell::new(None);
-        let deleting = async { delete.await.map(|()| deleted.set(Some(Instant::now()))) };
+        let deleting = async {
+            self.0.users().delete(GUEST, None).await?;
+            deleted.set(Some(Instant::now()));
+            anyhow::Ok(())
+        };
         let using = async {
             let mut served = Duration::ZERO;
             loop {
