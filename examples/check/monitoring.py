@@ -132,7 +132,7 @@ def provoke(cluster: Cluster, source: Cluster, prometheus: str, folder: Path) ->
 def main() -> None:
     """Check with the binary that the command line names."""
     check_runbooks()
-    subprocess.run(["promtool", "test", "rules", str(ROOT / "examples/check/alert_tests.yaml")], check=True)
+    subprocess.run(["promtool", "test", "rules", str(ROOT / "examples/check/alert_tests.yml")], check=True)
     binary = Path(sys.argv[1])
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
