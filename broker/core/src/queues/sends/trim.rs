@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future::BoxFuture, stream};
 use tidemill_partition_log::{LogState, PartitionLog, tier};
+use tidemill_runtime::TimerQueue;
 use tidemill_types::{Offset, PartitionId};
 use tokio::time::Instant;
 
@@ -27,6 +28,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(16);
 const WHOLE_INTERVAL: Duration = Duration::from_secs(300);
 /// The same while the disks, the topic or its tenant are full. No new record will then close the last ledger.
 const WHOLE_INTERVAL_WHEN_FULL: Duration = Duration::from_secs(4);
+/// The longest time between two visits of an idle partition.
+const MAX_VISIT_PAUSE: Duration = Duration::from_secs(30);
 /// Partitions that are checked at once.
 const CONCURRENCY: usize = 4;
 /// The limit of a check that includes the last ledger.
@@ -40,11 +43,25 @@ struct Schedule {
     closed_at: Instant,
     /// When the last ledger was last included.
     whole_at: Instant,
+    /// When the partition or its queues last changed.
+    changed_at: Instant,
+}
+
+/// The partitions that have something to free, and when each is visited next.
+#[derive(Default)]
+struct Watched {
+    schedules: BTreeMap<PartitionId, Schedule>,
+    visits: TimerQueue<PartitionId>,
 }
 
 impl Schedule {
     fn new(now: Instant) -> Self {
-        Self { last_ledger: Offset(0), pause: INTERVAL, closed_at: now, whole_at: now }
+        Self { last_ledger: Offset(0), pause: INTERVAL, closed_at: now, whole_at: now, changed_at: now }
+    }
+
+    /// Nothing announces a full disk or the end of a hold, so visits go on. They are rarer the longer nothing has changed.
+    fn next_visit(&self, now: Instant, is_full: bool) -> Instant {
+        if is_full { now } else { now + ((now - self.changed_at) / 2).min(MAX_VISIT_PAUSE) }
     }
 
     /// The offset before which records may be deleted now, if a check is due.
@@ -73,29 +90,32 @@ impl Sends {
 /// Runs until it is dropped.
 pub(in crate::queues) fn run(sends: &Sends) -> BoxFuture<'_, ()> {
     let task = sends.node.background().task("delete on acknowledgement").every(INTERVAL);
-    task.run_with((sends, BTreeMap::new()), |(sends, schedules)| Box::pin(round(sends, schedules)))
+    task.run_with((sends, Watched::default()), |(sends, watched)| Box::pin(round(sends, watched)))
 }
 
-async fn round(sends: &Sends, schedules: &mut BTreeMap<PartitionId, Schedule>) {
+async fn round(sends: &Sends, Watched { schedules, visits }: &mut Watched) {
     let now = Instant::now();
     for id in std::mem::take(&mut *sends.untrimmed.lock()) {
-        schedules.entry(id).or_insert_with(|| Schedule::new(now));
+        schedules.entry(id).or_insert_with(|| Schedule::new(now)).changed_at = now;
+        visits.set(id, now);
     }
     let mut checks = Vec::new();
-    schedules.retain(|id, schedule| {
-        let Some(log) = sends.ownership.owned().log(*id).filter(|log| may_have_unneeded(sends, log)) else {
-            return false;
+    for id in std::iter::from_fn(|| visits.pop_due(now)).collect::<Vec<_>>() {
+        let log = sends.ownership.owned().log(id).filter(|log| may_have_unneeded(sends, log));
+        let (Some(log), Some(schedule)) = (log, schedules.get_mut(&id)) else {
+            schedules.remove(&id);
+            continue;
         };
+        let is_full = is_full(sends, &log);
+        visits.set(id, schedule.next_visit(now, is_full));
         // A check that is due during a hold stays due.
         if log.state() == LogState::Serving
             && !is_held(sends, &log)
-            && let Some(limit) =
-                schedule.due(now, log.log_start(), log.last_ledger_start(), is_full(sends, &log))
+            && let Some(limit) = schedule.due(now, log.log_start(), log.last_ledger_start(), is_full)
         {
             checks.push(check(sends, log, limit));
         }
-        true
-    });
+    }
     for finished in
         stream::iter(checks).buffer_unordered(CONCURRENCY).collect::<Vec<_>>().await.iter().flatten()
     {
@@ -190,6 +210,17 @@ mod tests {
         };
         assert_eq!([due(0, 5), due(100, 5), due(102, 9), due(104, 9)], [None, None, Some(9), Some(9)]);
         assert_eq!([due(106, 9), due(107, 12), due(300, 12)], [None, Some(12), Some(i64::MAX)]);
+    }
+
+    #[test]
+    fn an_idle_partition_is_visited_rarely_unless_it_is_full() {
+        let start = Instant::now();
+        let schedule = Schedule::new(start);
+        let pause = |seconds, is_full| {
+            let now = start + Duration::from_secs(seconds);
+            (schedule.next_visit(now, is_full) - now).as_secs()
+        };
+        assert_eq!([pause(0, false), pause(10, false), pause(200, false), pause(200, true)], [0, 5, 30, 0]);
     }
 
     #[test]
