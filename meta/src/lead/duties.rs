@@ -12,7 +12,7 @@ use tidemill_types::{
 };
 use tokio::{
     sync::Notify,
-    time::{Instant, MissedTickBehavior, interval, sleep},
+    time::{Instant, MissedTickBehavior, interval, sleep, sleep_until},
 };
 
 use super::{
@@ -37,6 +37,8 @@ const POLL: Duration = Duration::from_millis(100);
 const REPORT: Duration = Duration::from_secs(1);
 /// Changes within this time make one plan.
 const PLAN_DEBOUNCE: Duration = Duration::from_millis(20);
+/// After a plan that took longer than that, the planner rests as long as it worked, up to this.
+const MAX_PLAN_REST: Duration = Duration::from_secs(1);
 /// Pause after a proposal that failed while leading.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Expiries that are proposed at once.
@@ -404,6 +406,7 @@ async fn plans(node: &Arc<Node>, term: u64) {
         let changes = *dirty.borrow_and_update();
         let only_topics = covered == Some(changes);
         let (n, state) = (node.clone(), node.machine.state());
+        let started = Instant::now();
         let planned = tidemill_runtime::work::blocking(move || {
             if only_topics && let Some(plan) = n.duties.planner.lock().plan_new_topics(&state, n.duties.now())
             {
@@ -414,6 +417,7 @@ async fn plans(node: &Arc<Node>, term: u64) {
             n.duties.planner.lock().plan(term, &state, &away, &unfit, n.duties.now())
         });
         let Ok(plan) = planned.await else { return };
+        let rested = Instant::now() + started.elapsed().min(MAX_PLAN_REST);
         let mut done = true;
         for batch in plan.batches {
             done &= node.propose_own(Some(term), Command::Assign(batch)).await;
@@ -430,7 +434,7 @@ async fn plans(node: &Arc<Node>, term: u64) {
                 if changed.is_err() {
                     return;
                 }
-                sleep(PLAN_DEBOUNCE).await;
+                sleep_until(rested.max(Instant::now() + PLAN_DEBOUNCE)).await;
             }
             () = sleep(again.unwrap_or(Duration::ZERO)), if again.is_some() => {}
         }

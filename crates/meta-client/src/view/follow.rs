@@ -73,6 +73,8 @@ async fn stream(client: &Inner, mirror: &MetaMirror) -> Result<(), MetaError> {
             Ok(Ok(Some(event))) => event,
         };
         take(client, mirror, &mut pieces, event)?;
+        // Buffered events arrive without a wait, and thousands of them must not delay the session's renewal.
+        tokio::task::yield_now().await;
     }
 }
 
