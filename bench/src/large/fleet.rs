@@ -24,13 +24,17 @@ use crate::{
 };
 
 /// On a few shared cores, a burst of work delays every process for seconds. A killed broker is still noticed at once, by its refused connection.
-const LONG_TIMEOUTS: [&str; 3] =
-    ["--session-ttl-ms=30000", "--raft-election-min-ms=4000", "--raft-election-max-ms=5000"];
+const LONG_TIMEOUTS: [&str; 4] = [
+    "--session-ttl-ms=30000",
+    "--raft-heartbeat-ms=1000",
+    "--raft-election-min-ms=4000",
+    "--raft-election-max-ms=5000",
+];
 
 /// The timeout of each request and each delivery. On shared cores, one that takes minutes can still be making progress.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The niceness of the members. In production the quorum has cores of its own, so here it gets one nearly whenever it has work.
+/// The niceness of the members. In production the quorum has cores of its own, so here it has a higher priority.
 #[derive(Clone, Copy)]
 pub(super) struct Priorities {
     pub(super) quorum: i8,
@@ -38,13 +42,13 @@ pub(super) struct Priorities {
 }
 
 impl Priorities {
-    /// Each step of niceness is a factor of 1.25 in CPU time, so a thread of the quorum outweighs 265 others, or 68 without privileges.
-    fn widest() -> anyhow::Result<Self> {
+    /// Each step of niceness is a factor of 1.25 in CPU time, so a thread of the quorum outweighs 28 others. A wider gap would starve the brokers.
+    fn allowed() -> anyhow::Result<Self> {
         // Without the privilege, `nice` warns and leaves the priority as it is.
         let mut probe = Command::new("nice");
-        probe.args(["-n", "-20", "nice"]);
+        probe.args(["-n", "-10", "nice"]);
         let can_raise = process::done(probe)?.starts_with('-');
-        Ok(if can_raise { Self { quorum: -20, others: 5 } } else { Self { quorum: 0, others: 19 } })
+        Ok(if can_raise { Self { quorum: -10, others: 5 } } else { Self { quorum: 0, others: 15 } })
     }
 }
 
@@ -110,7 +114,7 @@ impl<'a> Fleet<'a> {
         files::emptied(&args.data)?;
         fs::create_dir_all(args.out.join("large-cluster"))?;
         let quorum_ports = process::lasting_ports(6)?;
-        let priorities = Priorities::widest()?;
+        let priorities = Priorities::allowed()?;
         Ok(Self {
             args,
             quorum_ports,
