@@ -58,6 +58,7 @@ fn ready_and_quiet(count: usize, memory: u64) -> Result<Duration> {
     let took = started.elapsed();
     let peak = Operator::sum("peak_resident_bytes")?;
 
+    wait_for_deleted_namespaces()?;
     let before = settled(ns, count)?;
     // A new process lists and judges every one of them.
     Operator::restart()?;
@@ -95,6 +96,20 @@ fn apply_all(ns: &str, count: usize) -> Result<()> {
     thread::scope(|scope| {
         let parts: Vec<_> = (0..PARTS).map(|part| scope.spawn(move || apply(part))).collect();
         parts.into_iter().try_for_each(|part| part.join().map_err(|_| anyhow!("a part panicked"))?.map(drop))
+    })
+}
+
+/// The operator's counters cover all namespaces. A Topic in one that an earlier test deleted gets a new status when its Cluster goes.
+fn wait_for_deleted_namespaces() -> Result<()> {
+    until("the Topics of deleted namespaces to go", LIMIT, || {
+        let deleted =
+            kubectl(&["get", "namespaces", "--field-selector=status.phase=Terminating", "-o", "name"])?
+                .ok()?
+                .stdout;
+        for name in deleted.lines().filter_map(|line| line.strip_prefix("namespace/")) {
+            ensure!(list(name, "topics", "")?.is_empty(), "{name} still has Topics");
+        }
+        Ok(Some(()))
     })
 }
 
