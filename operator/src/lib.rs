@@ -4,7 +4,7 @@
 //! controller   watches, and runs one pass at a time per object
 //!   observe    reads the API server and asks the members            I/O
 //!   plan       decides: actions, conditions, status                 pure
-//!   render     the children as objects                              pure
+//!   render     the children as objects, from `tidemill-crd`         pure
 //!   apply      carries the actions out                              I/O
 //! certificates a CA for each Cluster, and its rotation
 //! election     one operator leads
@@ -17,20 +17,18 @@ mod certificates;
 pub mod context;
 pub mod controller;
 mod definitions;
-mod digest;
 pub mod election;
 pub mod epoch;
 pub mod link;
 mod memory;
 pub mod metrics;
-pub mod names;
 pub mod observe;
 pub mod plan;
 pub mod platform;
 pub mod queue;
-pub mod render;
 mod run;
 pub mod secrets;
-pub mod stage;
 
 pub use run::run;
+use tidemill_crd::digest;
+pub use tidemill_crd::{names, render, stage};

@@ -12,8 +12,7 @@ use k8s_openapi::{
 };
 use kube::{Api, Client, api::PostParams};
 
-/// Key of the CA bundle in ConfigMaps and Secrets.
-pub const CA_KEY: &str = "ca.crt";
+pub use crate::names::{CA_KEY, ca_config_map};
 
 /// A Secret of the operator, without its contents.
 #[derive(Clone)]
@@ -101,12 +100,6 @@ impl<K: AsRef<str>> OwnedSecret<K> {
 #[must_use]
 pub fn secret_type(kind: &str) -> String {
     format!("{}/{kind}", tidemill_crd::GROUP)
-}
-
-/// Name of the ConfigMap with a Cluster's CA bundle.
-#[must_use]
-pub fn ca_config_map(cluster: &str) -> String {
-    format!("{cluster}-ca")
 }
 
 /// The CA certificates of a Cluster as PEM, or `None` if it has none yet. There are two during a rotation.

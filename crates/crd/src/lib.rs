@@ -13,6 +13,7 @@
 //! user       kind User, and the access that it gets
 //! structure  whether a manifest has the form of its definition
 //! plan       what there is to do for a Topic, a ConsumerGroup, an Exchange, a Mirror or a Schema
+//! render     the children of a Cluster, with their `names` and their `stage` of TLS
 //! wire       between plans and messages of the cluster's interface
 //! generate   the definitions as an API server wants them: crds/*.yaml is written from here
 //! ```
@@ -25,15 +26,19 @@
 
 pub mod binding;
 pub mod cluster;
+pub mod digest;
 pub mod exchange;
 #[cfg(feature = "kube")]
 pub mod generate;
 pub mod group;
 pub mod mirror;
+pub mod names;
 pub mod object;
 pub mod plan;
+pub mod render;
 pub mod schema;
 mod shared;
+pub mod stage;
 pub mod structure;
 pub mod topic;
 pub mod user;
@@ -45,7 +50,7 @@ pub use group::{ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus};
 pub use mirror::{Mirror, MirrorSpec, MirrorStatus};
 pub use schema::{Schema, SchemaSpec, SchemaStatus};
 pub use shared::{
-    ClusterRef, Condition, ConditionChange, Duration, LocalRef, Outcome, ParseError, PodPart, PodTemplate,
+    ClusterRef, CommonMetadata, Condition, ConditionChange, Duration, LocalRef, Outcome, ParseError, PodPart, PodTemplate,
     Quantity, Reason, Resources, Toleration, Verdict, apply_conditions, find, is_true,
 };
 pub use topic::{Topic, TopicSpec, TopicStatus};

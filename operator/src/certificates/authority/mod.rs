@@ -13,7 +13,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use tidemill_certs::{Authority, CertError, Imported, KeyedCertificate};
-use tidemill_runtime::net::tls::{ClientTls, Pem, RoleTls};
+use tidemill_runtime::net::tls::{ClientTls, Mode, Pem, RoleTls};
 use tidemill_types::{role::Role, user::Secret};
 
 use crate::stage::Stage;
@@ -109,7 +109,12 @@ impl Ca {
             certificate: Some((Pem::Text(own.certificate), Pem::Text(own.key.0))),
             server_name: None,
         };
-        RoleTls::new(&tls, domain, stage.mode()).map_err(|e| e.to_string())
+        let mode = match stage {
+            Stage::Off => Mode::Off,
+            Stage::Optional => Mode::Optional,
+            Stage::Required => Mode::Required,
+        };
+        RoleTls::new(&tls, domain, mode).map_err(|e| e.to_string())
     }
 }
 

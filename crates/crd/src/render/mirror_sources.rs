@@ -4,16 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use tidemill_crd::{
+
+use super::{offload, security::push};
+use crate::{
     ClusterSpec,
     cluster::{
         CaRef, CaSecretRef, MirrorSource, MirrorSourceOauth, MirrorSourceSasl, MirrorSourceTls,
         SaslMechanism, SourceRegistry,
     },
+    names::CA_KEY,
 };
-
-use super::{offload, security::push};
-use crate::secrets::CA_KEY;
 
 /// Each volume is mounted in a folder of its name below this one.
 const FOLDER: &str = "/etc/tidemill";

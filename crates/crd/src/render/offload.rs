@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use tidemill_crd::{
+
+use super::security::push;
+use crate::{
     ClusterSpec,
     cluster::{Offload, OffloadChecksums, OffloadCredentials, OffloadProvider},
 };
-
-use super::security::push;
 
 /// Where the Secret with a GCS key file is mounted.
 const KEY_FOLDER: &str = "/etc/tidemill/offload";

@@ -19,12 +19,10 @@ mod service;
 mod set;
 
 use serde_json::{Value, json};
-use tidemill_crd::{
-    Cluster, ClusterSpec,
-    cluster::{BookiePool, Protocol},
-};
 
 use crate::{
+    Cluster, ClusterSpec,
+    cluster::{BookiePool, Protocol},
     names::{Names, Role},
     stage::{Protection, Stage},
 };
@@ -102,7 +100,7 @@ pub fn children(cluster: &Cluster, names: &Names, wishes: &Wishes) -> Result<Vec
 /// Controller reference to the Cluster.
 fn owner(cluster: &Cluster) -> Value {
     json!({
-        "apiVersion": format!("{}/{}", tidemill_crd::GROUP, tidemill_crd::VERSION),
+        "apiVersion": format!("{}/{}", crate::GROUP, crate::VERSION),
         "kind": "Cluster",
         "name": cluster.metadata.name,
         "uid": cluster.metadata.uid,

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use tidemill_crd::{ClusterSpec, PodTemplate, Quantity, Resources};
 
 use super::{
     CLAIM, RenderError, Wishes, listeners,
@@ -11,7 +10,10 @@ use super::{
     offload, pod_parts, scheduling,
     security::Additions,
 };
-use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
+use crate::{
+    ClusterSpec, PodTemplate, Quantity, Resources,
+    names::{Names, PORT_GRPC, PORT_HTTP, Role},
+};
 
 /// User and group of all processes.
 const USER: i64 = 65_532;

@@ -1,9 +1,11 @@
 //! Volume claims of StatefulSets.
 
 use serde_json::{Value, json};
-use tidemill_crd::cluster::Storage;
 
-use crate::names::{ANNOTATION_ARGO_SYNC, ANNOTATION_UUID, Names, Role};
+use crate::{
+    cluster::Storage,
+    names::{ANNOTATION_ARGO_SYNC, ANNOTATION_UUID, Names, Role},
+};
 
 /// Name of the volume in a pod.
 pub const CLAIM: &str = "data";

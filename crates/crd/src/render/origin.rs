@@ -3,14 +3,13 @@
 //! Equal inputs with another result tell of an operator that writes pods in another form (rule 16).
 
 use serde_json::{Value, json};
-use tidemill_crd::ClusterSpec;
 
 use super::{
     Wishes, listeners, mirror_sources::Sources, offload, pod::Part, scheduling::is_required,
     security::Additions,
 };
 use crate::{
-    digest,
+    ClusterSpec, digest,
     names::{ANNOTATION_ARCHITECTURES, ANNOTATION_FORM, ANNOTATION_INPUTS, Names, Role},
 };
 

@@ -1,10 +1,12 @@
 //! Who may talk to whom.
 
 use serde_json::{Value, json};
-use tidemill_crd::ClusterSpec;
 
 use super::{listeners, mirror_sources, offload, security};
-use crate::names::{LABEL_CLUSTER, Names, PORT_GRPC, PORT_HTTP, Role};
+use crate::{
+    ClusterSpec,
+    names::{LABEL_CLUSTER, Names, PORT_GRPC, PORT_HTTP, Role},
+};
 
 /// Istio's ambient mode tunnels all traffic to a pod through this port, so it is open to exactly those who may use gRPC.
 const PORT_HBONE: i32 = 15_008;

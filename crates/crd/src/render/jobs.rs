@@ -1,16 +1,14 @@
 //! The CronJob that backs up the metadata and verifies the bucket, and the Job that restores the metadata.
 
 use serde_json::{Value, json};
-use tidemill_crd::{
-    Cluster, ClusterSpec, PodTemplate,
-    cluster::{Backups, RestoreMetadata},
-};
 
 use super::{
     RenderError, Wishes, offload, pod, pod_parts, scheduling,
     security::{Additions, child, push},
 };
 use crate::{
+    Cluster, ClusterSpec, PodTemplate,
+    cluster::{Backups, RestoreMetadata},
     digest,
     names::{BACKUP, LABEL_ROLE, Names, RESTORE, Role, VERIFY},
 };

@@ -1,16 +1,16 @@
 //! StatefulSets.
 
 use serde_json::{Value, json};
-use tidemill_crd::{
-    ClusterSpec,
-    cluster::{BookiePool, Storage},
-};
 
 use super::{
     RenderError, Wishes, claims, origin,
     pod::{self, Part},
 };
-use crate::names::{Names, Role};
+use crate::{
+    ClusterSpec,
+    cluster::{BookiePool, Storage},
+    names::{Names, Role},
+};
 
 pub(super) fn meta(spec: &ClusterSpec, names: &Names, wishes: &Wishes) -> Result<Value, RenderError> {
     let part = Part {

@@ -3,12 +3,12 @@
 use std::{collections::BTreeSet, net::IpAddr};
 
 use serde_json::{Value, json};
-use tidemill_crd::{Cluster, ClusterSpec, cluster::CaRef};
 
 use super::listeners;
 use crate::{
-    names::{ENV_INTERNAL_TLS, Names, Role, TRUST_SUFFIX},
-    secrets::{CA_KEY, ca_config_map},
+    Cluster, ClusterSpec,
+    cluster::CaRef,
+    names::{CA_KEY, ENV_INTERNAL_TLS, Names, Role, TRUST_SUFFIX, ca_config_map},
     stage::{Protection, Stage},
 };
 

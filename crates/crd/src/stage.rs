@@ -1,7 +1,6 @@
 //! How far a pod has come with TLS or authentication.
 
 use serde::{Deserialize, Serialize};
-use tidemill_runtime::net::tls::Mode;
 
 /// Pods at neighboring stages can talk to each other, so a rolling update may move them by one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -31,14 +30,6 @@ impl Stage {
     #[must_use]
     pub fn parse(text: Option<&str>) -> Self {
         [Self::Optional, Self::Required].into_iter().find(|s| Some(s.name()) == text).unwrap_or_default()
-    }
-
-    pub(crate) fn mode(self) -> Mode {
-        match self {
-            Self::Off => Mode::Off,
-            Self::Optional => Mode::Optional,
-            Self::Required => Mode::Required,
-        }
     }
 }
 

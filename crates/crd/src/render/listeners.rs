@@ -1,13 +1,13 @@
 //! Listeners: the brokers' ports and flags, and the Services that expose them outside the Kubernetes cluster.
 
 use serde_json::{Value, json};
-use tidemill_crd::{
-    ClusterSpec,
-    cluster::{External, ExternalType, Listener, Protocol},
-};
 
 use super::{Wishes, service::prefer_client_zone};
-use crate::names::{Names, PORT_GRPC, Role};
+use crate::{
+    ClusterSpec,
+    cluster::{External, ExternalType, Listener, Protocol},
+    names::{Names, PORT_GRPC, Role},
+};
 
 /// A port of the broker's container: its name and number.
 type Port = (&'static str, i32);

@@ -3,9 +3,9 @@
 use k8s_openapi::api::core::v1::{Affinity, Container, EnvVar, Volume, VolumeMount};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use tidemill_crd::{PodPart, PodTemplate};
 
 use super::{CLAIM, RenderError, security::push};
+use crate::{PodPart, PodTemplate};
 
 /// The folders in which the operator mounts volumes.
 const RESERVED_FOLDERS: [&str; 3] = ["/data", "/etc/tidemill", super::jobs::FOLDER];

@@ -4,7 +4,8 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 /// Twelve hexadecimal digits that are the same for equal values: maps are sorted.
-pub(crate) fn short(value: &Value) -> String {
+#[must_use]
+pub fn short(value: &Value) -> String {
     let digest = Sha256::digest(value.to_string().as_bytes());
     digest.iter().take(6).map(|b| format!("{b:02x}")).collect()
 }

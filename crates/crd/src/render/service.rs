@@ -1,10 +1,12 @@
 //! Services.
 
 use serde_json::{Value, json};
-use tidemill_crd::ClusterSpec;
 
 use super::{Wishes, listeners};
-use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
+use crate::{
+    ClusterSpec,
+    names::{Names, PORT_GRPC, PORT_HTTP, Role},
+};
 
 /// Names of pods in DNS, also of those that are not ready (rule 20).
 pub(super) fn headless(names: &Names, role: Role) -> Value {

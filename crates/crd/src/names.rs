@@ -41,6 +41,8 @@ pub const RESTORE: &str = "restore";
 pub const ANNOTATION_ROTATE_CA: &str = "tidemill.dev/rotate-ca";
 /// Variable of a pod with its stage of internal TLS.
 pub const ENV_INTERNAL_TLS: &str = "TIDEMILL_INTERNAL_TLS";
+/// Key of the CA bundle in ConfigMaps and Secrets.
+pub const CA_KEY: &str = "ca.crt";
 /// The end of every trust domain.
 pub const TRUST_SUFFIX: &str = ".tidemill.internal";
 /// Finalizer of a Cluster whose volumes are to be deleted with it.
@@ -212,6 +214,12 @@ impl Names {
         }
         labels
     }
+}
+
+/// Name of the ConfigMap with a Cluster's CA bundle.
+#[must_use]
+pub fn ca_config_map(cluster: &str) -> String {
+    format!("{cluster}-ca")
 }
 
 /// The number at the end of a pod's or volume claim's name.

@@ -1,10 +1,13 @@
 //! Decides on which nodes a pod may run.
 
 use serde_json::{Value, json};
-use tidemill_crd::{ClusterSpec, PodTemplate, cluster::Spread};
 
 use super::{Wishes, pod::Part, security::push};
-use crate::names::{Names, Role};
+use crate::{
+    ClusterSpec, PodTemplate,
+    cluster::Spread,
+    names::{Names, Role},
+};
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
 const ARCHITECTURE: &str = "kubernetes.io/arch";

@@ -1,10 +1,12 @@
 //! Disruption budgets from quorum arithmetic (rule 12).
 
 use serde_json::{Value, json};
-use tidemill_crd::ClusterSpec;
 
 use super::Wishes;
-use crate::names::{Names, Role};
+use crate::{
+    ClusterSpec,
+    names::{Names, Role},
+};
 
 /// None for a single replica: it could only block a drain for ever.
 pub(super) fn budgets(spec: &ClusterSpec, names: &Names, wishes: &Wishes) -> Vec<Value> {
