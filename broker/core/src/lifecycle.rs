@@ -83,7 +83,7 @@ impl Lifecycle {
         tasks: Supervisor,
     ) -> Result<Self, ConfigError> {
         let tokens = StopTokens::default();
-        let metrics = BrokerMetrics::new();
+        let metrics = BrokerMetrics::default();
         let slot = BrokerSlot::new(
             Access::new(&config, &metrics.access)?,
             Memory::new(&config),

@@ -9,8 +9,9 @@ use parking_lot::Mutex;
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{family::Family, gauge::Gauge},
-    registry::Registry,
 };
+
+use super::declare::declare_metrics;
 
 /// Which partition of which group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, EncodeLabelSet)]
@@ -20,28 +21,18 @@ pub(crate) struct LagLabels {
     pub(crate) partition: u32,
 }
 
-/// The metrics. Clones share the values.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct LagMetrics {
-    lag: Family<LagLabels, Gauge<i64, AtomicI64>>,
-    omitted: Gauge,
-    exported: Arc<Mutex<BTreeSet<LagLabels>>>,
+declare_metrics! {
+    /// The metrics. Clones share the values.
+    pub(crate) struct LagMetrics {
+        lag: Family<LagLabels, Gauge<i64, AtomicI64>> => "group_lag",
+            "Records between a group's committed offset and the end of the partition";
+        omitted: Gauge => "group_lag_omitted",
+            "Group partitions left out of the lag metric because of the series limit";
+        exported: Arc<Mutex<BTreeSet<LagLabels>>>;
+    }
 }
 
 impl LagMetrics {
-    pub(crate) fn fill(&self, r: &mut Registry) {
-        r.register(
-            "group_lag",
-            "Records between a group's committed offset and the end of the partition",
-            self.lag.clone(),
-        );
-        r.register(
-            "group_lag_omitted",
-            "Group partitions left out of the lag metric because of the series limit",
-            self.omitted.clone(),
-        );
-    }
-
     /// Replaces all series.
     pub(crate) fn replace(&self, now: BTreeMap<LagLabels, i64>, omitted: usize) {
         let mut exported = self.exported.lock();
@@ -58,6 +49,8 @@ impl LagMetrics {
 
 #[cfg(test)]
 mod tests {
+    use prometheus_client::registry::Registry;
+
     use super::*;
 
     fn labels(group: &str, partition: u32) -> LagLabels {

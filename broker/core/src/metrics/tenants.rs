@@ -3,9 +3,10 @@
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{counter::Counter, family::Family, gauge::Gauge},
-    registry::Registry,
 };
 use tidemill_types::tenant::TenantStatus;
+
+use super::declare::declare_metrics;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Labels {
@@ -13,13 +14,16 @@ struct Labels {
     resource: &'static str,
 }
 
-/// The metrics. Clones share the values.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct TenantMetrics {
-    usage: Family<Labels, Gauge>,
-    limit: Family<Labels, Gauge>,
-    pub(crate) refused: Counter,
-    pub(crate) topic_full: Counter,
+declare_metrics! {
+    /// The metrics. Clones share the values.
+    pub(crate) struct TenantMetrics {
+        usage: Family<Labels, Gauge> => "tenant_usage", "Partitions, queues or stored bytes of a tenant";
+        limit: Family<Labels, Gauge> => "tenant_limit",
+            "A tenant's limit on partitions, queues or stored bytes";
+        pub(crate) refused: Counter => "tenant_writes_refused", "Writes refused at a tenant's storage limit";
+        pub(crate) topic_full: Counter => "topic_full_writes_refused",
+            "Writes refused at a topic's size limit";
+    }
 }
 
 /// The labels, use and limit of each resource.
@@ -34,25 +38,6 @@ fn series(status: &TenantStatus) -> [(Labels, u64, Option<u64>); 3] {
 }
 
 impl TenantMetrics {
-    pub(crate) fn fill(&self, r: &mut Registry) {
-        r.register("tenant_usage", "Partitions, queues or stored bytes of a tenant", self.usage.clone());
-        r.register(
-            "tenant_limit",
-            "A tenant's limit on partitions, queues or stored bytes",
-            self.limit.clone(),
-        );
-        r.register(
-            "tenant_writes_refused",
-            "Writes refused at a tenant's storage limit",
-            self.refused.clone(),
-        );
-        r.register(
-            "topic_full_writes_refused",
-            "Writes refused at a topic's size limit",
-            self.topic_full.clone(),
-        );
-    }
-
     /// Replaces the series of `old` with those of `new`.
     pub(crate) fn replace(&self, old: &[TenantStatus], new: &[TenantStatus]) {
         let is_gone = |status: &&TenantStatus| new.iter().all(|kept| kept.tenant.name != status.tenant.name);

@@ -2,81 +2,38 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use prometheus_client::{
-    metrics::{counter::Counter, gauge::Gauge},
-    registry::{Registry, Unit},
-};
+use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
 use tidemill_partition_log::tier::{Leftover, TierCounters, TierStatus};
+
+use super::declare::declare_metrics;
 
 type Amount = Gauge<u64, AtomicU64>;
 
-/// Metrics of the offloader and the cleaner.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct TierMetrics {
-    backlog_bytes: Amount,
-    backlog_ledgers: Amount,
-    backlog_age: Amount,
-    stored_bytes: Amount,
-    uploaded: Counter,
-    dropped: Counter,
-    failures: Counter,
-    read_failures: Counter,
-    deleted: Counter,
-    orphans: Counter,
-    leftover_objects: Amount,
-    leftover_bytes: Amount,
+declare_metrics! {
+    /// Metrics of the offloader and the cleaner.
+    pub(crate) struct TierMetrics {
+        backlog_bytes: Amount => "offload_backlog" in Bytes, "Sealed ledgers that wait for upload";
+        backlog_age: Amount => "offload_backlog_age" in Seconds,
+            "Age of the oldest ledger that waits for upload";
+        stored_bytes: Amount => "offload_stored" in Bytes,
+            "Offloaded data of the partitions that this broker owns";
+        leftover_bytes: Amount => "offload_leftover" in Bytes,
+            "Objects that are no longer needed and not deleted yet";
+        backlog_ledgers: Amount => "offload_backlog_ledgers", "Sealed ledgers that wait for upload";
+        leftover_objects: Amount => "offload_leftover_objects", "Objects that wait to be deleted";
+        uploaded: Counter => "offload_ledgers_uploaded", "Ledgers uploaded and verified";
+        dropped: Counter => "offload_ledgers_dropped", "Offloaded ledgers dropped from the bookies";
+        failures: Counter => "offload_failures", "Offload attempts that failed and will be retried";
+        read_failures: Counter => "offload_read_failures", "Reads of offloaded ledgers that failed";
+        deleted: Counter => "offload_objects_deleted", "Objects deleted because they were no longer needed";
+        orphans: Counter => "offload_orphans_deleted", "Objects deleted because no metadata named them";
+    }
 }
 
 impl TierMetrics {
     /// Bytes that wait for upload.
     pub(crate) fn backlog_bytes(&self) -> u64 {
         self.backlog_bytes.get()
-    }
-
-    pub(crate) fn fill(&self, r: &mut Registry) {
-        for (name, help, unit, gauge) in [
-            ("offload_backlog", "Sealed ledgers that wait for upload", Unit::Bytes, &self.backlog_bytes),
-            (
-                "offload_backlog_age",
-                "Age of the oldest ledger that waits for upload",
-                Unit::Seconds,
-                &self.backlog_age,
-            ),
-            (
-                "offload_stored",
-                "Offloaded data of the partitions that this broker owns",
-                Unit::Bytes,
-                &self.stored_bytes,
-            ),
-            (
-                "offload_leftover",
-                "Objects that are no longer needed and not deleted yet",
-                Unit::Bytes,
-                &self.leftover_bytes,
-            ),
-        ] {
-            r.register_with_unit(name, help, unit, gauge.clone());
-        }
-        r.register(
-            "offload_backlog_ledgers",
-            "Sealed ledgers that wait for upload",
-            self.backlog_ledgers.clone(),
-        );
-        r.register(
-            "offload_leftover_objects",
-            "Objects that wait to be deleted",
-            self.leftover_objects.clone(),
-        );
-        for (name, help, counter) in [
-            ("offload_ledgers_uploaded", "Ledgers uploaded and verified", &self.uploaded),
-            ("offload_ledgers_dropped", "Offloaded ledgers dropped from the bookies", &self.dropped),
-            ("offload_failures", "Offload attempts that failed and will be retried", &self.failures),
-            ("offload_read_failures", "Reads of offloaded ledgers that failed", &self.read_failures),
-            ("offload_objects_deleted", "Objects deleted because they were no longer needed", &self.deleted),
-            ("offload_orphans_deleted", "Objects deleted because no metadata named them", &self.orphans),
-        ] {
-            r.register(name, help, counter.clone());
-        }
     }
 
     /// Copies the counters, and sums up the owned partitions. `now_ms` is quorum time.

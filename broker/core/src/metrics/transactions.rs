@@ -7,61 +7,32 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use prometheus_client::{
-    metrics::{counter::Counter, gauge::Gauge},
-    registry::{Registry, Unit},
-};
+use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
 
-/// The metrics. Clones share the values.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct TransactionMetrics {
-    pub(crate) committed: Counter,
-    pub(crate) aborted: Counter,
-    pub(crate) timed_out: Counter,
-    pub(crate) orphans: Counter,
-    open: Gauge,
-    oldest: Gauge<f64, AtomicU64>,
-    stable_lag: Gauge,
-    /// For each coordinator with unfinished transactions: their number, and when the oldest began.
-    coordinators: Arc<Mutex<BTreeMap<u32, (i64, i64)>>>,
+use super::declare::declare_metrics;
+
+declare_metrics! {
+    /// The metrics. Clones share the values.
+    pub(crate) struct TransactionMetrics {
+        pub(crate) committed: Counter => "transactions_committed",
+            "Transactions whose commit markers were written";
+        pub(crate) aborted: Counter => "transactions_aborted",
+            "Transactions whose abort markers were written";
+        pub(crate) timed_out: Counter => "transactions_timed_out", "Transactions aborted by their timeout";
+        pub(crate) orphans: Counter => "transactions_orphaned",
+            "Transactions that a partition aborted because no coordinator knew them";
+        open: Gauge => "transactions_open",
+            "Transactions that are open or wait for markers at this broker's coordinators";
+        oldest: Gauge<f64, AtomicU64> => "transaction_oldest_open" in Seconds,
+            "Age of the oldest unfinished transaction at this broker's coordinators and partitions";
+        stable_lag: Gauge => "last_stable_offset_lag",
+            "Largest distance between the high watermark and the last stable offset in any partition";
+        /// For each coordinator with unfinished transactions: their number, and when the oldest began.
+        coordinators: Arc<Mutex<BTreeMap<u32, (i64, i64)>>>;
+    }
 }
 
 impl TransactionMetrics {
-    pub(crate) fn fill(&self, r: &mut Registry) {
-        r.register(
-            "transactions_committed",
-            "Transactions whose commit markers were written",
-            self.committed.clone(),
-        );
-        r.register(
-            "transactions_aborted",
-            "Transactions whose abort markers were written",
-            self.aborted.clone(),
-        );
-        r.register("transactions_timed_out", "Transactions aborted by their timeout", self.timed_out.clone());
-        r.register(
-            "transactions_orphaned",
-            "Transactions that a partition aborted because no coordinator knew them",
-            self.orphans.clone(),
-        );
-        r.register(
-            "transactions_open",
-            "Transactions that are open or wait for markers at this broker's coordinators",
-            self.open.clone(),
-        );
-        r.register_with_unit(
-            "transaction_oldest_open",
-            "Age of the oldest unfinished transaction at this broker's coordinators and partitions",
-            Unit::Seconds,
-            self.oldest.clone(),
-        );
-        r.register(
-            "last_stable_offset_lag",
-            "Largest distance between the high watermark and the last stable offset in any partition",
-            self.stable_lag.clone(),
-        );
-    }
-
     /// `started_ms` has the start time of each unfinished transaction of a coordinator.
     pub(crate) fn note_coordinator(&self, index: u32, started_ms: impl Iterator<Item = i64>) {
         let (count, oldest) =

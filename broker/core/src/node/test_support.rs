@@ -26,7 +26,7 @@ pub(crate) fn node(config: BrokerConfig) -> Arc<Node> {
     let memory = Arc::new(Memory::new(&config));
     let clock = Arc::new(SystemClock);
     let background = Background::new(clock.clone(), CancellationToken::new());
-    Arc::new(Node::new(config, cluster, clock, BrokerMetrics::new(), memory, stopping, background))
+    Arc::new(Node::new(config, cluster, clock, BrokerMetrics::default(), memory, stopping, background))
 }
 
 /// A real client without any address: its reads time out, it has no session, and its mirror stays empty.
