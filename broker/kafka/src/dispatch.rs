@@ -14,6 +14,7 @@ use tidemill_kafka_wire::{
 use crate::{
     call::Call,
     connection::Closed,
+    failures::IntoResponse,
     handlers::{
         acls, configs, consumers, elections, fetch, groups, members, metadata, offsets, positions, produce,
         quorum, quotas, reassignments, scram, share_fetch, share_groups, share_offsets, tools, topic_pages,
@@ -198,12 +199,12 @@ where
 fn run<R, F>(call: Call, body: &mut Reader, handler: fn(Call, R) -> F) -> Result<Pending, Closed>
 where
     R: Request + Send + 'static,
-    F: Future<Output = R::Response> + Send + 'static,
+    F: Future<Output: IntoResponse<R::Response>> + Send + 'static,
 {
     let request = R::read(body)?;
     Ok(Box::pin(async move {
         let (header, meter) = (call.header.clone(), call.meter.clone());
-        let response = handler(call.started(), request).await;
+        let response: R::Response = handler(call.started(), request).await.into_response();
         check_current(&meter)?;
         Ok(Reply::charged::<R>(&meter, &header, response))
     }))
@@ -218,14 +219,14 @@ fn run_list<R, F>(
 ) -> Result<Pending, Closed>
 where
     R: Request + Send + 'static,
-    F: Future<Output = R::Response> + Send + 'static,
+    F: Future<Output: IntoResponse<R::Response>> + Send + 'static,
 {
     let request = R::read(body)?;
     Ok(Box::pin(async move {
         let (header, meter, memory) = (call.header.clone(), call.meter.clone(), call.memory.clone());
         let bytes = bytes(&call, &request);
         let _building = call.broker.metadata().reserve_listing(&call.ctx, bytes).await?;
-        let response = handler(call.started(), request).await;
+        let response: R::Response = handler(call.started(), request).await.into_response();
         check_current(&meter)?;
         let mut reply = Reply::charged::<R>(&meter, &header, response);
         let bytes = reply.buffers.iter().map(Bytes::len).sum();

@@ -14,6 +14,7 @@ mod call;
 mod codes;
 mod connection;
 mod dispatch;
+mod failures;
 mod fetch_sessions;
 mod handlers;
 mod login;

@@ -124,23 +124,21 @@ pub(crate) async fn describe(call: Call, request: DescribeConfigsRequest) -> Des
 }
 
 /// Lists what [`describe`] accepts. Version 0 lists only the subscriptions to client metrics, of which there are none.
-pub(crate) async fn list(call: Call, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
-    let failed = |error| ListConfigResourcesResponse { error, ..Default::default() };
-    if let Err(refusal) = call.check(Permission::Inspect, ResourceKind::Cluster, "") {
-        return failed(refusal.0);
-    }
+pub(crate) async fn list(
+    call: Call,
+    request: ListConfigResourcesRequest,
+) -> Result<ListConfigResourcesResponse, Code> {
+    call.check(Permission::Inspect, ResourceKind::Cluster, "")?;
     if request.kinds.iter().any(|kind| ![TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP].contains(kind))
     {
-        return failed(Code::UNSUPPORTED_VERSION);
+        return Err(Code::UNSUPPORTED_VERSION);
     }
     let is_wanted =
         |kind: i8| call.header.version > 0 && (request.kinds.is_empty() || request.kinds.contains(&kind));
     let mut resources = Vec::new();
     if is_wanted(TOPIC) {
-        let topics = match call.broker.admin().describe(&call.ctx, Vec::new()) {
-            Ok(all) => all.topics,
-            Err(e) => return failed(codes::admin(&e)),
-        };
+        let topics =
+            call.broker.admin().describe(&call.ctx, Vec::new()).map_err(|e| codes::admin(&e))?.topics;
         resources
             .extend(topics.iter().map(|t| ConfigResource { name: t.topic.name.to_string(), kind: TOPIC }));
     }
@@ -152,7 +150,7 @@ pub(crate) async fn list(call: Call, request: ListConfigResourcesRequest) -> Lis
         let groups = call.broker.admin().configured_groups(&call.ctx);
         resources.extend(groups.iter().map(|g| ConfigResource { name: names::group_id(g), kind: GROUP }));
     }
-    ListConfigResourcesResponse { resources, ..Default::default() }
+    Ok(ListConfigResourcesResponse { resources, ..Default::default() })
 }
 
 /// Sets the keys of the request, and resets all others.

@@ -12,6 +12,7 @@ use tidemill_types::{
 use crate::{
     call::Call,
     codes::{self, Refusal},
+    failures::Failed,
     names,
 };
 
@@ -63,18 +64,6 @@ fn by_topic<'a>(call: &Call, partitions: impl Iterator<Item = &'a PartitionId>) 
 pub(crate) async fn heartbeat(
     call: Call,
     request: ConsumerGroupHeartbeatRequest,
-) -> ConsumerGroupHeartbeatResponse {
-    let failed = |Refusal(error, why)| ConsumerGroupHeartbeatResponse {
-        error,
-        message: Some(why),
-        ..Default::default()
-    };
-    try_heartbeat(&call, request).await.unwrap_or_else(failed)
-}
-
-async fn try_heartbeat(
-    call: &Call,
-    request: ConsumerGroupHeartbeatRequest,
 ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
     let group = group(&request.group)?;
     call.check_group(Permission::Read, &request.group)?;
@@ -101,7 +90,7 @@ async fn try_heartbeat(
             return Ok(response);
         }
         0 => {
-            choose_assignor(call, &group, request.assignor.as_deref()).await?;
+            choose_assignor(&call, &group, request.assignor.as_deref()).await?;
             let client: String =
                 call.header.client_id.chars().take(super::members::MAX_CLIENT_CHARS).collect();
             let client =
@@ -137,7 +126,7 @@ async fn try_heartbeat(
         .await
         .map_err(|e| unreachable(&e))?
         .map_err(|e| refused(&e))?;
-    let topics = by_topic(call, assignment.assigned.iter().map(|(p, _)| p));
+    let topics = by_topic(&call, assignment.assigned.iter().map(|(p, _)| p));
     let topics = topics.into_iter().map(|t| PartitionsById { id: t.id, partitions: t.partitions }).collect();
     response.assignment = Nullable(Some(AssignmentById { topics }));
     response.epoch = epoch(assignment.epoch);
@@ -182,12 +171,7 @@ pub(crate) async fn describe(
     let (mut seen, mut groups) = (BTreeSet::new(), Vec::new());
     for group in request.groups {
         if seen.insert(group.clone()) {
-            let failed = |Refusal(error, why)| DescribedConsumerGroup {
-                error,
-                message: Some(why),
-                ..Default::default()
-            };
-            let described = describe_one(&call, &group).await.unwrap_or_else(failed);
+            let described = describe_one(&call, &group).await.unwrap_or_else(DescribedConsumerGroup::failed);
             let operations = call.group_operations(request.include_operations, &group);
             groups.push(DescribedConsumerGroup { group, operations, ..described });
         }

@@ -97,47 +97,35 @@ fn assigned_partitions(call: &Call, assignment: Bytes) -> BTreeSet<PartitionId> 
         .collect()
 }
 
-pub(crate) async fn sync(call: Call, request: SyncGroupRequest) -> SyncGroupResponse {
-    let synced = async {
-        let assigned = |a: MemberAssignment| {
-            let bytes = a.assignment.to_vec();
-            (a.member.into(), Assigned { bytes, partitions: assigned_partitions(&call, a.assignment) })
-        };
-        let sync = SyncRequest {
-            who: identity(&request.group, &request.member, request.instance)?,
-            generation: names::generation(request.generation),
-            protocol_type: request.protocol_type,
-            protocol: request.protocol,
-            assignments: request.assignments.into_iter().map(assigned).collect(),
-        };
-        codes::flatten(call.broker.groups().sync_classic_group(&call.ctx, sync).await)
+pub(crate) async fn sync(call: Call, request: SyncGroupRequest) -> Result<SyncGroupResponse, Code> {
+    let assigned = |a: MemberAssignment| {
+        let bytes = a.assignment.to_vec();
+        (a.member.into(), Assigned { bytes, partitions: assigned_partitions(&call, a.assignment) })
     };
-    match synced.await {
-        Ok(synced) => SyncGroupResponse {
-            protocol_type: Some(synced.group.protocol_type),
-            protocol: Some(synced.group.protocol),
-            assignment: synced.assignment.into(),
-            ..Default::default()
-        },
-        Err(error) => SyncGroupResponse { error, ..Default::default() },
-    }
+    let sync = SyncRequest {
+        who: identity(&request.group, &request.member, request.instance)?,
+        generation: names::generation(request.generation),
+        protocol_type: request.protocol_type,
+        protocol: request.protocol,
+        assignments: request.assignments.into_iter().map(assigned).collect(),
+    };
+    let synced = codes::flatten(call.broker.groups().sync_classic_group(&call.ctx, sync).await)?;
+    Ok(SyncGroupResponse {
+        protocol_type: Some(synced.group.protocol_type),
+        protocol: Some(synced.group.protocol),
+        assignment: synced.assignment.into(),
+        ..Default::default()
+    })
 }
 
-pub(crate) async fn heartbeat(call: Call, request: HeartbeatRequest) -> HeartbeatResponse {
-    let result = async {
-        let who = identity(&request.group, &request.member, request.instance)?;
-        codes::flatten(
-            call.broker
-                .groups()
-                .classic_heartbeat(&call.ctx, who, names::generation(request.generation))
-                .await,
-        )
-    };
-    HeartbeatResponse { throttle_ms: 0, error: result.await.err().unwrap_or_default() }
+pub(crate) async fn heartbeat(call: Call, request: HeartbeatRequest) -> Result<HeartbeatResponse, Code> {
+    let who = identity(&request.group, &request.member, request.instance)?;
+    let generation = names::generation(request.generation);
+    codes::flatten(call.broker.groups().classic_heartbeat(&call.ctx, who, generation).await)?;
+    Ok(HeartbeatResponse::default())
 }
 
-pub(crate) async fn leave(call: Call, request: LeaveGroupRequest) -> LeaveGroupResponse {
-    let failed = |error| LeaveGroupResponse { error, ..Default::default() };
+pub(crate) async fn leave(call: Call, request: LeaveGroupRequest) -> Result<LeaveGroupResponse, Code> {
     let is_batch = call.header.version >= 3;
     let leaving = if is_batch {
         request.members
@@ -146,13 +134,10 @@ pub(crate) async fn leave(call: Call, request: LeaveGroupRequest) -> LeaveGroupR
     };
     let mut members = Vec::with_capacity(leaving.len());
     for LeavingMember { member, instance, .. } in leaving {
-        let who = match identity(&request.group, &member, instance.clone()) {
-            Ok(who) => who,
-            Err(error) => return failed(error),
-        };
+        let who = identity(&request.group, &member, instance.clone())?;
         match call.broker.groups().leave_classic_group(&call.ctx, who).await {
-            Err(e) => return failed(codes::coordinator(&e)),
-            Ok(Err(e)) if !is_batch => return failed(codes::group(&e)),
+            Err(e) => return Err(codes::coordinator(&e)),
+            Ok(Err(e)) if !is_batch => return Err(codes::group(&e)),
             Ok(left) => members.push(LeftMember {
                 member,
                 instance,
@@ -160,5 +145,5 @@ pub(crate) async fn leave(call: Call, request: LeaveGroupRequest) -> LeaveGroupR
             }),
         }
     }
-    LeaveGroupResponse { members, ..Default::default() }
+    Ok(LeaveGroupResponse { members, ..Default::default() })
 }

@@ -106,27 +106,18 @@ async fn resolve_earliest(call: &Call, offsets: &mut [(PartitionId, Committed)])
     Ok(())
 }
 
-pub(crate) async fn delete(call: Call, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
+pub(crate) async fn delete(call: Call, request: OffsetDeleteRequest) -> Result<OffsetDeleteResponse, Code> {
     let all = request.topics.iter().flat_map(|t| t.partitions.iter().map(move |index| (&t.name, *index)));
     let partitions = Partitions::resolve(&call, all);
     let ids: Vec<_> = partitions.ids().flatten().collect();
-    let result = async {
-        let deleted =
-            call.broker.groups().delete_offsets(&call.ctx, names::group(&request.group)?, ids).await;
-        deleted.map_err(|e| codes::coordinator(&e))?.map_err(|e| match e {
-            GroupError::UnknownGroup => Code::GROUP_ID_NOT_FOUND,
-            GroupError::NotEmpty { .. } => Code::NON_EMPTY_GROUP,
-            e => codes::group(&e),
-        })
-    };
-    match result.await {
-        Ok(deleted) => {
-            let codes =
-                deleted.into_iter().map(|ok| if ok { Code::NONE } else { Code::GROUP_SUBSCRIBED_TO_TOPIC });
-            OffsetDeleteResponse { topics: partitions.respond(Ok(codes.collect())), ..Default::default() }
-        }
-        Err(error) => OffsetDeleteResponse { error, ..Default::default() },
-    }
+    let deleted = call.broker.groups().delete_offsets(&call.ctx, names::group(&request.group)?, ids).await;
+    let deleted = deleted.map_err(|e| codes::coordinator(&e))?.map_err(|e| match e {
+        GroupError::UnknownGroup => Code::GROUP_ID_NOT_FOUND,
+        GroupError::NotEmpty { .. } => Code::NON_EMPTY_GROUP,
+        e => codes::group(&e),
+    })?;
+    let codes = deleted.into_iter().map(|ok| if ok { Code::NONE } else { Code::GROUP_SUBSCRIBED_TO_TOPIC });
+    Ok(OffsetDeleteResponse { topics: partitions.respond(Ok(codes.collect())), ..Default::default() })
 }
 
 pub(crate) async fn fetch(call: Call, request: OffsetFetchRequest) -> OffsetFetchResponse {

@@ -11,15 +11,10 @@ use crate::{call::Call, codes::Refusal};
 /// The topic whose only partition stands for the quorum's log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-pub(crate) async fn describe(call: Call, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    try_describe(&call, request.topics).await.unwrap_or_else(|Refusal(error, why)| DescribeQuorumResponse {
-        error,
-        message: Some(why),
-        ..Default::default()
-    })
-}
-
-async fn try_describe(call: &Call, topics: Vec<QuorumTopicRef>) -> Result<DescribeQuorumResponse, Refusal> {
+pub(crate) async fn describe(
+    call: Call,
+    DescribeQuorumRequest { topics }: DescribeQuorumRequest,
+) -> Result<DescribeQuorumResponse, Refusal> {
     call.check(Permission::Describe, ResourceKind::Cluster, "")?;
     let partitions = vec![QuorumPartitionRef { index: 0 }];
     if topics != [QuorumTopicRef { name: METADATA_TOPIC.to_owned(), partitions }] {

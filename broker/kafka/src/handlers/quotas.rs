@@ -56,14 +56,14 @@ fn selects(request: &DescribeClientQuotasRequest, user: &str) -> bool {
     }
 }
 
-async fn try_describe(
-    call: &Call,
-    request: &DescribeClientQuotasRequest,
-) -> Result<Vec<DescribedQuotas>, Refusal> {
+pub(crate) async fn describe(
+    call: Call,
+    request: DescribeClientQuotasRequest,
+) -> Result<DescribeClientQuotasResponse, Refusal> {
     call.check(Permission::Inspect, ResourceKind::Cluster, "")?;
     check_filters(&request.filters)?;
     let mut entries = Vec::new();
-    for user in users(call, Permission::Inspect).await? {
+    for user in users(&call, Permission::Inspect).await? {
         let rates =
             [(CONSUMED, user.quotas.bytes_out_per_second), (PRODUCED, user.quotas.bytes_in_per_second)];
         let limited = rates.into_iter().filter(|(_, rate)| *rate > 0);
@@ -71,25 +71,13 @@ async fn try_describe(
             .map(|(key, rate)| QuotaValue { key: key.to_owned(), value: Float(rate as f64) })
             .collect();
         let subjects = user.identities.iter().filter_map(|identity| identity.certificate_subject());
-        let name = subjects.chain([user.name.as_str()]).find(|name| selects(request, name));
+        let name = subjects.chain([user.name.as_str()]).find(|name| selects(&request, name));
         if let Some(name) = name.filter(|_| !values.is_empty()) {
             let entity = vec![QuotaEntity { kind: USER.to_owned(), name: Some(name.to_owned()) }];
             entries.push(DescribedQuotas { entity, values });
         }
     }
-    Ok(entries)
-}
-
-pub(crate) async fn describe(
-    call: Call,
-    request: DescribeClientQuotasRequest,
-) -> DescribeClientQuotasResponse {
-    match try_describe(&call, &request).await {
-        Ok(entries) => DescribeClientQuotasResponse { entries: Some(entries), ..Default::default() },
-        Err(Refusal(error, why)) => {
-            DescribeClientQuotasResponse { error, message: Some(why), ..Default::default() }
-        }
-    }
+    Ok(DescribeClientQuotasResponse { entries: Some(entries), ..Default::default() })
 }
 
 fn user_of(directory: &Directory, entity: &[QuotaEntity]) -> Result<Principal, Refusal> {

@@ -61,13 +61,9 @@ async fn try_describe(call: &Call, wanted: Vec<ScramUser>) -> Result<Vec<Describ
 pub(crate) async fn describe(
     call: Call,
     request: DescribeUserScramCredentialsRequest,
-) -> DescribeUserScramCredentialsResponse {
-    match try_describe(&call, request.users.unwrap_or_default()).await {
-        Ok(users) => DescribeUserScramCredentialsResponse { users, ..Default::default() },
-        Err(Refusal(error, why)) => {
-            DescribeUserScramCredentialsResponse { error, message: Some(why), ..Default::default() }
-        }
-    }
+) -> Result<DescribeUserScramCredentialsResponse, Refusal> {
+    let users = try_describe(&call, request.users.unwrap_or_default()).await?;
+    Ok(DescribeUserScramCredentialsResponse { users, ..Default::default() })
 }
 
 /// Applies all changes of one user, or none. Each has the number of a mechanism, and a password unless it is a deletion.

@@ -153,35 +153,30 @@ fn lease_ms(call: &Call, session: &Session) -> i32 {
         .unwrap_or(0)
 }
 
-pub(crate) async fn fetch(call: Call, request: ShareFetchRequest) -> ShareFetchResponse {
-    let failed = |Refusal(error, why)| ShareFetchResponse { error, message: Some(why), ..Default::default() };
-    try_fetch(&call, request).await.unwrap_or_else(failed)
-}
-
-async fn try_fetch(call: &Call, mut request: ShareFetchRequest) -> Result<ShareFetchResponse, Refusal> {
+pub(crate) async fn fetch(call: Call, mut request: ShareFetchRequest) -> Result<ShareFetchResponse, Refusal> {
     if request.session_epoch == OPEN && has_acknowledgements(&request.topics) {
         return Err(invalid("a request that opens a share session cannot acknowledge records"));
     }
     call.check_group(Permission::Read, &request.group)?;
     let (group, mut sessions) = (group(&request.group)?, call.share_sessions.lock().await);
-    let session = sessions.advance(call, &group, &request.member, request.session_epoch)?;
+    let session = sessions.advance(&call, &group, &request.member, request.session_epoch)?;
     let added = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| partition(t.id, p.index)));
     let forgotten =
         request.forgotten.iter().flat_map(|t| t.partitions.iter().map(|index| partition(t.id, *index)));
     session.update(added, forgotten)?;
-    let mut results = settle(call, session, &request.topics).await;
+    let mut results = settle(&call, session, &request.topics).await;
     request.max_bytes = request.max_bytes.min(call.record_bytes().unwrap_or(0));
     let wants_records = !request.is_renewal && request.max_records > 0 && request.max_bytes > 0;
     if request.session_epoch != CLOSE && wants_records {
-        acquire(call, session, &request, &mut results).await;
+        acquire(&call, session, &request, &mut results).await;
     }
     let response = ShareFetchResponse {
-        lease_ms: lease_ms(call, session),
+        lease_ms: lease_ms(&call, session),
         topics: results.into_topics(),
         ..Default::default()
     };
     if request.session_epoch == CLOSE {
-        sessions.close(call, group, request.member).await;
+        sessions.close(&call, group, request.member).await;
     }
     Ok(response)
 }
@@ -228,14 +223,8 @@ fn add(partition: &mut AcquiredPartition, batch: &AcquiredBatch) {
     partition.acquired.push(AcquiredRange { first_offset, last_offset, deliveries });
 }
 
-pub(crate) async fn acknowledge(call: Call, request: ShareAcknowledgeRequest) -> ShareAcknowledgeResponse {
-    let failed =
-        |Refusal(error, why)| ShareAcknowledgeResponse { error, message: Some(why), ..Default::default() };
-    try_acknowledge(&call, request).await.unwrap_or_else(failed)
-}
-
-async fn try_acknowledge(
-    call: &Call,
+pub(crate) async fn acknowledge(
+    call: Call,
     request: ShareAcknowledgeRequest,
 ) -> Result<ShareAcknowledgeResponse, Refusal> {
     if request.session_epoch == OPEN {
@@ -246,25 +235,25 @@ async fn try_acknowledge(
     }
     call.check_group(Permission::Read, &request.group)?;
     let (group, mut sessions) = (group(&request.group)?, call.share_sessions.lock().await);
-    let session = sessions.advance(call, &group, &request.member, request.session_epoch)?;
+    let session = sessions.advance(&call, &group, &request.member, request.session_epoch)?;
     let partition = |p: AcquiredPartition| AcknowledgedPartition {
         index: p.index,
         error: p.acknowledge_error,
         message: p.acknowledge_message,
         leader: p.leader,
     };
-    let topics = settle(call, session, &request.topics).await.into_topics().into_iter();
+    let topics = settle(&call, session, &request.topics).await.into_topics().into_iter();
     let topics = topics.map(|t| AcknowledgedTopic {
         id: t.id,
         partitions: t.partitions.into_iter().map(partition).collect(),
     });
     let response = ShareAcknowledgeResponse {
-        lease_ms: lease_ms(call, session),
+        lease_ms: lease_ms(&call, session),
         topics: topics.collect(),
         ..Default::default()
     };
     if request.session_epoch == CLOSE {
-        sessions.close(call, group, request.member).await;
+        sessions.close(&call, group, request.member).await;
     }
     Ok(response)
 }

@@ -13,6 +13,7 @@ use super::members::MAX_CLIENT_CHARS;
 use crate::{
     call::Call,
     codes::{self, Refusal},
+    failures::Failed,
     names,
 };
 
@@ -45,15 +46,6 @@ fn all_partitions(call: &Call, topic: &QueueTopic) -> NamedPartitions {
 
 pub(crate) async fn heartbeat(
     call: Call,
-    request: ShareGroupHeartbeatRequest,
-) -> ShareGroupHeartbeatResponse {
-    let failed =
-        |Refusal(error, why)| ShareGroupHeartbeatResponse { error, message: Some(why), ..Default::default() };
-    try_heartbeat(&call, request).await.unwrap_or_else(failed)
-}
-
-async fn try_heartbeat(
-    call: &Call,
     request: ShareGroupHeartbeatRequest,
 ) -> Result<ShareGroupHeartbeatResponse, Refusal> {
     let group = group(&request.group)?;
@@ -90,7 +82,7 @@ async fn try_heartbeat(
         .share_heartbeat(&call.ctx, &group, member, known)
         .await
         .map_err(|e| refusal(&e))?;
-    let topics = assignment.topics.iter().map(|topic| all_partitions(call, topic));
+    let topics = assignment.topics.iter().map(|topic| all_partitions(&call, topic));
     let topics = topics.map(|t| PartitionsById { id: t.id, partitions: t.partitions }).collect();
     response.assignment = Nullable(Some(AssignmentById { topics }));
     response.epoch = assignment.epoch.try_into().unwrap_or(i32::MAX);
@@ -102,9 +94,7 @@ pub(crate) async fn describe(call: Call, request: ShareGroupDescribeRequest) -> 
     let (mut seen, mut groups) = (BTreeSet::new(), Vec::new());
     for group in request.groups {
         if seen.insert(group.clone()) {
-            let failed =
-                |Refusal(error, why)| DescribedShareGroup { error, message: Some(why), ..Default::default() };
-            let described = describe_one(&call, &group).await.unwrap_or_else(failed);
+            let described = describe_one(&call, &group).await.unwrap_or_else(DescribedShareGroup::failed);
             let operations = call.group_operations(request.include_operations, &group);
             groups.push(DescribedShareGroup { group, operations, ..described });
         }

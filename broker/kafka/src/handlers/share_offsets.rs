@@ -121,7 +121,7 @@ async fn describe_one(
 pub(crate) async fn alter(
     call: Call,
     request: AlterShareGroupOffsetsRequest,
-) -> AlterShareGroupOffsetsResponse {
+) -> Result<AlterShareGroupOffsetsResponse, Refusal> {
     let (mut starts, mut topics) = (Vec::new(), Vec::new());
     for ShareStartsOfTopic { name, partitions } in request.topics {
         let allowed = call.check_topic(Permission::Read, &name);
@@ -149,26 +149,20 @@ pub(crate) async fn alter(
         let partitions = partitions.into_iter().map(partition).collect();
         topics.push(AlteredShareTopic { id: topic_uuid(&call, &name), name, partitions });
     }
-    let reset = async {
-        call.broker
-            .queues()
-            .share_groups()
-            .reset_share_offsets(&call.ctx, &group(&request.group)?, &starts)
-            .await
-            .map_err(|e| refusal(&e))
-    };
-    match reset.await {
-        Ok(()) => AlterShareGroupOffsetsResponse { topics, ..Default::default() },
-        Err(Refusal(error, why)) => {
-            AlterShareGroupOffsetsResponse { error, message: Some(why), ..Default::default() }
-        }
-    }
+
+    call.broker
+        .queues()
+        .share_groups()
+        .reset_share_offsets(&call.ctx, &group(&request.group)?, &starts)
+        .await
+        .map_err(|e| refusal(&e))?;
+    Ok(AlterShareGroupOffsetsResponse { topics, ..Default::default() })
 }
 
 pub(crate) async fn delete(
     call: Call,
     request: DeleteShareGroupOffsetsRequest,
-) -> DeleteShareGroupOffsetsResponse {
+) -> Result<DeleteShareGroupOffsetsResponse, Refusal> {
     let topic = |ShareTopicName { name }| {
         let id = topic_uuid(&call, &name);
         let error = match call.check_topic(Permission::Read, &name) {
@@ -181,18 +175,12 @@ pub(crate) async fn delete(
     let topics: Vec<_> = request.topics.into_iter().map(topic).collect();
     let existing: Vec<String> =
         topics.iter().filter(|t| t.error == Code::NONE).map(|t| t.name.clone()).collect();
-    let deleted = async {
-        call.broker
-            .queues()
-            .share_groups()
-            .delete_share_offsets(&call.ctx, &group(&request.group)?, &existing)
-            .await
-            .map_err(|e| refusal(&e))
-    };
-    match deleted.await {
-        Ok(()) => DeleteShareGroupOffsetsResponse { topics, ..Default::default() },
-        Err(Refusal(error, why)) => {
-            DeleteShareGroupOffsetsResponse { error, message: Some(why), ..Default::default() }
-        }
-    }
+
+    call.broker
+        .queues()
+        .share_groups()
+        .delete_share_offsets(&call.ctx, &group(&request.group)?, &existing)
+        .await
+        .map_err(|e| refusal(&e))?;
+    Ok(DeleteShareGroupOffsetsResponse { topics, ..Default::default() })
 }

@@ -11,6 +11,7 @@ use crate::{
     annotations,
     call::Call,
     codes::{self, Refusal},
+    failures::Failed,
     names,
     replicas::{self, Replicas},
     topic_config,
@@ -62,8 +63,7 @@ pub(crate) async fn create(call: Call, request: CreateTopicsRequest) -> CreateTo
             Some(_) => Err(Refusal(Code::INVALID_REQUEST, "the request names this topic twice".to_owned())),
             None => continue,
         };
-        let failed = |Refusal(error, why)| CreatedTopic { error, message: Some(why), ..Default::default() };
-        topics.push(CreatedTopic { name, ..created.unwrap_or_else(failed) });
+        topics.push(CreatedTopic { name, ..created.unwrap_or_else(CreatedTopic::failed) });
     }
     CreateTopicsResponse { throttle_ms: 0, topics }
 }

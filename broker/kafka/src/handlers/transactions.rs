@@ -51,33 +51,33 @@ fn code(call: &Call, fenced_from: i16, e: &RequestError) -> Code {
     }
 }
 
-pub(crate) async fn init_producer(call: Call, request: InitProducerIdRequest) -> InitProducerIdResponse {
-    let producer = async {
-        let Some(id) = &request.transactional_id else {
-            // An idempotent producer always gets a new id, as in Kafka.
-            let new =
-                call.broker.writes().init_producer(&call.ctx, None).await.map_err(|e| match e.code() {
-                    ErrorCode::PermissionDenied => Code::CLUSTER_AUTHORIZATION_FAILED,
-                    _ => Code::COORDINATOR_LOAD_IN_PROGRESS,
-                })?;
-            return Ok(Producer { id: new.id, epoch: 0 });
-        };
-        let init = InitTransactions {
-            id: transactional_id(id)?,
-            // Clients of both flows send the same versions of this request. The first write shows which they use.
-            flow: Flow::Explicit,
-            timeout_ms: Some(request.timeout_ms.try_into().map_err(|_| Code::INVALID_TRANSACTION_TIMEOUT)?),
-            current: (request.producer_id >= 0)
-                .then_some(Producer { id: request.producer_id, epoch: request.producer_epoch }),
-        };
-        call.broker.transactions().init_transactions(&call.ctx, init).await.map_err(|e| code(&call, 4, &e))
+pub(crate) async fn init_producer(
+    call: Call,
+    request: InitProducerIdRequest,
+) -> Result<InitProducerIdResponse, Code> {
+    let Some(id) = &request.transactional_id else {
+        // An idempotent producer always gets a new id, as in Kafka.
+        let new = call.broker.writes().init_producer(&call.ctx, None).await.map_err(|e| match e.code() {
+            ErrorCode::PermissionDenied => Code::CLUSTER_AUTHORIZATION_FAILED,
+            _ => Code::COORDINATOR_LOAD_IN_PROGRESS,
+        })?;
+        return Ok(InitProducerIdResponse { producer_id: new.id, producer_epoch: 0, ..Default::default() });
     };
-    match producer.await {
-        Ok(Producer { id, epoch }) => {
-            InitProducerIdResponse { producer_id: id, producer_epoch: epoch, ..Default::default() }
-        }
-        Err(error) => InitProducerIdResponse { error, ..Default::default() },
-    }
+    let init = InitTransactions {
+        id: transactional_id(id)?,
+        // Clients of both flows send the same versions of this request. The first write shows which they use.
+        flow: Flow::Explicit,
+        timeout_ms: Some(request.timeout_ms.try_into().map_err(|_| Code::INVALID_TRANSACTION_TIMEOUT)?),
+        current: (request.producer_id >= 0)
+            .then_some(Producer { id: request.producer_id, epoch: request.producer_epoch }),
+    };
+    let Producer { id, epoch } = call
+        .broker
+        .transactions()
+        .init_transactions(&call.ctx, init)
+        .await
+        .map_err(|e| code(&call, 4, &e))?;
+    Ok(InitProducerIdResponse { producer_id: id, producer_epoch: epoch, ..Default::default() })
 }
 
 /// The response to a request that succeeds for all its partitions or for none.
@@ -127,19 +127,16 @@ pub(crate) async fn add_partitions(
     AddPartitionsToTxnResponse { throttle_ms: 0, topics: respond(&call, all, result.await) }
 }
 
-pub(crate) async fn add_group(call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
+pub(crate) async fn add_group(
+    call: Call,
+    request: AddOffsetsToTxnRequest,
+) -> Result<AddOffsetsToTxnResponse, Code> {
     let call = with_connection(call);
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
-    let result = async {
-        let (id, group) = (own_id(&call, &request.transactional_id)?, names::group(&request.group)?);
-        call.check_group(Permission::Read, &request.group)?;
-        call.broker
-            .transactions()
-            .add_group_to_transaction(&call.ctx, &id, producer, &group)
-            .await
-            .map_err(|e| code(&call, 2, &e))
-    };
-    AddOffsetsToTxnResponse { throttle_ms: 0, error: result.await.err().unwrap_or_default() }
+    let (id, group) = (own_id(&call, &request.transactional_id)?, names::group(&request.group)?);
+    call.check_group(Permission::Read, &request.group)?;
+    let added = call.broker.transactions().add_group_to_transaction(&call.ctx, &id, producer, &group).await;
+    added.map(|()| AddOffsetsToTxnResponse::default()).map_err(|e| code(&call, 2, &e))
 }
 
 pub(crate) async fn commit_offsets(call: Call, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
@@ -178,22 +175,16 @@ pub(crate) async fn commit_offsets(call: Call, request: TxnOffsetCommitRequest) 
     TxnOffsetCommitResponse { throttle_ms: 0, topics: respond(&call, all, result.await) }
 }
 
-pub(crate) async fn end(call: Call, request: EndTxnRequest) -> EndTxnResponse {
+pub(crate) async fn end(call: Call, request: EndTxnRequest) -> Result<EndTxnResponse, Code> {
     let call = with_connection(call);
-    let result = async {
-        let end = EndTransaction {
-            id: transactional_id(&request.transactional_id)?,
-            producer: Producer { id: request.producer_id, epoch: request.producer_epoch },
-            decision: if request.commit { Decision::Commit } else { Decision::Abort },
-            wait_for_markers: false,
-            flow: flow(&call),
-        };
-        call.broker.transactions().end_transaction(&call.ctx, end).await.map_err(|e| code(&call, 2, &e))
+    let end = EndTransaction {
+        id: transactional_id(&request.transactional_id)?,
+        producer: Producer { id: request.producer_id, epoch: request.producer_epoch },
+        decision: if request.commit { Decision::Commit } else { Decision::Abort },
+        wait_for_markers: false,
+        flow: flow(&call),
     };
-    match result.await {
-        Ok(Producer { id, epoch }) => {
-            EndTxnResponse { producer_id: id, producer_epoch: epoch, ..Default::default() }
-        }
-        Err(error) => EndTxnResponse { error, ..Default::default() },
-    }
+    let Producer { id, epoch } =
+        call.broker.transactions().end_transaction(&call.ctx, end).await.map_err(|e| code(&call, 2, &e))?;
+    Ok(EndTxnResponse { producer_id: id, producer_epoch: epoch, ..Default::default() })
 }
