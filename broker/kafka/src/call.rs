@@ -90,8 +90,7 @@ impl Call {
 
     /// As [`Self::check`], for the group that the client calls `id`.
     pub(crate) fn check_group(&self, permission: Permission, id: &str) -> Result<(), Refusal> {
-        let name = names::group(id)
-            .map_err(|code| Refusal(code, "expected a group id of 1 to 249 bytes".to_owned()))?;
+        let name = names::group_or_refusal(id)?;
         self.check(permission, ResourceKind::Group, name.as_str())
     }
 

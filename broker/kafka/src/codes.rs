@@ -9,6 +9,13 @@ use tidemill_types::{ErrorCode, user::ResourceKind};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal(pub(crate) Code, pub(crate) String);
 
+impl Refusal {
+    /// `INVALID_REQUEST`.
+    pub(crate) fn invalid(why: impl Into<String>) -> Self {
+        Self(Code::INVALID_REQUEST, why.into())
+    }
+}
+
 impl From<RequestError> for Refusal {
     fn from(e: RequestError) -> Self {
         Self(admin(&e), e.to_string())

@@ -4,7 +4,7 @@ use tidemill_broker_core::{Broker, api::PartitionRef};
 use tidemill_kafka_wire::{Code, Uuid, escape_group_id, unescape_group_id};
 use tidemill_types::{Epoch, GroupName, TopicId, TopicName};
 
-use crate::call::Call;
+use crate::{call::Call, codes::Refusal};
 
 /// As [`group`], for the requests that also accept the empty id: those about offsets, which older clients send without a group.
 pub(crate) fn group_or_unnamed(id: &str) -> Result<GroupName, Code> {
@@ -14,6 +14,11 @@ pub(crate) fn group_or_unnamed(id: &str) -> Result<GroupName, Code> {
 /// The group that a Kafka client means. Bytes that a group name cannot contain are percent-encoded.
 pub(crate) fn group(id: &str) -> Result<GroupName, Code> {
     if id.is_empty() { Err(Code::INVALID_GROUP_ID) } else { group_or_unnamed(id) }
+}
+
+/// As [`group`], for a response that has a message.
+pub(crate) fn group_or_refusal(id: &str) -> Result<GroupName, Refusal> {
+    group(id).map_err(|code| Refusal(code, "expected a group id of 1 to 249 bytes".to_owned()))
 }
 
 /// The id by which Kafka clients know a group.

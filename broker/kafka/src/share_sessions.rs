@@ -60,10 +60,7 @@ impl Sessions {
         epoch: i32,
     ) -> Result<&mut Session, Refusal> {
         if !(1..=MAX_MEMBER_BYTES).contains(&member.len()) {
-            return Err(Refusal(
-                Code::INVALID_REQUEST,
-                format!("expected a member id of 1 to {MAX_MEMBER_BYTES} bytes"),
-            ));
+            return Err(Refusal::invalid(format!("expected a member id of 1 to {MAX_MEMBER_BYTES} bytes")));
         }
         let is_full = self.0.len() >= MAX_SESSIONS;
         let session = match self.0.entry((group.clone(), member.to_owned())) {
@@ -124,7 +121,7 @@ impl Session {
         }
         if partitions.len() > MAX_FETCH_PARTITIONS {
             let why = format!("a share session has at most {MAX_FETCH_PARTITIONS} partitions on a broker");
-            return Err(Refusal(Code::INVALID_REQUEST, why));
+            return Err(Refusal::invalid(why));
         }
         if !self.charge.try_resize_spare(SESSION_BYTES + PARTITION_BYTES * partitions.len()) {
             return Err(no_memory());

@@ -113,7 +113,7 @@ async fn try_create(call: &Call, acls: &[NewAcl]) -> Result<Vec<Result<(), Refus
             if (new.permission == acl::DENY) == denials {
                 let failure =
                     directory.user_of(&new.principal).ok().and_then(|user| failed.get(&user.name).cloned());
-                let invalid = reasons.remove(&index).map(|why| Refusal(Code::INVALID_REQUEST, why));
+                let invalid = reasons.remove(&index).map(|why| Refusal::invalid(why));
                 *outcome = failure.or(invalid).map_or(Ok(()), Err);
             }
         }
@@ -144,7 +144,7 @@ pub(crate) async fn delete(call: Call, request: DeleteAclsRequest) -> DeleteAcls
 async fn try_delete(call: &Call, filters: &[DescribeAclsRequest]) -> Result<Vec<DeletedAcls>, Refusal> {
     admit(call, Permission::Alter)?;
     if filters.len() > MAX_FILTERS {
-        return Err(Refusal(Code::INVALID_REQUEST, format!("expected at most {MAX_FILTERS} filters")));
+        return Err(Refusal::invalid(format!("expected at most {MAX_FILTERS} filters")));
     }
     let mut results = vec![DeletedAcls::default(); filters.len()];
     for user in users(call, Permission::Alter).await? {

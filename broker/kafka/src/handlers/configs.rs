@@ -82,10 +82,7 @@ async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, E
             ];
             Ok(shared.chain(own).map(|(key, value)| (key.to_owned(), Entry::fixed(value))).collect())
         }
-        _ => Err(Refusal(
-            Code::INVALID_REQUEST,
-            "only topics, groups and live brokers have a configuration".to_owned(),
-        )),
+        _ => Err(Refusal::invalid("only topics, groups and live brokers have a configuration")),
     }
 }
 
@@ -210,10 +207,7 @@ async fn alter_one(
         return if reassigns { Ok(()) } else { call.check(Permission::Configure, ResourceKind::Cluster, "") };
     }
     if resource.kind != TOPIC {
-        return Err(Refusal(
-            Code::INVALID_REQUEST,
-            "only the configuration of topics and share groups can be changed".to_owned(),
-        ));
+        return Err(Refusal::invalid("only the configuration of topics and share groups can be changed"));
     }
     let current = topics::unclaimed(call, Permission::Configure, &resource.name).await?.config;
     let entries = topic_entries(call, &current);

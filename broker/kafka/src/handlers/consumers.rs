@@ -38,10 +38,6 @@ fn refused(e: &GroupError) -> Refusal {
     Refusal(code, e.to_string())
 }
 
-fn group(id: &str) -> Result<GroupName, Refusal> {
-    names::group(id).map_err(|code| Refusal(code, "expected a group id of 1 to 249 bytes".to_owned()))
-}
-
 fn epoch(epoch: u64) -> i32 {
     epoch.try_into().unwrap_or(i32::MAX)
 }
@@ -65,7 +61,7 @@ pub(crate) async fn heartbeat(
     call: Call,
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
-    let group = group(&request.group)?;
+    let group = names::group_or_refusal(&request.group)?;
     call.check_group(Permission::Read, &request.group)?;
     if request.epoch >= 0 {
         request.topics.iter().flatten().try_for_each(|topic| call.check_topic(Permission::Read, topic))?;
@@ -180,8 +176,12 @@ pub(crate) async fn describe(
 }
 
 async fn describe_one(call: &Call, id: &str) -> Result<DescribedConsumerGroup, Refusal> {
-    let found =
-        call.broker.groups().group_members(&call.ctx, &group(id)?).await.map_err(|e| unreachable(&e))?;
+    let found = call
+        .broker
+        .groups()
+        .group_members(&call.ctx, &names::group_or_refusal(id)?)
+        .await
+        .map_err(|e| unreachable(&e))?;
     let Some((group, members)) =
         found.filter(|(group, _)| group.classic.is_none() && group.phase != Phase::Empty)
     else {

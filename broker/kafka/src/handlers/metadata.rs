@@ -252,11 +252,11 @@ async fn coordinator(call: &Call, key_type: i8, key: &str) -> Result<ListenerAdd
             call.broker.groups().find_coordinator(&call.ctx, &group).await
         }
         1 => {
-            let id = TransactionalId::new(key).map_err(|e| Refusal(Code::INVALID_REQUEST, e.to_string()))?;
+            let id = TransactionalId::new(key).map_err(|e| Refusal::invalid(e.to_string()))?;
             call.check(Permission::Describe, ResourceKind::Transaction, key)?;
             call.broker.transactions().find_transaction_coordinator(&call.ctx, &id).await
         }
-        _ => return Err(Refusal(Code::INVALID_REQUEST, format!("key type {key_type} is not supported"))),
+        _ => return Err(Refusal::invalid(format!("key type {key_type} is not supported"))),
     };
     let found = found.map_err(|e: RequestError| Refusal(codes::coordinator(&e), e.to_string()))?;
     brokers(call).await.into_iter().find(|b| b.name == found.name).ok_or_else(|| {

@@ -25,10 +25,6 @@ const CONSUMED: &str = "consumer_byte_rate";
 /// Keys that are never set, so that removing them succeeds.
 const UNSUPPORTED: [&str; 2] = ["request_percentage", "controller_mutation_rate"];
 
-fn invalid(why: impl Into<String>) -> Refusal {
-    Refusal(Code::INVALID_REQUEST, why.into())
-}
-
 fn check_filters(filters: &[QuotaFilter]) -> Result<(), Refusal> {
     let mut seen = BTreeSet::new();
     for QuotaFilter { kind, match_type, name } in filters {
@@ -37,10 +33,10 @@ fn check_filters(filters: &[QuotaFilter]) -> Result<(), Refusal> {
             return Err(Refusal(Code::UNSUPPORTED_VERSION, why));
         }
         if !seen.insert(kind) {
-            return Err(invalid(format!("the entity type {kind} has more than one filter")));
+            return Err(Refusal::invalid(format!("the entity type {kind} has more than one filter")));
         }
         if !matches!((*match_type, name), (EXACT, Some(_)) | (DEFAULT | ANY, None)) {
-            return Err(invalid(format!(
+            return Err(Refusal::invalid(format!(
                 "invalid match type {match_type}: expected 0 with a name, or 1 or 2 without"
             )));
         }
@@ -85,9 +81,9 @@ fn user_of(directory: &Directory, entity: &[QuotaEntity]) -> Result<Principal, R
         [QuotaEntity { kind, name: Some(name) }]
             if kind == USER && name != tidemill_types::user::EVERYONE =>
         {
-            directory.user_of(&format!("User:{name}")).map_err(invalid)
+            directory.user_of(&format!("User:{name}")).map_err(Refusal::invalid)
         }
-        _ => Err(invalid(
+        _ => Err(Refusal::invalid(
             "invalid entity: expected one user by name; client ids, addresses and defaults have no quotas",
         )),
     }
@@ -99,15 +95,19 @@ fn rates(changes: &[QuotaChange]) -> Result<BTreeMap<&str, u64>, Refusal> {
     for QuotaChange { key, value: Float(value), remove } in changes {
         let key = key.as_str();
         if !([PRODUCED, CONSUMED].contains(&key) || (*remove && UNSUPPORTED.contains(&key))) {
-            return Err(invalid(format!("invalid quota {}: expected {PRODUCED} or {CONSUMED}", quoted(key))));
+            return Err(Refusal::invalid(format!(
+                "invalid quota {}: expected {PRODUCED} or {CONSUMED}",
+                quoted(key)
+            )));
         }
         // Only a whole number is printed without a fraction.
         let rate =
             if *remove { Some(0) } else { value.to_string().parse::<u64>().ok().filter(|rate| *rate > 0) };
-        let rate =
-            rate.ok_or_else(|| invalid(format!("invalid {key} {value:?}: expected a whole number above 0")))?;
+        let rate = rate.ok_or_else(|| {
+            Refusal::invalid(format!("invalid {key} {value:?}: expected a whole number above 0"))
+        })?;
         if rates.insert(key, rate).is_some() {
-            return Err(invalid(format!("{key} is changed twice")));
+            return Err(Refusal::invalid(format!("{key} is changed twice")));
         }
     }
     Ok(rates)

@@ -12,8 +12,8 @@ use tidemill_types::{
     user::{Permission, ResourceKind},
 };
 
-use super::share_groups::{HEARTBEAT_INTERVAL_MS, group};
-use crate::{call::Call, codes::Refusal, topic_config::Entry};
+use super::share_groups::HEARTBEAT_INTERVAL_MS;
+use crate::{call::Call, codes::Refusal, names, topic_config::Entry};
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 const LEASE: &str = "share.record.lock.duration.ms";
@@ -35,7 +35,9 @@ fn fixed() -> [(&'static str, String); 4] {
 pub(super) async fn describe(call: &Call, id: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
     call.check_group(Permission::Describe, id)?;
     call.check_group(Permission::Inspect, id)?;
-    Ok(entries(&call.broker.queues().share_groups().share_config(&call.ctx, &group(id)?).await?))
+    Ok(entries(
+        &call.broker.queues().share_groups().share_config(&call.ctx, &names::group_or_refusal(id)?).await?,
+    ))
 }
 
 fn entries(config: &ShareConfig) -> BTreeMap<String, Entry> {
@@ -126,7 +128,7 @@ pub(super) async fn alter(
     changes: &[(String, Option<String>)],
     validate_only: bool,
 ) -> Result<(), Refusal> {
-    let name = group(id)?;
+    let name = names::group_or_refusal(id)?;
     call.check_group(Permission::Configure, id)?;
     // Other APIs can set values that a request cannot, and writing those back must change nothing.
     let mut last: BTreeMap<&str, Option<&str>> =
@@ -150,7 +152,7 @@ pub(super) async fn alter(
     };
     call.broker.queues().share_groups().configure_share_group(&call.ctx, &name, apply).await.map_err(|e| {
         match e.code() {
-            ErrorCode::UnknownGroup => Refusal(Code::INVALID_REQUEST, e.to_string()),
+            ErrorCode::UnknownGroup => Refusal::invalid(e.to_string()),
             ErrorCode::GroupClaimed => Refusal(Code::POLICY_VIOLATION, e.to_string()),
             _ => e.into(),
         }

@@ -9,7 +9,6 @@ use tidemill_broker_core::{
 use tidemill_kafka_wire::{Code, RecordBatch, Uuid, messages::*};
 use tidemill_types::{ErrorCode, PartitionId, user::Permission};
 
-use super::share_groups::group;
 use crate::{
     call::Call,
     codes::{self, Refusal},
@@ -48,10 +47,6 @@ impl Results {
     }
 }
 
-fn invalid(why: &str) -> Refusal {
-    Refusal(Code::INVALID_REQUEST, why.to_owned())
-}
-
 /// Clients treat most codes in these responses as fatal, so only those are used that they expect.
 fn failure(e: &RequestError) -> Refusal {
     let code =
@@ -77,7 +72,7 @@ fn action(kind: i8) -> Result<ShareAction, Refusal> {
         RELEASE => Ok(ShareAction::Release { delay_ms: None, error: None, not_started: false }),
         GAP | REJECT => Ok(ShareAction::Reject { error: None }),
         RENEW => Ok(ShareAction::Extend { lease_ms: None }),
-        _ => Err(invalid("expected an acknowledgement type from 0 to 4")),
+        _ => Err(Refusal::invalid("expected an acknowledgement type from 0 to 4")),
     }
 }
 
@@ -86,7 +81,7 @@ fn actions(all: &[Acknowledgements]) -> Result<Vec<(RangeInclusive<u64>, ShareAc
     let (mut ranges, mut previous) = (Vec::new(), -1);
     for Acknowledgements { first_offset, last_offset, kinds } in all {
         if *first_offset <= previous || last_offset < first_offset {
-            return Err(invalid("expected ascending ranges of offsets that do not overlap"));
+            return Err(Refusal::invalid("expected ascending ranges of offsets that do not overlap"));
         }
         previous = *last_offset;
         let (mut next, last) = (first_offset.unsigned_abs(), last_offset.unsigned_abs());
@@ -99,7 +94,7 @@ fn actions(all: &[Acknowledgements]) -> Result<Vec<(RangeInclusive<u64>, ShareAc
                     next = end;
                 }
             }
-            _ => return Err(invalid("expected one acknowledgement type, or one for each offset")),
+            _ => return Err(Refusal::invalid("expected one acknowledgement type, or one for each offset")),
         }
     }
     Ok(ranges)
@@ -155,10 +150,10 @@ fn lease_ms(call: &Call, session: &Session) -> i32 {
 
 pub(crate) async fn fetch(call: Call, mut request: ShareFetchRequest) -> Result<ShareFetchResponse, Refusal> {
     if request.session_epoch == OPEN && has_acknowledgements(&request.topics) {
-        return Err(invalid("a request that opens a share session cannot acknowledge records"));
+        return Err(Refusal::invalid("a request that opens a share session cannot acknowledge records"));
     }
     call.check_group(Permission::Read, &request.group)?;
-    let (group, mut sessions) = (group(&request.group)?, call.share_sessions.lock().await);
+    let (group, mut sessions) = (names::group_or_refusal(&request.group)?, call.share_sessions.lock().await);
     let session = sessions.advance(&call, &group, &request.member, request.session_epoch)?;
     let added = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| partition(t.id, p.index)));
     let forgotten =
@@ -234,7 +229,7 @@ pub(crate) async fn acknowledge(
         ));
     }
     call.check_group(Permission::Read, &request.group)?;
-    let (group, mut sessions) = (group(&request.group)?, call.share_sessions.lock().await);
+    let (group, mut sessions) = (names::group_or_refusal(&request.group)?, call.share_sessions.lock().await);
     let session = sessions.advance(&call, &group, &request.member, request.session_epoch)?;
     let partition = |p: AcquiredPartition| AcknowledgedPartition {
         index: p.index,

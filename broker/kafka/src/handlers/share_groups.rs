@@ -7,7 +7,7 @@ use tidemill_broker_core::{
     api::{QueueTopic, ShareMember},
 };
 use tidemill_kafka_wire::{Code, Nullable, messages::*};
-use tidemill_types::{ErrorCode, GroupName, TopicName, user::Permission};
+use tidemill_types::{ErrorCode, TopicName, user::Permission};
 
 use super::members::MAX_CLIENT_CHARS;
 use crate::{
@@ -21,10 +21,6 @@ use crate::{
 const LEAVE: i32 = -1;
 /// A member hears of a new topic or partition only in a response.
 pub(crate) const HEARTBEAT_INTERVAL_MS: i32 = 2_000;
-
-pub(super) fn group(id: &str) -> Result<GroupName, Refusal> {
-    names::group(id).map_err(|code| Refusal(code, "expected a group id of 1 to 249 bytes".to_owned()))
-}
 
 pub(super) fn refusal(e: &RequestError) -> Refusal {
     let code = match (e.code(), e.violation()) {
@@ -48,7 +44,7 @@ pub(crate) async fn heartbeat(
     call: Call,
     request: ShareGroupHeartbeatRequest,
 ) -> Result<ShareGroupHeartbeatResponse, Refusal> {
-    let group = group(&request.group)?;
+    let group = names::group_or_refusal(&request.group)?;
     let mut response = ShareGroupHeartbeatResponse {
         member: Some(request.member.clone()),
         epoch: LEAVE,
@@ -66,7 +62,7 @@ pub(crate) async fn heartbeat(
     call.check_group(Permission::Read, &request.group)?;
     request.topics.iter().flatten().try_for_each(|topic| call.check_topic(Permission::Read, topic))?;
     let known = u32::try_from(request.epoch).map_err(|_| {
-        Refusal(Code::INVALID_REQUEST, format!("invalid member epoch {}: expected -1 or more", request.epoch))
+        Refusal::invalid(format!("invalid member epoch {}: expected -1 or more", request.epoch))
     })?;
     let is_readable = |name: &String| TopicName::new(name).ok().filter(|name| !name.is_internal());
     let member = ShareMember {
@@ -103,7 +99,7 @@ pub(crate) async fn describe(call: Call, request: ShareGroupDescribeRequest) -> 
 }
 
 async fn describe_one(call: &Call, id: &str) -> Result<DescribedShareGroup, Refusal> {
-    let name = group(id)?;
+    let name = names::group_or_refusal(id)?;
     let found = call
         .broker
         .queues()

@@ -7,7 +7,7 @@ use tidemill_broker_core::api::ShareOffset;
 use tidemill_kafka_wire::{Code, MIRROR_CLIENT_PREFIX, Uuid, messages::*};
 use tidemill_types::{Offset, PartitionId, user::Permission};
 
-use super::share_groups::{group, refusal};
+use super::share_groups::refusal;
 use crate::{
     call::Call,
     codes::{self, Refusal},
@@ -56,7 +56,12 @@ async fn settled(
     if !call.header.client_id.starts_with(MIRROR_CLIENT_PREFIX) {
         return Ok(all);
     }
-    let found = call.broker.queues().share_groups().settled_offsets(&call.ctx, &group(id)?, *room).await;
+    let found = call
+        .broker
+        .queues()
+        .share_groups()
+        .settled_offsets(&call.ctx, &names::group_or_refusal(id)?, *room)
+        .await;
     for settled in found.map_err(|e| refusal(&e))? {
         *room = room.saturating_sub(settled.runs.len());
         let bytes = settled.runs.encode().map_err(|e| Refusal(Code::UNKNOWN_SERVER_ERROR, e.to_string()))?;
@@ -76,7 +81,7 @@ async fn describe_one(
         .broker
         .queues()
         .share_groups()
-        .share_offsets(&call.ctx, &group(id)?)
+        .share_offsets(&call.ctx, &names::group_or_refusal(id)?)
         .await
         .map_err(|e| refusal(&e))?;
     let mut settled = settled(call, id, room).await?;
@@ -133,10 +138,9 @@ pub(crate) async fn alter(
                     .map_err(|e| refusal(&e))
             };
             let listed = match allowed.clone().and_then(|()| id()) {
-                Ok(_) if start_offset < 0 => Err(Refusal(
-                    Code::INVALID_REQUEST,
-                    format!("invalid start offset {start_offset}: expected 0 or more"),
-                )),
+                Ok(_) if start_offset < 0 => {
+                    Err(Refusal::invalid(format!("invalid start offset {start_offset}: expected 0 or more")))
+                }
                 Ok(id) => {
                     starts.push((id, Offset(start_offset)));
                     Ok(())
@@ -153,7 +157,7 @@ pub(crate) async fn alter(
     call.broker
         .queues()
         .share_groups()
-        .reset_share_offsets(&call.ctx, &group(&request.group)?, &starts)
+        .reset_share_offsets(&call.ctx, &names::group_or_refusal(&request.group)?, &starts)
         .await
         .map_err(|e| refusal(&e))?;
     Ok(AlterShareGroupOffsetsResponse { topics, ..Default::default() })
@@ -179,7 +183,7 @@ pub(crate) async fn delete(
     call.broker
         .queues()
         .share_groups()
-        .delete_share_offsets(&call.ctx, &group(&request.group)?, &existing)
+        .delete_share_offsets(&call.ctx, &names::group_or_refusal(&request.group)?, &existing)
         .await
         .map_err(|e| refusal(&e))?;
     Ok(DeleteShareGroupOffsetsResponse { topics, ..Default::default() })

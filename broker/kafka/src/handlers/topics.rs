@@ -60,7 +60,7 @@ pub(crate) async fn create(call: Call, request: CreateTopicsRequest) -> CreateTo
         let name = topic.name.clone();
         let created = match counts.remove(&name) {
             Some(1) => create_one(&call, topic, request.validate_only).await,
-            Some(_) => Err(Refusal(Code::INVALID_REQUEST, "the request names this topic twice".to_owned())),
+            Some(_) => Err(Refusal::invalid("the request names this topic twice")),
             None => continue,
         };
         topics.push(CreatedTopic { name, ..created.unwrap_or_else(CreatedTopic::failed) });
@@ -123,7 +123,7 @@ async fn definition(call: &Call, topic: NewTopic) -> Result<(u32, HashMap<String
         (-1, -1, count) => count.try_into().unwrap_or(u32::MAX),
         _ => {
             let why = "with a replica assignment, the partition count and the replication factor must be -1";
-            return Err(Refusal(Code::INVALID_REQUEST, why.to_owned()));
+            return Err(Refusal::invalid(why));
         }
     };
     assignments.sort_by_key(|a| a.index);
