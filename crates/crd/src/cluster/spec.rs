@@ -8,7 +8,7 @@ use super::{
     AutoGrow, Backups, ClusterStatus, Listener, MirrorSource, Offload, RestoreMetadata, Security, Storage,
     StoragePolicy, Tls, Updates, defaults,
 };
-use crate::{Duration, LocalRef, PodTemplate, Quantity, Resources};
+use crate::{CommonMetadata, Duration, LocalRef, PodTemplate, Quantity, Resources};
 
 #[cfg(not(feature = "kube"))]
 crate::object::kind!(
@@ -128,6 +128,10 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 256)))]
     pub virtual_hosts: Vec<super::VirtualHost>,
+    /// Labels and annotations of every object that the operator creates for this Cluster, including pods and volume claims. A change
+    /// restarts the pods.
+    #[serde(default, skip_serializing_if = "CommonMetadata::is_empty")]
+    pub common_metadata: CommonMetadata,
     /// Pod placement.
     #[serde(default)]
     pub placement: Placement,

@@ -2,6 +2,7 @@
 
 mod condition;
 mod duration;
+mod metadata;
 mod pod;
 mod quantity;
 mod reason;
@@ -10,6 +11,7 @@ mod verdict;
 
 pub use condition::{Condition, ConditionChange, apply_conditions, find, is_true};
 pub use duration::Duration;
+pub use metadata::CommonMetadata;
 pub use pod::{PodPart, PodTemplate, Resources, Toleration};
 pub use quantity::Quantity;
 pub use reason::Reason;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{PasswordRef, UserStatus};
-use crate::{ClusterRef, cluster::UserQuotas};
+use crate::{ClusterRef, CommonMetadata, cluster::UserQuotas};
 
 #[cfg(not(feature = "kube"))]
 crate::object::kind!("A user of a Tidemill cluster, with its grants and quotas.", User, UserSpec, UserStatus);
@@ -100,6 +100,10 @@ pub struct UserSpec {
     /// Limits on each broker. In a delegated namespace, the delegation's quotas are the defaults and the maximums.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quotas: Option<UserQuotas>,
+    /// Labels and annotations of the User's Secret and ConfigMap. The operator cannot change a Secret without replacing its
+    /// credential, so an existing Secret gets them with its next rotation.
+    #[serde(default, skip_serializing_if = "CommonMetadata::is_empty")]
+    pub common_metadata: CommonMetadata,
 }
 
 /// The subject of an OpenID Connect issuer's tokens.

@@ -53,6 +53,7 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         restore_metadata: None,
         mirror_sources: vec![],
         virtual_hosts: vec![],
+        common_metadata: Default::default(),
         placement: Default::default(),
         listeners: vec![],
         tls: None,
