@@ -113,7 +113,7 @@ async fn try_create(call: &Call, acls: &[NewAcl]) -> Result<Vec<Result<(), Refus
             if (new.permission == acl::DENY) == denials {
                 let failure =
                     directory.user_of(&new.principal).ok().and_then(|user| failed.get(&user.name).cloned());
-                let invalid = reasons.remove(&index).map(|why| Refusal::invalid(why));
+                let invalid = reasons.remove(&index).map(Refusal::invalid);
                 *outcome = failure.or(invalid).map_or(Ok(()), Err);
             }
         }

@@ -176,12 +176,8 @@ pub(crate) async fn describe(
 }
 
 async fn describe_one(call: &Call, id: &str) -> Result<DescribedConsumerGroup, Refusal> {
-    let found = call
-        .broker
-        .groups()
-        .group_members(&call.ctx, &names::group_or_refusal(id)?)
-        .await
-        .map_err(|e| unreachable(&e))?;
+    let name = names::group_or_refusal(id)?;
+    let found = call.broker.groups().group_members(&call.ctx, &name).await.map_err(|e| unreachable(&e))?;
     let Some((group, members)) =
         found.filter(|(group, _)| group.classic.is_none() && group.phase != Phase::Empty)
     else {

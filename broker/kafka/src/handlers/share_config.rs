@@ -35,9 +35,8 @@ fn fixed() -> [(&'static str, String); 4] {
 pub(super) async fn describe(call: &Call, id: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
     call.check_group(Permission::Describe, id)?;
     call.check_group(Permission::Inspect, id)?;
-    Ok(entries(
-        &call.broker.queues().share_groups().share_config(&call.ctx, &names::group_or_refusal(id)?).await?,
-    ))
+    let name = names::group_or_refusal(id)?;
+    Ok(entries(&call.broker.queues().share_groups().share_config(&call.ctx, &name).await?))
 }
 
 fn entries(config: &ShareConfig) -> BTreeMap<String, Entry> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use tidemill_broker_core::api::ShareOffset;
 use tidemill_kafka_wire::{Code, MIRROR_CLIENT_PREFIX, Uuid, messages::*};
-use tidemill_types::{Offset, PartitionId, user::Permission};
+use tidemill_types::{GroupName, Offset, PartitionId, user::Permission};
 
 use super::share_groups::refusal;
 use crate::{
@@ -49,19 +49,14 @@ pub(crate) async fn describe(
 /// For a mirror, each partition's settled offsets, and whether it has more than `room` allows.
 async fn settled(
     call: &Call,
-    id: &str,
+    group: &GroupName,
     room: &mut usize,
 ) -> Result<BTreeMap<PartitionId, (Bytes, bool)>, Refusal> {
     let mut all = BTreeMap::new();
     if !call.header.client_id.starts_with(MIRROR_CLIENT_PREFIX) {
         return Ok(all);
     }
-    let found = call
-        .broker
-        .queues()
-        .share_groups()
-        .settled_offsets(&call.ctx, &names::group_or_refusal(id)?, *room)
-        .await;
+    let found = call.broker.queues().share_groups().settled_offsets(&call.ctx, group, *room).await;
     for settled in found.map_err(|e| refusal(&e))? {
         *room = room.saturating_sub(settled.runs.len());
         let bytes = settled.runs.encode().map_err(|e| Refusal(Code::UNKNOWN_SERVER_ERROR, e.to_string()))?;
@@ -77,14 +72,15 @@ async fn describe_one(
     wanted: Option<Vec<TopicPartitions>>,
     room: &mut usize,
 ) -> Result<Vec<ShareOffsetsOfTopic>, Refusal> {
+    let group = names::group_or_refusal(id)?;
     let offsets = call
         .broker
         .queues()
         .share_groups()
-        .share_offsets(&call.ctx, &names::group_or_refusal(id)?)
+        .share_offsets(&call.ctx, &group)
         .await
         .map_err(|e| refusal(&e))?;
-    let mut settled = settled(call, id, room).await?;
+    let mut settled = settled(call, &group, room).await?;
     let named = |o: ShareOffset| {
         Some((
             (
@@ -153,14 +149,9 @@ pub(crate) async fn alter(
         let partitions = partitions.into_iter().map(partition).collect();
         topics.push(AlteredShareTopic { id: topic_uuid(&call, &name), name, partitions });
     }
-
-    call.broker
-        .queues()
-        .share_groups()
-        .reset_share_offsets(&call.ctx, &names::group_or_refusal(&request.group)?, &starts)
-        .await
-        .map_err(|e| refusal(&e))?;
-    Ok(AlterShareGroupOffsetsResponse { topics, ..Default::default() })
+    let group = names::group_or_refusal(&request.group)?;
+    let result = call.broker.queues().share_groups().reset_share_offsets(&call.ctx, &group, &starts).await;
+    result.map(|()| AlterShareGroupOffsetsResponse { topics, ..Default::default() }).map_err(|e| refusal(&e))
 }
 
 pub(crate) async fn delete(
@@ -179,12 +170,7 @@ pub(crate) async fn delete(
     let topics: Vec<_> = request.topics.into_iter().map(topic).collect();
     let existing: Vec<String> =
         topics.iter().filter(|t| t.error == Code::NONE).map(|t| t.name.clone()).collect();
-
-    call.broker
-        .queues()
-        .share_groups()
-        .delete_share_offsets(&call.ctx, &names::group_or_refusal(&request.group)?, &existing)
-        .await
-        .map_err(|e| refusal(&e))?;
-    Ok(DeleteShareGroupOffsetsResponse { topics, ..Default::default() })
+    let group = names::group_or_refusal(&request.group)?;
+    let result = call.broker.queues().share_groups().delete_share_offsets(&call.ctx, &group, &existing).await;
+    result.map(|()| DeleteShareGroupOffsetsResponse { topics, ..Default::default() }).map_err(|e| refusal(&e))
 }
