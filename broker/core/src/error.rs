@@ -96,6 +96,12 @@ impl RequestError {
         FieldError::rejected(code, field, why, allowed).into()
     }
 
+    /// `field` is invalid for the reason `why`, which its value alone does not show.
+    #[must_use]
+    pub fn invalid_because(field: &str, why: &str, allowed: &str) -> Self {
+        Self::field(ErrorCode::InvalidArgument, field, why, allowed)
+    }
+
     /// The list `field` has `count` items.
     ///
     /// # Errors
@@ -105,7 +111,7 @@ impl RequestError {
             return Ok(());
         }
         let why = format!("the list has {count} items");
-        Err(Self::field(ErrorCode::InvalidArgument, field, &why, &format!("{min} to {max}")))
+        Err(Self::invalid_because(field, &why, &format!("{min} to {max}")))
     }
 
     pub(crate) fn unknown_topic(name: &str) -> Self {

@@ -181,12 +181,7 @@ impl Admin {
         found.retain(|m| m.name == text && !matches!(m.state, BookieState::Lost | BookieState::Retired));
         if found.len() > 1 {
             let why = format!("several bookies are named {}", quoted(text));
-            return Err(RequestError::field(
-                ErrorCode::InvalidArgument,
-                "bookie",
-                &why,
-                "the UUID of one of them",
-            ));
+            return Err(RequestError::invalid_because("bookie", &why, "the UUID of one of them"));
         }
         found.pop().ok_or_else(|| unknown(text))
     }

@@ -38,8 +38,7 @@ impl Admin {
             }
             if query.partition.is_some() && query.topic.is_none() {
                 let why = "a partition is named without a topic";
-                return Err(RequestError::field(
-                    ErrorCode::InvalidArgument,
+                return Err(RequestError::invalid_because(
                     "partition",
                     why,
                     "topic and partition, or neither",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidemill_queue::{Options, keys};
-use tidemill_types::{ErrorCode, GroupMode, GroupRecord, Subcode, TopicConfig, TopicName, TopicRecord};
+use tidemill_types::{GroupMode, GroupRecord, Subcode, TopicConfig, TopicName, TopicRecord};
 
 use super::Admin;
 use crate::{
@@ -37,7 +37,7 @@ fn label(ctx: &RequestContext, queue: &GroupRecord) -> String {
 }
 
 fn refuse(field: &str, why: &str, allowed: &str) -> Result<(), RequestError> {
-    Err(RequestError::field(ErrorCode::InvalidArgument, field, why, allowed))
+    Err(RequestError::invalid_because(field, why, allowed))
 }
 
 impl Admin {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use tidemill_meta_client::MetaTable;
-use tidemill_types::{ErrorCode, TopicControl, TopicRecord};
+use tidemill_types::{TopicControl, TopicRecord};
 
 use super::Control;
 use crate::{
@@ -62,7 +62,7 @@ pub(super) fn check_names<'a>(
         None => Ok(()),
         Some(name) => {
             let why = format!("{} is listed twice", quoted(name));
-            Err(RequestError::field(ErrorCode::InvalidArgument, field, &why, "each name once"))
+            Err(RequestError::invalid_because(field, &why, "each name once"))
         }
     }
 }

@@ -162,7 +162,7 @@ impl Groups {
         let why = format!(
             "the response would repeat {bytes} bytes of metadata, which is too much for this broker's memory-bytes"
         );
-        Err(RequestError::field(ErrorCode::InvalidArgument, "partitions", &why, "each partition once"))
+        Err(RequestError::invalid_because("partitions", &why, "each partition once"))
     }
 
     fn resolve(

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::BoxFuture;
 use tidemill_group::{Committed, GroupError, Reset, ResetOutcome};
 use tidemill_partition_log::OffsetSpec;
-use tidemill_types::{ErrorCode, Offset, PartitionId};
+use tidemill_types::{Offset, PartitionId};
 
 use super::{Groups, find::group_error};
 use crate::{
@@ -65,12 +65,7 @@ impl Groups {
                 }
                 if !matches!(r.target, ResetTarget::Remove) {
                     let why = "no topic is named, and the group has committed nothing";
-                    return Err(RequestError::field(
-                        ErrorCode::InvalidArgument,
-                        "topics",
-                        why,
-                        "the topics to reset",
-                    ));
+                    return Err(RequestError::invalid_because("topics", why, "the topics to reset"));
                 }
             }
             let change = |(p, new): (&PartitionId, &Option<Committed>)| OffsetChange {
@@ -176,12 +171,7 @@ impl Groups {
         for (id, (p, committed)) in self.check_offsets(ctx, offsets).await.into_iter().zip(offsets) {
             if plan.insert(id?, Some(committed.clone())).is_some() {
                 let why = format!("{}/{} is listed twice", p.topic, p.partition);
-                return Err(RequestError::field(
-                    ErrorCode::InvalidArgument,
-                    "exact.offsets",
-                    &why,
-                    "each partition once",
-                ));
+                return Err(RequestError::invalid_because("exact.offsets", &why, "each partition once"));
             }
         }
         Ok(plan)
@@ -197,12 +187,7 @@ impl Groups {
         if r.topics.is_empty() {
             if !r.partitions.is_empty() {
                 let why = "partitions are named without a topic";
-                return Err(RequestError::field(
-                    ErrorCode::InvalidArgument,
-                    "partitions",
-                    why,
-                    "topics as well",
-                ));
+                return Err(RequestError::invalid_because("partitions", why, "topics as well"));
             }
             let all: Vec<_> =
                 before.keys().filter(|p| self.metadata.live_topic_name(p.topic).is_some()).copied().collect();
@@ -222,12 +207,7 @@ impl Groups {
             }
             if selected.len() > MAX_GROUP_PARTITIONS {
                 let allowed = format!("at most {MAX_GROUP_PARTITIONS} partitions in one reset");
-                return Err(RequestError::field(
-                    ErrorCode::InvalidArgument,
-                    "topics",
-                    "too many partitions",
-                    &allowed,
-                ));
+                return Err(RequestError::invalid_because("topics", "too many partitions", &allowed));
             }
         }
         Ok(selected.into_iter().collect())

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
 use tidemill_group::{Assignment, Coordinator, Effects, GroupError, MemberId, Now, Outcome, StreamId};
-use tidemill_types::{ErrorCode, GroupName};
+use tidemill_types::GroupName;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -216,6 +216,6 @@ impl Session {
             return Ok(());
         }
         let allowed = format!("group {} and the member that opened this stream", self.group);
-        Err(RequestError::field(ErrorCode::InvalidArgument, "member", "a stream serves one member", &allowed))
+        Err(RequestError::invalid_because("member", "a stream serves one member", &allowed))
     }
 }

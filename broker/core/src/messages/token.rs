@@ -90,7 +90,7 @@ impl Token {
 
     fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Self, RequestError> {
         let allowed = "the unchanged token of a response to a consumer with a group";
-        let invalid = |why: &str| RequestError::field(ErrorCode::InvalidArgument, "token", why, allowed);
+        let invalid = |why: &str| RequestError::invalid_because("token", why, allowed);
         if bytes.is_empty() {
             return Err(RequestError::missing("token", allowed));
         }

@@ -107,12 +107,7 @@ pub(crate) fn unreadable(status: &Status) -> Option<RequestError> {
         }
         Code::Internal if MALFORMED.iter().any(|m| message.starts_with(m)) => {
             let why = format!("it cannot be decoded ({message})");
-            Some(RequestError::field(
-                ErrorCode::InvalidArgument,
-                "message",
-                &why,
-                "the request type of this method",
-            ))
+            Some(RequestError::invalid_because("message", &why, "the request type of this method"))
         }
         _ => None,
     }

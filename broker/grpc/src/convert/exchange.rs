@@ -14,7 +14,7 @@ use tidemill_broker_core::{
     },
 };
 use tidemill_proto::{exchanges, v1};
-use tidemill_types::{Claim, ErrorCode, Subcode, Version, exchange::InvalidRouting};
+use tidemill_types::{Claim, Subcode, Version, exchange::InvalidRouting};
 
 use super::{control, count, error, optional, queue::millis};
 
@@ -22,8 +22,7 @@ use super::{control, count, error, optional, queue::millis};
 const RESPONSE_BYTES: usize = 2 << 20;
 
 fn valid<T>(converted: Result<T, InvalidRouting>) -> Result<T, RequestError> {
-    converted
-        .map_err(|e| RequestError::field(ErrorCode::InvalidArgument, e.field, "it is not valid", &e.allowed))
+    converted.map_err(|e| RequestError::invalid_because(e.field, "it is not valid", &e.allowed))
 }
 
 pub(crate) fn name(field: &'static str, text: &str) -> Result<ExchangeName, RequestError> {

@@ -9,14 +9,14 @@ use tidemill_broker_core::{
     limits,
 };
 use tidemill_proto::v1;
-use tidemill_types::{ErrorCode, PartitionId, TopicId};
+use tidemill_types::{PartitionId, TopicId};
 
 pub(crate) fn id(field: &str, text: &str) -> Result<TransactionalId, RequestError> {
     TransactionalId::new(text).map_err(|_| {
         let allowed = format!("1 to {} bytes of text without control characters", TransactionalId::MAX_LEN);
         let why =
             if text.is_empty() { "it is empty" } else { "it is too long or contains a control character" };
-        RequestError::field(ErrorCode::InvalidArgument, field, why, &allowed)
+        RequestError::invalid_because(field, why, &allowed)
     })
 }
 

@@ -7,10 +7,7 @@ use tidemill_broker_core::{
     RequestCharge, RequestContext, RequestError, Work, limits::MAX_HEADERS, listener::SessionMemory,
 };
 use tidemill_proto::inspect::{Inspect, Inspector};
-use tidemill_types::{
-    ErrorCode,
-    user::{Permission, ResourceKind},
-};
+use tidemill_types::user::{Permission, ResourceKind};
 use tonic::Status;
 
 use super::shape::{Shape, Shapes, for_each_delimited};
@@ -129,5 +126,5 @@ impl Inspect for Inspection {
 }
 
 fn too_long(path: &str, count: usize, allowed: &str) -> RequestError {
-    RequestError::field(ErrorCode::InvalidArgument, path, &format!("the request has {count} items"), allowed)
+    RequestError::invalid_because(path, &format!("the request has {count} items"), allowed)
 }

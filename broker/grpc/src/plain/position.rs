@@ -130,7 +130,7 @@ fn check_partitions(count: usize) -> Result<(), RequestError> {
         return Ok(());
     }
     let allowed = format!("at most {MAX_PARTITIONS} for server-sent events");
-    Err(RequestError::field(ErrorCode::InvalidArgument, "topic", "it has too many partitions", &allowed))
+    Err(RequestError::invalid_because("topic", "it has too many partitions", &allowed))
 }
 
 /// The offsets of a position mean nothing in the topic that has this name now.

@@ -9,7 +9,7 @@ use tidemill_broker_core::{
 };
 use tidemill_group::{CommitDone, Release, Released};
 use tidemill_proto::v1::{self, groups_server::Groups};
-use tidemill_types::{ErrorCode, Version};
+use tidemill_types::Version;
 use tonic::{Request, Status, Streaming};
 
 use super::dispatch::{Reply, call, call_admin, call_list};
@@ -191,12 +191,7 @@ impl Groups for GroupService {
             let (name, config) = (group_name(&r.group)?, r.config.map(group_config::from_proto).transpose()?);
             if let (Some(value), Some(config)) = (validate_only, &config) {
                 if value != "true" {
-                    return Err(RequestError::field(
-                        ErrorCode::InvalidArgument,
-                        VALIDATE_ONLY,
-                        "it has another value",
-                        "true",
-                    ));
+                    return Err(RequestError::invalid_because(VALIDATE_ONLY, "it has another value", "true"));
                 }
                 let version = broker.queues().configs().validate_group(&ctx, &name, config).await?;
                 return Ok(v1::ConfigureGroupResponse { version: version.0 });

@@ -85,12 +85,7 @@ impl Messages for MessagesService {
         let next = match (r.topic.as_str(), r.queue.as_str()) {
             (topic, "") => broker.messages().next_sequence(&ctx, topic, previous).await,
             ("", queue) => broker.queues().sends().next_sequence(&ctx, queue, previous).await,
-            _ => Err(RequestError::field(
-                ErrorCode::InvalidArgument,
-                "queue",
-                "topic is set too",
-                "one of the two",
-            )),
+            _ => Err(RequestError::invalid_because("queue", "topic is set too", "one of the two")),
         };
         let publisher = Some(publisher::to_proto(next.map_err(status)?));
         Ok(Response::new(v1::InitPublisherResponse { publisher }))

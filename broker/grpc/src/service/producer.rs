@@ -11,7 +11,7 @@ use tidemill_proto::{
     direct::Inbound,
     v1::{self, producer_outcome_response::Outcome, producer_server::Producer},
 };
-use tidemill_types::{Epoch, ErrorCode};
+use tidemill_types::Epoch;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::dispatch::{Reply, call};
@@ -120,12 +120,7 @@ fn produce_request(r: v1::ProduceRequest) -> Result<ProduceRequest, RequestError
         (true, true) => return Err(RequestError::missing("records", "records or batches")),
         (false, false) => {
             let why = "the request also has records";
-            return Err(RequestError::field(
-                ErrorCode::InvalidArgument,
-                "batches",
-                why,
-                "either records or batches",
-            ));
+            return Err(RequestError::invalid_because("batches", why, "either records or batches"));
         }
     };
     Ok(ProduceRequest {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemill_group::Join;
-use tidemill_types::{ErrorCode, Offset, PartitionId, RecordFilter, StartAt, TopicId, user::ResourceKind};
+use tidemill_types::{Offset, PartitionId, RecordFilter, StartAt, TopicId, user::ResourceKind};
 use tokio::time::Instant;
 
 use super::{
@@ -139,12 +139,7 @@ fn join(
     let group = group_name(group)?;
     if !r.offsets.is_empty() {
         let why = "a group starts from its committed offsets";
-        return Err(RequestError::field(
-            ErrorCode::InvalidArgument,
-            "offsets",
-            why,
-            "no offsets when group is set",
-        ));
+        return Err(RequestError::invalid_because("offsets", why, "no offsets when group is set"));
     }
     // Instance ids follow the same rule as group names.
     if let Some(instance) = r.instance.as_ref().filter(|i| group_name(i).is_err()) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tidemill_group::{GroupError, Subscription, TopicPattern};
-use tidemill_types::{ErrorCode, Revision, TopicName};
+use tidemill_types::{Revision, TopicName};
 
 use super::MAX_PARTITIONS;
 use crate::{
@@ -36,7 +36,7 @@ impl Selection {
         let pattern = TopicPattern::new(text).map_err(|e| {
             let why = if let GroupError::Invalid { why, .. } = e { why } else { e.to_string() };
             let allowed = "a regular expression that matches whole topic names";
-            RequestError::field(ErrorCode::InvalidArgument, "pattern", &why, allowed)
+            RequestError::invalid_because("pattern", &why, allowed)
         })?;
         // A topic that was created through another broker a moment ago must follow `start_at` too.
         metadata.refresh_metadata(ctx).await?;
@@ -115,7 +115,7 @@ impl Selection {
             Self::Pattern(..) => ("pattern", format!("its topics have {count} partitions")),
         };
         let allowed = format!("at most {MAX_PARTITIONS} in total");
-        Err(RequestError::field(ErrorCode::InvalidArgument, field, &why, &allowed))
+        Err(RequestError::invalid_because(field, &why, &allowed))
     }
 }
 
