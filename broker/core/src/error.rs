@@ -8,6 +8,8 @@ use tidemill_record::BatchError;
 pub use tidemill_types::text::quoted;
 use tidemill_types::{Claim, Epoch, ErrorCode, FieldError, Offset, Subcode, meta::Rejection};
 
+use crate::deadline::Expired;
+
 /// Suggested wait before a retry when nothing better is known, ms.
 const RETRY_MS: u32 = 100;
 
@@ -44,6 +46,13 @@ pub struct ErrorDetails {
 impl From<ErrorDetails> for RequestError {
     fn from(details: ErrorDetails) -> Self {
         Self(Box::new(details))
+    }
+}
+
+/// For a read. A write that was in progress needs [`RequestError::deadline_unknown`].
+impl From<Expired> for RequestError {
+    fn from(_: Expired) -> Self {
+        Self::deadline()
     }
 }
 

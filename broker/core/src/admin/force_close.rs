@@ -43,8 +43,8 @@ impl Admin {
             let failed =
                 |e: ForceCloseError| RequestError::new(e.code(), format!("force-close ledger {id}: {e}"));
             let (record, lost) = if dry_run {
-                let lost = ctx.deadline.bound(forecast_loss(self.ownership.logs(), &view, id)).await;
-                (record, lost.map_err(|_| RequestError::deadline())?.map_err(failed)?)
+                let lost = ctx.deadline.bound(forecast_loss(self.ownership.logs(), &view, id)).await?;
+                (record, lost.map_err(failed)?)
             } else {
                 tracing::warn!(ledger = id.0, partition = %record.partition, "closing a ledger by force, as requested");
                 let closed = ctx.deadline.bound(force_close(self.ownership.logs(), &view, id)).await;

@@ -46,8 +46,7 @@ impl Admin {
             }
             if let Some(id) = query.ledger {
                 let record = self.ledger(ctx, id).await?;
-                let replicas = ctx.deadline.bound(self.ownership.logs().ledgers.holdings(&record)).await;
-                let replicas = replicas.map_err(|_| RequestError::deadline())?;
+                let replicas = ctx.deadline.bound(self.ownership.logs().ledgers.holdings(&record)).await?;
                 return Ok(vec![LedgerInfo { replicas, ..self.ledger_info(record) }]);
             }
             let topic = query.topic.as_deref().map(|name| self.metadata.any_topic(name)).transpose()?;

@@ -147,9 +147,7 @@ impl Admin {
                     continue;
                 };
                 // A partition that is moving is left out.
-                if let Ok(status) =
-                    ctx.deadline.bound(log.tier_status()).await.map_err(|_| RequestError::deadline())?
-                {
+                if let Ok(status) = ctx.deadline.bound(log.tier_status()).await? {
                     sizes.push((topic, id.index, status.local_bytes));
                 }
             }

@@ -43,11 +43,7 @@ impl Admin {
                 remote =
                     self.router.send(&ctx, &owner, AskOwner { topic: name.to_owned(), partition }).await.ok();
             }
-            let view = ctx
-                .deadline
-                .bound(self.metadata.client().partition(id))
-                .await
-                .map_err(|_| RequestError::deadline())?;
+            let view = ctx.deadline.bound(self.metadata.client().partition(id)).await?;
             let view = view.map_err(|e| RequestError::quorum("read the partition", &e))?;
             let view = view.ok_or_else(|| RequestError::unknown_topic(name))?;
             if view.owner_live && view.partition.owner.is_some_and(|owner| owner.broker == self.node.member())

@@ -24,11 +24,7 @@ impl Admin {
     ) -> BoxFuture<'a, Result<QuorumStatus, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
-            let members = ctx
-                .deadline
-                .bound(self.metadata.client().status_of_all())
-                .await
-                .map_err(|_| RequestError::deadline())?;
+            let members = ctx.deadline.bound(self.metadata.client().status_of_all()).await?;
             let mut members: Vec<_> =
                 members.into_iter().map(|(address, status)| (address, status.ok())).collect();
             members.sort_by(|a, b| a.0.cmp(&b.0));
@@ -75,10 +71,8 @@ impl Admin {
     ) -> BoxFuture<'a, Result<FeatureLevel, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
-            let level = ctx.deadline.bound(self.metadata.client().raise_feature_level(0, true)).await;
-            level
-                .map_err(|_| RequestError::deadline())?
-                .map_err(|e| RequestError::quorum("read the feature level", &e))
+            let level = ctx.deadline.bound(self.metadata.client().raise_feature_level(0, true)).await?;
+            level.map_err(|e| RequestError::quorum("read the feature level", &e))
         })
     }
 

@@ -59,7 +59,7 @@ impl Offload {
                     e => RequestError::new(e.code(), format!("{}: {e}", name_of(&topic, id))),
                 })?);
             }
-            let status = ctx.deadline.bound(log.tier_status()).await.map_err(|_| RequestError::deadline())?;
+            let status = ctx.deadline.bound(log.tier_status()).await?;
             let status = status.map_err(read_failed)?;
             Ok(PartitionTiers {
                 log_start: log.log_start(),

@@ -54,10 +54,7 @@ impl Control {
                 return Err(RequestError::unexpected_response(what));
             };
             // The mirror must be at least as new as the ledgers that were counted.
-            ctx.deadline
-                .bound(self.metadata.mirror().at_least(revision))
-                .await
-                .map_err(|_| RequestError::deadline())?;
+            ctx.deadline.bound(self.metadata.mirror().at_least(revision)).await?;
             let quorum = self.admin.quorum_status(ctx).await?;
             let mut reasons = Reasons::default();
             let table = self.metadata.mirror().table();

@@ -62,8 +62,7 @@ impl Metadata {
         action: &str,
         deadline: Deadline,
     ) -> Result<(), RequestError> {
-        let read =
-            deadline.bound(self.client.read(&Query::Cluster)).await.map_err(|_| RequestError::deadline())?;
+        let read = deadline.bound(self.client.read(&Query::Cluster)).await?;
         let (Answer::Cluster(cluster), _) = read.map_err(|e| RequestError::quorum(action, &e))? else {
             return Err(RequestError::unexpected_response(action));
         };

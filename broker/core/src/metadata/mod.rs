@@ -76,7 +76,7 @@ impl Metadata {
     pub(crate) async fn refresh_metadata(&self, ctx: &RequestContext) -> Result<(), RequestError> {
         let ctx = ctx.with_deadline(ctx.deadline.at_most(REFRESH_TIMEOUT));
         ctx.principal.charge_work(Work::Lookups(1));
-        let read = ctx.deadline.bound(self.client.progress()).await.map_err(|_| RequestError::deadline())?;
+        let read = ctx.deadline.bound(self.client.progress()).await?;
         let progress = read.map_err(|e| RequestError::quorum("read the metadata", &e))?;
         let behind = |_| RequestError::not_ready("its metadata is out of date");
         ctx.deadline.bound(self.mirror.catch_up(progress)).await.map_err(behind)

@@ -25,7 +25,7 @@ impl<T: Table> Follower<T> {
     pub(crate) async fn catch_up(&self, ctx: &RequestContext) -> Result<(), RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
         let refresh = self.refresh(Instant::now(), Duration::ZERO);
-        ctx.deadline.bound(refresh).await.map_err(|_| RequestError::deadline())?
+        ctx.deadline.bound(refresh).await?
     }
 }
 
@@ -33,8 +33,7 @@ impl Metadata {
     /// A linearizable read.
     pub(crate) async fn read(&self, ctx: &RequestContext, query: Query) -> Result<Answer, RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
-        let read =
-            ctx.deadline.bound(self.client.read(&query)).await.map_err(|_| RequestError::deadline())?;
+        let read = ctx.deadline.bound(self.client.read(&query)).await?;
         read.map(|(answer, _)| answer).map_err(|e| RequestError::quorum("read the metadata", &e))
     }
 
@@ -152,8 +151,8 @@ impl Metadata {
         query: ControlQuery,
     ) -> Result<(ControlAnswer, Revision), RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
-        let answer = ctx.deadline.bound(self.client.control_query(query)).await;
-        answer.map_err(|_| RequestError::deadline())?.map_err(|e| RequestError::quorum(action, &e))
+        let answer = ctx.deadline.bound(self.client.control_query(query)).await?;
+        answer.map_err(|e| RequestError::quorum(action, &e))
     }
 
     /// Authorizes an administrative request, and rejects it if it carries an operator epoch that is not the current one.

@@ -108,7 +108,7 @@ impl<'a> Local<'a> {
             match result {
                 Err(TransactionError::NeedsProducerId) if fresh.is_none() => {
                     let next = self.transactions.producer_ids.next_of(self.partition.index, self.topic.count);
-                    fresh = Some(self.ctx.deadline.bound(next).await.map_err(|_| RequestError::deadline())??);
+                    fresh = Some(self.ctx.deadline.bound(next).await??);
                 }
                 Err(TransactionError::Completing) => completing = Some(id),
                 Err(e @ TransactionError::ReplacedConnection) => {

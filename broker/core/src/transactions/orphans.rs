@@ -34,11 +34,7 @@ async fn abort_orphans(transactions: &Transactions) -> Result<(), RequestError> 
                 if !is_orphan(transactions, open.producer, Participant::Partition(log.id())).await? {
                     return Ok(false);
                 }
-                let aborted = own_request()
-                    .deadline
-                    .bound(log.abort_orphan(open))
-                    .await
-                    .map_err(|_| RequestError::deadline())?;
+                let aborted = own_request().deadline.bound(log.abort_orphan(open)).await?;
                 aborted.map_err(|e| RequestError::new(e.code(), e.to_string()))
             };
             match aborted.await {

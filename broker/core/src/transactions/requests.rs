@@ -325,11 +325,7 @@ impl Transactions {
             let enrol = Enrol(None, producer, Participant::Partition(log.id()), flow);
             let number = call(self, ctx, Scoped(partition, enrol)).await?;
             self.known_producers.remember(&ctx.principal, producer.id);
-            let granted = ctx
-                .deadline
-                .bound(log.grant(producer, number))
-                .await
-                .map_err(|_| RequestError::deadline())?;
+            let granted = ctx.deadline.bound(log.grant(producer, number)).await?;
             granted.map_err(|e| RequestError::new(e.code(), e.to_string()))
         };
         enrolled.await.map_err(|e| match e.code() {

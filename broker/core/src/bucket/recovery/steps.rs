@@ -128,9 +128,7 @@ impl Recovery {
         step: R,
     ) -> Result<R::Response, RequestError> {
         let ctx = RequestContext::system(Deadline::within(TIMEOUT));
-        let response =
-            ctx.deadline.bound(self.offload.router.call(&ctx, target, Scoped((), step), self)).await;
-        response.map_err(|_| RequestError::deadline())?
+        ctx.deadline.bound(self.offload.router.call(&ctx, target, Scoped((), step), self)).await?
     }
 
     /// Runs a step on all brokers at once, to its end. The responses are in the order of `peers`.

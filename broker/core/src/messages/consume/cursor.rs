@@ -68,11 +68,7 @@ impl Cursor {
             StreamStart::First | StreamStart::Time(_) | StreamStart::Ago(_) => from.min(end),
             StreamStart::Next => end,
             StreamStart::Offset(offset) => offset.max(from),
-            StreamStart::Last => ctx
-                .deadline
-                .bound(cursor.find_last(from, end))
-                .await
-                .map_err(|_| RequestError::deadline())??,
+            StreamStart::Last => ctx.deadline.bound(cursor.find_last(from, end)).await??,
         };
         cursor.seek(cursor.first.min(end));
         Ok(cursor)
