@@ -2,13 +2,15 @@
 
 mod statistics;
 
-use futures::future::BoxFuture;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
 use crate::{
     Client, ClientError,
-    epoch::{Epoch, call_under_epoch},
+    call::{Reply, rpc},
+    epoch::Epoch,
 };
 
 /// Administration through any broker. Each operation retries what can succeed later, within the client's deadline.
@@ -77,7 +79,7 @@ impl Admin {
         let request =
             v1::AlterTopicRequest { name: name.to_owned(), partitions, config: config.into_iter().collect() };
         let what = format!("alter topic {name}");
-        let answer = call_under_epoch!(self, &what, admin.alter_topic(request.clone())).await?;
+        let answer = self.client.call_any(&what, rpc!(self.epoch, admin.alter_topic(request))).await?;
         self.topic(&what, answer.topic)
     }
 
@@ -85,25 +87,20 @@ impl Admin {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC` (not when an earlier try of this call may have deleted it), or no success within the deadline.
-    pub fn delete_topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ClientError>> {
+    pub fn delete_topic<'a>(&'a self, name: &'a str) -> Reply<'a, ()> {
         Box::pin(async move {
-            let repeated = std::sync::atomic::AtomicBool::new(false);
+            let repeated = AtomicBool::new(false);
             let done = self
                 .client
-                .call_any(&format!("delete topic {name}"), |call| {
-                    repeated.store(call.repeated, std::sync::atomic::Ordering::Relaxed);
+                .call_any(format!("delete topic {name}"), |call| {
+                    repeated.store(call.repeated, Ordering::Relaxed);
                     let request = self.epoch.request(&call, v1::DeleteTopicRequest { name: name.to_owned() });
                     async move { call.admin().delete_topic(request).await }
                 })
                 .await;
             self.client.inner.topology.forget(name);
             match done {
-                Err(e)
-                    if e.code == Some(ErrorCode::UnknownTopic)
-                        && repeated.load(std::sync::atomic::Ordering::Relaxed) =>
-                {
-                    Ok(())
-                }
+                Err(e) if e.code == Some(ErrorCode::UnknownTopic) && repeated.into_inner() => Ok(()),
                 other => other.map(|_| ()),
             }
         })
@@ -130,82 +127,65 @@ impl Admin {
         topic: &'a str,
         partition: u32,
         before: Option<i64>,
-    ) -> BoxFuture<'a, Result<v1::DeleteRecordsResponse, ClientError>> {
-        Box::pin(async move {
-            let request =
-                v1::DeleteRecordsRequest { topic: topic.to_owned(), partition, before: before.unwrap_or(-1) };
-            let what = format!("delete records of {topic}/{partition}");
-            call_under_epoch!(self, &what, admin.delete_records(request.clone())).await
-        })
+    ) -> Reply<'a, v1::DeleteRecordsResponse> {
+        let request =
+            v1::DeleteRecordsRequest { topic: topic.to_owned(), partition, before: before.unwrap_or(-1) };
+        let what = format!("delete records of {topic}/{partition}");
+        self.client.call_any(what, rpc!(self.epoch, admin.delete_records(request)))
     }
 
     /// The state of the cluster's bucket, or `None` if it has none.
     ///
     /// # Errors
     /// No response within the deadline.
-    pub fn offload_status(&self) -> BoxFuture<'_, Result<Option<v1::OffloadStatus>, ClientError>> {
-        Box::pin(async move {
-            let request = v1::DescribeOffloadRequest {};
-            Ok(call_under_epoch!(self, "describe the bucket", admin.describe_offload(request)).await?.status)
-        })
+    pub fn offload_status(&self) -> Reply<'_, Option<v1::OffloadStatus>> {
+        let request = v1::DescribeOffloadRequest {};
+        let response =
+            self.client.call_any("describe the bucket", rpc!(self.epoch, admin.describe_offload(request)));
+        Box::pin(async move { Ok(response.await?.status) })
     }
 
     /// The offsets and bytes of a partition on the bookies and in the bucket.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, or no response within the deadline.
-    pub fn describe_tiers<'a>(
-        &'a self,
-        topic: &'a str,
-        partition: u32,
-    ) -> BoxFuture<'a, Result<v1::PartitionTiers, ClientError>> {
-        Box::pin(async move {
-            let request = v1::TiersRequest { topic: topic.to_owned(), partition };
-            call_under_epoch!(self, "describe the tiers", admin.describe_tiers(request.clone())).await
-        })
+    pub fn describe_tiers<'a>(&'a self, topic: &'a str, partition: u32) -> Reply<'a, v1::PartitionTiers> {
+        let request = v1::TiersRequest { topic: topic.to_owned(), partition };
+        self.client.call_any("describe the tiers", rpc!(self.epoch, admin.describe_tiers(request)))
     }
 
     /// Starts to upload everything in a partition. It is done when `offloaded_end` reaches the returned `target`.
     ///
     /// # Errors
     /// `UNSUPPORTED` if the topic is not offloaded, and otherwise as [`Self::describe_tiers`].
-    pub fn offload_partition<'a>(
-        &'a self,
-        topic: &'a str,
-        partition: u32,
-    ) -> BoxFuture<'a, Result<v1::PartitionTiers, ClientError>> {
-        Box::pin(async move {
-            let request = v1::TiersRequest { topic: topic.to_owned(), partition };
-            call_under_epoch!(self, "offload", admin.offload_partition(request.clone())).await
-        })
+    pub fn offload_partition<'a>(&'a self, topic: &'a str, partition: u32) -> Reply<'a, v1::PartitionTiers> {
+        let request = v1::TiersRequest { topic: topic.to_owned(), partition };
+        self.client.call_any("offload", rpc!(self.epoch, admin.offload_partition(request)))
     }
 
     /// Writes a catalog to the bucket, so that a restore includes everything that is offloaded and committed.
     ///
     /// # Errors
     /// `UNSUPPORTED` without a bucket, the store's error, or no success within the deadline.
-    pub fn write_catalog(&self) -> BoxFuture<'_, Result<v1::WriteCatalogResponse, ClientError>> {
-        Box::pin(async move {
-            let what = "write the catalog";
-            call_under_epoch!(self, what, admin.write_catalog(v1::WriteCatalogRequest {})).await
-        })
+    pub fn write_catalog(&self) -> Reply<'_, v1::WriteCatalogResponse> {
+        let request = v1::WriteCatalogRequest {};
+        self.client.call_any("write the catalog", rpc!(self.epoch, admin.write_catalog(request)))
     }
 
     /// Members, quorum, counts.
     ///
     /// # Errors
     /// No answer within the deadline.
-    pub fn cluster_status(&self) -> BoxFuture<'_, Result<v1::ClusterStatusResponse, ClientError>> {
-        Box::pin(async move {
-            call_under_epoch!(self, "cluster status", admin.cluster_status(v1::ClusterStatusRequest {})).await
-        })
+    pub fn cluster_status(&self) -> Reply<'_, v1::ClusterStatusResponse> {
+        let request = v1::ClusterStatusRequest {};
+        self.client.call_any("cluster status", rpc!(self.epoch, admin.cluster_status(request)))
     }
 
     /// The reasons why requests keep failing or the bucket falls behind. [`Self::cluster_status`] shows lost redundancy.
     ///
     /// # Errors
     /// `UNSUPPORTED` from a broker of an older version, or no response within the deadline.
-    pub fn health_problems(&self) -> BoxFuture<'_, Result<Vec<v1::HealthProblem>, ClientError>> {
+    pub fn health_problems(&self) -> Reply<'_, Vec<v1::HealthProblem>> {
         Box::pin(async move { self.health().await.map(|r| r.problems) })
     }
 
@@ -213,35 +193,28 @@ impl Admin {
     ///
     /// # Errors
     /// As [`Self::health_problems`].
-    pub fn health(&self) -> BoxFuture<'_, Result<v1::DescribeHealthResponse, ClientError>> {
-        Box::pin(async move {
-            let what = "check the cluster's health";
-            call_under_epoch!(self, what, admin.describe_health(v1::DescribeHealthRequest {})).await
-        })
+    pub fn health(&self) -> Reply<'_, v1::DescribeHealthResponse> {
+        let request = v1::DescribeHealthRequest {};
+        self.client.call_any("check the cluster's health", rpc!(self.epoch, admin.describe_health(request)))
     }
 
     /// Makes the cluster forget its bucket, so that it is healthy without one.
     ///
     /// # Errors
     /// `WRONG_STATE` while the brokers have a bucket, or records are stored in it.
-    pub fn forget_bucket(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async move {
-            let what = "forget the bucket";
-            call_under_epoch!(self, what, admin.forget_bucket(v1::ForgetBucketRequest {})).await.map(drop)
-        })
+    pub fn forget_bucket(&self) -> Reply<'_, ()> {
+        let request = v1::ForgetBucketRequest {};
+        let response =
+            self.client.call_any("forget the bucket", rpc!(self.epoch, admin.forget_bucket(request)));
+        Box::pin(async move { response.await.map(drop) })
     }
 
     /// One page of ledgers in order of id; `after` of the next page is the last id of this one.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, `UNKNOWN_LEDGER`, or no answer within the deadline.
-    pub fn list_ledgers(
-        &self,
-        request: v1::ListLedgersRequest,
-    ) -> BoxFuture<'_, Result<v1::ListLedgersResponse, ClientError>> {
-        Box::pin(
-            async move { call_under_epoch!(self, "list ledgers", admin.list_ledgers(request.clone())).await },
-        )
+    pub fn list_ledgers(&self, request: v1::ListLedgersRequest) -> Reply<'_, v1::ListLedgersResponse> {
+        self.client.call_any("list ledgers", rpc!(self.epoch, admin.list_ledgers(request)))
     }
 
     /// Owner, state and chain of a partition.
@@ -252,28 +225,22 @@ impl Admin {
         &'a self,
         topic: &'a str,
         partition: u32,
-    ) -> BoxFuture<'a, Result<v1::DescribePartitionResponse, ClientError>> {
-        Box::pin(async move {
-            let request = v1::DescribePartitionRequest { topic: topic.to_owned(), partition };
-            let what = format!("describe partition {topic}/{partition}");
-            call_under_epoch!(self, &what, admin.describe_partition(request.clone())).await
-        })
+    ) -> Reply<'a, v1::DescribePartitionResponse> {
+        let request = v1::DescribePartitionRequest { topic: topic.to_owned(), partition };
+        let what = format!("describe partition {topic}/{partition}");
+        self.client.call_any(what, rpc!(self.epoch, admin.describe_partition(request)))
     }
 
     /// Wishes that a bookie (uuid or name) be emptied, or takes the wish back; answers at once.
     ///
     /// # Errors
     /// `UNKNOWN_BOOKIE`, `WRONG_STATE` (such as too few writable bookies without it), or no answer within the deadline.
-    pub fn drain_bookie<'a>(
-        &'a self,
-        bookie: &'a str,
-        undo: bool,
-    ) -> BoxFuture<'a, Result<v1::BookieNeeds, ClientError>> {
+    pub fn drain_bookie<'a>(&'a self, bookie: &'a str, undo: bool) -> Reply<'a, v1::BookieNeeds> {
         Box::pin(async move {
             let request = v1::DrainBookieRequest { bookie: bookie.to_owned(), undo };
             let what = format!("drain bookie {bookie}");
-            let answer = call_under_epoch!(self, &what, admin.drain_bookie(request.clone())).await?;
-            needs(&what, answer.bookie)
+            let answer = self.client.call_any(&what, rpc!(self.epoch, admin.drain_bookie(request))).await?;
+            required(&what, "bookie", answer.bookie)
         })
     }
 
@@ -281,15 +248,13 @@ impl Admin {
     ///
     /// # Errors
     /// `UNKNOWN_BOOKIE`, `WRONG_STATE` (it lives), or no answer within the deadline.
-    pub fn mark_bookie_lost<'a>(
-        &'a self,
-        uuid: &'a str,
-    ) -> BoxFuture<'a, Result<v1::BookieNeeds, ClientError>> {
+    pub fn mark_bookie_lost<'a>(&'a self, uuid: &'a str) -> Reply<'a, v1::BookieNeeds> {
         Box::pin(async move {
             let request = v1::MarkBookieLostRequest { bookie: uuid.to_owned() };
             let what = format!("declare bookie {uuid} lost");
-            let answer = call_under_epoch!(self, &what, admin.mark_bookie_lost(request.clone())).await?;
-            needs(&what, answer.bookie)
+            let answer =
+                self.client.call_any(&what, rpc!(self.epoch, admin.mark_bookie_lost(request))).await?;
+            required(&what, "bookie", answer.bookie)
         })
     }
 
@@ -298,15 +263,12 @@ impl Admin {
     /// # Errors
     /// `UNKNOWN_BOOKIE`, `WRONG_STATE` (neither draining nor lost), or no answer within the deadline, which does not mean
     /// that it is retired.
-    pub fn retire_bookie<'a>(
-        &'a self,
-        uuid: &'a str,
-    ) -> BoxFuture<'a, Result<(bool, v1::BookieNeeds), ClientError>> {
+    pub fn retire_bookie<'a>(&'a self, uuid: &'a str) -> Reply<'a, (bool, v1::BookieNeeds)> {
         Box::pin(async move {
             let request = v1::RetireBookieRequest { bookie: uuid.to_owned() };
             let what = format!("retire bookie {uuid}");
-            let answer = call_under_epoch!(self, &what, admin.retire_bookie(request.clone())).await?;
-            Ok((answer.retired, needs(&what, answer.bookie)?))
+            let answer = self.client.call_any(&what, rpc!(self.epoch, admin.retire_bookie(request))).await?;
+            Ok((answer.retired, required(&what, "bookie", answer.bookie)?))
         })
     }
 
@@ -314,15 +276,13 @@ impl Admin {
     ///
     /// # Errors
     /// `UNKNOWN_BOOKIE`, or no answer within the deadline.
-    pub fn describe_bookie<'a>(
-        &'a self,
-        bookie: &'a str,
-    ) -> BoxFuture<'a, Result<v1::BookieNeeds, ClientError>> {
+    pub fn describe_bookie<'a>(&'a self, bookie: &'a str) -> Reply<'a, v1::BookieNeeds> {
         Box::pin(async move {
             let request = v1::DescribeBookieRequest { bookie: bookie.to_owned() };
             let what = format!("describe bookie {bookie}");
-            let answer = call_under_epoch!(self, &what, admin.describe_bookie(request.clone())).await?;
-            needs(&what, answer.bookie)
+            let answer =
+                self.client.call_any(&what, rpc!(self.epoch, admin.describe_bookie(request))).await?;
+            required(&what, "bookie", answer.bookie)
         })
     }
 
@@ -336,29 +296,24 @@ impl Admin {
         &self,
         ledger: u64,
         execute: bool,
-    ) -> BoxFuture<'_, Result<(v1::Ledger, Vec<v1::LostRecords>), ClientError>> {
+    ) -> Reply<'_, (v1::Ledger, Vec<v1::LostRecords>)> {
         Box::pin(async move {
             let request = v1::ForceCloseLedgerRequest { ledger, accept_loss: execute, dry_run: !execute };
             let what = format!("force-close ledger {ledger}");
-            let answer = call_under_epoch!(self, &what, admin.force_close_ledger(request)).await?;
-            match answer.ledger {
-                Some(l) => Ok((l, answer.lost)),
-                None => {
-                    Err(ClientError::new(ErrorCode::Internal, format!("{what}: the response has no ledger")))
-                }
-            }
+            let answer =
+                self.client.call_any(&what, rpc!(self.epoch, admin.force_close_ledger(request))).await?;
+            Ok((required(&what, "ledger", answer.ledger)?, answer.lost))
         })
     }
 
     fn topic(&self, what: &str, topic: Option<v1::Topic>) -> Result<v1::Topic, ClientError> {
-        let topic = topic.ok_or_else(|| {
-            ClientError::new(ErrorCode::Internal, format!("{what}: the response has no topic"))
-        })?;
+        let topic = required(what, "topic", topic)?;
         self.client.inner.topology.learn_topic(&topic);
         Ok(topic)
     }
 }
 
-fn needs(what: &str, bookie: Option<v1::BookieNeeds>) -> Result<v1::BookieNeeds, ClientError> {
-    bookie.ok_or_else(|| ClientError::new(ErrorCode::Internal, format!("{what}: the response has no bookie")))
+/// A field that every broker sets in its response.
+fn required<T>(what: &str, name: &str, field: Option<T>) -> Result<T, ClientError> {
+    field.ok_or_else(|| ClientError::new(ErrorCode::Internal, format!("{what}: the response has no {name}")))
 }

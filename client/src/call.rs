@@ -1,6 +1,6 @@
 //! Unary calls to any broker, with retries until the deadline.
 
-use std::{any::Any, future::Future, sync::Arc, time::Duration};
+use std::{any::Any, borrow::Cow, future::Future, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_proto::{
@@ -9,7 +9,7 @@ use tidemill_proto::{
         FetchRequest, FetchResponse, admin_client::AdminClient, consumer_client::ConsumerClient,
         control_client::ControlClient, exchanges_client::ExchangesClient, groups_client::GroupsClient,
         metadata_client::MetadataClient, mirror_tools_client::MirrorToolsClient,
-        mirrors_client::MirrorsClient, producer_client::ProducerClient,
+        mirrors_client::MirrorsClient, producer_client::ProducerClient, queues_client::QueuesClient,
         schema_import_client::SchemaImportClient, schemas_client::SchemasClient,
         transactions_client::TransactionsClient, users_client::UsersClient,
     },
@@ -21,6 +21,26 @@ use crate::{Client, ClientError, ErrorCode, connection::Connection};
 
 /// A question that is not answered for so long goes to another broker as well.
 const IMPATIENCE: Duration = Duration::from_millis(500);
+
+/// The future that a public method returns.
+pub(crate) type Reply<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
+
+/// The closure with which a retry loop starts each attempt of `service.method(request)`. The request carries the attempt's timeout,
+/// and the operator epoch if one is given.
+macro_rules! rpc {
+    ($service:ident.$method:ident($request:expr)) => {
+        rpc!($crate::epoch::Epoch::default(), $service.$method($request))
+    };
+    ($epoch:expr, $service:ident.$method:ident($request:expr)) => {{
+        let epoch: $crate::epoch::Epoch = $epoch;
+        let body = $request;
+        move |call: $crate::call::Call| {
+            let request = epoch.request(&call, Clone::clone(&body));
+            async move { call.$service().$method(request).await }
+        }
+    }};
+}
+pub(crate) use rpc;
 
 /// One try: where to and how long.
 #[derive(Clone, Debug)]
@@ -67,9 +87,8 @@ impl Call {
         direct::ask(self.channel.clone(), path, self.request(request), self.max_answer).await?.only().await
     }
 
-    pub(crate) fn queues(&self) -> tidemill_proto::v1::queues_client::QueuesClient<Connection> {
-        tidemill_proto::v1::queues_client::QueuesClient::new(self.channel.clone())
-            .max_decoding_message_size(self.max_answer)
+    pub(crate) fn queues(&self) -> QueuesClient<Connection> {
+        QueuesClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
     pub(crate) fn exchanges(&self) -> ExchangesClient<Connection> {
@@ -142,35 +161,49 @@ impl Client {
     }
 
     /// Tries one broker after the other until one answers, the failure is not retryable, or the deadline passes.
-    pub(crate) async fn call_any<T, F, A>(&self, what: &str, make: F) -> Result<T, ClientError>
+    pub(crate) fn call_any<'a, T, F, A>(&'a self, what: impl Into<Cow<'a, str>>, make: F) -> Reply<'a, T>
     where
         T: Send + 'static,
-        F: Fn(Call) -> A + Sync,
-        A: Future<Output = Result<Response<T>, Status>> + Send,
+        F: Fn(Call) -> A + Send + Sync + 'a,
+        A: Future<Output = Result<Response<T>, Status>> + Send + 'a,
     {
-        let timeout = self.inner.config.attempt_timeout;
-        self.call_any_until(what, self.deadline(), timeout, &|call| Answer::of(make(call)))
-            .await?
-            .into_message()
+        self.call_within(what.into(), Duration::ZERO, self.inner.config.attempt_timeout, make)
     }
 
-    /// As [`Self::call_any`] for a request that the broker retries itself and may hold for `wait`. One attempt can take all the time;
-    /// keepalive detects a broker that is dead or frozen.
-    pub(crate) async fn call_any_patiently<T, F, A>(
-        &self,
-        what: &str,
-        wait: Duration,
+    /// As [`Self::call_any`] for a request that the broker retries itself. One attempt can take all the time; keepalive detects a
+    /// broker that is dead or frozen.
+    pub(crate) fn call_patiently<'a, T, F, A>(
+        &'a self,
+        what: impl Into<Cow<'a, str>>,
         make: F,
-    ) -> Result<T, ClientError>
+    ) -> Reply<'a, T>
     where
         T: Send + 'static,
-        F: Fn(Call) -> A + Sync,
-        A: Future<Output = Result<Response<T>, Status>> + Send,
+        F: Fn(Call) -> A + Send + Sync + 'a,
+        A: Future<Output = Result<Response<T>, Status>> + Send + 'a,
     {
-        let deadline = self.deadline() + wait;
-        self.call_any_until(what, deadline, Duration::MAX, &|call| Answer::of(make(call)))
-            .await?
-            .into_message()
+        self.call_within(what.into(), Duration::ZERO, Duration::MAX, make)
+    }
+
+    /// As [`Self::call_any`], with `wait` added to the deadline and with its own limit for one attempt.
+    pub(crate) fn call_within<'a, T, F, A>(
+        &'a self,
+        what: Cow<'a, str>,
+        wait: Duration,
+        attempt_timeout: Duration,
+        make: F,
+    ) -> Reply<'a, T>
+    where
+        T: Send + 'static,
+        F: Fn(Call) -> A + Send + Sync + 'a,
+        A: Future<Output = Result<Response<T>, Status>> + Send + 'a,
+    {
+        Box::pin(async move {
+            let deadline = self.deadline() + wait;
+            self.call_any_until(&what, deadline, attempt_timeout, &|call| Answer::of(make(call)))
+                .await?
+                .into_message()
+        })
     }
 
     fn call_any_until<'a>(
@@ -179,7 +212,7 @@ impl Client {
         deadline: Instant,
         attempt_timeout: Duration,
         make: &'a Make<'a>,
-    ) -> BoxFuture<'a, Result<Answer, ClientError>> {
+    ) -> Reply<'a, Answer> {
         Box::pin(async move {
             let mut last: Option<ClientError> = None;
             let mut repeated = false;
@@ -232,11 +265,7 @@ impl Client {
         self.ask_each(what, &|call| Answer::of(make(call))).await?.into_message()
     }
 
-    fn ask_each<'a>(
-        &'a self,
-        what: &'a str,
-        make: &'a Make<'a>,
-    ) -> BoxFuture<'a, Result<Answer, ClientError>> {
+    fn ask_each<'a>(&'a self, what: &'a str, make: &'a Make<'a>) -> Reply<'a, Answer> {
         Box::pin(async move {
             let deadline = self.deadline();
             let mut last: Option<ClientError> = None;

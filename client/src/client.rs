@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_runtime::{Opaque, retry::Backoff};
 use tidemill_types::ErrorCode;
@@ -10,7 +9,11 @@ use tokio::time::Instant;
 
 use crate::{
     Admin, ClientConfig, ClientError, Connection, Consumer, ConsumerConfig, Control, Isolation, OffsetQuery,
-    OffsetResult, Producer, ProducerConfig, Security, connection::NO_TOPIC, offsets, pool::Pool,
+    OffsetResult, Producer, ProducerConfig, Security,
+    call::{Reply, rpc},
+    connection::NO_TOPIC,
+    offsets,
+    pool::Pool,
     topology::Topology,
 };
 
@@ -34,7 +37,7 @@ impl Client {
     ///
     /// # Errors
     /// An address that does not parse, or no answer within [`ClientConfig::timeout`].
-    pub fn connect(config: ClientConfig) -> BoxFuture<'static, Result<Self, ClientError>> {
+    pub fn connect(config: ClientConfig) -> Reply<'static, Self> {
         Box::pin(async move { Self::connect_with(config, Security::default()).await })
     }
 
@@ -42,10 +45,7 @@ impl Client {
     ///
     /// # Errors
     /// Also a file that cannot be used, a rejected certificate, or rejected credentials. These are not retried.
-    pub fn connect_with(
-        config: ClientConfig,
-        security: Security,
-    ) -> BoxFuture<'static, Result<Self, ClientError>> {
+    pub fn connect_with(config: ClientConfig, security: Security) -> Reply<'static, Self> {
         Box::pin(async move {
             let client = Self::new(config, security)?;
             let described = client.describe_raw("connect", vec![NO_TOPIC.to_owned()]).await;
@@ -120,7 +120,7 @@ impl Client {
     ///
     /// # Errors
     /// A configuration outside its limits, or no producer id within the deadline.
-    pub fn producer(&self, config: ProducerConfig) -> BoxFuture<'_, Result<Producer, ClientError>> {
+    pub fn producer(&self, config: ProducerConfig) -> Reply<'_, Producer> {
         Box::pin(async move { Producer::start(self.clone(), config).await })
     }
 
@@ -134,7 +134,7 @@ impl Client {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, or no answer within the deadline.
-    pub fn partitions<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<u32, ClientError>> {
+    pub fn partitions<'a>(&'a self, topic: &'a str) -> Reply<'a, u32> {
         Box::pin(async move { Ok(self.inner.topology.topic(self, topic).await?.partitions) })
     }
 
@@ -142,10 +142,7 @@ impl Client {
     ///
     /// # Errors
     /// The first partition that cannot be answered within the deadline.
-    pub fn list_offsets<'a>(
-        &'a self,
-        queries: &'a [OffsetQuery],
-    ) -> BoxFuture<'a, Result<Vec<OffsetResult>, ClientError>> {
+    pub fn list_offsets<'a>(&'a self, queries: &'a [OffsetQuery]) -> Reply<'a, Vec<OffsetResult>> {
         Box::pin(async move { offsets::list(self, queries, self.deadline()).await })
     }
 
@@ -163,12 +160,7 @@ impl Client {
         what: &str,
         topics: Vec<String>,
     ) -> Result<v1::DescribeResponse, ClientError> {
-        let answer = self
-            .ask_any(what, |call| {
-                let request = call.request(v1::DescribeRequest { topics: topics.clone() });
-                async move { call.metadata().describe(request).await }
-            })
-            .await?;
+        let answer = self.ask_any(what, rpc!(metadata.describe(v1::DescribeRequest { topics }))).await?;
         self.inner.topology.learn(&answer);
         Ok(answer)
     }

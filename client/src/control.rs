@@ -1,13 +1,13 @@
 //! Declarative changes, as the operator and `tidemill apply` make them.
 
-use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 use tonic::{Request, Streaming};
 
 use crate::{
     Client, ClientError,
-    epoch::{Epoch, call_under_epoch},
+    call::{Reply, rpc},
+    epoch::Epoch,
 };
 
 /// The control service through any broker. Each call retries what can succeed later, within the client's deadline; all but
@@ -27,10 +27,8 @@ macro_rules! calls {
                 /// # Errors
                 /// `STALE_OPERATOR_EPOCH` when another operator acquired the epoch; what the call's own page says; or no
                 /// success within the deadline.
-                pub fn $name(&self, request: v1::$request) -> BoxFuture<'_, Result<v1::$response, ClientError>> {
-                    Box::pin(async move {
-                        call_under_epoch!(self, $what, control.$name(request.clone())).await
-                    })
+                pub fn $name(&self, request: v1::$request) -> Reply<'_, v1::$response> {
+                    self.client.call_any($what, rpc!(self.epoch, control.$name(request)))
                 }
             )*
         }
@@ -88,17 +86,11 @@ impl Control {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, or no success within the deadline.
-    pub fn acquire_operator_epoch<'a>(&'a self, holder: &'a str) -> BoxFuture<'a, Result<u64, ClientError>> {
-        Box::pin(async move {
-            let answer = self
-                .client
-                .call_any("acquire the operator epoch", |call| {
-                    let request = call.request(v1::AcquireOperatorEpochRequest { holder: holder.to_owned() });
-                    async move { call.control().acquire_operator_epoch(request).await }
-                })
-                .await?;
-            Ok(answer.epoch)
-        })
+    pub fn acquire_operator_epoch<'a>(&'a self, holder: &'a str) -> Reply<'a, u64> {
+        let request = v1::AcquireOperatorEpochRequest { holder: holder.to_owned() };
+        let what = "acquire the operator epoch";
+        let response = self.client.call_any(what, rpc!(control.acquire_operator_epoch(request)));
+        Box::pin(async move { Ok(response.await?.epoch) })
     }
 
     /// Every change of topics after a revision, in order; 0 begins with a reload. The stream has no deadline; when it breaks,
@@ -106,17 +98,12 @@ impl Control {
     ///
     /// # Errors
     /// No broker answered within the deadline.
-    pub fn watch_topics(&self, from_revision: u64) -> BoxFuture<'_, Result<TopicEvents, ClientError>> {
-        Box::pin(async move {
-            let stream = self
-                .client
-                .call_any("watch topics", |call| {
-                    let request = self.epoch.mark(Request::new(v1::WatchTopicsRequest { from_revision }));
-                    async move { call.control().watch_topics(request).await }
-                })
-                .await?;
-            Ok(TopicEvents { stream })
-        })
+    pub fn watch_topics(&self, from_revision: u64) -> Reply<'_, TopicEvents> {
+        let stream = self.client.call_any("watch topics", move |call| {
+            let request = self.epoch.mark(Request::new(v1::WatchTopicsRequest { from_revision }));
+            async move { call.control().watch_topics(request).await }
+        });
+        Box::pin(async move { Ok(TopicEvents { stream: stream.await? }) })
     }
 }
 
@@ -132,7 +119,7 @@ impl TopicEvents {
     /// # Errors
     /// The stream broke: watch again from the last event's revision.
     #[expect(clippy::should_implement_trait, reason = "it returns a future, and the name is public API")]
-    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<v1::TopicEvent>, ClientError>> {
+    pub fn next(&mut self) -> Reply<'_, Option<v1::TopicEvent>> {
         Box::pin(async move {
             match self.stream.message().await {
                 Ok(Some(event)) if event.event.is_none() => {

@@ -26,14 +26,3 @@ impl Epoch {
         request
     }
 }
-
-/// `call_any` under the epoch of `$handle`, which has the fields `client` and `epoch`. `$request` is evaluated for each attempt.
-macro_rules! call_under_epoch {
-    ($handle:ident, $what:expr, $service:ident.$method:ident($request:expr)) => {
-        $handle.client.call_any($what, |call| {
-            let request = $handle.epoch.request(&call, $request);
-            async move { call.$service().$method(request).await }
-        })
-    };
-}
-pub(crate) use call_under_epoch;

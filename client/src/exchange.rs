@@ -1,16 +1,15 @@
 //! Exchanges and their bindings.
 
-use std::time::Duration;
-
-use futures::future::BoxFuture;
-use tidemill_proto::{
-    convert::code_of,
-    v1::{self, exchanges_client::ExchangesClient},
-};
+use tidemill_proto::{convert::code_of, v1};
 use tidemill_types::{ErrorCode, Subcode};
-use tonic::{Request, Response, Status};
+use tonic::Response;
 
-use crate::{Client, ClientError, connection::Connection, epoch::Epoch, subcode};
+use crate::{
+    Client, ClientError,
+    call::{Reply, rpc},
+    epoch::Epoch,
+    subcode,
+};
 
 /// Where a published message went.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +44,8 @@ pub enum Routed {
 /// ```
 #[derive(Clone, Debug)]
 pub struct Exchanges {
-    client: Client,
-    epoch: Epoch,
+    pub(crate) client: Client,
+    pub(crate) epoch: Epoch,
 }
 
 impl Client {
@@ -79,12 +78,12 @@ impl Exchanges {
         &'a self,
         exchange: &'a str,
         messages: Vec<v1::RoutedMessage>,
-    ) -> BoxFuture<'a, Result<Vec<Result<Routed, ClientError>>, ClientError>> {
+    ) -> Reply<'a, Vec<Result<Routed, ClientError>>> {
         Box::pin(async move {
             let what = format!("publish to exchange {exchange}");
             let request = v1::PublishToExchangeRequest { exchange: exchange.to_owned(), messages };
             let response =
-                self.call(&what, request, |mut stub, r| async move { stub.publish(r).await }).await?;
+                self.client.call_patiently(&what, rpc!(self.epoch, exchanges.publish(request))).await?;
             Ok(response.results.iter().map(|result| outcome(&what, result)).collect())
         })
     }
@@ -94,35 +93,27 @@ impl Exchanges {
         &'a self,
         name: &'a str,
         config: v1::ExchangeConfig,
-    ) -> BoxFuture<'a, Result<v1::CreateExchangeResponse, ClientError>> {
-        Box::pin(async move {
-            let what = format!("create exchange {name}");
-            let request = v1::CreateExchangeRequest { name: name.to_owned(), config: Some(config) };
-            self.call(&what, request, |mut stub, r| async move { stub.create_exchange(r).await }).await
-        })
+    ) -> Reply<'a, v1::CreateExchangeResponse> {
+        let what = format!("create exchange {name}");
+        let request = v1::CreateExchangeRequest { name: name.to_owned(), config: Some(config) };
+        self.client.call_patiently(what, rpc!(self.epoch, exchanges.create_exchange(request)))
     }
 
     /// One exchange. It fails with the subcode `UNKNOWN_EXCHANGE` if there is none.
-    pub fn describe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::Exchange, ClientError>> {
-        Box::pin(async move {
-            let what = format!("describe exchange {name}");
-            let request = v1::DescribeExchangeRequest { name: name.to_owned() };
-            self.call(&what, request, |mut stub, r| async move { stub.describe_exchange(r).await }).await
-        })
+    pub fn describe<'a>(&'a self, name: &'a str) -> Reply<'a, v1::Exchange> {
+        let what = format!("describe exchange {name}");
+        let request = v1::DescribeExchangeRequest { name: name.to_owned() };
+        self.client.call_patiently(what, rpc!(self.epoch, exchanges.describe_exchange(request)))
     }
 
     /// All exchanges in order of name.
-    pub fn list(&self) -> BoxFuture<'_, Result<Vec<v1::Exchange>, ClientError>> {
+    pub fn list(&self) -> Reply<'_, Vec<v1::Exchange>> {
         Box::pin(async move {
             let mut all = Vec::<v1::Exchange>::new();
             loop {
                 let after = all.last().map(|exchange| exchange.name.clone()).unwrap_or_default();
-                let request = v1::ListExchangesRequest { after };
-                let page =
-                    self.call("list exchanges", request, |mut stub, r| async move {
-                        stub.list_exchanges(r).await
-                    })
-                    .await?;
+                let list = rpc!(self.epoch, exchanges.list_exchanges(v1::ListExchangesRequest { after }));
+                let page = self.client.call_patiently("list exchanges", list).await?;
                 let is_last = !page.more || page.exchanges.is_empty();
                 all.extend(page.exchanges);
                 if is_last {
@@ -133,43 +124,33 @@ impl Exchanges {
     }
 
     /// Deletes an exchange with its incoming and outgoing bindings, if it exists.
-    pub fn delete(&self, request: v1::DeleteExchangeRequest) -> BoxFuture<'_, Result<bool, ClientError>> {
-        Box::pin(async move {
-            let what = format!("delete exchange {}", request.name);
-            let done = self.call(&what, request, |mut stub, r| async move { stub.delete_exchange(r).await });
-            Ok(done.await?.changed)
-        })
+    pub fn delete(&self, request: v1::DeleteExchangeRequest) -> Reply<'_, bool> {
+        let what = format!("delete exchange {}", request.name);
+        let response = self.client.call_patiently(what, rpc!(self.epoch, exchanges.delete_exchange(request)));
+        Box::pin(async move { Ok(response.await?.changed) })
     }
 
     /// Adds a binding. Every message that is published after the call is routed with it.
-    pub fn bind(&self, binding: v1::Binding) -> BoxFuture<'_, Result<bool, ClientError>> {
-        Box::pin(async move {
-            let request = v1::BindRequest { binding: Some(binding) };
-            Ok(self.call("bind", request, |mut stub, r| async move { stub.bind(r).await }).await?.changed)
-        })
+    pub fn bind(&self, binding: v1::Binding) -> Reply<'_, bool> {
+        let request = v1::BindRequest { binding: Some(binding) };
+        let response = self.client.call_patiently("bind", rpc!(self.epoch, exchanges.bind(request)));
+        Box::pin(async move { Ok(response.await?.changed) })
     }
 
     /// Removes the binding that has exactly these fields, if there is one.
-    pub fn unbind(&self, binding: v1::Binding) -> BoxFuture<'_, Result<bool, ClientError>> {
-        Box::pin(async move {
-            let request = v1::UnbindRequest { binding: Some(binding) };
-            Ok(self.call("unbind", request, |mut stub, r| async move { stub.unbind(r).await }).await?.changed)
-        })
+    pub fn unbind(&self, binding: v1::Binding) -> Reply<'_, bool> {
+        let request = v1::UnbindRequest { binding: Some(binding) };
+        let response = self.client.call_patiently("unbind", rpc!(self.epoch, exchanges.unbind(request)));
+        Box::pin(async move { Ok(response.await?.changed) })
     }
 
     /// The bindings that `request` selects, from all pages.
-    pub fn bindings(
-        &self,
-        mut request: v1::ListBindingsRequest,
-    ) -> BoxFuture<'_, Result<Vec<v1::ListedBinding>, ClientError>> {
+    pub fn bindings(&self, mut request: v1::ListBindingsRequest) -> Reply<'_, Vec<v1::ListedBinding>> {
         Box::pin(async move {
             let mut all = Vec::new();
             loop {
-                let page = self
-                    .call("list bindings", request.clone(), |mut stub, r| async move {
-                        stub.list_bindings(r).await
-                    })
-                    .await?;
+                let list = rpc!(self.epoch, exchanges.list_bindings(request.clone()));
+                let page = self.client.call_patiently("list bindings", list).await?;
                 all.extend(page.bindings);
                 if page.next_page_token.is_empty() {
                     return Ok(all);
@@ -180,28 +161,28 @@ impl Exchanges {
     }
 
     /// Where a message would go now. Nothing is published.
-    pub fn explain(
-        &self,
-        request: v1::ExplainRouteRequest,
-    ) -> BoxFuture<'_, Result<v1::ExplainRouteResponse, ClientError>> {
-        Box::pin(async move {
-            let what = format!("route through exchange {}", request.exchange);
-            self.call(&what, request, |mut stub, r| async move { stub.explain_route(r).await }).await
-        })
+    pub fn explain(&self, request: v1::ExplainRouteRequest) -> Reply<'_, v1::ExplainRouteResponse> {
+        let what = format!("route through exchange {}", request.exchange);
+        self.client.call_patiently(what, rpc!(self.epoch, exchanges.explain_route(request)))
     }
 
     /// Creates, updates or adopts an exchange to match its desired state. It fails with `CONFLICT` if the exchange has another
     /// version than the request names.
-    pub fn apply(&self, request: v1::ApplyExchangeRequest) -> BoxFuture<'_, Result<bool, ClientError>> {
+    pub fn apply(&self, request: v1::ApplyExchangeRequest) -> Reply<'_, bool> {
         Box::pin(async move {
             let what = format!("apply exchange {}", request.name);
-            let done = self.call(&what, request, |mut stub, r| async move {
-                match stub.apply_exchange(r).await {
-                    // The same version would conflict again, so this must not be retried.
-                    Err(status) if code_of(&status).is_some_and(|(code, _)| code == ErrorCode::Conflict) => {
-                        Ok(Response::new(Err(status)))
+            let done = self.client.call_patiently(&what, |call| {
+                let request = self.epoch.request(&call, request.clone());
+                async move {
+                    match call.exchanges().apply_exchange(request).await {
+                        // The same version would conflict again, so this must not be retried.
+                        Err(status)
+                            if code_of(&status).is_some_and(|(code, _)| code == ErrorCode::Conflict) =>
+                        {
+                            Ok(Response::new(Err(status)))
+                        }
+                        other => other.map(|response| response.map(Ok)),
                     }
-                    other => other.map(|response| response.map(Ok)),
                 }
             });
             let response = done.await?.map_err(|status| ClientError::from_status(&what, &status))?;
@@ -210,53 +191,25 @@ impl Exchanges {
     }
 
     /// Releases the claim on an exchange, which stays.
-    pub fn release(&self, request: v1::ReleaseExchangeRequest) -> BoxFuture<'_, Result<bool, ClientError>> {
-        Box::pin(async move {
-            let what = format!("release exchange {}", request.name);
-            let done = self.call(&what, request, |mut stub, r| async move { stub.release_exchange(r).await });
-            Ok(done.await?.changed)
-        })
+    pub fn release(&self, request: v1::ReleaseExchangeRequest) -> Reply<'_, bool> {
+        let what = format!("release exchange {}", request.name);
+        let response =
+            self.client.call_patiently(what, rpc!(self.epoch, exchanges.release_exchange(request)));
+        Box::pin(async move { Ok(response.await?.changed) })
     }
 
     /// Replaces the bindings that a claim holds on one destination.
-    pub fn apply_bindings(
-        &self,
-        request: v1::ApplyBindingsRequest,
-    ) -> BoxFuture<'_, Result<bool, ClientError>> {
-        Box::pin(async move {
-            let done = self
-                .call("apply bindings", request, |mut stub, r| async move { stub.apply_bindings(r).await });
-            Ok(done.await?.changed)
-        })
+    pub fn apply_bindings(&self, request: v1::ApplyBindingsRequest) -> Reply<'_, bool> {
+        let what = "apply bindings";
+        let response = self.client.call_patiently(what, rpc!(self.epoch, exchanges.apply_bindings(request)));
+        Box::pin(async move { Ok(response.await?.changed) })
     }
 
     /// Releases the claims on the bindings to one destination. The bindings stay.
-    pub fn release_bindings(
-        &self,
-        request: v1::ReleaseBindingsRequest,
-    ) -> BoxFuture<'_, Result<bool, ClientError>> {
-        Box::pin(async move {
-            let done = self.call("release bindings", request, |mut stub, r| async move {
-                stub.release_bindings(r).await
-            });
-            Ok(done.await?.changed)
-        })
-    }
-
-    pub(crate) async fn call<
-        Q: Clone + Sync,
-        R: Send + 'static,
-        A: Future<Output = Result<Response<R>, Status>> + Send,
-    >(
-        &self,
-        what: &str,
-        request: Q,
-        method: impl Fn(ExchangesClient<Connection>, Request<Q>) -> A + Sync,
-    ) -> Result<R, ClientError> {
-        self.client
-            .call_any_patiently(what, Duration::ZERO, |call| {
-                method(call.exchanges(), self.epoch.request(&call, request.clone()))
-            })
-            .await
+    pub fn release_bindings(&self, request: v1::ReleaseBindingsRequest) -> Reply<'_, bool> {
+        let what = "release bindings";
+        let response =
+            self.client.call_patiently(what, rpc!(self.epoch, exchanges.release_bindings(request)));
+        Box::pin(async move { Ok(response.await?.changed) })
     }
 }

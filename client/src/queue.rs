@@ -2,12 +2,14 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use futures::future::BoxFuture;
-use tidemill_proto::v1::{self, queues_client::QueuesClient};
+use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
-use tonic::{Request, Response, Status};
+use tonic::Response;
 
-use crate::{Client, ClientError, connection::Connection};
+use crate::{
+    Client, ClientError,
+    call::{Reply, rpc},
+};
 
 /// How a worker settles the messages that it received.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,70 +65,48 @@ impl Client {
 
 impl Queues {
     /// Creates a queue. A retry after a lost response succeeds if the queue exists as requested.
-    pub fn create(&self, request: v1::CreateQueueRequest) -> BoxFuture<'_, Result<v1::Queue, ClientError>> {
-        Box::pin(async move {
-            let what = format!("create queue {}", request.name);
-            self.client
-                .call_any_patiently(&what, Duration::ZERO, |call| {
-                    let if_not_exists = request.if_not_exists || call.repeated;
-                    let request = call.request(v1::CreateQueueRequest { if_not_exists, ..request.clone() });
-                    async move { call.queues().create_queue(request).await }
-                })
-                .await
+    pub fn create(&self, request: v1::CreateQueueRequest) -> Reply<'_, v1::Queue> {
+        let what = format!("create queue {}", request.name);
+        self.client.call_patiently(what, move |call| {
+            let if_not_exists = request.if_not_exists || call.repeated;
+            let request = call.request(v1::CreateQueueRequest { if_not_exists, ..request.clone() });
+            async move { call.queues().create_queue(request).await }
         })
     }
 
     /// Changes settings. An empty value resets a key.
-    pub fn alter<'a>(
-        &'a self,
-        name: &'a str,
-        settings: HashMap<String, String>,
-    ) -> BoxFuture<'a, Result<v1::Queue, ClientError>> {
-        Box::pin(async move {
-            let request = v1::AlterQueueRequest { name: name.to_owned(), settings };
-            self.call("alter", name, request, |mut stub, r| async move { stub.alter_queue(r).await }).await
-        })
+    pub fn alter<'a>(&'a self, name: &'a str, settings: HashMap<String, String>) -> Reply<'a, v1::Queue> {
+        let request = v1::AlterQueueRequest { name: name.to_owned(), settings };
+        self.client.call_patiently(format!("alter queue {name}"), rpc!(queues.alter_queue(request)))
     }
 
     /// All queues by name, without their counts.
-    pub fn list(&self) -> BoxFuture<'_, Result<Vec<v1::Queue>, ClientError>> {
-        Box::pin(async move {
-            let list = self.client.call_any("list queues", |call| {
-                let request = call.request(v1::ListQueuesRequest {});
-                async move { call.queues().list_queues(request).await }
-            });
-            Ok(list.await?.queues)
-        })
+    pub fn list(&self) -> Reply<'_, Vec<v1::Queue>> {
+        let response =
+            self.client.call_any("list queues", rpc!(queues.list_queues(v1::ListQueuesRequest {})));
+        Box::pin(async move { Ok(response.await?.queues) })
     }
 
     /// A queue with its counts.
-    pub fn describe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::Queue, ClientError>> {
-        Box::pin(async move {
-            let request = v1::DescribeQueueRequest { name: name.to_owned() };
-            self.call("describe", name, request, |mut stub, r| async move { stub.describe_queue(r).await })
-                .await
-        })
+    pub fn describe<'a>(&'a self, name: &'a str) -> Reply<'a, v1::Queue> {
+        let request = v1::DescribeQueueRequest { name: name.to_owned() };
+        self.client.call_patiently(format!("describe queue {name}"), rpc!(queues.describe_queue(request)))
     }
 
     /// The number of consumers that the queue pushes messages to, such as those of AMQP. It needs feature level 13.
-    pub fn count_consumers<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<u64, ClientError>> {
-        Box::pin(async move {
-            let request = v1::CountConsumersRequest { name: name.to_owned() };
-            let counted = self
-                .call("describe", name, request, |mut stub, r| async move { stub.count_consumers(r).await });
-            Ok(counted.await?.consumers)
-        })
+    pub fn count_consumers<'a>(&'a self, name: &'a str) -> Reply<'a, u64> {
+        let what = format!("describe queue {name}");
+        let request = v1::CountConsumersRequest { name: name.to_owned() };
+        let response = self.client.call_patiently(what, rpc!(queues.count_consumers(request)));
+        Box::pin(async move { Ok(response.await?.consumers) })
     }
 
     /// Removes all messages, and returns how many there were.
-    pub fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<u64, ClientError>> {
-        Box::pin(async move {
-            let request = v1::PurgeQueueRequest { name: name.to_owned() };
-            Ok(self
-                .call("purge", name, request, |mut stub, r| async move { stub.purge_queue(r).await })
-                .await?
-                .purged)
-        })
+    pub fn purge<'a>(&'a self, name: &'a str) -> Reply<'a, u64> {
+        let what = format!("purge queue {name}");
+        let request = v1::PurgeQueueRequest { name: name.to_owned() };
+        let response = self.client.call_patiently(what, rpc!(queues.purge_queue(request)));
+        Box::pin(async move { Ok(response.await?.purged) })
     }
 
     /// Moves up to `max` messages from the dead-letter queue `name` to `destination`, or each back to its origin. Returns how many
@@ -136,7 +116,7 @@ impl Queues {
         name: &'a str,
         destination: Option<&'a str>,
         max: Option<u64>,
-    ) -> BoxFuture<'a, Result<u64, ClientError>> {
+    ) -> Reply<'a, u64> {
         Box::pin(async move {
             let counts = self.describe(name).await?.counts.unwrap_or_default();
             if let Some(destination) = destination {
@@ -148,9 +128,8 @@ impl Queues {
                 let destination = destination.unwrap_or_default().to_owned();
                 let request =
                     v1::RedriveQueueRequest { name: name.to_owned(), destination, max_messages: max - total };
-                let response = self
-                    .call("redrive", name, request, |mut stub, r| async move { stub.redrive_queue(r).await });
-                match response.await?.moved {
+                let what = format!("redrive queue {name}");
+                match self.client.call_patiently(what, rpc!(queues.redrive_queue(request))).await?.moved {
                     0 => break,
                     moved => total += moved,
                 }
@@ -161,15 +140,9 @@ impl Queues {
 
     /// One page of a queue's messages, without leasing them. Pass the response's `next` as `from` until it is empty. It needs
     /// feature level 14.
-    pub fn peek(
-        &self,
-        request: v1::PeekMessagesRequest,
-    ) -> BoxFuture<'_, Result<v1::PeekMessagesResponse, ClientError>> {
-        Box::pin(async move {
-            let name = request.queue.clone();
-            self.call("peek into", &name, request, |mut stub, r| async move { stub.peek_messages(r).await })
-                .await
-        })
+    pub fn peek(&self, request: v1::PeekMessagesRequest) -> Reply<'_, v1::PeekMessagesResponse> {
+        let what = format!("peek into queue {}", request.queue);
+        self.client.call_patiently(what, rpc!(queues.peek_messages(request)))
     }
 
     /// Moves up to 1000 messages, given by their positions from [`Self::peek`], from the dead-letter queue `name` to
@@ -179,13 +152,10 @@ impl Queues {
         name: &'a str,
         positions: Vec<String>,
         destination: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<v1::ChosenMessagesResponse, ClientError>> {
-        Box::pin(async move {
-            let destination = destination.unwrap_or_default().to_owned();
-            let request = v1::RedriveMessagesRequest { queue: name.to_owned(), positions, destination };
-            self.call("redrive", name, request, |mut stub, r| async move { stub.redrive_messages(r).await })
-                .await
-        })
+    ) -> Reply<'a, v1::ChosenMessagesResponse> {
+        let destination = destination.unwrap_or_default().to_owned();
+        let request = v1::RedriveMessagesRequest { queue: name.to_owned(), positions, destination };
+        self.client.call_patiently(format!("redrive queue {name}"), rpc!(queues.redrive_messages(request)))
     }
 
     /// Removes up to 1000 messages, given by their positions from [`Self::peek`]. The response lists those that it did not
@@ -194,53 +164,44 @@ impl Queues {
         &'a self,
         name: &'a str,
         positions: Vec<String>,
-    ) -> BoxFuture<'a, Result<v1::ChosenMessagesResponse, ClientError>> {
-        Box::pin(async move {
-            let request = v1::DeleteMessagesRequest { queue: name.to_owned(), positions };
-            let what = "delete messages of";
-            self.call(what, name, request, |mut stub, r| async move { stub.delete_messages(r).await }).await
-        })
+    ) -> Reply<'a, v1::ChosenMessagesResponse> {
+        let what = format!("delete messages of queue {name}");
+        let request = v1::DeleteMessagesRequest { queue: name.to_owned(), positions };
+        self.client.call_patiently(what, rpc!(queues.delete_messages(request)))
     }
 
     /// Stops deliveries through every protocol until [`Self::resume`]. The queue still accepts messages. It needs feature
     /// level 14.
-    pub fn pause<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::Queue, ClientError>> {
-        Box::pin(async move {
-            let request = v1::PauseQueueRequest { name: name.to_owned() };
-            self.call("pause", name, request, |mut stub, r| async move { stub.pause_queue(r).await }).await
-        })
+    pub fn pause<'a>(&'a self, name: &'a str) -> Reply<'a, v1::Queue> {
+        let request = v1::PauseQueueRequest { name: name.to_owned() };
+        self.client.call_patiently(format!("pause queue {name}"), rpc!(queues.pause_queue(request)))
     }
 
     /// Continues the deliveries of a paused queue.
-    pub fn resume<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::Queue, ClientError>> {
-        Box::pin(async move {
-            let request = v1::ResumeQueueRequest { name: name.to_owned() };
-            self.call("resume", name, request, |mut stub, r| async move { stub.resume_queue(r).await }).await
-        })
+    pub fn resume<'a>(&'a self, name: &'a str) -> Reply<'a, v1::Queue> {
+        let request = v1::ResumeQueueRequest { name: name.to_owned() };
+        self.client.call_patiently(format!("resume queue {name}"), rpc!(queues.resume_queue(request)))
     }
 
     /// Deletes a queue, and its topic if that was created with it.
-    pub fn delete<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ClientError>> {
-        Box::pin(async move {
-            let what = format!("delete queue {name}");
-            let deleted = self.client.call_any_patiently(&what, Duration::ZERO, |call| {
-                let request = call.request(v1::DeleteQueueRequest { name: name.to_owned() });
-                async move {
-                    match call.queues().delete_queue(request).await {
-                        // An earlier attempt deleted it.
-                        Err(status)
-                            if call.repeated
-                                && ClientError::from_status("", &status).code
-                                    == Some(ErrorCode::UnknownQueue) =>
-                        {
-                            Ok(Response::new(v1::DeleteQueueResponse {}))
-                        }
-                        other => other,
+    pub fn delete<'a>(&'a self, name: &'a str) -> Reply<'a, ()> {
+        let deleted = self.client.call_patiently(format!("delete queue {name}"), move |call| {
+            let request = call.request(v1::DeleteQueueRequest { name: name.to_owned() });
+            async move {
+                match call.queues().delete_queue(request).await {
+                    // An earlier attempt deleted it.
+                    Err(status)
+                        if call.repeated
+                            && ClientError::from_status("", &status).code
+                                == Some(ErrorCode::UnknownQueue) =>
+                    {
+                        Ok(Response::new(v1::DeleteQueueResponse {}))
                     }
+                    other => other,
                 }
-            });
-            deleted.await.map(drop)
-        })
+            }
+        });
+        Box::pin(async move { deleted.await.map(drop) })
     }
 
     /// Stores messages, and returns one result for each. A retry after a lost response stores a message twice unless it has a
@@ -249,13 +210,13 @@ impl Queues {
         &'a self,
         queue: &'a str,
         messages: Vec<v1::OutgoingMessage>,
-    ) -> BoxFuture<'a, Result<Vec<Result<v1::SendResult, ClientError>>, ClientError>> {
+    ) -> Reply<'a, Vec<Result<v1::SendResult, ClientError>>> {
         Box::pin(async move {
             let request = v1::SendRequest { queue: queue.to_owned(), messages, publisher: None };
-            let response =
-                self.call("send to", queue, request, |mut stub, r| async move { stub.send(r).await }).await?;
+            let what = format!("send to queue {queue}");
+            let response = self.client.call_patiently(&what, rpc!(queues.send(request))).await?;
             let result = |r: v1::SendResult| match &r.error {
-                Some(error) => Err(ClientError::from_item(&format!("send to queue {queue}"), error)),
+                Some(error) => Err(ClientError::from_item(&what, error)),
                 None => Ok(r),
             };
             Ok(response.results.into_iter().map(result).collect())
@@ -268,49 +229,24 @@ impl Queues {
         queue: &'a str,
         max_messages: u32,
         wait: Duration,
-    ) -> BoxFuture<'a, Result<v1::ReceiveResponse, ClientError>> {
-        Box::pin(async move {
-            let (queue, wait_ms) = (queue.to_owned(), millis(wait));
-            self.receive_with(v1::ReceiveRequest {
-                queue,
-                max_messages,
-                wait_ms,
-                ..v1::ReceiveRequest::default()
-            })
-            .await
-        })
+    ) -> Reply<'a, v1::ReceiveResponse> {
+        let (queue, wait_ms) = (queue.to_owned(), millis(wait));
+        self.receive_with(v1::ReceiveRequest { queue, max_messages, wait_ms, ..Default::default() })
     }
 
     /// Like [`Self::receive`], with all options. A request without an `attempt_id` gets a random one, so that a retry after a
     /// lost response returns the same leases and costs no delivery.
-    pub fn receive_with(
-        &self,
-        mut request: v1::ReceiveRequest,
-    ) -> BoxFuture<'_, Result<v1::ReceiveResponse, ClientError>> {
-        Box::pin(async move {
-            if request.attempt_id.is_empty() {
-                request.attempt_id = format!("{:032x}", rand::random::<u128>());
-            }
-            let (what, wait) = (
-                format!("receive from queue {}", request.queue),
-                Duration::from_millis(request.wait_ms.into()),
-            );
-            self.client
-                .call_any_patiently(&what, wait, |call| {
-                    let request = call.request(request.clone());
-                    async move { call.queues().receive(request).await }
-                })
-                .await
-        })
+    pub fn receive_with(&self, mut request: v1::ReceiveRequest) -> Reply<'_, v1::ReceiveResponse> {
+        if request.attempt_id.is_empty() {
+            request.attempt_id = format!("{:032x}", rand::random::<u128>());
+        }
+        let what = format!("receive from queue {}", request.queue);
+        let wait = Duration::from_millis(request.wait_ms.into());
+        self.client.call_within(what.into(), wait, Duration::MAX, rpc!(queues.receive(request)))
     }
 
     /// Settles one message. It fails with `RECEIPT_EXPIRED` if the lease is over.
-    pub fn settle<'a>(
-        &'a self,
-        queue: &'a str,
-        receipt: &'a str,
-        settlement: Settlement,
-    ) -> BoxFuture<'a, Result<(), ClientError>> {
+    pub fn settle<'a>(&'a self, queue: &'a str, receipt: &'a str, settlement: Settlement) -> Reply<'a, ()> {
         Box::pin(async move {
             let refused = self.settle_all(queue, vec![receipt.to_owned()], settlement).await?;
             refused.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
@@ -323,65 +259,39 @@ impl Queues {
         name: &'a str,
         receipts: Vec<String>,
         settlement: Settlement,
-    ) -> BoxFuture<'a, Result<Vec<(usize, ClientError)>, ClientError>> {
+    ) -> Reply<'a, Vec<(usize, ClientError)>> {
         Box::pin(async move {
-            let (queue, what) = (name.to_owned(), "settle a message of");
-            let release = async |request| {
-                self.call(what, name, request, |mut stub, r| async move { stub.release(r).await }).await
+            let what = format!("settle a message of queue {name}");
+            let queue = name.to_owned();
+            let release = |request: v1::ReleaseRequest| {
+                self.client.call_patiently(&what, rpc!(queues.release(request)))
             };
             let response = match settlement {
                 Settlement::Acknowledge => {
                     let request = v1::AcknowledgeRequest { queue, receipts };
-                    self.call(what, name, request, |mut stub, r| async move { stub.acknowledge(r).await })
-                        .await
+                    self.client.call_patiently(&what, rpc!(queues.acknowledge(request)))
                 }
                 Settlement::Release { delay, error } => {
                     let delay_ms = delay.map(|d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX));
-                    release(v1::ReleaseRequest { queue, receipts, delay_ms, error, not_started: false }).await
+                    release(v1::ReleaseRequest { queue, receipts, delay_ms, error, not_started: false })
                 }
                 Settlement::Return => {
-                    release(v1::ReleaseRequest {
-                        queue,
-                        receipts,
-                        not_started: true,
-                        ..v1::ReleaseRequest::default()
-                    })
-                    .await
+                    release(v1::ReleaseRequest { queue, receipts, not_started: true, ..Default::default() })
                 }
                 Settlement::Reject { error } => {
                     let request = v1::RejectRequest { queue, receipts, error };
-                    self.call(what, name, request, |mut stub, r| async move { stub.reject(r).await }).await
+                    self.client.call_patiently(&what, rpc!(queues.reject(request)))
                 }
                 Settlement::Extend(lease) => {
                     let request = v1::ExtendRequest { queue, receipts, lease_ms: lease.map(millis) };
-                    self.call(what, name, request, |mut stub, r| async move { stub.extend(r).await }).await
+                    self.client.call_patiently(&what, rpc!(queues.extend(request)))
                 }
-            }?;
-            let what = format!("{what} queue {name}");
+            };
             let refusal = |r: v1::RefusedReceipt| {
                 (r.index as usize, ClientError::from_item(&what, &r.error.unwrap_or_default()))
             };
-            Ok(response.refused.into_iter().map(refusal).collect())
+            Ok(response.await?.refused.into_iter().map(refusal).collect())
         })
-    }
-
-    async fn call<
-        Q: Clone + Sync,
-        R: Send + 'static,
-        A: Future<Output = Result<Response<R>, Status>> + Send,
-    >(
-        &self,
-        action: &str,
-        queue: &str,
-        request: Q,
-        method: impl Fn(QueuesClient<Connection>, Request<Q>) -> A + Sync,
-    ) -> Result<R, ClientError> {
-        let what = format!("{action} queue {queue}");
-        self.client
-            .call_any_patiently(&what, Duration::ZERO, |call| {
-                method(call.queues(), call.request(request.clone()))
-            })
-            .await
     }
 }
 

@@ -1,14 +1,12 @@
 //! The schema registry.
 
-use std::time::Duration;
+use tidemill_proto::v1;
 
-use futures::future::BoxFuture;
-use tidemill_proto::v1::{self, schemas_client::SchemasClient};
-use tonic::{Request, Response, Status};
-
-use crate::{Client, ClientError, connection::Connection, epoch::Epoch};
-
-type Reply<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
+use crate::{
+    Client,
+    call::{Reply, rpc},
+    epoch::Epoch,
+};
 
 /// Registers and reads schemas, on any broker. Each method retries within the client's timeout, and returns the broker's error or
 /// `DEADLINE_EXCEEDED` otherwise. What does not exist gives the subcode `UNKNOWN_SUBJECT` or `UNKNOWN_SCHEMA`.
@@ -39,32 +37,25 @@ impl Schemas {
     /// Registers a definition, and sets the subject's level and claim. If the response has `findings`, nothing was changed.
     pub fn apply(&self, request: v1::ApplySchemaRequest) -> Reply<'_, v1::ApplySchemaResponse> {
         let what = format!("apply subject {:?}", request.subject);
-        Box::pin(async move {
-            self.call(&what, request, |mut stub, r| async move { stub.apply_schema(r).await }).await
-        })
+        self.client.call_patiently(what, rpc!(self.epoch, schemas.apply_schema(request)))
     }
 
     /// Finds the version of a subject that has a definition.
     pub fn look_up(&self, request: v1::LookUpSchemaRequest) -> Reply<'_, v1::SchemaVersion> {
         let what = format!("search subject {:?}", request.subject);
-        Box::pin(async move {
-            self.call(&what, request, |mut stub, r| async move { stub.look_up_schema(r).await }).await
-        })
+        self.client.call_patiently(what, rpc!(self.epoch, schemas.look_up_schema(request)))
     }
 
     /// Returns a definition's incompatibilities with a subject.
     pub fn check(&self, request: v1::CheckSchemaRequest) -> Reply<'_, Vec<v1::SchemaFinding>> {
         let what = format!("check subject {:?}", request.subject);
-        Box::pin(async move {
-            self.call(&what, request, |mut stub, r| async move { stub.check_schema(r).await })
-                .await
-                .map(|response| response.findings)
-        })
+        let response = self.client.call_patiently(what, rpc!(self.epoch, schemas.check_schema(request)));
+        Box::pin(async move { Ok(response.await?.findings) })
     }
 
     /// A schema with its direct and indirect references.
     pub fn get(&self, request: v1::GetSchemaRequest) -> Reply<'_, v1::GetSchemaResponse> {
-        Box::pin(self.call("get a schema", request, |mut stub, r| async move { stub.get_schema(r).await }))
+        self.client.call_patiently("get a schema", rpc!(self.epoch, schemas.get_schema(request)))
     }
 
     /// The schema with this id, even if it is deleted.
@@ -88,11 +79,8 @@ impl Schemas {
         Box::pin(async move {
             let mut all = Vec::new();
             loop {
-                let page =
-                    self.call("list schemas", request.clone(), |mut stub, r| async move {
-                        stub.list_schemas(r).await
-                    })
-                    .await?;
+                let list = rpc!(self.epoch, schemas.list_schemas(request.clone()));
+                let page = self.client.call_patiently("list schemas", list).await?;
                 all.extend(page.schemas);
                 if page.next_page_token.is_empty() {
                     return Ok(all);
@@ -109,11 +97,8 @@ impl Schemas {
         Box::pin(async move {
             let mut all = Vec::new();
             loop {
-                let page = self
-                    .call("list subjects", request.clone(), |mut stub, r| async move {
-                        stub.list_subjects(r).await
-                    })
-                    .await?;
+                let list = rpc!(self.epoch, schemas.list_subjects(request.clone()));
+                let page = self.client.call_patiently("list subjects", list).await?;
                 all.extend(page.subjects);
                 if page.next_page_token.is_empty() {
                     return Ok(all);
@@ -127,9 +112,7 @@ impl Schemas {
     pub fn describe(&self, subject: &str) -> Reply<'_, v1::Subject> {
         let request = v1::DescribeSubjectRequest { subject: subject.to_owned() };
         let what = format!("describe subject {:?}", request.subject);
-        Box::pin(async move {
-            self.call(&what, request, |mut stub, r| async move { stub.describe_subject(r).await }).await
-        })
+        self.client.call_patiently(what, rpc!(self.epoch, schemas.describe_subject(request)))
     }
 
     /// Changes one setting of a subject, or a global one.
@@ -138,21 +121,15 @@ impl Schemas {
             "" => "change the global schema settings".to_owned(),
             subject => format!("configure subject {subject:?}"),
         };
-        Box::pin(async move {
-            self.call(&what, request, |mut stub, r| async move { stub.configure_subject(r).await })
-                .await
-                .map(drop)
-        })
+        let response = self.client.call_patiently(what, rpc!(self.epoch, schemas.configure_subject(request)));
+        Box::pin(async move { response.await.map(drop) })
     }
 
     /// Deletes a subject or one version, and returns the deleted versions.
     pub fn delete(&self, request: v1::DeleteSubjectRequest) -> Reply<'_, Vec<u32>> {
         let what = format!("delete from subject {:?}", request.subject);
-        Box::pin(async move {
-            self.call(&what, request, |mut stub, r| async move { stub.delete_subject(r).await })
-                .await
-                .map(|response| response.versions)
-        })
+        let response = self.client.call_patiently(what, rpc!(self.epoch, schemas.delete_subject(request)));
+        Box::pin(async move { Ok(response.await?.versions) })
     }
 
     /// Removes a claim, and returns whether `claim_uid` held it.
@@ -160,46 +137,23 @@ impl Schemas {
         let request =
             v1::ReleaseSubjectRequest { subject: subject.to_owned(), claim_uid: claim_uid.to_owned() };
         let what = format!("release subject {:?}", request.subject);
-        Box::pin(async move {
-            self.call(&what, request, |mut stub, r| async move { stub.release_subject(r).await })
-                .await
-                .map(|response| response.released)
-        })
+        let response = self.client.call_patiently(what, rpc!(self.epoch, schemas.release_subject(request)));
+        Box::pin(async move { Ok(response.await?.released) })
     }
 
     /// Removes a permanently deleted schema. Records that have its id become unreadable.
     pub fn erase(&self, id: u32) -> Reply<'_, ()> {
         let request = v1::EraseSchemaRequest { id };
         let what = format!("erase schema {id}");
-        Box::pin(async move {
-            self.call(&what, request, |mut stub, r| async move { stub.erase_schema(r).await }).await.map(drop)
-        })
+        let response = self.client.call_patiently(what, rpc!(self.epoch, schemas.erase_schema(request)));
+        Box::pin(async move { response.await.map(drop) })
     }
 
     /// For each topic, a sentence for each subject or message that its `schema.*` settings name and the registry lacks.
     pub fn check_topics(&self, topics: Vec<String>) -> Reply<'_, Vec<Vec<String>>> {
         let (what, request) = ("check the schemas of topics", v1::CheckTopicSchemasRequest { topics });
-        Box::pin(async move {
-            self.call(what, request, |mut stub, r| async move { stub.check_topic_schemas(r).await })
-                .await
-                .map(|response| response.topics.into_iter().map(|topic| topic.problems).collect())
-        })
-    }
-
-    pub(crate) async fn call<
-        Q: Clone + Sync,
-        R: Send + 'static,
-        A: Future<Output = Result<Response<R>, Status>> + Send,
-    >(
-        &self,
-        what: &str,
-        request: Q,
-        method: impl Fn(SchemasClient<Connection>, Request<Q>) -> A + Sync,
-    ) -> Result<R, ClientError> {
-        self.client
-            .call_any_patiently(what, Duration::ZERO, |call| {
-                method(call.schemas(), self.epoch.request(&call, request.clone()))
-            })
-            .await
+        let response =
+            self.client.call_patiently(what, rpc!(self.epoch, schemas.check_topic_schemas(request)));
+        Box::pin(async move { Ok(response.await?.topics.into_iter().map(|topic| topic.problems).collect()) })
     }
 }

@@ -2,13 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
 use crate::{
     Client, ClientError,
-    epoch::{Epoch, call_under_epoch},
+    call::{Reply, rpc},
+    epoch::Epoch,
 };
 
 /// Manages users through any broker. Changes need the grant `manage:cluster`, and reads need `describe:cluster`.
@@ -39,10 +39,7 @@ impl Users {
     /// # Errors
     /// `USER_EXISTS`, `UNKNOWN_USER`, `USER_CLAIMED`, `INVALID_ARGUMENT`, or no success within the deadline. With `create_only`,
     /// `OUTCOME_UNKNOWN` means that the user exists and that an attempt whose response was lost may have created it.
-    pub fn apply(
-        &self,
-        request: v1::ApplyUserRequest,
-    ) -> BoxFuture<'_, Result<v1::ApplyUserResponse, ClientError>> {
+    pub fn apply(&self, request: v1::ApplyUserRequest) -> Reply<'_, v1::ApplyUserResponse> {
         Box::pin(async move {
             let what = format!("apply user {}", request.user.as_ref().map_or("", |user| &user.name));
             let repeated = AtomicBool::new(false);
@@ -78,11 +75,7 @@ impl Users {
     ///
     /// # Errors
     /// As [`Self::apply`], or `WRONG_STATE` if another request changes the user at the same time.
-    pub fn set_password<'a>(
-        &'a self,
-        name: &'a str,
-        password: &'a str,
-    ) -> BoxFuture<'a, Result<(), ClientError>> {
+    pub fn set_password<'a>(&'a self, name: &'a str, password: &'a str) -> Reply<'a, ()> {
         Box::pin(async move {
             let current = self.describe(name).await?;
             let request = v1::ApplyUserRequest {
@@ -99,17 +92,13 @@ impl Users {
     ///
     /// # Errors
     /// `UNKNOWN_USER` (unless an earlier attempt may have deleted it), `USER_CLAIMED`, or no success within the deadline.
-    pub fn delete<'a>(
-        &'a self,
-        name: &'a str,
-        owner: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<(), ClientError>> {
+    pub fn delete<'a>(&'a self, name: &'a str, owner: Option<&'a str>) -> Reply<'a, ()> {
         Box::pin(async move {
             let body = v1::DeleteUserRequest { name: name.to_owned(), owner: owner.unwrap_or("").to_owned() };
             let repeated = AtomicBool::new(false);
             let result = self
                 .client
-                .call_any(&format!("delete user {name}"), |call| {
+                .call_any(format!("delete user {name}"), |call| {
                     repeated.store(call.repeated, Ordering::Relaxed);
                     let request = self.epoch.request(&call, body.clone());
                     async move { call.users().delete_user(request).await }
@@ -126,39 +115,31 @@ impl Users {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `UNSUPPORTED` if the broker is too old, or no response within the deadline.
-    pub fn check_routes(
-        &self,
-        request: v1::CheckRoutesRequest,
-    ) -> BoxFuture<'_, Result<v1::CheckRoutesResponse, ClientError>> {
-        Box::pin(async move {
-            let what = format!("check the routes of user {}", request.name);
-            call_under_epoch!(self, &what, users.check_routes(request.clone())).await
-        })
+    pub fn check_routes(&self, request: v1::CheckRoutesRequest) -> Reply<'_, v1::CheckRoutesResponse> {
+        let what = format!("check the routes of user {}", request.name);
+        self.client.call_any(what, rpc!(self.epoch, users.check_routes(request)))
     }
 
     /// Returns one user.
     ///
     /// # Errors
     /// `UNKNOWN_USER`, or no response within the deadline.
-    pub fn describe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::User, ClientError>> {
-        Box::pin(async move {
-            let request = v1::DescribeUserRequest { name: name.to_owned() };
-            let what = format!("describe user {name}");
-            call_under_epoch!(self, &what, users.describe_user(request.clone())).await
-        })
+    pub fn describe<'a>(&'a self, name: &'a str) -> Reply<'a, v1::User> {
+        let request = v1::DescribeUserRequest { name: name.to_owned() };
+        self.client.call_any(format!("describe user {name}"), rpc!(self.epoch, users.describe_user(request)))
     }
 
     /// Returns all users in order of name.
     ///
     /// # Errors
     /// `PERMISSION_DENIED`, or no response within the deadline.
-    pub fn list(&self) -> BoxFuture<'_, Result<Vec<v1::User>, ClientError>> {
+    pub fn list(&self) -> Reply<'_, Vec<v1::User>> {
         Box::pin(async move {
             let mut users = Vec::<v1::User>::new();
             loop {
                 let after = users.last().map(|user| user.name.clone()).unwrap_or_default();
-                let request = v1::ListUsersRequest { after };
-                let page = call_under_epoch!(self, "list users", users.list_users(request.clone())).await?;
+                let list = rpc!(self.epoch, users.list_users(v1::ListUsersRequest { after }));
+                let page = self.client.call_any("list users", list).await?;
                 let is_last = !page.more || page.users.is_empty();
                 users.extend(page.users);
                 if is_last {
@@ -172,52 +153,39 @@ impl Users {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`, or no success within the deadline.
-    pub fn apply_tenant(&self, tenant: v1::Tenant) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async move {
-            let what = format!("apply tenant {}", tenant.name);
-            let body = v1::ApplyTenantRequest { tenant: Some(tenant) };
-            let applied = call_under_epoch!(self, &what, users.apply_tenant(body.clone()));
-            applied.await.map(|_| ())
-        })
+    pub fn apply_tenant(&self, tenant: v1::Tenant) -> Reply<'_, ()> {
+        let what = format!("apply tenant {}", tenant.name);
+        let request = v1::ApplyTenantRequest { tenant: Some(tenant) };
+        let response = self.client.call_any(what, rpc!(self.epoch, users.apply_tenant(request)));
+        Box::pin(async move { response.await.map(drop) })
     }
 
     /// Deletes a tenant, and keeps its topics and queues. Returns whether it existed when the last attempt arrived.
     ///
     /// # Errors
     /// `PERMISSION_DENIED`, or no success within the deadline.
-    pub fn delete_tenant<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool, ClientError>> {
-        Box::pin(async move {
-            let what = format!("delete tenant {name}");
-            let request = v1::DeleteTenantRequest { name: name.to_owned() };
-            let response = call_under_epoch!(self, &what, users.delete_tenant(request.clone()));
-            Ok(response.await?.deleted)
-        })
+    pub fn delete_tenant<'a>(&'a self, name: &'a str) -> Reply<'a, bool> {
+        let what = format!("delete tenant {name}");
+        let request = v1::DeleteTenantRequest { name: name.to_owned() };
+        let response = self.client.call_any(what, rpc!(self.epoch, users.delete_tenant(request)));
+        Box::pin(async move { Ok(response.await?.deleted) })
     }
 
     /// Returns all tenants in order of name, with what they use.
     ///
     /// # Errors
     /// `PERMISSION_DENIED`, or no response within the deadline.
-    pub fn list_tenants(&self) -> BoxFuture<'_, Result<Vec<v1::TenantStatus>, ClientError>> {
-        Box::pin(async move {
-            let response =
-                call_under_epoch!(self, "list tenants", users.list_tenants(v1::ListTenantsRequest {}));
-            Ok(response.await?.tenants)
-        })
+    pub fn list_tenants(&self) -> Reply<'_, Vec<v1::TenantStatus>> {
+        let request = v1::ListTenantsRequest {};
+        let response = self.client.call_any("list tenants", rpc!(self.epoch, users.list_tenants(request)));
+        Box::pin(async move { Ok(response.await?.tenants) })
     }
 
     /// Returns who the broker takes this client for. It needs no grant.
     ///
     /// # Errors
     /// `UNAUTHENTICATED`, or no response within the deadline.
-    pub fn whoami(&self) -> BoxFuture<'_, Result<v1::WhoAmIResponse, ClientError>> {
-        Box::pin(async move {
-            self.client
-                .call_any("identify the caller", |call| {
-                    let request = call.request(v1::WhoAmIRequest {});
-                    async move { call.users().who_am_i(request).await }
-                })
-                .await
-        })
+    pub fn whoami(&self) -> Reply<'_, v1::WhoAmIResponse> {
+        self.client.call_any("identify the caller", rpc!(users.who_am_i(v1::WhoAmIRequest {})))
     }
 }

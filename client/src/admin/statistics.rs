@@ -1,10 +1,9 @@
 //! Sizes, rates, lag, connections and recent traffic. Each response names the brokers that did not contribute to it.
 
-use futures::future::BoxFuture;
 use tidemill_proto::v1;
 
 use super::Admin;
-use crate::{ClientError, epoch::call_under_epoch};
+use crate::call::{Reply, rpc};
 
 impl Admin {
     /// One page of the topics, with their sizes and write rates.
@@ -14,11 +13,9 @@ impl Admin {
     pub fn topic_statistics(
         &self,
         request: v1::ListTopicStatisticsRequest,
-    ) -> BoxFuture<'_, Result<v1::ListTopicStatisticsResponse, ClientError>> {
-        Box::pin(async move {
-            let what = "list the statistics of topics";
-            call_under_epoch!(self, what, admin.list_topic_statistics(request.clone())).await
-        })
+    ) -> Reply<'_, v1::ListTopicStatisticsResponse> {
+        let what = "list the statistics of topics";
+        self.client.call_any(what, rpc!(self.epoch, admin.list_topic_statistics(request)))
     }
 
     /// One page of the consumer groups, with their lag and rates.
@@ -28,11 +25,9 @@ impl Admin {
     pub fn group_statistics(
         &self,
         request: v1::ListGroupStatisticsRequest,
-    ) -> BoxFuture<'_, Result<v1::ListGroupStatisticsResponse, ClientError>> {
-        Box::pin(async move {
-            let what = "list the statistics of groups";
-            call_under_epoch!(self, what, admin.list_group_statistics(request.clone())).await
-        })
+    ) -> Reply<'_, v1::ListGroupStatisticsResponse> {
+        let what = "list the statistics of groups";
+        self.client.call_any(what, rpc!(self.epoch, admin.list_group_statistics(request)))
     }
 
     /// One page of the stored queues, with their counts, sizes and rates.
@@ -42,49 +37,33 @@ impl Admin {
     pub fn queue_statistics(
         &self,
         request: v1::ListQueueStatisticsRequest,
-    ) -> BoxFuture<'_, Result<v1::ListQueueStatisticsResponse, ClientError>> {
-        Box::pin(async move {
-            let what = "list the statistics of queues";
-            call_under_epoch!(self, what, admin.list_queue_statistics(request.clone())).await
-        })
+    ) -> Reply<'_, v1::ListQueueStatisticsResponse> {
+        let what = "list the statistics of queues";
+        self.client.call_any(what, rpc!(self.epoch, admin.list_queue_statistics(request)))
     }
 
     /// One page of the open connections of all brokers.
     ///
     /// # Errors
     /// As [`Self::topic_statistics`].
-    pub fn connections(
-        &self,
-        request: v1::ListConnectionsRequest,
-    ) -> BoxFuture<'_, Result<v1::ListConnectionsResponse, ClientError>> {
-        Box::pin(async move {
-            call_under_epoch!(self, "list connections", admin.list_connections(request.clone())).await
-        })
+    pub fn connections(&self, request: v1::ListConnectionsRequest) -> Reply<'_, v1::ListConnectionsResponse> {
+        self.client.call_any("list connections", rpc!(self.epoch, admin.list_connections(request)))
     }
 
     /// One page of the connections that receive from a queue.
     ///
     /// # Errors
     /// As [`Self::topic_statistics`], or `UNKNOWN_QUEUE`.
-    pub fn workers(
-        &self,
-        request: v1::ListWorkersRequest,
-    ) -> BoxFuture<'_, Result<v1::ListConnectionsResponse, ClientError>> {
-        Box::pin(
-            async move { call_under_epoch!(self, "list workers", admin.list_workers(request.clone())).await },
-        )
+    pub fn workers(&self, request: v1::ListWorkersRequest) -> Reply<'_, v1::ListConnectionsResponse> {
+        self.client.call_any("list workers", rpc!(self.epoch, admin.list_workers(request)))
     }
 
     /// The cluster's traffic during the last hours.
     ///
     /// # Errors
     /// As [`Self::topic_statistics`].
-    pub fn traffic(
-        &self,
-        request: v1::DescribeTrafficRequest,
-    ) -> BoxFuture<'_, Result<v1::DescribeTrafficResponse, ClientError>> {
-        Box::pin(async move {
-            call_under_epoch!(self, "describe the cluster's traffic", admin.describe_traffic(request)).await
-        })
+    pub fn traffic(&self, request: v1::DescribeTrafficRequest) -> Reply<'_, v1::DescribeTrafficResponse> {
+        let what = "describe the cluster's traffic";
+        self.client.call_any(what, rpc!(self.epoch, admin.describe_traffic(request)))
     }
 }

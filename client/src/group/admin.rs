@@ -1,13 +1,13 @@
 //! Groups as an operator sees them.
 
-use futures::future::BoxFuture;
 use tidemill_proto::v1::{self, reset_offsets_request::To};
 use tidemill_types::user::Permission;
 
 use super::{CommittedPosition, offsets};
 use crate::{
     Client, ClientError, TopicPartition,
-    epoch::{Epoch, call_under_epoch},
+    call::{Reply, rpc},
+    epoch::Epoch,
 };
 
 /// Administration of groups. Each operation retries what can succeed later, within the client's deadline.
@@ -75,32 +75,19 @@ impl Groups {
     ///
     /// # Errors
     /// No answer within the deadline.
-    pub fn list(&self) -> BoxFuture<'_, Result<v1::ListGroupsResponse, ClientError>> {
-        Box::pin(async move {
-            self.client
-                .call_any("list groups", |call| {
-                    let request = call.request(v1::ListGroupsRequest {});
-                    async move { call.groups().list_groups(request).await }
-                })
-                .await
-        })
+    pub fn list(&self) -> Reply<'_, v1::ListGroupsResponse> {
+        self.client.call_any("list groups", rpc!(groups.list_groups(v1::ListGroupsRequest {})))
     }
 
     /// Members, assignments, committed offsets, lag.
     ///
     /// # Errors
     /// `UNKNOWN_GROUP`, or no answer within the deadline.
-    pub fn describe<'a>(
-        &'a self,
-        group: &'a str,
-    ) -> BoxFuture<'a, Result<v1::DescribeGroupResponse, ClientError>> {
+    pub fn describe<'a>(&'a self, group: &'a str) -> Reply<'a, v1::DescribeGroupResponse> {
         Box::pin(async move {
-            self.client
-                .call_coordinator(group, Permission::Describe, &format!("describe group {group}"), |call| {
-                    let request = call.request(v1::DescribeGroupRequest { group: group.to_owned() });
-                    async move { call.groups().describe_group(request).await }
-                })
-                .await
+            let what = format!("describe group {group}");
+            let describe = rpc!(groups.describe_group(v1::DescribeGroupRequest { group: group.to_owned() }));
+            self.client.call_coordinator(group, Permission::Describe, &what, describe).await
         })
     }
 
@@ -112,7 +99,7 @@ impl Groups {
         &'a self,
         group: &'a str,
         partitions: &'a [TopicPartition],
-    ) -> BoxFuture<'a, Result<Vec<CommittedPosition>, ClientError>> {
+    ) -> Reply<'a, Vec<CommittedPosition>> {
         Box::pin(async move {
             let parts: Vec<(TopicPartition, u64)> = partitions.iter().map(|p| (p.clone(), 0)).collect();
             offsets::fetch(&self.client, group, None, &parts).await
@@ -132,7 +119,7 @@ impl Groups {
         partitions: &'a [u32],
         to: &'a ResetTo,
         execute: bool,
-    ) -> BoxFuture<'a, Result<v1::ResetOffsetsResponse, ClientError>> {
+    ) -> Reply<'a, v1::ResetOffsetsResponse> {
         Box::pin(async move {
             let request = v1::ResetOffsetsRequest {
                 group: group.to_owned(),
@@ -158,7 +145,7 @@ impl Groups {
         to: &'a ResetTo,
         (id, shown): (&'a str, &'a str),
         evict: bool,
-    ) -> BoxFuture<'a, Result<v1::ResetOffsetsResponse, ClientError>> {
+    ) -> Reply<'a, v1::ResetOffsetsResponse> {
         Box::pin(async move {
             let request = v1::ResetOffsetsRequest {
                 group: group.to_owned(),
@@ -178,30 +165,20 @@ impl Groups {
         request: v1::ResetOffsetsRequest,
     ) -> Result<v1::ResetOffsetsResponse, ClientError> {
         let group = request.group.clone();
-        self.client
-            .call_coordinator(&group, Permission::Read, &format!("reset group {group}"), |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.groups().reset_offsets(request).await }
-            })
-            .await
+        let reset = rpc!(self.epoch, groups.reset_offsets(request));
+        self.client.call_coordinator(&group, Permission::Read, &format!("reset group {group}"), reset).await
     }
 
     /// Declares a group for an object.
     ///
     /// # Errors
     /// `GROUP_CLAIMED`, `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or no answer within the deadline.
-    pub fn declare(
-        &self,
-        request: v1::DeclareGroupRequest,
-    ) -> BoxFuture<'_, Result<v1::DeclareGroupResponse, ClientError>> {
+    pub fn declare(&self, request: v1::DeclareGroupRequest) -> Reply<'_, v1::DeclareGroupResponse> {
         Box::pin(async move {
             let group = request.group.clone();
-            self.client
-                .call_coordinator(&group, Permission::Manage, &format!("declare group {group}"), |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.groups().declare_group(request).await }
-                })
-                .await
+            let what = format!("declare group {group}");
+            let declare = rpc!(self.epoch, groups.declare_group(request));
+            self.client.call_coordinator(&group, Permission::Manage, &what, declare).await
         })
     }
 
@@ -214,16 +191,13 @@ impl Groups {
         group: &'a str,
         claim_uid: &'a str,
         delete: bool,
-    ) -> BoxFuture<'a, Result<v1::ReleaseGroupResponse, ClientError>> {
+    ) -> Reply<'a, v1::ReleaseGroupResponse> {
         Box::pin(async move {
+            let what = format!("release group {group}");
             let request =
                 v1::ReleaseGroupRequest { group: group.to_owned(), claim_uid: claim_uid.to_owned(), delete };
-            self.client
-                .call_coordinator(group, Permission::Manage, &format!("release group {group}"), |call| {
-                    let request = self.epoch.request(&call, request.clone());
-                    async move { call.groups().release_group(request).await }
-                })
-                .await
+            let release = rpc!(self.epoch, groups.release_group(request));
+            self.client.call_coordinator(group, Permission::Manage, &what, release).await
         })
     }
 
@@ -231,16 +205,12 @@ impl Groups {
     ///
     /// # Errors
     /// `UNKNOWN_GROUP`, `GROUP_NOT_EMPTY`, `GROUP_CLAIMED`, or no answer within the deadline.
-    pub fn delete<'a>(&'a self, group: &'a str) -> BoxFuture<'a, Result<(), ClientError>> {
+    pub fn delete<'a>(&'a self, group: &'a str) -> Reply<'a, ()> {
         Box::pin(async move {
-            self.client
-                .call_coordinator(group, Permission::Manage, &format!("delete group {group}"), |call| {
-                    let request =
-                        self.epoch.request(&call, v1::DeleteGroupRequest { group: group.to_owned() });
-                    async move { call.groups().delete_group(request).await }
-                })
-                .await
-                .map(drop)
+            let what = format!("delete group {group}");
+            let delete =
+                rpc!(self.epoch, groups.delete_group(v1::DeleteGroupRequest { group: group.to_owned() }));
+            self.client.call_coordinator(group, Permission::Manage, &what, delete).await.map(drop)
         })
     }
 
@@ -254,30 +224,22 @@ impl Groups {
         group: &'a str,
         config: Option<v1::GroupConfig>,
         version: Option<u64>,
-    ) -> BoxFuture<'a, Result<u64, ClientError>> {
-        Box::pin(async move {
-            let request = v1::ConfigureGroupRequest { group: group.to_owned(), config, version };
-            let what = format!("configure group {group}");
-            call_under_epoch!(self, &what, groups.configure_group(request.clone())).await.map(|r| r.version)
-        })
+    ) -> Reply<'a, u64> {
+        let request = v1::ConfigureGroupRequest { group: group.to_owned(), config, version };
+        let what = format!("configure group {group}");
+        let response = self.client.call_any(what, rpc!(self.epoch, groups.configure_group(request)));
+        Box::pin(async move { Ok(response.await?.version) })
     }
 
     /// The configuration of a group with its version, if it has one.
     ///
     /// # Errors
     /// No answer within the deadline.
-    pub fn config<'a>(
-        &'a self,
-        group: &'a str,
-    ) -> BoxFuture<'a, Result<Option<(v1::GroupConfig, u64)>, ClientError>> {
+    pub fn config<'a>(&'a self, group: &'a str) -> Reply<'a, Option<(v1::GroupConfig, u64)>> {
         Box::pin(async move {
-            let answer = self
-                .client
-                .call_any(&format!("read the configuration of group {group}"), |call| {
-                    let request = call.request(v1::GetGroupConfigRequest { group: group.to_owned() });
-                    async move { call.groups().get_group_config(request).await }
-                })
-                .await?;
+            let what = format!("read the configuration of group {group}");
+            let request = v1::GetGroupConfigRequest { group: group.to_owned() };
+            let answer = self.client.call_any(what, rpc!(groups.get_group_config(request))).await?;
             Ok(answer.config.map(|c| (c, answer.version)))
         })
     }

@@ -8,7 +8,10 @@ use tidemill_types::{ErrorCode, user::Permission};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
-use crate::{Client, ClientError, call::Call};
+use crate::{
+    Client, ClientError,
+    call::{Call, rpc},
+};
 
 /// Known coordinators; more groups than this are looked up each time.
 const MAX_KNOWN: usize = 100_000;
@@ -55,20 +58,13 @@ impl Client {
         if let Some(known) = self.inner.coordinators.get(group) {
             return Ok(known);
         }
-        let found = self
-            .call_any(&format!("find the coordinator of group {group}"), |call| {
-                let request = call.request(v1::FindCoordinatorRequest { group: group.to_owned() });
-                async move { call.groups().find_coordinator(request).await }
-            })
-            .await
-            .map_err(|error| {
-                // The lookup needs only `describe`, but that grant would not allow the request.
-                let needed = format!("lacks the grant {}:", permission.as_str());
-                ClientError {
-                    message: error.message.replacen("lacks the grant describe:", &needed, 1),
-                    ..error
-                }
-            })?;
+        let what = format!("find the coordinator of group {group}");
+        let request = v1::FindCoordinatorRequest { group: group.to_owned() };
+        let found = self.call_any(what, rpc!(groups.find_coordinator(request))).await.map_err(|error| {
+            // The lookup needs only `describe`, but that grant would not allow the request.
+            let needed = format!("lacks the grant {}:", permission.as_str());
+            ClientError { message: error.message.replacen("lacks the grant describe:", &needed, 1), ..error }
+        })?;
         Ok(self.inner.coordinators.put(group, &found.address))
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidemill_proto::v1;
 use tidemill_types::{ErrorCode, user::Permission};
 
-use crate::{Client, ClientError, TopicPartition};
+use crate::{Client, ClientError, TopicPartition, call::rpc};
 
 /// Partitions in one call.
 const AT_ONCE: usize = 5_000;
@@ -81,12 +81,8 @@ pub(super) async fn commit(
                 offsets: list,
                 number: by.number,
             };
-            let answer = client
-                .call_coordinator(group, Permission::Read, &what, |call| {
-                    let request = call.request(request.clone());
-                    async move { call.groups().commit_offsets(request).await }
-                })
-                .await?;
+            let commit = rpc!(groups.commit_offsets(request));
+            let answer = client.call_coordinator(group, Permission::Read, &what, commit).await?;
             let mut results = answer.results.into_iter();
             for i in part {
                 let p = &offsets[*i].0;
@@ -147,12 +143,8 @@ pub(super) async fn fetch(
             partitions,
             require_stable: false,
         };
-        let answer = client
-            .call_coordinator(group, Permission::Describe, &what, |call| {
-                let request = call.request(request.clone());
-                async move { call.groups().fetch_offsets(request).await }
-            })
-            .await?;
+        let fetch = rpc!(groups.fetch_offsets(request));
+        let answer = client.call_coordinator(group, Permission::Describe, &what, fetch).await?;
         for o in answer.offsets {
             if let Some(e) = &o.error {
                 return Err(ClientError::from_item(&format!("{what}, {}/{}", o.topic, o.partition), e));

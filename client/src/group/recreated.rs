@@ -6,7 +6,7 @@ use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
 use super::GroupConsumerConfig;
-use crate::{Client, ClientError, Event, Start, TopicPartition};
+use crate::{Client, ClientError, Event, Start, TopicPartition, call::rpc};
 
 /// Assigned topic names that are remembered. A pattern can match any number of topics over time.
 const MAX_TOPICS: usize = 100_000;
@@ -32,10 +32,7 @@ impl KnownTopics {
         let mut initial = BTreeMap::new();
         for topics in requests {
             // The routes are not cached: the member may never read these topics, or only when the routes are long outdated.
-            let response = client.ask_any(&what, |call| {
-                let request = call.request(v1::DescribeRequest { topics: topics.clone() });
-                async move { call.metadata().describe(request).await }
-            });
+            let response = client.ask_any(&what, rpc!(metadata.describe(v1::DescribeRequest { topics })));
             for topic in response.await?.topics {
                 initial.entry(topic.name).or_insert(topic.id);
             }

@@ -44,7 +44,7 @@ use self::{
     driver::{Command, Driver},
     shared::{CLOSED, OPEN, Shared},
 };
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, call::rpc};
 
 /// Sends records. Clones share everything. When the last clone is dropped, what was sent still goes out in the
 /// background; [`Self::close`] waits for it.
@@ -59,12 +59,8 @@ impl Producer {
     pub(crate) async fn start(client: Client, config: ProducerConfig) -> Result<Self, ClientError> {
         config.check()?;
         let identity = if config.idempotent {
-            let answer = client
-                .call_any("get a producer id", |call| {
-                    let request = call.request(v1::InitProducerRequest::default());
-                    async move { call.producer().init_producer(request).await }
-                })
-                .await?;
+            let request = v1::InitProducerRequest::default();
+            let answer = client.call_any("get a producer id", rpc!(producer.init_producer(request))).await?;
             let epoch = i16::try_from(answer.epoch).ok().filter(|e| *e >= 0 && answer.producer_id >= 0);
             let Some(epoch) = epoch else {
                 let message = "get a producer id: the broker returned an invalid id";

@@ -1,9 +1,11 @@
 //! Inspecting and terminating transactions.
 
-use futures::future::BoxFuture;
 use tidemill_proto::v1;
 
-use crate::{Client, ClientError};
+use crate::{
+    Client,
+    call::{Reply, rpc},
+};
 
 /// Transactional ids as an operator sees them.
 #[derive(Clone, Debug)]
@@ -24,52 +26,30 @@ impl Transactions {
     ///
     /// # Errors
     /// No broker responds within the client's timeout.
-    pub fn list(&self) -> BoxFuture<'_, Result<v1::ListTransactionsResponse, ClientError>> {
-        Box::pin(async move {
-            self.client
-                .call_any("list transactions", |call| {
-                    let request = call.request(v1::ListTransactionsRequest {});
-                    async move { call.transactions().list_transactions(request).await }
-                })
-                .await
-        })
+    pub fn list(&self) -> Reply<'_, v1::ListTransactionsResponse> {
+        let request = v1::ListTransactionsRequest {};
+        self.client.call_any("list transactions", rpc!(transactions.list_transactions(request)))
     }
 
     /// The state of a transactional id and the partitions of its open transaction.
     ///
     /// # Errors
     /// The id is unknown, or its coordinator does not respond within the client's timeout.
-    pub fn describe<'a>(
-        &'a self,
-        transactional_id: &'a str,
-    ) -> BoxFuture<'a, Result<v1::TransactionDescription, ClientError>> {
-        Box::pin(async move {
-            self.client
-                .call_any(&format!("describe transaction {transactional_id}"), |call| {
-                    let transactional_id = transactional_id.to_owned();
-                    let request = call.request(v1::DescribeTransactionRequest { transactional_id });
-                    async move { call.transactions().describe_transaction(request).await }
-                })
-                .await
-        })
+    pub fn describe<'a>(&'a self, transactional_id: &'a str) -> Reply<'a, v1::TransactionDescription> {
+        let what = format!("describe transaction {transactional_id}");
+        let request = v1::DescribeTransactionRequest { transactional_id: transactional_id.to_owned() };
+        self.client.call_any(what, rpc!(transactions.describe_transaction(request)))
     }
 
     /// Aborts the open transaction of an id, whoever its producer is. Returns whether one was open.
     ///
     /// # Errors
     /// As [`Self::describe`].
-    pub fn abort<'a>(&'a self, transactional_id: &'a str) -> BoxFuture<'a, Result<bool, ClientError>> {
-        Box::pin(async move {
-            let response = self
-                .client
-                .call_any(&format!("abort transaction {transactional_id}"), |call| {
-                    let transactional_id = transactional_id.to_owned();
-                    let request = call.request(v1::TerminateTransactionRequest { transactional_id });
-                    async move { call.transactions().terminate_transaction(request).await }
-                })
-                .await?;
-            Ok(response.aborted)
-        })
+    pub fn abort<'a>(&'a self, transactional_id: &'a str) -> Reply<'a, bool> {
+        let what = format!("abort transaction {transactional_id}");
+        let request = v1::TerminateTransactionRequest { transactional_id: transactional_id.to_owned() };
+        let response = self.client.call_any(what, rpc!(transactions.terminate_transaction(request)));
+        Box::pin(async move { Ok(response.await?.aborted) })
     }
 
     /// How a transaction ended. Any process may ask, with the value of
@@ -77,23 +57,11 @@ impl Transactions {
     ///
     /// # Errors
     /// As [`Self::describe`].
-    pub fn outcome<'a>(
-        &'a self,
-        transaction: &'a v1::Transaction,
-    ) -> BoxFuture<'a, Result<v1::TransactionOutcome, ClientError>> {
+    pub fn outcome<'a>(&'a self, transaction: &'a v1::Transaction) -> Reply<'a, v1::TransactionOutcome> {
         Box::pin(async move {
-            let response = self
-                .client
-                .ask_any(
-                    &format!("get the outcome of transaction {}", transaction.transactional_id),
-                    |call| {
-                        let request =
-                            call.request(v1::GetOutcomeRequest { transaction: Some(transaction.clone()) });
-                        async move { call.transactions().get_outcome(request).await }
-                    },
-                )
-                .await?;
-            Ok(response.outcome())
+            let what = format!("get the outcome of transaction {}", transaction.transactional_id);
+            let request = v1::GetOutcomeRequest { transaction: Some(transaction.clone()) };
+            Ok(self.client.ask_any(&what, rpc!(transactions.get_outcome(request))).await?.outcome())
         })
     }
 }

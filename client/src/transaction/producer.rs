@@ -7,7 +7,7 @@ use tidemill_types::ErrorCode;
 use super::{TransactionConfig, TransactionError};
 use crate::{
     Client, ClientError, Delivery, DeliveryError, GroupConsumer, Producer, SendRecord, TopicHandle,
-    TopicPartition,
+    TopicPartition, call::rpc,
 };
 
 /// Offsets in one request.
@@ -53,12 +53,8 @@ impl Client {
                 transactional_id: config.transactional_id.clone(),
                 timeout_ms: u32::try_from(config.timeout.as_millis()).unwrap_or(u32::MAX),
             };
-            let response = self
-                .call_any(&format!("initialize transactional id {}", config.transactional_id), |call| {
-                    let request = call.request(request.clone());
-                    async move { call.transactions().init_transactions(request).await }
-                })
-                .await?;
+            let what = format!("initialize transactional id {}", config.transactional_id);
+            let response = self.call_any(what, rpc!(transactions.init_transactions(request))).await?;
             let (transaction, identity) = next_transaction(response)?;
             let producer = Producer::start_transactional(self.clone(), config.producer, identity);
             Ok(TransactionalProducer {
@@ -137,10 +133,7 @@ impl TransactionalProducer {
                 let transaction = Some(self.transaction.clone());
                 let request = v1::AddOffsetsRequest { transaction, ..consumer.offsets_request(chunk)? };
                 self.client
-                    .ask_any(&self.what("add offsets to"), |call| {
-                        let request = call.request(request.clone());
-                        async move { call.transactions().add_offsets(request).await }
-                    })
+                    .ask_any(&self.what("add offsets to"), rpc!(transactions.add_offsets(request)))
                     .await?;
             }
             Ok(())
@@ -176,10 +169,7 @@ impl TransactionalProducer {
             };
             let response = self
                 .client
-                .ask_any(&self.what("commit"), |call| {
-                    let request = call.request(request.clone());
-                    async move { call.transactions().commit_transaction(request).await }
-                })
+                .ask_any(&self.what("commit"), rpc!(transactions.commit_transaction(request)))
                 .await;
             match response.and_then(|response| self.begin(response)) {
                 Ok(()) => Ok(()),
@@ -252,13 +242,8 @@ impl TransactionalProducer {
     async fn finish_abort(&mut self) -> Result<(), TransactionError> {
         self.producer.discard().await;
         let request = v1::AbortTransactionRequest { transaction: Some(self.transaction.clone()) };
-        let response = self
-            .client
-            .ask_any(&self.what("abort"), |call| {
-                let request = call.request(request.clone());
-                async move { call.transactions().abort_transaction(request).await }
-            })
-            .await;
+        let response =
+            self.client.ask_any(&self.what("abort"), rpc!(transactions.abort_transaction(request))).await;
         response.and_then(|response| self.begin(response)).map_err(|e| {
             if e.retryable || e.outcome_unknown() {
                 return TransactionError::Aborted(e);

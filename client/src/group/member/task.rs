@@ -7,6 +7,7 @@ use tidemill_types::{ErrorCode, user::Permission};
 use tokio::time::{sleep, timeout};
 
 use super::{FAREWELL, Member, stream::Ended};
+use crate::call::rpc;
 
 impl Member {
     /// Until the member stops, or cannot go on.
@@ -80,11 +81,9 @@ impl Member {
             epoch,
             comes_back: self.config.instance.is_some(),
         };
+        let leave = rpc!(groups.leave_group(request));
         let leave =
-            self.client.call_coordinator(&self.config.group, Permission::Read, "leave a group", |call| {
-                let request = call.request(request.clone());
-                async move { call.groups().leave_group(request).await }
-            });
+            self.client.call_coordinator(&self.config.group, Permission::Read, "leave a group", leave);
         // The session ends it otherwise.
         drop(timeout(FAREWELL, leave).await);
     }

@@ -8,6 +8,7 @@ use tokio::{sync::oneshot, time::Instant};
 use super::{Driver, Found, Lane, Seat, Timer, lane::Todo};
 use crate::{
     ClientError,
+    call::rpc,
     producer::{
         Delivery, NotDelivered,
         accumulator::{Body, Identity},
@@ -267,12 +268,8 @@ impl Driver {
             (previous.map(|(id, _)| id), previous.map_or(0, |(_, epoch)| epoch.into()));
         let client = self.client.clone();
         self.questions.spawn(async move {
-            let answer = client
-                .call_any("get a producer id", |call| {
-                    let request = call.request(v1::InitProducerRequest { producer_id, epoch });
-                    async move { call.producer().init_producer(request).await }
-                })
-                .await;
+            let request = v1::InitProducerRequest { producer_id, epoch };
+            let answer = client.call_any("get a producer id", rpc!(producer.init_producer(request))).await;
             Found::Identity(lane, answer)
         });
     }
