@@ -64,7 +64,7 @@ pub(super) struct Staged {
 }
 
 /// One assigned partition.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Part {
     pub(super) generation: u64,
     /// The id of the topic that the offsets belong to; 0 until the first fetch.
@@ -95,23 +95,7 @@ pub(super) struct Part {
 
 impl Part {
     pub(super) fn new(generation: u64, start: Start) -> Self {
-        let mut part = Self {
-            generation,
-            topic_id: 0,
-            in_group: false,
-            start: None,
-            fetch_at: 0,
-            position: None,
-            paused: false,
-            stopped: false,
-            busy: false,
-            not_before: None,
-            attempt: 0,
-            failing_since: None,
-            last_error: None,
-            stale: None,
-            turn: 0,
-        };
+        let mut part = Self { generation, ..Self::default() };
         part.begin(start);
         part
     }

@@ -96,13 +96,7 @@ impl Producer {
     /// Sends what is waiting and returns when everything that was sent before is decided, one way or the other; the
     /// delivery time-out bounds that.
     pub fn flush(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let (tx, rx) = oneshot::channel();
-            if self.commands.send(Command::Flush(tx)).await.is_ok() {
-                // The driver ended after it decided everything.
-                let _ = rx.await;
-            }
-        })
+        Box::pin(self.command(Command::Flush))
     }
 
     /// Refuses new records, flushes, and ends. The counters stay readable.
@@ -110,22 +104,23 @@ impl Producer {
         Box::pin(async move {
             let closing = Ordering::AcqRel;
             let _ = self.shared.state.compare_exchange(OPEN, CLOSED, closing, Ordering::Acquire);
-            let (tx, rx) = oneshot::channel();
-            if self.commands.send(Command::Close(Some(tx))).await.is_ok() {
-                let _ = rx.await;
-            }
+            self.command(|done| Command::Close(Some(done))).await;
         })
     }
 
     /// Refuses new records and decides everything at once: what was never sent is not written, what was sent and has no
     /// definite answer stays unknown. The counters stay readable.
     pub fn abort(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let (tx, rx) = oneshot::channel();
-            if self.commands.send(Command::Abort(tx)).await.is_ok() {
-                let _ = rx.await;
-            }
-        })
+        Box::pin(self.command(Command::Abort))
+    }
+
+    /// Sends a command to the driver, and waits until it is carried out.
+    async fn command(&self, command: fn(oneshot::Sender<()>) -> Command) {
+        let (done, wait) = oneshot::channel();
+        if self.commands.send(command(done)).await.is_ok() {
+            // The driver ends only after it has decided everything.
+            let _ = wait.await;
+        }
     }
 
     /// Records by outcome.

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use tokio::sync::oneshot;
-
 use super::{
     DeliveryError, Producer, ProducerConfig,
     accumulator::Identity,
@@ -33,11 +31,7 @@ impl Producer {
 
     /// Fails every record that is not acknowledged yet, without closing the producer.
     pub(crate) async fn discard(&self) {
-        let (done, wait) = oneshot::channel();
-        if self.commands.send(Command::Discard(done)).await.is_ok() {
-            // The driver ends only after it has decided everything.
-            let _ = wait.await;
-        }
+        self.command(Command::Discard).await;
     }
 
     /// Later batches belong to the transaction of this producer id and epoch.

@@ -53,7 +53,7 @@ pub(super) struct Todo {
     pub(super) fenced: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Lane {
     idempotent: bool,
     max_in_flight: usize,
@@ -95,20 +95,8 @@ impl Lane {
             idempotent,
             // Without sequences a retry behind a later batch would change the order.
             max_in_flight: if idempotent { max_in_flight } else { 1 },
-            items: VecDeque::new(),
-            pushed: 0,
-            first: 0,
-            next: 0,
-            unanswered: 0,
-            unanswered_bytes: 0,
-            broken: false,
-            spent: None,
-            attempt: 0,
-            last: None,
-            decided: Vec::new(),
             asks: asks && idempotent,
-            inquiring: Vec::new(),
-            questions: Vec::new(),
+            ..Self::default()
         }
     }
 
