@@ -11,6 +11,8 @@ mod mirror_sources;
 mod offload;
 mod origin;
 mod pod;
+#[cfg(any(test, not(feature = "kube")))]
+mod pod_api;
 mod pod_parts;
 mod policy;
 mod scheduling;

@@ -1,9 +1,9 @@
 //! Validates the affinity, variables, volumes and sidecars of a user's template, and adds them to a pod.
 
-use k8s_openapi::api::core::v1::{Affinity, Container, EnvVar, Volume, VolumeMount};
-use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
+#[cfg(not(feature = "kube"))]
+use super::pod_api::convert;
 use super::{CLAIM, RenderError, security::push};
 use crate::{PodPart, PodTemplate};
 
@@ -11,19 +11,20 @@ use crate::{PodPart, PodTemplate};
 const RESERVED_FOLDERS: [&str; 3] = ["/data", "/etc/tidemill", super::jobs::FOLDER];
 /// The largest part, as JSON.
 const MAX_PART_BYTES: usize = 32 << 10;
+pub(super) const UNKNOWN_FIELD: &str = "is not a field of Kubernetes 1.33's pod API";
 
 /// Adds them to a pod that has all of the operator's own containers and volumes. `field` is the template's path in the spec.
 pub(super) fn add(template: &PodTemplate, field: &str, pod: &mut Value) -> Result<(), RenderError> {
     if let Some(affinity) = &template.affinity {
-        pod["affinity"] = parse::<Affinity>(affinity, &format!("{field}.affinity"))?;
+        pod["affinity"] = parse("Affinity", affinity, &format!("{field}.affinity"))?;
     }
-    for (field, volume) in parse_list::<Volume>(&template.volumes, &format!("{field}.volumes"))? {
+    for (field, volume) in parse_list("Volume", &template.volumes, &format!("{field}.volumes"))? {
         if volume["name"] == CLAIM || has_name(&pod["volumes"], &volume) {
             return Err(name_in_use(&field, &volume));
         }
         push(&mut pod["volumes"], volume);
     }
-    for (field, variable) in parse_list::<EnvVar>(&template.env, &format!("{field}.env"))? {
+    for (field, variable) in parse_list("EnvVar", &template.env, &format!("{field}.env"))? {
         if variable["name"].as_str().is_some_and(|name| name.starts_with("TIDEMILL_")) {
             return Err(invalid(&field, "name", "must not start with TIDEMILL_: set the key in spec.config"));
         }
@@ -35,7 +36,7 @@ pub(super) fn add(template: &PodTemplate, field: &str, pod: &mut Value) -> Resul
         }
     }
     for (field, mount) in
-        parse_list::<VolumeMount>(&template.volume_mounts, &format!("{field}.volumeMounts"))?
+        parse_list("VolumeMount", &template.volume_mounts, &format!("{field}.volumeMounts"))?
     {
         if !has_name(&json!(template.volumes), &mount) {
             return Err(invalid(&field, "name", "must be the name of one of the template's volumes"));
@@ -47,7 +48,7 @@ pub(super) fn add(template: &PodTemplate, field: &str, pod: &mut Value) -> Resul
         }
         containers(pod).for_each(|container| push(&mut container["volumeMounts"], mount.clone()));
     }
-    for (field, sidecar) in parse_list::<Container>(&template.sidecars, &format!("{field}.sidecars"))? {
+    for (field, sidecar) in parse_list("Container", &template.sidecars, &format!("{field}.sidecars"))? {
         add_sidecar(&field, sidecar, pod)?;
     }
     Ok(())
@@ -107,15 +108,12 @@ fn name_in_use(field: &str, item: &Value) -> RenderError {
 }
 
 /// Returns each item with its path.
-fn parse_list<T: DeserializeOwned + Serialize>(
-    parts: &[PodPart],
-    field: &str,
-) -> Result<Vec<(String, Value)>, RenderError> {
+fn parse_list(type_: &str, parts: &[PodPart], field: &str) -> Result<Vec<(String, Value)>, RenderError> {
     let mut items = Vec::new();
     for (i, part) in parts.iter().enumerate() {
         let field = format!("{field}[{i}]");
-        let item = parse::<T>(part, &field)?;
-        if item["name"] == "" {
+        let item = parse(type_, part, &field)?;
+        if item["name"].as_str().is_none_or(str::is_empty) {
             return Err(invalid(&field, "name", "is required"));
         }
         items.push((field, item));
@@ -123,22 +121,37 @@ fn parse_list<T: DeserializeOwned + Serialize>(
     Ok(items)
 }
 
-/// Converts a part to Kubernetes' type and back. The type ignores unknown fields, so they are the ones that get lost.
-fn parse<T: DeserializeOwned + Serialize>(part: &PodPart, field: &str) -> Result<Value, RenderError> {
-    let fail = |why: String| RenderError { field: field.to_owned(), why };
+/// `type_` is the name of the part's type in Kubernetes.
+pub(super) fn parse(type_: &str, part: &PodPart, field: &str) -> Result<Value, RenderError> {
     if part.0.to_string().len() > MAX_PART_BYTES {
-        return Err(fail(format!("must be at most {MAX_PART_BYTES} bytes as JSON")));
+        let why = format!("must be at most {MAX_PART_BYTES} bytes as JSON");
+        return Err(RenderError { field: field.to_owned(), why });
     }
-    let known = serde_json::from_value::<T>(part.0.clone()).and_then(serde_json::to_value);
-    let known = known.map_err(|e| fail(e.to_string()))?;
-    match lost_field(&part.0, &known, field) {
-        Some(field) => {
-            Err(RenderError { field, why: "is not a field of Kubernetes 1.33's pod API".to_owned() })
-        }
+    convert(type_, &part.0, field)
+}
+
+/// Converts a part to Kubernetes' type and back. The type ignores unknown fields, so they are the ones that get lost.
+#[cfg(feature = "kube")]
+fn convert(type_: &str, part: &Value, field: &str) -> Result<Value, RenderError> {
+    use k8s_openapi::api::core::v1::{Affinity, Container, EnvVar, Volume, VolumeMount};
+    use serde_json::{from_value, to_value};
+
+    let given = part.clone();
+    let known = match type_ {
+        "Affinity" => from_value::<Affinity>(given).and_then(to_value),
+        "EnvVar" => from_value::<EnvVar>(given).and_then(to_value),
+        "Volume" => from_value::<Volume>(given).and_then(to_value),
+        "VolumeMount" => from_value::<VolumeMount>(given).and_then(to_value),
+        _ => from_value::<Container>(given).and_then(to_value),
+    };
+    let known = known.map_err(|e| RenderError { field: field.to_owned(), why: e.to_string() })?;
+    match lost_field(part, &known, field) {
+        Some(field) => Err(RenderError { field, why: UNKNOWN_FIELD.to_owned() }),
         None => Ok(known),
     }
 }
 
+#[cfg(feature = "kube")]
 fn lost_field(given: &Value, known: &Value, path: &str) -> Option<String> {
     match given {
         Value::Null => None,
