@@ -6,6 +6,7 @@ mod backups;
 mod defaults;
 mod listener;
 mod mirror_source;
+mod node_replacement;
 mod offload;
 mod security;
 mod source_registry;
@@ -23,6 +24,7 @@ pub use mirror_source::{
     CaSecretRef, MirrorSource, MirrorSourceAws, MirrorSourceEgress, MirrorSourceOauth, MirrorSourceSasl,
     MirrorSourceTls, PinnedRef, SaslMechanism,
 };
+pub use node_replacement::NodeReplacement;
 pub use offload::{
     Offload, OffloadChecksums, OffloadCredentials, OffloadEgress, OffloadProvider, WorkloadIdentity,
 };

@@ -135,6 +135,10 @@ pub struct ClusterSpec {
     /// Pod placement.
     #[serde(default)]
     pub placement: Placement,
+    /// With `nodeReplacement: {}`, the operator replaces a bookie or quorum member whose volume is tied to a node that is gone or
+    /// cordoned. It deletes one claim at a time, and never one that may hold the last replica of a record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_replacement: Option<super::NodeReplacement>,
     /// Ports of the client Service. If none has the protocol GRPC, port 7450 is added with the name grpc.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 8)))]
@@ -274,6 +278,11 @@ pub struct Placement {
     /// With Required, the quorum's pods and those of each pool are spread evenly across the zones, or stay pending. Defaults to Preferred.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone_spread: Option<Spread>,
+    /// The number of zones that `zoneSpread: Required` expects. While fewer have nodes, each zone takes one new pod of the quorum and of each
+    /// pool, and the others stay pending. Defaults to 3. A pool that lists fewer `zones` expects only those.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 32)))]
+    pub min_zones: Option<i32>,
 }
 
 impl Default for Placement {
@@ -283,6 +292,7 @@ impl Default for Placement {
             prefer_client_zone: None,
             node_spread: None,
             zone_spread: None,
+            min_zones: None,
         }
     }
 }

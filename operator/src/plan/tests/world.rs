@@ -55,6 +55,7 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         virtual_hosts: vec![],
         common_metadata: Default::default(),
         placement: Default::default(),
+        node_replacement: None,
         listeners: vec![],
         tls: None,
         security: None,
