@@ -31,7 +31,7 @@ use crate::{
     policies::Policies,
     produce::Writes,
     producer_ids::ProducerIds,
-    queues::{Catalog, QueueCalls, Queues},
+    queues::{self, Catalog, QueueCalls, Queues},
     routing::Router,
     schemas::Schemas,
     statistics::Statistics,
@@ -140,21 +140,21 @@ impl Broker {
         ));
         let admin = Arc::new(Admin::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
         let control = Arc::new(Control::new(node.clone(), metadata.clone(), admin.clone()));
-        let queues = Queues::assemble(
-            &node,
-            &metadata,
-            &ownership,
-            &tenants,
-            &router,
-            &reads,
-            &groups,
-            &writes,
-            &messages,
-            &admin,
-            &control,
-            catalog.clone(),
-            queue_calls.clone(),
-        );
+        let queues = Queues::assemble(queues::Base {
+            node: node.clone(),
+            metadata: metadata.clone(),
+            ownership: ownership.clone(),
+            tenants: tenants.clone(),
+            router: router.clone(),
+            reads: reads.clone(),
+            groups: groups.clone(),
+            writes: writes.clone(),
+            messages: messages.clone(),
+            admin: admin.clone(),
+            control: control.clone(),
+            catalog: catalog.clone(),
+            calls: queue_calls.clone(),
+        });
         let exchanges = Arc::new(Exchanges::new(
             node.clone(),
             metadata.clone(),

@@ -79,6 +79,7 @@ const QUEUES_ORDER: &[&str] = &[
     "hosted",
     "catalog",
     "calls",
+    "base",
     "machines",
     "bodies",
     "sends",

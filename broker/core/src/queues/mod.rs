@@ -23,6 +23,7 @@
 
 mod abandoned;
 mod admin;
+mod base;
 mod bodies;
 mod bounds;
 mod calls;
@@ -61,6 +62,7 @@ pub use self::{
     temporary::{QueueOwner, TemporaryQueues},
 };
 pub(crate) use self::{
+    base::Base,
     catalog::{flows::all_queues, route::OwnedRoute, route_owner::NewOwner},
     coordinator::Coordinator,
     headers::{PREFIX as RESERVED_PREFIX, PRIORITY as PRIORITY_HEADER},

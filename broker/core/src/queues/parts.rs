@@ -5,21 +5,16 @@ use std::sync::Arc;
 use tidemill_runtime::Opaque;
 
 use super::{
-    admin::QueueAdmin, bodies::Bodies, calls::QueueCalls, catalog::Catalog, configs::GroupConfigs,
-    consume::Consumers, coordinator::Coordinator, machines::Machines, mover::Mover, sends::Sends,
-    share::ShareGroups, streams::Streams, temporary::TemporaryQueues,
-};
-use crate::{
-    admin::Admin, control::Control, fetch::Reads, groups::Groups, messages::Messages, metadata::Metadata,
-    node::Node, ownership::Ownership, produce::Writes, routing::Router, tenants::Tenants,
+    admin::QueueAdmin, base::Base, bodies::Bodies, calls::QueueCalls, catalog::Catalog,
+    configs::GroupConfigs, consume::Consumers, coordinator::Coordinator, machines::Machines, mover::Mover,
+    sends::Sends, share::ShareGroups, streams::Streams, temporary::TemporaryQueues,
 };
 
 /// Queues and share groups. It only holds their parts, whose methods are the operations that fronts call.
 pub struct Queues(Opaque<QueueParts>);
 
 struct QueueParts {
-    catalog: Arc<Catalog>,
-    calls: Arc<QueueCalls>,
+    base: Base,
     machines: Arc<Machines>,
     sends: Arc<Sends>,
     mover: Arc<Mover>,
@@ -33,152 +28,48 @@ struct QueueParts {
 }
 
 impl Queues {
-    /// Creates each part from the parts below it. `catalog` and `calls` exist already, because `writes` needs them.
-    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
-    pub(crate) fn assemble(
-        node: &Arc<Node>,
-        metadata: &Arc<Metadata>,
-        ownership: &Arc<Ownership>,
-        tenants: &Arc<Tenants>,
-        router: &Arc<Router>,
-        reads: &Arc<Reads>,
-        groups: &Arc<Groups>,
-        writes: &Arc<Writes>,
-        messages: &Arc<Messages>,
-        admin: &Arc<Admin>,
-        control: &Arc<Control>,
-        catalog: Arc<Catalog>,
-        calls: Arc<QueueCalls>,
-    ) -> Arc<Self> {
-        let machines = Arc::new(Machines::new(
-            node.clone(),
-            metadata.clone(),
-            ownership.clone(),
-            groups.clone(),
-            catalog.clone(),
-        ));
-        let bodies = Arc::new(Bodies::new(
-            node.pools().body_cache.clone(),
-            ownership.clone(),
-            router.clone(),
-            reads.clone(),
-            machines.clone(),
-        ));
-        let sends = Arc::new(Sends::new(
-            node.clone(),
-            metadata.clone(),
-            ownership.clone(),
-            writes.clone(),
-            messages.clone(),
-            catalog.clone(),
-            calls.clone(),
-        ));
-        let mover = Arc::new(Mover::new(
-            node.clone(),
-            metadata.clone(),
-            writes.clone(),
-            catalog.clone(),
-            machines.clone(),
-            bodies.clone(),
-            sends.clone(),
-        ));
-        let coordinator = Arc::new(Coordinator::new(
-            node.clone(),
-            metadata.clone(),
-            ownership.clone(),
-            reads.clone(),
-            groups.clone(),
-            admin.clone(),
-            catalog.clone(),
-            calls.clone(),
-            machines.clone(),
-            bodies.clone(),
-            mover.clone(),
-        ));
-        let temporary = Arc::new(TemporaryQueues::new(
-            node.clone(),
-            metadata.clone(),
-            tenants.clone(),
-            catalog.clone(),
-            calls.clone(),
-            machines.clone(),
-        ));
-        let consumers = Arc::new(Consumers::new(
-            node.clone(),
-            metadata.clone(),
-            messages.clone(),
-            catalog.clone(),
-            calls.clone(),
-        ));
-        let configs = Arc::new(GroupConfigs::new(
-            node.clone(),
-            metadata.clone(),
-            reads.clone(),
-            groups.clone(),
-            writes.clone(),
-            admin.clone(),
-            catalog.clone(),
-            calls.clone(),
-            sends.clone(),
-        ));
-        let queue_admin = Arc::new(QueueAdmin::new(
-            node.clone(),
-            metadata.clone(),
-            groups.clone(),
-            writes.clone(),
-            admin.clone(),
-            control.clone(),
-            catalog.clone(),
-            calls.clone(),
-            sends.clone(),
-            temporary.clone(),
-            configs.clone(),
-        ));
-        let share_groups = Arc::new(ShareGroups::new(
-            node.clone(),
-            metadata.clone(),
-            ownership.clone(),
-            groups.clone(),
-            catalog.clone(),
-            calls.clone(),
-            configs.clone(),
-        ));
-        let streams = Streams::new(
-            metadata.clone(),
-            reads.clone(),
-            admin.clone(),
-            catalog.clone(),
-            queue_admin.clone(),
-        );
+    /// Creates each part from the parts below it.
+    pub(crate) fn assemble(base: Base) -> Arc<Self> {
+        let machines = Arc::new(Machines::new(&base));
+        let bodies = Arc::new(Bodies::new(&base, machines.clone()));
+        let sends = Arc::new(Sends::new(&base));
+        let mover = Arc::new(Mover::new(&base, machines.clone(), bodies.clone(), sends.clone()));
+        let temporary = Arc::new(TemporaryQueues::new(&base, machines.clone()));
+        let configs = Arc::new(GroupConfigs::new(&base, sends.clone()));
+        let admin = Arc::new(QueueAdmin::new(&base, sends.clone(), temporary.clone(), configs.clone()));
         let parts = QueueParts {
-            catalog,
-            calls,
+            coordinator: Arc::new(Coordinator::new(&base, machines.clone(), bodies, mover.clone())),
+            consumers: Arc::new(Consumers::new(&base)),
+            streams: Streams::new(&base, admin.clone()),
+            share_groups: Arc::new(ShareGroups::new(&base, configs.clone())),
+            base,
             machines,
             sends,
             mover,
-            coordinator,
             temporary,
-            consumers,
             configs,
-            admin: queue_admin,
-            streams,
-            share_groups,
+            admin,
         };
         let queues = Arc::new(Self(Opaque::new(parts)));
         queues.calls().connect(Arc::<Self>::downgrade(&queues));
         queues
     }
 
+    /// The parts that queues are built on.
+    pub(super) fn base(&self) -> &Base {
+        &self.0.base
+    }
+
     /// The definitions of stored and temporary queues, and the commands that change them in the metadata.
     #[must_use]
     pub fn catalog(&self) -> &Arc<Catalog> {
-        &self.0.catalog
+        &self.0.base.catalog
     }
 
     /// Sends each request about queues to the broker that is responsible for it, which may be this one.
     #[must_use]
     pub fn calls(&self) -> &Arc<QueueCalls> {
-        &self.0.calls
+        &self.0.base.calls
     }
 
     /// The state machines of the queues that this broker coordinates.

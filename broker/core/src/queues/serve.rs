@@ -1,5 +1,6 @@
 //! Passes each request about queues to the part that runs it on this broker.
 
+use tidemill_partition_log::producers::Sequenced;
 use tidemill_queue::{Queue, Runs};
 
 use super::{
@@ -192,16 +193,21 @@ handle_requests! {
         Box::pin(queues.sends().append_new(ctx, partition, window_ms, records, from_client)).await
     }
 
-    GroupUsage => |GroupUsage(group)| { queues.configs().group_usage(ctx, &group).await }
+    GroupUsage => |GroupUsage(group)| { queues.base().groups.group_usage(ctx, &group).await }
 
     CatchUp => |CatchUp(session)| {
         queues.temporary().follow_policies();
         queues.calls().check_session(session)
     }
 
-    WriteMove => |request| { queues.sends().write_move_here(ctx, request).await }
+    WriteMove => |WriteMove { partition, terms, batch }| {
+        queues.base().writes.write_move(ctx, partition, terms, batch).await
+    }
 
-    CloseMove => |request| { queues.sends().close_move_here(ctx, request).await }
+    CloseMove => |CloseMove { partition, producer, first, last }| {
+        let batch = Sequenced { id: producer, epoch: 0, first, last };
+        queues.base().writes.close_move(ctx, partition, batch).await
+    }
 
     TakeNotices => |TakeNotices { notices, .. }| {
         queues.calls().check_notices(&notices)?;

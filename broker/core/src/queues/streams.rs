@@ -12,7 +12,7 @@ use tidemill_types::{
     policy::{QueueType, Target},
 };
 
-use super::{admin::QueueAdmin, catalog::Catalog};
+use super::{admin::QueueAdmin, base::Base, catalog::Catalog};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     admin::Admin,
@@ -72,14 +72,14 @@ fn state(info: QueueInfo, accounts: &QueueAccounts, created: bool) -> QueueState
 }
 
 impl Streams {
-    pub(super) fn new(
-        metadata: Arc<Metadata>,
-        reads: Arc<Reads>,
-        admin: Arc<Admin>,
-        catalog: Arc<Catalog>,
-        queue_admin: Arc<QueueAdmin>,
-    ) -> Self {
-        Self { metadata, reads, admin, catalog, queue_admin }
+    pub(super) fn new(base: &Base, queue_admin: Arc<QueueAdmin>) -> Self {
+        Self {
+            metadata: base.metadata.clone(),
+            reads: base.reads.clone(),
+            admin: base.admin.clone(),
+            catalog: base.catalog.clone(),
+            queue_admin,
+        }
     }
 
     /// A stream as this broker knows it. `None` also if the caller may not describe it.

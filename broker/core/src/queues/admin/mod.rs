@@ -14,7 +14,8 @@ mod topic_deletion;
 use std::sync::Arc;
 
 use super::{
-    calls::QueueCalls, catalog::Catalog, configs::GroupConfigs, sends::Sends, temporary::TemporaryQueues,
+    base::Base, calls::QueueCalls, catalog::Catalog, configs::GroupConfigs, sends::Sends,
+    temporary::TemporaryQueues,
 };
 use crate::{
     admin::Admin, control::Control, groups::Groups, metadata::Metadata, node::Node, produce::Writes,
@@ -36,20 +37,24 @@ pub struct QueueAdmin {
 }
 
 impl QueueAdmin {
-    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
     pub(super) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        groups: Arc<Groups>,
-        writes: Arc<Writes>,
-        admin: Arc<Admin>,
-        control: Arc<Control>,
-        catalog: Arc<Catalog>,
-        calls: Arc<QueueCalls>,
+        base: &Base,
         sends: Arc<Sends>,
         temporary: Arc<TemporaryQueues>,
         configs: Arc<GroupConfigs>,
     ) -> Self {
-        Self { node, metadata, groups, writes, admin, control, catalog, calls, sends, temporary, configs }
+        Self {
+            node: base.node.clone(),
+            metadata: base.metadata.clone(),
+            groups: base.groups.clone(),
+            writes: base.writes.clone(),
+            admin: base.admin.clone(),
+            control: base.control.clone(),
+            catalog: base.catalog.clone(),
+            calls: base.calls.clone(),
+            sends,
+            temporary,
+            configs,
+        }
     }
 }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use tidemill_types::PartitionId;
 
 use self::cache::BodyCache;
-use super::machines::Machines;
-use crate::{fetch::Reads, memory::Pool, ownership::Ownership, routing::Router};
+use super::{base::Base, machines::Machines};
+use crate::{fetch::Reads, ownership::Ownership, routing::Router};
 
 /// Reads the records of messages, and caches them for their delivery.
 pub(super) struct Bodies {
@@ -25,14 +25,14 @@ pub(super) struct Bodies {
 }
 
 impl Bodies {
-    pub(super) fn new(
-        pool: Pool,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
-        reads: Arc<Reads>,
-        machines: Arc<Machines>,
-    ) -> Self {
-        Self { cache: BodyCache::new(pool), ownership, router, reads, machines }
+    pub(super) fn new(base: &Base, machines: Arc<Machines>) -> Self {
+        Self {
+            cache: BodyCache::new(base.node.pools().body_cache.clone()),
+            ownership: base.ownership.clone(),
+            router: base.router.clone(),
+            reads: base.reads.clone(),
+            machines,
+        }
     }
 
     /// Drops the cached records of the partitions that were deleted.

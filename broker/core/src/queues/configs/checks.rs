@@ -44,15 +44,6 @@ impl GroupConfigs {
         Ok(())
     }
 
-    /// Runs a [`GroupUsage`] at the coordinator of the group.
-    pub(in crate::queues) async fn group_usage(
-        &self,
-        ctx: &RequestContext,
-        name: &GroupName,
-    ) -> Result<(bool, bool), RequestError> {
-        self.groups.group_usage(ctx, name).await
-    }
-
     /// Validates a group's configuration before it is stored.
     pub(super) async fn check_group_config(
         &self,

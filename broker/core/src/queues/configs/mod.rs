@@ -8,7 +8,7 @@ mod take_over;
 
 use std::sync::Arc;
 
-use super::{calls::QueueCalls, catalog::Catalog, sends::Sends};
+use super::{base::Base, calls::QueueCalls, catalog::Catalog, sends::Sends};
 use crate::{admin::Admin, fetch::Reads, groups::Groups, metadata::Metadata, node::Node, produce::Writes};
 
 /// Validates and stores the configurations of groups, which may define queues.
@@ -25,18 +25,17 @@ pub struct GroupConfigs {
 }
 
 impl GroupConfigs {
-    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
-    pub(super) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        reads: Arc<Reads>,
-        groups: Arc<Groups>,
-        writes: Arc<Writes>,
-        admin: Arc<Admin>,
-        catalog: Arc<Catalog>,
-        calls: Arc<QueueCalls>,
-        sends: Arc<Sends>,
-    ) -> Self {
-        Self { node, metadata, reads, groups, writes, admin, catalog, calls, sends }
+    pub(super) fn new(base: &Base, sends: Arc<Sends>) -> Self {
+        Self {
+            node: base.node.clone(),
+            metadata: base.metadata.clone(),
+            reads: base.reads.clone(),
+            groups: base.groups.clone(),
+            writes: base.writes.clone(),
+            admin: base.admin.clone(),
+            catalog: base.catalog.clone(),
+            calls: base.calls.clone(),
+            sends,
+        }
     }
 }

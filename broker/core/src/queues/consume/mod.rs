@@ -28,7 +28,7 @@ use tidemill_types::{GroupName, SessionId};
 
 pub use self::{channel::QueueChannel, unsent::UnsentLeases};
 use self::{link::QueueLink, unsent::Undoer};
-use super::{calls::QueueCalls, catalog::Catalog};
+use super::{base::Base, calls::QueueCalls, catalog::Catalog};
 use crate::{messages::Messages, metadata::Metadata, node::Node};
 
 /// A queue's name and ID, and this broker's session.
@@ -50,23 +50,17 @@ pub struct Consumers {
 }
 
 impl Consumers {
-    pub(super) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        messages: Arc<Messages>,
-        catalog: Arc<Catalog>,
-        calls: Arc<QueueCalls>,
-    ) -> Self {
+    pub(super) fn new(base: &Base) -> Self {
         Self {
             links: Opaque::new(Mutex::default()),
-            undoer: Arc::new(Undoer::new(node.clone(), calls.clone())),
+            undoer: Arc::new(Undoer::new(base.node.clone(), base.calls.clone())),
             last_id: AtomicU64::new(0),
             last_update: AtomicU64::new(0),
-            node,
-            metadata,
-            messages,
-            catalog,
-            calls,
+            node: base.node.clone(),
+            metadata: base.metadata.clone(),
+            messages: base.messages.clone(),
+            catalog: base.catalog.clone(),
+            calls: base.calls.clone(),
         }
     }
 }

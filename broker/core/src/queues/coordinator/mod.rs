@@ -28,7 +28,9 @@ use parking_lot::Mutex;
 use tidemill_types::GroupName;
 
 use self::redrive_room::RedriveTurns;
-use super::{bodies::Bodies, calls::QueueCalls, catalog::Catalog, machines::Machines, mover::Mover};
+use super::{
+    base::Base, bodies::Bodies, calls::QueueCalls, catalog::Catalog, machines::Machines, mover::Mover,
+};
 use crate::{
     admin::Admin, fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, metrics::rates::Rates,
     node::Node, ownership::Ownership,
@@ -54,32 +56,19 @@ pub(crate) struct Coordinator {
 }
 
 impl Coordinator {
-    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
-    pub(super) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
-        reads: Arc<Reads>,
-        groups: Arc<Groups>,
-        admin: Arc<Admin>,
-        catalog: Arc<Catalog>,
-        calls: Arc<QueueCalls>,
-        machines: Arc<Machines>,
-        bodies: Arc<Bodies>,
-        mover: Arc<Mover>,
-    ) -> Self {
+    pub(super) fn new(base: &Base, machines: Arc<Machines>, bodies: Arc<Bodies>, mover: Arc<Mover>) -> Self {
         Self {
-            large_reads: node.pools().queue_reads.clone(),
+            large_reads: base.node.pools().queue_reads.clone(),
             acknowledged: Mutex::default(),
             redrive_turns: RedriveTurns::default(),
-            node,
-            metadata,
-            ownership,
-            reads,
-            groups,
-            admin,
-            catalog,
-            calls,
+            node: base.node.clone(),
+            metadata: base.metadata.clone(),
+            ownership: base.ownership.clone(),
+            reads: base.reads.clone(),
+            groups: base.groups.clone(),
+            admin: base.admin.clone(),
+            catalog: base.catalog.clone(),
+            calls: base.calls.clone(),
             machines,
             bodies,
             mover,

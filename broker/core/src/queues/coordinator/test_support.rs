@@ -15,6 +15,7 @@ use crate::{
     access::Access,
     admin::Admin,
     api::Record,
+    control::Control,
     coordinator::{
         handle::Handle,
         test_support::{NOW, Stepped},
@@ -26,6 +27,7 @@ use crate::{
     produce::Writes,
     producer_ids::ProducerIds,
     queues::{
+        base::Base,
         bodies::Bodies,
         calls::QueueCalls,
         catalog::Catalog,
@@ -121,7 +123,7 @@ fn coordinator(temporary: Handle<QueueMachine>) -> Coordinator {
         ownership.clone(),
         router.clone(),
         transactions.clone(),
-        tenants,
+        tenants.clone(),
         Arc::new(crate::schemas::Schemas::without_parser(node.clone(), metadata.clone())),
         calls.clone(),
     ));
@@ -135,34 +137,25 @@ fn coordinator(temporary: Handle<QueueMachine>) -> Coordinator {
         writes.clone(),
     ));
     let admin = Arc::new(Admin::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
-    let machines = Arc::new(
-        Machines::new(node.clone(), metadata.clone(), ownership.clone(), groups.clone(), catalog.clone())
-            .with_temporary(temporary),
-    );
-    let bodies = Arc::new(Bodies::new(
-        node.pools().body_cache.clone(),
-        ownership.clone(),
-        router.clone(),
-        reads.clone(),
-        machines.clone(),
-    ));
-    let sends = Arc::new(Sends::new(
-        node.clone(),
-        metadata.clone(),
-        ownership.clone(),
-        writes.clone(),
-        messages.clone(),
-        catalog.clone(),
-        calls.clone(),
-    ));
-    let mover = Arc::new(Mover::new(
-        node.clone(),
-        metadata.clone(),
-        writes.clone(),
-        catalog.clone(),
-        machines.clone(),
-        bodies.clone(),
-        sends.clone(),
-    ));
-    Coordinator::new(node, metadata, ownership, reads, groups, admin, catalog, calls, machines, bodies, mover)
+    let control = Arc::new(Control::new(node.clone(), metadata.clone(), admin.clone()));
+    let base = Base {
+        node,
+        metadata,
+        ownership,
+        tenants,
+        router,
+        reads,
+        groups,
+        writes,
+        messages,
+        admin,
+        control,
+        catalog,
+        calls,
+    };
+    let machines = Arc::new(Machines::new(&base).with_temporary(temporary));
+    let bodies = Arc::new(Bodies::new(&base, machines.clone()));
+    let sends = Arc::new(Sends::new(&base));
+    let mover = Arc::new(Mover::new(&base, machines.clone(), bodies.clone(), sends));
+    Coordinator::new(&base, machines, bodies, mover)
 }

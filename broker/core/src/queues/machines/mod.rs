@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tidemill_runtime::Opaque;
 
 use self::{activity::Activities, ends::KnownEnds, machine::QueueMachine, reports::Reports};
-use super::catalog::Catalog;
+use super::{base::Base, catalog::Catalog};
 use crate::{
     coordinator::{
         handle::{Coordinators, Handle},
@@ -52,27 +52,21 @@ pub(crate) struct Machines {
 }
 
 impl Machines {
-    pub(super) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
-        groups: Arc<Groups>,
-        catalog: Arc<Catalog>,
-    ) -> Self {
+    pub(super) fn new(base: &Base) -> Self {
         let (volatile, temporary) = Volatile::new();
         Self {
             coordinators: Coordinators::default(),
             temporary: Opaque::new(temporary),
             volatile: Opaque::new(Mutex::new(Some(volatile))),
             active: Arc::default(),
-            pool: node.pools().queue_state.clone(),
+            pool: base.node.pools().queue_state.clone(),
             ends: Arc::default(),
             reports: Arc::default(),
-            node,
-            metadata,
-            ownership,
-            groups,
-            catalog,
+            node: base.node.clone(),
+            metadata: base.metadata.clone(),
+            ownership: base.ownership.clone(),
+            groups: base.groups.clone(),
+            catalog: base.catalog.clone(),
         }
     }
 

@@ -16,7 +16,7 @@ pub(super) mod wait;
 use std::sync::Arc;
 
 use self::{producers::IdleProducers, stuck::StuckMoves};
-use super::{bodies::Bodies, catalog::Catalog, machines::Machines, sends::Sends};
+use super::{base::Base, bodies::Bodies, catalog::Catalog, machines::Machines, sends::Sends};
 use crate::{metadata::Metadata, node::Node, produce::Writes};
 
 /// Moves dead letters and redriven messages out of the queues that this broker coordinates.
@@ -33,22 +33,14 @@ pub(crate) struct Mover {
 }
 
 impl Mover {
-    pub(super) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        writes: Arc<Writes>,
-        catalog: Arc<Catalog>,
-        machines: Arc<Machines>,
-        bodies: Arc<Bodies>,
-        sends: Arc<Sends>,
-    ) -> Self {
+    pub(super) fn new(base: &Base, machines: Arc<Machines>, bodies: Arc<Bodies>, sends: Arc<Sends>) -> Self {
         Self {
             producers: IdleProducers::default(),
             stuck_moves: StuckMoves::default(),
-            node,
-            metadata,
-            writes,
-            catalog,
+            node: base.node.clone(),
+            metadata: base.metadata.clone(),
+            writes: base.writes.clone(),
+            catalog: base.catalog.clone(),
             machines,
             bodies,
             sends,

@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use tidemill_types::PartitionId;
 
 use self::{admission::Admissions, dedup::Appenders, dropped::DropLog, start::Started};
-use super::{calls::QueueCalls, catalog::Catalog};
+use super::{base::Base, calls::QueueCalls, catalog::Catalog};
 use crate::{
     memory::Pool, messages::Messages, metadata::Metadata, node::Node, ownership::Ownership, produce::Writes,
 };
@@ -50,29 +50,21 @@ pub struct Sends {
 }
 
 impl Sends {
-    pub(super) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
-        writes: Arc<Writes>,
-        messages: Arc<Messages>,
-        catalog: Arc<Catalog>,
-        calls: Arc<QueueCalls>,
-    ) -> Self {
+    pub(super) fn new(base: &Base) -> Self {
         Self {
-            window_pool: node.pools().deduplication.clone(),
+            window_pool: base.node.pools().deduplication.clone(),
             admissions: Admissions::default(),
-            appenders: Appenders::new(node.pools().deduplicated_writes.clone()),
+            appenders: Appenders::new(base.node.pools().deduplicated_writes.clone()),
             started: Started::default(),
             drop_log: DropLog::default(),
             untrimmed: Mutex::default(),
-            node,
-            metadata,
-            ownership,
-            writes,
-            messages,
-            catalog,
-            calls,
+            node: base.node.clone(),
+            metadata: base.metadata.clone(),
+            ownership: base.ownership.clone(),
+            writes: base.writes.clone(),
+            messages: base.messages.clone(),
+            catalog: base.catalog.clone(),
+            calls: base.calls.clone(),
         }
     }
 

@@ -1,7 +1,6 @@
 //! Sends the batch of a move to the owner of its target, and asks that owner for the outcome.
 
 use bytes::Bytes;
-use tidemill_partition_log::producers::Sequenced;
 use tidemill_queue::Move;
 use tidemill_record::ProducerFields;
 use tidemill_types::{Epoch, ErrorCode, PartitionId};
@@ -59,21 +58,5 @@ impl Sends {
         let request =
             CloseMove { partition: begun.target, producer: begun.producer, first: begun.sequence, last };
         self.calls.call_owner_once(ctx, request).await
-    }
-
-    pub(in crate::queues) async fn write_move_here(
-        &self,
-        ctx: &RequestContext,
-        WriteMove { partition, terms, batch }: WriteMove,
-    ) -> Result<(), RequestError> {
-        self.writes.write_move(ctx, partition, terms, batch).await
-    }
-
-    pub(in crate::queues) async fn close_move_here(
-        &self,
-        ctx: &RequestContext,
-        CloseMove { partition, producer, first, last }: CloseMove,
-    ) -> Result<bool, RequestError> {
-        self.writes.close_move(ctx, partition, Sequenced { id: producer, epoch: 0, first, last }).await
     }
 }

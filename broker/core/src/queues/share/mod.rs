@@ -20,7 +20,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use self::roster::Roster;
-use super::{calls::QueueCalls, catalog::Catalog, configs::GroupConfigs};
+use super::{base::Base, calls::QueueCalls, catalog::Catalog, configs::GroupConfigs};
 use crate::{groups::Groups, metadata::Metadata, node::Node, ownership::Ownership};
 
 /// Share groups: their members, settings, offsets and leased records.
@@ -36,23 +36,15 @@ pub struct ShareGroups {
 }
 
 impl ShareGroups {
-    pub(super) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
-        groups: Arc<Groups>,
-        catalog: Arc<Catalog>,
-        calls: Arc<QueueCalls>,
-        configs: Arc<GroupConfigs>,
-    ) -> Self {
+    pub(super) fn new(base: &Base, configs: Arc<GroupConfigs>) -> Self {
         Self {
-            share_members: Mutex::new(Roster::new(node.pools().groups.empty(None))),
-            node,
-            metadata,
-            ownership,
-            groups,
-            catalog,
-            calls,
+            share_members: Mutex::new(Roster::new(base.node.pools().groups.empty(None))),
+            node: base.node.clone(),
+            metadata: base.metadata.clone(),
+            ownership: base.ownership.clone(),
+            groups: base.groups.clone(),
+            catalog: base.catalog.clone(),
+            calls: base.calls.clone(),
             configs,
         }
     }

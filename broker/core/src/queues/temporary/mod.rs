@@ -13,7 +13,7 @@ use tidemill_routing::policy::VirtualHosts;
 use tokio::sync::Notify;
 
 pub use self::owner::QueueOwner;
-use super::{calls::QueueCalls, catalog::Catalog, machines::Machines};
+use super::{base::Base, calls::QueueCalls, catalog::Catalog, machines::Machines};
 use crate::{metadata::Metadata, node::Node, tenants::Tenants};
 
 /// Creates, fills and ends the temporary queues of this broker.
@@ -33,23 +33,16 @@ pub struct TemporaryQueues {
 }
 
 impl TemporaryQueues {
-    pub(super) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        tenants: Arc<Tenants>,
-        catalog: Arc<Catalog>,
-        calls: Arc<QueueCalls>,
-        machines: Arc<Machines>,
-    ) -> Self {
+    pub(super) fn new(base: &Base, machines: Arc<Machines>) -> Self {
         Self {
             orphaned: Notify::new(),
             ended: Notify::new(),
             followed: Mutex::default(),
-            node,
-            metadata,
-            tenants,
-            catalog,
-            calls,
+            node: base.node.clone(),
+            metadata: base.metadata.clone(),
+            tenants: base.tenants.clone(),
+            catalog: base.catalog.clone(),
+            calls: base.calls.clone(),
             machines,
         }
     }
