@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tidemill_metadata::FollowedTable;
 use tidemill_runtime::background::Next;
 use tidemill_types::{
-    BrokerListeners, Endpoint, LISTENERS_LEVEL, MemberId, MemberRole, SessionId,
+    BrokerListeners, Endpoint, LISTENERS_LEVEL, MemberId, SessionId,
     meta::{ControlAction, ControlAnswer, ControlQuery},
 };
 use tokio::{sync::watch, time::Instant};
@@ -24,7 +24,7 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     follower::{Follower, Page, Table, read_pages},
-    metadata::Metadata,
+    metadata::{Metadata, live_brokers},
     node::Node,
 };
 
@@ -167,9 +167,7 @@ impl Directory {
     fn cached_addresses(&self, listener: ListenerName) -> (Vec<ListenerAddress>, bool) {
         let records = self.addresses.cached().clone();
         let (mut addresses, mut is_complete) = (Vec::new(), true);
-        for member in
-            self.metadata.mirror().table().members_of(MemberRole::Broker).filter(|m| m.session.is_some())
-        {
+        for member in live_brokers(&self.metadata.mirror().table()) {
             let Some(record) = records.get(&member.id).filter(|r| Some(r.session) == member.session) else {
                 is_complete = false;
                 continue;

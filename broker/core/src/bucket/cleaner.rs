@@ -6,12 +6,12 @@ use tidemill_offload::{PointKey, StoreError};
 use tidemill_partition_log::tier::{self, Leftover, TierConfig, TierError};
 use tidemill_runtime::{background::Next, retry::Backoff};
 use tidemill_types::{
-    MemberRole, Revision, TopicId,
+    Revision, TopicId,
     tier::{Garbage, TierKey},
 };
 
 use super::{Bucket, Offload, catalog::CatalogError, fence};
-use crate::config::BrokerConfig;
+use crate::{config::BrokerConfig, metadata::live_brokers};
 
 /// The orphan scan lists the whole bucket, so it is rare. The first one is early enough for a broker that restarts daily.
 const FIRST_SCAN: Duration = Duration::from_hours(1);
@@ -81,8 +81,7 @@ async fn delete_orphans(offload: &Offload, bucket: &Bucket) -> Result<Next, Tier
 
 fn is_cleaner(offload: &Offload) -> bool {
     let table = offload.metadata.mirror().table();
-    let live = table.members_of(MemberRole::Broker).filter(|m| m.session.is_some());
-    live.map(|m| m.id).min() == Some(offload.node.member())
+    live_brokers(&table).map(|m| m.id).min() == Some(offload.node.member())
 }
 
 /// O9: fails unless this is the only deployment of the cluster that uses the prefix.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use tidemill_runtime::background::Next;
-use tidemill_types::{ErrorCode, MemberRole};
+use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::{
@@ -18,6 +18,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::OffloadStatus,
     error::RequestError,
+    metadata::live_brokers,
 };
 
 /// Longest time between two checks of a healthy store.
@@ -131,8 +132,7 @@ async fn check(
     bucket.health.lock().catalog = latest;
     let (is_first, now_ms) = {
         let table = offload.metadata.mirror().table();
-        let live = table.members_of(MemberRole::Broker).filter(|m| m.session.is_some());
-        (live.map(|m| m.id).min().is_none_or(|first| offload.node.member() <= first), table.wall_ms())
+        (live_brokers(&table).all(|m| offload.node.member() <= m.id), table.wall_ms())
     };
     let age = |created_ms: i64| {
         Duration::from_millis(u64::try_from(now_ms.saturating_sub(created_ms)).unwrap_or(0))

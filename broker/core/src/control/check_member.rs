@@ -12,7 +12,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{MemberAction as Action, Obstacle, QuorumStatus as Quorum},
     error::RequestError,
-    metadata::live_owner,
+    metadata::{live_brokers, live_owner},
 };
 
 /// A voter that lacks more log entries than this has not caught up.
@@ -106,7 +106,7 @@ fn caught_up(quorum: &Quorum, table: &MetaTable, reasons: &mut Reasons) {
     };
     let reported = |id: MemberId| leader.degraded.iter().find(|(b, _)| *b == id).map(|(_, n)| u64::from(*n));
     let mut degraded = 0;
-    for b in table.members_of(MemberRole::Broker).filter(|b| b.session.is_some()) {
+    for b in live_brokers(table) {
         match reported(b.id) {
             Some(n) => degraded += n,
             None => {

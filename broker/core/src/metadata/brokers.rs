@@ -14,12 +14,14 @@ pub(crate) fn live_owner<'a>(p: &PartitionRecord, table: &'a MetaTable) -> Optio
     table.member(owner.broker).map(AsRef::as_ref).filter(|m| m.session == Some(owner.session))
 }
 
+/// The brokers that have a session.
+pub(crate) fn live_brokers(table: &MetaTable) -> impl Iterator<Item = &Member> {
+    table.members_of(MemberRole::Broker).map(AsRef::as_ref).filter(|m: &&Member| m.session.is_some())
+}
+
 fn live_broker_at<'a>(table: &'a MetaTable, at: &str) -> Option<&'a Member> {
     // Comparing the host first avoids formatting the address of every broker.
-    let mut brokers = table.members_of(MemberRole::Broker).map(AsRef::as_ref);
-    brokers.find(|m: &&Member| {
-        m.session.is_some() && at.contains(m.endpoint.host.as_str()) && address(&m.endpoint) == at
-    })
+    live_brokers(table).find(|m| at.contains(m.endpoint.host.as_str()) && address(&m.endpoint) == at)
 }
 
 impl Metadata {
@@ -91,17 +93,20 @@ impl Metadata {
     /// different ones.
     pub(crate) fn next_brokers(&self, max: usize) -> Vec<String> {
         let (table, me) = (self.mirror.table(), self.node.member());
-        let mut live: Vec<_> =
-            table.members_of(MemberRole::Broker).filter(|m| m.session.is_some() && m.id != me).collect();
+        let mut live: Vec<_> = live_brokers(&table).filter(|m| m.id != me).collect();
         live.sort_by_key(|m| (m.id < me, m.id));
         live.iter().take(max).map(|m| address(&m.endpoint)).collect()
     }
 
+    /// The addresses of the other brokers that have a session.
     pub(crate) fn other_brokers(&self) -> Vec<String> {
+        self.named_other_brokers().into_iter().map(|(_, address)| address).collect()
+    }
+
+    /// Their names and addresses.
+    pub(crate) fn named_other_brokers(&self) -> Vec<(String, String)> {
         let table = self.mirror.table();
-        let live = table
-            .members_of(MemberRole::Broker)
-            .filter(|m| m.session.is_some() && m.id != self.node.member());
-        live.map(|m| address(&m.endpoint)).collect()
+        let others = live_brokers(&table).filter(|m| m.id != self.node.member());
+        others.map(|m| (m.name.clone(), address(&m.endpoint))).collect()
     }
 }

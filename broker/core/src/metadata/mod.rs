@@ -30,7 +30,7 @@ use crate::{
 };
 
 pub(crate) use self::{
-    brokers::live_owner,
+    brokers::{live_brokers, live_owner},
     internal::InternalTopic,
     last_topic::LastTopic,
     readers::{Readers, is_read_only, listed as listed_topics},

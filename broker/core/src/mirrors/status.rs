@@ -6,7 +6,7 @@ use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use tidemill_partition_log::WriteMode;
 use tidemill_types::{
-    MemberRole, TopicId, TopicName, Version,
+    TopicId, TopicName, Version,
     mirror::{self, MirrorRecord, MirrorState, PromotionMode},
 };
 
@@ -124,14 +124,8 @@ impl Mirrors {
 
     async fn gather(&self, ctx: &RequestContext, mirror: Option<&str>, has_details: bool) -> Gathered {
         let mut brokers = vec![(self.node.config().name.clone(), Target::Local)];
-        {
-            let metadata = self.metadata.mirror().table();
-            let others = metadata.members_of(MemberRole::Broker);
-            let others = others.filter(|member| member.session.is_some() && member.id != self.node.member());
-            brokers.extend(
-                others.map(|member| (member.name.clone(), Target::Remote(address(&member.endpoint)))),
-            );
-        }
+        let others = self.metadata.named_other_brokers();
+        brokers.extend(others.into_iter().map(|(name, address)| (name, Target::Remote(address))));
         let mut requests = Vec::new();
         for (_, target) in &brokers {
             let (target, name) = (target.clone(), mirror.map(str::to_owned));

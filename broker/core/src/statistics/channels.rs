@@ -1,12 +1,11 @@
 //! Lists and closes the connections that have channels, on all brokers.
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use postcard::ser_flavors::Size;
 use tidemill_types::ErrorCode;
 
 use super::{
     Statistics,
-    gather::PEER_TIMEOUT,
     report::{CloseConnections, DescribeConnections},
 };
 use crate::{
@@ -16,7 +15,6 @@ use crate::{
     },
     api::{ConnectionDetails, ConnectionFilter},
     error::RequestError,
-    routing::Scoped,
 };
 
 /// The most that one broker reports, which is enough for 10,000 usual connections.
@@ -55,14 +53,9 @@ impl Statistics {
     ) -> BoxFuture<'a, Result<Vec<ConnectionDetails>, RequestError>> {
         Box::pin(async move {
             require_caller(ctx)?;
-            let (owner, others) = (restriction(ctx, Permission::Describe), self.other_brokers());
-            let (system, mut requests) =
-                (RequestContext::system(ctx.deadline.at_most(PEER_TIMEOUT)), Vec::new());
-            for (_, address) in &others {
-                let request = DescribeConnections { filter: filter.clone(), owner: owner.clone() };
-                requests.push(self.router.send(&system, address, Scoped((), request)));
-            }
-            let mut results = join_all(requests).await;
+            let owner = restriction(ctx, Permission::Describe);
+            let request = DescribeConnections { filter: filter.clone(), owner: owner.clone() };
+            let (_, mut results) = self.ask_others(ctx.deadline, request).await;
             results.push(self.describe_own(filter, owner.as_deref()));
             let mut connections = merge(filter, results)?;
             let mut items = connections.len();
@@ -90,18 +83,10 @@ impl Statistics {
     ) -> BoxFuture<'a, Result<usize, RequestError>> {
         Box::pin(async move {
             require_caller(ctx)?;
-            let (owner, others) = (restriction(ctx, Permission::Manage), self.other_brokers());
-            let (system, mut requests) =
-                (RequestContext::system(ctx.deadline.at_most(PEER_TIMEOUT)), Vec::new());
-            for (_, address) in &others {
-                let request = CloseConnections {
-                    filter: filter.clone(),
-                    owner: owner.clone(),
-                    reason: reason.to_owned(),
-                };
-                requests.push(self.router.send(&system, address, Scoped((), request)));
-            }
-            let mut results = join_all(requests).await;
+            let owner = restriction(ctx, Permission::Manage);
+            let request =
+                CloseConnections { filter: filter.clone(), owner: owner.clone(), reason: reason.to_owned() };
+            let (_, mut results) = self.ask_others(ctx.deadline, request).await;
             results.push(Ok(self.close_own(filter, owner.as_deref(), reason)));
             for name in results.iter().flatten().flatten() {
                 ctx.audit_closing(name);

@@ -38,7 +38,7 @@ impl Statistics {
     /// many connections as this one.
     #[must_use]
     pub fn connection_list_bytes(&self) -> usize {
-        self.access.clients().total() * (1 + self.other_brokers().len()) * CONNECTION_BYTES
+        self.access.clients().total() * (1 + self.metadata.other_brokers().len()) * CONNECTION_BYTES
     }
 
     /// The open connections of all listeners. A caller who may not describe users sees only its own.

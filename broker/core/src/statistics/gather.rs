@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::{BoxFuture, join, join_all};
-use tidemill_types::MemberRole;
 use tokio::{sync::Mutex, time::Instant};
 
 use super::{
@@ -11,8 +10,12 @@ use super::{
     report::{Ask, Question, Report},
 };
 use crate::{
-    access::RequestContext, api::MissingBroker, deadline::Deadline, error::RequestError, names::address,
-    routing::Scoped,
+    access::RequestContext,
+    api::MissingBroker,
+    deadline::Deadline,
+    error::RequestError,
+    names::address,
+    routing::{Request, Scoped},
 };
 
 /// Timeout for the other brokers. It leaves each of them time to report without a broker that hangs.
@@ -85,32 +88,33 @@ impl Statistics {
 
     fn ask_all<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Gathered> {
         Box::pin(async move {
-            let (others, ctx) =
-                (self.other_brokers(), RequestContext::system(Deadline::within(PEER_TIMEOUT)));
-            let mut requests = Vec::new();
-            for (_, address) in &others {
-                requests.push(self.router.send(&ctx, address, Scoped((), Ask(question.clone()))));
-            }
-            let (own, responses) = join(self.report(question), join_all(requests)).await;
+            let others = self.ask_others(Deadline::NONE, Ask(question.clone()));
+            let (own, (names, responses)) = join(self.report(question), others).await;
             let (mut reports, mut missing) = (vec![(self.node.config().name.clone(), own)], Vec::new());
-            for ((name, _), response) in others.iter().zip(responses) {
+            for (name, response) in names.into_iter().zip(responses) {
                 match response {
-                    Ok(report) => reports.push((name.clone(), report)),
-                    Err(error) => {
-                        missing.push(MissingBroker { name: name.clone(), reason: error.to_string() });
-                    }
+                    Ok(report) => reports.push((name, report)),
+                    Err(error) => missing.push(MissingBroker { name, reason: error.to_string() }),
                 }
             }
             Gathered { reports, missing }
         })
     }
 
-    /// The names and addresses of the other brokers that have a session.
-    pub(super) fn other_brokers(&self) -> Vec<(String, String)> {
-        let table = self.metadata.mirror().table();
-        let others = table
-            .members_of(MemberRole::Broker)
-            .filter(|m| m.session.is_some() && m.id != self.node.member());
-        others.map(|m| (m.name.clone(), address(&m.endpoint))).collect()
+    /// Sends a request to the other brokers that have a session. Returns their names, and their responses in the same order.
+    pub(super) async fn ask_others<R: Request<Scope = ()>>(
+        &self,
+        deadline: Deadline,
+        request: R,
+    ) -> (Vec<String>, Vec<Result<R::Response, RequestError>>) {
+        let (names, addresses): (Vec<String>, Vec<String>) =
+            self.metadata.named_other_brokers().into_iter().unzip();
+        let ctx = RequestContext::system(deadline.at_most(PEER_TIMEOUT));
+        let mut requests = Vec::new();
+        for address in &addresses {
+            requests.push(self.router.send(&ctx, address, Scoped((), request.clone())));
+        }
+        let responses = join_all(requests).await;
+        (names, responses)
     }
 }

@@ -52,7 +52,7 @@ impl Statistics {
             last.acknowledged = self.sample_writes(&last.acknowledged, now);
         }
         self.latest.clear();
-        let others = self.other_brokers();
+        let others = self.metadata.named_other_brokers();
         self.last_seen.lock().extend(others.into_iter().map(|(name, _)| (name, now)));
         let current = self.groups.stored_records();
         if current != last.stored_records {

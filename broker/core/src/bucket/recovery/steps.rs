@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
 use tidemill_types::{
-    Epoch, GroupName, MemberRole, PartitionId,
+    Epoch, GroupName, PartitionId,
     recovery::{PartitionEnd, RECOVERY_LEVEL},
 };
 
@@ -14,6 +14,7 @@ use crate::{
     access::{RequestContext, require_broker},
     deadline::Deadline,
     error::RequestError,
+    metadata::live_brokers,
     names::address,
     peers::Service,
     queues::machines::backup::QueuePage,
@@ -112,7 +113,7 @@ impl Recovery {
     /// The live brokers, in order of ID.
     pub(super) fn peers(&self) -> Vec<Peer> {
         let table = self.offload.metadata.mirror().table();
-        let mut live: Vec<_> = table.members_of(MemberRole::Broker).filter(|m| m.session.is_some()).collect();
+        let mut live: Vec<_> = live_brokers(&table).collect();
         live.sort_by_key(|m| m.id);
         let peers = live.into_iter().map(|m| {
             let is_local = m.id == self.offload.node.member();
