@@ -122,7 +122,7 @@ impl Serve for StableOffsets {
 
     fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
         Box::pin(async move {
-            let found = groups.fetch_stable_offsets(ctx, &self.0, None, self.1).await?;
+            let found = groups.fetch_offsets(ctx, &self.0, None, self.1, true).await?;
             Ok(found.into_iter().map(|f| f.result.map(|(_, c)| c.map(|c| Offset(c.offset)))).collect())
         })
     }

@@ -4,8 +4,7 @@
 
 use futures::future::BoxFuture;
 use tidemill_group::{
-    Assignment, Commit, CommitDone, Committed, Coordinator, Group, GroupError, Leave, Member, MemberId, Now,
-    Outcome, Poll,
+    Assignment, Commit, CommitDone, Committed, Coordinator, Group, GroupError, Leave, Member, MemberId, Poll,
     classic::{ClassicGroup, ClassicJoin, Identity, Joined, Phase, SyncRequest, Synced},
 };
 use tidemill_partition_log::OffsetSpec;
@@ -51,18 +50,6 @@ impl GroupStatus {
             classic: group.state.classic.clone(),
         }
     }
-}
-
-async fn apply<T: Send + 'static>(
-    coordinator: &Handle<GroupMachine>,
-    ctx: &RequestContext,
-    operation: impl FnOnce(&mut Coordinator, Now) -> Outcome<T> + Send + 'static,
-) -> GroupResult<T> {
-    let apply = |machine: &mut GroupMachine, now| {
-        let Outcome { effects, answer } = operation(&mut machine.groups, now);
-        (effects, answer)
-    };
-    coordinator.apply(ctx.deadline, apply).await
 }
 
 /// A group's status and its members.
@@ -137,7 +124,9 @@ impl Groups {
     ) -> BoxFuture<'a, GroupResult<()>> {
         Box::pin(async move {
             let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
-            apply(&coordinator, ctx, move |c, now| c.classic_heartbeat(&who, generation, now)).await
+            coordinator
+                .try_update(ctx.deadline, move |c, now| c.classic_heartbeat(&who, generation, now))
+                .await
         })
     }
 
@@ -152,7 +141,7 @@ impl Groups {
     ) -> BoxFuture<'a, GroupResult<()>> {
         Box::pin(async move {
             let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
-            apply(&coordinator, ctx, |c, now| c.classic_leave(who, now)).await
+            coordinator.try_update(ctx.deadline, |c, now| c.classic_leave(who, now)).await
         })
     }
 
@@ -189,7 +178,7 @@ impl Groups {
                     c.group(&leave.group).and_then(|g| g.members.get(&leave.member)).map_or(0, |m| m.epoch);
                 c.leave(&Leave { epoch, ..leave }, now)
             };
-            apply(&coordinator, ctx, leave).await
+            coordinator.try_update(ctx.deadline, leave).await
         })
     }
 
@@ -246,7 +235,9 @@ impl Groups {
         Box::pin(async move {
             let coordinator = self.classic_coordinator(ctx, Permission::Delete, &group).await?;
             self.metadata.authorize_partitions(ctx, partitions.iter().copied())?;
-            apply(&coordinator, ctx, move |c, now| c.delete_offsets(&group, &partitions, now)).await
+            coordinator
+                .try_update(ctx.deadline, move |c, now| c.delete_offsets(&group, &partitions, now))
+                .await
         })
     }
 

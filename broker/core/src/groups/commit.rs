@@ -59,33 +59,22 @@ impl Groups {
         })
     }
 
-    /// Returns a group's committed offsets for `partitions`, or all of them if that list is empty.
+    /// Returns a group's committed offsets for `partitions`, or all of them if that list is empty. With `stable`, it never returns
+    /// an offset that an unfinished transaction may still replace. A consumer that starts from such an offset would process
+    /// records twice.
     ///
     /// # Errors
-    /// Like [`Self::commit_offsets`].
+    /// Like [`Self::commit_offsets`]. With `stable`, also `UNSTABLE_OFFSETS`: for each such partition, or for the whole request if
+    /// `partitions` is empty.
     pub fn fetch_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
         group: &'a GroupName,
         member: Option<(MemberId, u64)>,
         partitions: Vec<PartitionRef>,
+        stable: bool,
     ) -> BoxFuture<'a, Result<Vec<FetchedOffset>, RequestError>> {
-        Box::pin(async move { self.read_offsets(ctx, group, member, partitions, false).await })
-    }
-
-    /// Like [`Self::fetch_offsets`], but never returns an offset that an unfinished transaction may still replace. A consumer
-    /// that starts from such an offset would process records twice.
-    ///
-    /// # Errors
-    /// Also `UNSTABLE_OFFSETS`: for each such partition, or for the whole request if `partitions` is empty.
-    pub fn fetch_stable_offsets<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        group: &'a GroupName,
-        member: Option<(MemberId, u64)>,
-        partitions: Vec<PartitionRef>,
-    ) -> BoxFuture<'a, Result<Vec<FetchedOffset>, RequestError>> {
-        Box::pin(async move { self.read_offsets(ctx, group, member, partitions, true).await })
+        Box::pin(self.read_offsets(ctx, group, member, partitions, stable))
     }
 
     async fn read_offsets(

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tidemill_types::{GroupName, OFFSETS_TOPIC, PartitionId, TopicId};
 
 use super::{Groups, lag::partition_lag, machine::GroupMachine};
-use crate::{access::RequestContext, deadline::Deadline};
+use crate::deadline::Deadline;
 
 /// Timeout for the coordinators, and then again for the end offsets of their groups' partitions.
 const TIMEOUT: Duration = Duration::from_millis(1_250);
@@ -76,11 +76,7 @@ impl Groups {
             for (_, offsets) in &groups {
                 ids.extend(offsets.iter().map(|(id, _)| *id));
             }
-            let ids: Vec<PartitionId> = ids.into_iter().collect();
-            let ctx = RequestContext::system(Deadline::within(TIMEOUT));
-            let found = self.reads.partition_ranges(&ctx, &ids).await;
-            let ranges: BTreeMap<_, _> =
-                ids.into_iter().zip(found).filter_map(|(id, range)| Some((id, range.ok()?))).collect();
+            let ranges = self.log_ranges(ids, TIMEOUT).await;
             let mut figures = Vec::new();
             for (mut group, offsets) in groups {
                 let start_at = self.start_of(&group.name);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_group::{Coordinator, GroupError, Now, Outcome};
-use tidemill_types::{CleanupPolicy, Epoch, GroupName, OFFSETS_TOPIC, PartitionId};
+use tidemill_types::{CleanupPolicy, GroupName, OFFSETS_TOPIC, PartitionId};
 
 use super::{
     Groups,
@@ -82,8 +82,7 @@ impl Groups {
         self.check_restored(group)?;
         let deadline = deadline.at_most(COORDINATOR_TIMEOUT);
         let (topic, id) = self.offsets_partition(group, deadline).await?;
-        let log = self.ownership.ready_log(&topic, id, Epoch(0), deadline).await?;
-        self.coordinators.get(&log, &name_of(&topic, id), deadline).await
+        self.local_coordinator(&topic, id, deadline).await
     }
 
     /// Runs an operation on a group that this broker coordinates.
@@ -149,11 +148,20 @@ impl Handle<GroupMachine> {
         deadline: Deadline,
         operation: impl FnOnce(&mut Coordinator, Now) -> Outcome<T> + Send + 'static,
     ) -> Result<T, RequestError> {
+        self.try_update(deadline, operation).await?.map_err(|e| group_error(group, &e))
+    }
+
+    /// The same, with the group's refusal as the inner error.
+    pub(super) async fn try_update<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        operation: impl FnOnce(&mut Coordinator, Now) -> Outcome<T> + Send + 'static,
+    ) -> Result<Result<T, GroupError>, RequestError> {
         let applied = self.apply(deadline, |machine, now| {
             let Outcome { effects, answer } = operation(&mut machine.groups, now);
             (effects, answer)
         });
-        applied.await?.map_err(|e| group_error(group, &e))
+        applied.await
     }
 }
 

@@ -52,12 +52,7 @@ async fn update(groups: &Groups) {
             omitted += 1;
         }
     }
-    let ids: Vec<PartitionId> =
-        committed.keys().map(|(_, p)| *p).collect::<BTreeSet<_>>().into_iter().collect();
-    let ctx = RequestContext::system(Deadline::within(TIMEOUT));
-    let found = groups.reads.partition_ranges(&ctx, &ids).await;
-    let ranges: BTreeMap<_, _> =
-        ids.into_iter().zip(found).filter_map(|(id, r)| Some((id, r.ok()?))).collect();
+    let ranges = groups.log_ranges(committed.keys().map(|(_, p)| *p).collect(), TIMEOUT).await;
     let mut sums = BTreeMap::<_, Option<u64>>::new();
     let mut by_partition = PartitionLags::new();
     // The limit may have cut off some partitions of the last group.
@@ -85,6 +80,18 @@ async fn update(groups: &Groups) {
 }
 
 impl Groups {
+    /// The start and the end of each of these partitions whose owner responds in time.
+    pub(super) async fn log_ranges(
+        &self,
+        ids: BTreeSet<PartitionId>,
+        timeout: Duration,
+    ) -> BTreeMap<PartitionId, (Offset, Offset)> {
+        let ids = Vec::from_iter(ids);
+        let found =
+            self.reads.partition_ranges(&RequestContext::system(Deadline::within(timeout)), &ids).await;
+        ids.into_iter().zip(found).filter_map(|(id, range)| Some((id, range.ok()?))).collect()
+    }
+
     /// The lags that were known at the last update of the metric.
     pub(crate) fn latest_lags(&self) -> TopicLags {
         self.latest_lags.lock().clone()

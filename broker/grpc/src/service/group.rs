@@ -122,19 +122,22 @@ impl Groups for GroupService {
         call(&self.0, request, |broker, ctx, r| async move {
             let (name, member) = (group_name(&r.group)?, offsets::member(&r.member, r.epoch)?);
             let partitions = r.partitions.into_iter().map(offsets::partition).collect();
-            let found = if r.require_stable {
-                broker.groups().fetch_stable_offsets(&ctx, &name, member, partitions).await?
-            } else if member.is_some() {
-                // A member starts reading at these offsets, even if its client knows nothing of transactions.
-                let found = broker.groups().fetch_stable_offsets(&ctx, &name, member, partitions).await;
-                let found = found.map_err(offsets::unstable_as_not_ready)?.into_iter();
-                found
-                    .map(|f| FetchedOffset { result: f.result.map_err(offsets::unstable_as_not_ready), ..f })
-                    .collect()
-            } else {
-                broker.groups().fetch_offsets(&ctx, &name, member, partitions).await?
-            };
-            Ok(v1::FetchOffsetsResponse { offsets: found.into_iter().map(offsets::fetched).collect() })
+            // A member starts reading at these offsets, even if its client knows nothing of transactions.
+            let is_implied = member.is_some() && !r.require_stable;
+            let report = |e| if is_implied { offsets::unstable_as_not_ready(e) } else { e };
+            let found = broker.groups().fetch_offsets(
+                &ctx,
+                &name,
+                member,
+                partitions,
+                r.require_stable || is_implied,
+            );
+            let found = found
+                .await
+                .map_err(report)?
+                .into_iter()
+                .map(|f| FetchedOffset { result: f.result.map_err(report), ..f });
+            Ok(v1::FetchOffsetsResponse { offsets: found.map(offsets::fetched).collect() })
         })
         .await
     }

@@ -181,12 +181,8 @@ async fn read(
     };
     let mut found = Vec::new();
     for chunk in chunks {
-        let chunk = chunk.to_vec();
-        let result = if stable {
-            call.broker.groups().fetch_stable_offsets(&call.ctx, &group, None, chunk).await
-        } else {
-            call.broker.groups().fetch_offsets(&call.ctx, &group, None, chunk).await
-        };
+        let result =
+            call.broker.groups().fetch_offsets(&call.ctx, &group, None, chunk.to_vec(), stable).await;
         let offsets = result.map_err(|e| match e.code() {
             // Clients expect that code only for a partition, and retry this one for a group.
             ErrorCode::UnstableOffsets => Code::COORDINATOR_LOAD_IN_PROGRESS,

@@ -158,7 +158,7 @@ impl Node {
     async fn committed_in_q(&self, group: &str) -> Option<i64> {
         let group = GroupName::new(group).unwrap();
         let mut found =
-            self.core.groups().fetch_offsets(&ctx(), &group, None, vec![partition_0()]).await.ok()?;
+            self.core.groups().fetch_offsets(&ctx(), &group, None, vec![partition_0()], false).await.ok()?;
         Some(found.pop()?.result.ok()?.1?.offset)
     }
 }
