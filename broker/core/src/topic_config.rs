@@ -82,12 +82,7 @@ fn policy_name(policy: CleanupPolicy) -> &'static str {
 
 /// The shortest text of thousandths.
 fn ratio(permille: u16) -> String {
-    if permille >= 1_000 {
-        return "1".to_owned();
-    }
-    let text = format!("0.{permille:03}");
-    let short = text.trim_end_matches('0').trim_end_matches('.');
-    if short.is_empty() { "0".to_owned() } else { short.to_owned() }
+    (f64::from(permille.min(1_000)) / 1_000.0).to_string()
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@ use tidemill_offload::{Catalog, CatalogKey, StoreError};
 use tidemill_partition_log::tier;
 use tidemill_types::{
     ErrorCode, OFFSETS_TOPIC,
-    meta::{Answer, Query},
     recovery::RECOVERY_LEVEL,
     restore::{GroupOffsets, RESTORE_LEVEL},
 };
@@ -35,35 +34,15 @@ pub(super) struct Allow {
 }
 
 /// Why no catalog was written.
+#[derive(Debug, thiserror::Error)]
 pub(super) enum CatalogError {
     /// O7: the compacted ledgers of this partition are not uploaded yet.
+    #[error("the catalog waits until the compacted ledgers of {0} are uploaded")]
     Deferred(String),
-    Store(StoreError),
-    Cluster(RequestError),
-}
-
-impl std::fmt::Display for CatalogError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Deferred(partition) => {
-                write!(f, "the catalog waits until the compacted ledgers of {partition} are uploaded")
-            }
-            Self::Store(error) => write!(f, "{error}"),
-            Self::Cluster(error) => write!(f, "{error}"),
-        }
-    }
-}
-
-impl From<StoreError> for CatalogError {
-    fn from(error: StoreError) -> Self {
-        Self::Store(error)
-    }
-}
-
-impl From<RequestError> for CatalogError {
-    fn from(error: RequestError) -> Self {
-        Self::Cluster(error)
-    }
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Cluster(#[from] RequestError),
 }
 
 impl Offload {
@@ -106,22 +85,13 @@ impl Offload {
     }
 
     pub(super) async fn check_offload_level(&self) -> Result<(), RequestError> {
-        match self
-            .metadata
-            .client()
-            .read(&Query::Cluster)
-            .await
-            .map_err(|e| RequestError::quorum("read the feature level", &e))?
-        {
-            (Answer::Cluster(info), _) if info.feature_level < RESTORE_LEVEL => {
-                let level = info.feature_level;
-                let why = format!(
-                    "tiered storage needs feature level {RESTORE_LEVEL}, and the cluster is at {level}"
-                );
-                Err(RequestError::new(ErrorCode::FeatureLevelTooLow, why))
-            }
-            _ => Ok(()),
+        let level = self.cluster_level().await?;
+        if level >= RESTORE_LEVEL {
+            return Ok(());
         }
+        let why =
+            format!("tiered storage needs feature level {RESTORE_LEVEL}, and the cluster is at {level}");
+        Err(RequestError::new(ErrorCode::FeatureLevelTooLow, why))
     }
 
     pub(super) async fn upload_catalog(
@@ -175,8 +145,15 @@ impl Offload {
     }
 
     pub(super) async fn has_recovery_points(&self) -> Result<bool, RequestError> {
-        let level = self.metadata.client().cluster_level().await;
-        Ok(level.map_err(|e| RequestError::quorum("read the feature level", &e))? >= RECOVERY_LEVEL)
+        Ok(self.cluster_level().await? >= RECOVERY_LEVEL)
+    }
+
+    async fn cluster_level(&self) -> Result<u32, RequestError> {
+        self.metadata
+            .client()
+            .cluster_level()
+            .await
+            .map_err(|e| RequestError::quorum("read the feature level", &e))
     }
 
     async fn all_offsets(&self) -> Result<Bytes, RequestError> {

@@ -129,12 +129,7 @@ fn round_context() -> RequestContext {
 
 /// At most `max` bytes of a text that may come from a source, without control characters.
 fn shortened(text: &str, max: usize) -> String {
-    let mut short = String::new();
-    for c in text.chars().map(|c| if c.is_control() { ' ' } else { c }) {
-        if short.len() + c.len_utf8() > max {
-            break;
-        }
-        short.push(c);
-    }
+    let mut short = text.replace(char::is_control, " ");
+    short.truncate(short.floor_char_boundary(max));
     short
 }

@@ -8,9 +8,7 @@ pub(super) fn of_command(e: MetaError) -> LedgerMetaError {
     match e {
         // An answer that cannot be read is an answer to a command that was applied or not.
         MetaError::OutcomeUnknown { .. } | MetaError::Malformed { .. } => LedgerMetaError::OutcomeUnknown,
-        MetaError::SessionExpired => LedgerMetaError::SessionExpired,
-        MetaError::Unavailable { why } => LedgerMetaError::Unavailable(why),
-        e => LedgerMetaError::Unavailable(e.to_string()),
+        e => of_read(e),
     }
 }
 
