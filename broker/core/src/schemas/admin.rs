@@ -11,18 +11,6 @@ use crate::{
 };
 
 impl Schemas {
-    /// The settings of a subject, which need not exist.
-    ///
-    /// # Errors
-    /// `InvalidSubject`.
-    pub fn settings<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        subject: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<EffectiveSettings>> {
-        Box::pin(async move { Ok(self.subject(ctx, subject).await?.settings) })
-    }
-
     /// The settings, claim and current version of a subject, which need not exist.
     ///
     /// # Errors

@@ -93,4 +93,9 @@ impl Grants<'_> {
         permits(self.ctx, Permission::Describe, resource)
             || (self.reads_directly(subject) && !self.ctx.is_denied(Permission::Describe, resource))
     }
+
+    /// Whether a list may show the subject's versions.
+    pub(super) fn lists(self, subject: &str) -> bool {
+        self.reads_directly(subject) && self.sees(subject)
+    }
 }

@@ -135,8 +135,7 @@ impl Schemas {
             if query.exact {
                 grants.authorize_read(&query.prefix)?;
             }
-            let is_shown =
-                |subject: &str| query.exact || (grants.reads_directly(subject) && grants.sees(subject));
+            let is_shown = |subject: &str| query.exact || grants.lists(subject);
             let (mut page, mut bytes) = (Page::<Registered> { items: Vec::new(), next: None }, 0);
             scan(ctx, &table, query, &is_shown, &mut |version| {
                 if page.items.len() >= query.limit || bytes > PAGE_BYTES {

@@ -207,11 +207,10 @@ impl Schemas {
         Box::pin(async move {
             let table = self.table(ctx).await?;
             let all = listed(ctx, &table, prefix, deleted);
-            let is_shown = |subject: &str| {
-                self.grants(ctx, &table).reads_directly(subject) && self.grants(ctx, &table).sees(subject)
-            };
-            let subjects =
-                all.chunk_by(|a, b| a.key.subject == b.key.subject).filter(|s| is_shown(&s[0].key.subject));
+            let grants = self.grants(ctx, &table);
+            let subjects = all
+                .chunk_by(|a, b| a.key.subject == b.key.subject)
+                .filter(|s| grants.lists(&s[0].key.subject));
             subjects.flatten().map(|version| rules::registered(&table, version)).collect()
         })
     }

@@ -145,11 +145,9 @@ impl Schemas {
         Box::pin(async move {
             let table = self.table(ctx).await?;
             ctx.principal.charge_work(Work::Items(table.versions_under("").count()));
-            let is_shown = |subject: &str| {
-                self.grants(ctx, &table).reads_directly(subject) && self.grants(ctx, &table).sees(subject)
-            };
+            let grants = self.grants(ctx, &table);
             let wanted = table.versions_under("").filter(|v| is_wanted(&table, v));
-            Ok(wanted.filter(|v| is_shown(&v.key.subject)).cloned().collect())
+            Ok(wanted.filter(|v| grants.lists(&v.key.subject)).cloned().collect())
         })
     }
 
