@@ -95,6 +95,13 @@ const SERVICES: [&str; 15] = [
     SchemaImportServer::<SchemaImportService>::NAME,
 ];
 
+/// The settings of a service for clients. It is a macro because the generated servers have these methods but share no trait.
+macro_rules! for_clients {
+    ($server:expr) => {
+        $server.accept_compressed(Gzip).max_decoding_message_size(MAX_MESSAGE)
+    };
+}
+
 /// The running gRPC server.
 pub(crate) struct Server {
     health: HealthReporter,
@@ -151,66 +158,18 @@ pub(crate) async fn start(
             large: queues.clone().max_decoding_message_size(MAX_SEND),
             others: queues.max_decoding_message_size(MAX_MESSAGE),
         })
-        .add_service(
-            ExchangesServer::new(ExchangesService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(Answering(
-            ConsumerServer::new(ConsumerService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        ))
-        .add_service(
-            GroupsServer::new(GroupService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(
-            MetadataServer::new(MetadataService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(
-            AdminServer::new(AdminService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(
-            ControlServer::new(ControlService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(
-            TransactionsServer::new(TransactionService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(
-            UsersServer::new(UsersService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(
-            MirrorsServer::new(MirrorsService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(
-            MirrorToolsServer::new(MirrorToolsService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(
-            SchemaImportServer::new(SchemaImportService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
-        .add_service(
-            SchemasServer::new(SchemasService(slot.clone()))
-                .accept_compressed(Gzip)
-                .max_decoding_message_size(MAX_MESSAGE),
-        )
+        .add_service(for_clients!(ExchangesServer::new(ExchangesService(slot.clone()))))
+        .add_service(Answering(for_clients!(ConsumerServer::new(ConsumerService(slot.clone())))))
+        .add_service(for_clients!(GroupsServer::new(GroupService(slot.clone()))))
+        .add_service(for_clients!(MetadataServer::new(MetadataService(slot.clone()))))
+        .add_service(for_clients!(AdminServer::new(AdminService(slot.clone()))))
+        .add_service(for_clients!(ControlServer::new(ControlService(slot.clone()))))
+        .add_service(for_clients!(TransactionsServer::new(TransactionService(slot.clone()))))
+        .add_service(for_clients!(UsersServer::new(UsersService(slot.clone()))))
+        .add_service(for_clients!(MirrorsServer::new(MirrorsService(slot.clone()))))
+        .add_service(for_clients!(MirrorToolsServer::new(MirrorToolsService(slot.clone()))))
+        .add_service(for_clients!(SchemaImportServer::new(SchemaImportService(slot.clone()))))
+        .add_service(for_clients!(SchemasServer::new(SchemasService(slot.clone()))))
         // A forwarded request can be larger than the client's own.
         .add_service(
             TransactionPeersServer::new(TransactionService(slot.clone()))
@@ -223,8 +182,7 @@ pub(crate) async fn start(
         .add_service(health)
         .add_service(reflection)
         .add_service(reflection_alpha);
-    let services =
-        TypedErrors(slot.clone()).layer(MapResponseLayer::new(charged::attach).layer(router.prepare()));
+    let services = TypedErrors(MapResponseLayer::new(charged::attach).layer(router.prepare()), slot.clone());
     let policy = policy::policy().map_err(|e| BrokerError::Reflection(e.to_string()))?;
     let shapes = Arc::new(Shapes::load().map_err(|e| BrokerError::Reflection(e.to_string()))?);
     let relay_channels = Arc::default();

@@ -7,27 +7,15 @@ use http::{HeaderMap, Request, Response};
 use tidemill_broker_core::{BrokerSlot, RequestContext, RequestError};
 use tidemill_proto::CLUSTER_ID;
 use tonic::Status;
-use tower::{Layer, Service};
+use tower::Service;
 
 use crate::convert::error::{status, unreadable};
 
 /// Refuses calls whose deadline has passed or that are meant for another cluster, and replaces the status of a message that is above the size limit or none.
 #[derive(Clone)]
-pub(crate) struct TypedErrors(pub(crate) BrokerSlot);
+pub(crate) struct TypedErrors<S>(pub(crate) S, pub(crate) BrokerSlot);
 
-impl<S> Layer<S> for TypedErrors {
-    type Service = Typed<S>;
-
-    fn layer(&self, inner: S) -> Typed<S> {
-        Typed(inner, self.0.clone())
-    }
-}
-
-/// The wrapped services.
-#[derive(Clone)]
-pub(crate) struct Typed<S>(S, BrokerSlot);
-
-impl<S, A, B> Service<Request<A>> for Typed<S>
+impl<S, A, B> Service<Request<A>> for TypedErrors<S>
 where
     S: Service<Request<A>, Response = Response<B>>,
     S::Future: Send + 'static,
