@@ -138,6 +138,11 @@ pub struct Delegation {
     /// Grants as PERMISSION:KIND:NAME, such as `write:topic:shop-*`. Each grant of a User must be covered by one of them.
     #[cfg_attr(feature = "kube", schemars(length(max = 64), inner(length(min = 1, max = 300))))]
     pub grants: Vec<String>,
+    /// Names that the namespace's Users may set in `spec.username`, besides those that start with `NAMESPACE.`. List a user here to move
+    /// it into this namespace.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "kube", schemars(length(max = 256), inner(length(min = 1, max = 253))))]
+    pub usernames: Vec<String>,
     /// Highest quotas of each User.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quotas: Option<UserQuotas>,
