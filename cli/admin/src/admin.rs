@@ -1,12 +1,7 @@
 //! `tidemill admin`: recovery, backups and upgrades.
 
 use clap::Subcommand;
-use tidemill_cli_common::{
-    connect::{self, failed},
-    error::CliError,
-    global::Global,
-    output,
-};
+use tidemill_cli_common::{connect, error::CliError, global::Global, output};
 use tidemill_client::v1;
 use tidemill_types::ErrorCode;
 
@@ -90,14 +85,14 @@ pub fn run(global: &Global, command: AdminCommand) -> Result<(), CliError> {
         AdminCommand::Bookie(BookieCommand::Lost { uuid, sure }) => {
             sure.ask(&format!("this declares bookie {uuid} lost, and it will serve no more requests"))?;
             connect::run(global, |client| async move {
-                let b = client.admin().mark_bookie_lost(&uuid).await.map_err(|e| failed(&e))?;
+                let b = client.admin().mark_bookie_lost(&uuid).await?;
                 output::print(&format!("bookie {uuid} is lost; {} ledgers need repair\n", b.ledgers))
             })
         }
         AdminCommand::Bookie(BookieCommand::Retire { uuid, sure }) => {
             sure.ask(&format!("this retires bookie {uuid}, and it can never rejoin with this UUID"))?;
             connect::run(global, |client| async move {
-                let (retired, b) = client.admin().retire_bookie(&uuid).await.map_err(|e| failed(&e))?;
+                let (retired, b) = client.admin().retire_bookie(&uuid).await?;
                 if retired {
                     return output::print(&format!("bookie {uuid} is retired; its volume can be deleted\n"));
                 }
@@ -110,7 +105,7 @@ pub fn run(global: &Global, command: AdminCommand) -> Result<(), CliError> {
         AdminCommand::Ledger(LedgerCommand::Read(command)) => crate::ledger::run(global, command),
         AdminCommand::ForgetBucket { confirm } => connect::run(global, |client| async move {
             confirm.ask("this makes the cluster forget its bucket".to_owned()).await?;
-            client.admin().forget_bucket().await.map_err(|e| failed(&e))?;
+            client.admin().forget_bucket().await?;
             output::print("the cluster no longer expects a bucket\n")
         }),
         AdminCommand::Metadata(command) => crate::metadata::run(global, command),
@@ -122,8 +117,7 @@ pub fn run(global: &Global, command: AdminCommand) -> Result<(), CliError> {
                 ))?;
             }
             connect::run(global, |client| async move {
-                let done = client.admin().force_close_ledger(id, execute).await;
-                let (ledger, lost) = done.map_err(|e| failed(&e))?;
+                let (ledger, lost) = client.admin().force_close_ledger(id, execute).await?;
                 output::print(&losses(&ledger, &lost, execute))?;
                 if !execute {
                     output::note("this is a plan; add --accept-loss --execute to apply it");

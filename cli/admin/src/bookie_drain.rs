@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::CliError,
     global::Global,
     output,
@@ -20,7 +20,7 @@ const LOOK: Duration = Duration::from_secs(1);
 pub fn run(global: &Global, bookie: &str, undo: bool, wait: bool) -> Result<(), CliError> {
     let quiet = global.quiet;
     connect::run(global, |client| async move {
-        let now = client.admin().drain_bookie(bookie, undo).await.map_err(|e| failed(&e))?;
+        let now = client.admin().drain_bookie(bookie, undo).await?;
         if undo {
             return output::print(&format!("bookie {} is {} again\n", name(&now), state(&now)));
         }
@@ -34,7 +34,7 @@ pub fn run(global: &Global, bookie: &str, undo: bool, wait: bool) -> Result<(), 
 /// Runs `describe`.
 pub fn describe(global: &Global, bookie: &str, form: Output) -> Result<(), CliError> {
     connect::run(global, |client| async move {
-        let b = client.admin().describe_bookie(bookie).await.map_err(|e| failed(&e))?;
+        let b = client.admin().describe_bookie(bookie).await?;
         table::object(form, &name(&b), &text(&b), &json_of(&b))
     })
 }
@@ -48,7 +48,7 @@ async fn until_empty(client: &Client, mut now: v1::BookieNeeds, quiet: bool) -> 
             told = Some(now.named);
         }
         tokio::time::sleep(LOOK).await;
-        now = client.admin().describe_bookie(&id).await.map_err(|e| failed(&e))?;
+        now = client.admin().describe_bookie(&id).await?;
     }
     match state(&now).as_str() {
         "draining" | "retired" => output::print(&format!(

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use serde_json::json;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::CliError,
     global::Global,
     table::{self, Output, Row},
@@ -45,19 +45,12 @@ pub fn run(global: &Global, command: ClusterCommand) -> Result<(), CliError> {
             let (status, problems) = crate::health::ask(&client).await?;
             print_status(output, &status, &problems)
         }),
-        ClusterCommand::Members { output } => asked(global, |s| print_members(output, s)),
+        ClusterCommand::Members { output } => connect::run(global, |client| async move {
+            print_members(output, &client.admin().cluster_status().await?)
+        }),
         ClusterCommand::Health { output } => crate::health::health(global, output),
         ClusterCommand::Init(args) => cluster_init::run(global, &args),
     }
-}
-
-fn asked(
-    global: &Global,
-    print: impl FnOnce(&v1::ClusterStatusResponse) -> Result<(), CliError>,
-) -> Result<(), CliError> {
-    connect::run(global, |client| async move {
-        print(&client.admin().cluster_status().await.map_err(|e| failed(&e))?)
-    })
 }
 
 fn print_status(

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use serde_json::json;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::CliError,
     global::Global,
     output,
@@ -39,7 +39,7 @@ pub(super) fn run(global: &Global, command: FeatureLevelCommand) -> Result<(), C
     let ask = v1::GetFeatureLevelRequest::default;
     match command {
         FeatureLevelCommand::Show { output: form } => connect::run(global, |client| async move {
-            let now = client.control().get_feature_level(ask()).await.map_err(|e| failed(&e))?;
+            let now = client.control().get_feature_level(ask()).await?;
             warn_of_wider_grants(&client, now.level).await;
             let value = json!({"level": now.level, "highest": (now.highest > 0).then_some(now.highest)});
             table::object(form, &now.level.to_string(), &text(&now), &value)
@@ -47,11 +47,11 @@ pub(super) fn run(global: &Global, command: FeatureLevelCommand) -> Result<(), C
         FeatureLevelCommand::Raise { sure } => {
             sure.ask("this raises the feature level, and older versions can no longer join the cluster")?;
             connect::run(global, |client| async move {
-                let before = client.control().get_feature_level(ask()).await.map_err(|e| failed(&e))?;
+                let before = client.control().get_feature_level(ask()).await?;
                 warn_of_wider_grants(&client, before.level).await;
                 // 0: the highest that every voter knows, as the quorum's leader finds it.
                 let request = v1::RaiseFeatureLevelRequest { level: 0 };
-                let now = client.control().raise_feature_level(request).await.map_err(|e| failed(&e))?;
+                let now = client.control().raise_feature_level(request).await?;
                 output::print(&format!("feature level: {}\n", now.level))
             })
         }

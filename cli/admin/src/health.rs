@@ -5,7 +5,7 @@ use std::{pin::pin, time::Duration};
 use futures::future::{Either, select};
 use serde_json::json;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::{CliError, Exit},
     global::Global,
     table::{self, Output},
@@ -32,12 +32,12 @@ pub(super) async fn ask(
 ) -> Result<(v1::ClusterStatusResponse, Vec<v1::HealthProblem>), CliError> {
     let admin = client.admin();
     let (status, reported) = futures::future::join(admin.cluster_status(), admin.health_problems()).await;
-    let status = status.map_err(|e| failed(&e))?;
+    let status = status?;
     match reported {
         Ok(reported) => Ok((status, reported)),
         // A cluster of an older version has only its status.
         Err(e) if e.code == Some(ErrorCode::Unsupported) => Ok((status, Vec::new())),
-        Err(e) => Err(failed(&e)),
+        Err(e) => Err(e.into()),
     }
 }
 
@@ -52,7 +52,7 @@ async fn check(client: &Client) -> Result<v1::DescribeHealthResponse, CliError> 
     let (reported, warnings) = match reported {
         Ok(health) => (Some(health.problems), health.warnings),
         Err(e) if e.code == Some(ErrorCode::Unsupported) => (None, Vec::new()),
-        Err(e) => return Err(failed(&e)),
+        Err(e) => return Err(e.into()),
     };
     let lacks_quorum = reported.iter().flatten().any(|problem| problem.reason == "QuorumUnavailable");
     if lacks_quorum {
@@ -68,7 +68,7 @@ async fn check(client: &Client) -> Result<v1::DescribeHealthResponse, CliError> 
             problems.extend(isolated);
             problems
         }
-        Some(Err(e)) if !lacks_quorum => return Err(failed(&e)),
+        Some(Err(e)) if !lacks_quorum => return Err(e.into()),
         _ => reported.unwrap_or_default(),
     };
     Ok(v1::DescribeHealthResponse { problems, warnings })

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use serde_json::json;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::CliError,
     global::Global,
     table::{self, Output, Row},
@@ -65,7 +65,7 @@ pub fn run(global: &Global, command: LedgerCommand) -> Result<(), CliError> {
             LedgerCommand::Inspect { id, output } => {
                 let request =
                     v1::ListLedgersRequest { ledger: id, limit: 1, ..v1::ListLedgersRequest::default() };
-                let answer = client.admin().list_ledgers(request).await.map_err(|e| failed(&e))?;
+                let answer = client.admin().list_ledgers(request).await?;
                 match answer.ledgers.first() {
                     Some(l) => table::object(output, &l.id.to_string(), &text(l), &json_of(l)),
                     None => Err(CliError::new(
@@ -83,7 +83,7 @@ pub fn run(global: &Global, command: LedgerCommand) -> Result<(), CliError> {
 pub fn run_partition(global: &Global, command: PartitionCommand) -> Result<(), CliError> {
     let PartitionCommand::Describe { topic, partition, output } = command;
     connect::run(global, |client| async move {
-        let d = client.admin().describe_partition(&topic, partition).await.map_err(|e| failed(&e))?;
+        let d = client.admin().describe_partition(&topic, partition).await?;
         let p = d.partition.clone().unwrap_or_default();
         let high = if d.high_watermark < 0 { "unknown".to_owned() } else { d.high_watermark.to_string() };
         let text = format!(
@@ -114,7 +114,7 @@ async fn all(client: &Client, topic: String, partition: Option<u32>) -> Result<V
             limit: PAGE,
             ledger: 0,
         };
-        let page = client.admin().list_ledgers(request).await.map_err(|e| failed(&e))?.ledgers;
+        let page = client.admin().list_ledgers(request).await?.ledgers;
         let full = page.len() == PAGE as usize;
         out.extend(page);
         if !full {

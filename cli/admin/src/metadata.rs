@@ -133,7 +133,7 @@ async fn addresses(global: &Global, given: Vec<String>) -> Result<Vec<String>, C
         return Err(CliError::usage("export the metadata", "the quorum accepts only a role's certificate")
             .help("pass --tls-dir, such as tidemill-data/tls, or run the command in a broker's pod"));
     }
-    let status = client.admin().cluster_status().await.map_err(|e| failed(&e))?;
+    let status = client.admin().cluster_status().await?;
     Ok(status.quorum.into_iter().map(|member| member.address).collect())
 }
 

@@ -112,7 +112,7 @@ fn warning(key: &PolicyKey, apply_to: &str) -> Option<String> {
 /// Warnings for names that may be misspelled. A policy can be set before they exist.
 async fn missing_names(client: &Client, policy: &v1::Policy) -> Result<Vec<String>, CliError> {
     let (exchanges, host, mut warnings) = (client.exchanges(), &policy.virtual_host, Vec::new());
-    let hosts = exchanges.policies().await.map_err(|e| failed(&e))?.virtual_hosts;
+    let hosts = exchanges.policies().await?.virtual_hosts;
     if host != "/" && hosts.iter().all(|stored| stored.name != *host) {
         warnings
             .push(format!("virtual host {host:?} had no settings or policies before; check its spelling"));
@@ -150,14 +150,14 @@ async fn execute(client: Client, command: PolicyCommand) -> Result<(), CliError>
             output::print(&format!("{label} set{}\n", if dry_run { " (dry run)" } else { "" }))
         }
         PolicyCommand::List { vhost, output } => {
-            let mut all = exchanges.policies().await.map_err(|e| failed(&e))?.policies;
+            let mut all = exchanges.policies().await?.policies;
             all.retain(|policy| vhost.as_ref().is_none_or(|vhost| *vhost == policy.virtual_host));
             let heads = ["NAME", "VHOST", "KIND", "PATTERN", "APPLY-TO", "PRIORITY", "DEFINITION"];
             table::print(output, &heads, &["OWNER", "MANAGED-BY"], all.iter().map(row).collect())
         }
         PolicyCommand::Delete { policy, confirm } => {
             let (label, change) = (policy.label(), PolicyChange::Delete(policy.message()));
-            if !exchanges.change_policy(change.clone(), true).await.map_err(|e| failed(&e))? {
+            if !exchanges.change_policy(change.clone(), true).await? {
                 return Err(CliError::usage(change.to_string(), "it does not exist")
                     .help("`tidemill policy list` shows the policies"));
             }
@@ -166,7 +166,7 @@ async fn execute(client: Client, command: PolicyCommand) -> Result<(), CliError>
                 .await?;
             // A policy of a lower priority can set up routes instead.
             let stopped = StoppedBefore::read(&client).await;
-            exchanges.change_policy(change, false).await.map_err(|e| failed(&e))?;
+            exchanges.change_policy(change, false).await?;
             stopped.warn_of_new(&client).await;
             output::print(&format!("{label} deleted\n"))
         }

@@ -93,7 +93,7 @@ async fn execute(client: Client, command: TenantCommand) -> Result<(), CliError>
         let all = match users.list_tenants().await {
             // The change is then denied too, and the error and the audit log name it instead of this lookup.
             Err(e) if e.code == Some(ErrorCode::PermissionDenied) => Vec::new(),
-            listed => listed.map_err(|e| failed(&e))?,
+            listed => listed?,
         };
         if all.iter().filter_map(|status| status.tenant.as_ref()).any(|t| t.managed && t.name == name) {
             output::note(
@@ -125,13 +125,13 @@ async fn execute(client: Client, command: TenantCommand) -> Result<(), CliError>
             output::print(&format!("tenant {} set\n", args.name))
         }
         TenantCommand::List { output } => {
-            let rows = users.list_tenants().await.map_err(|e| failed(&e))?.into_iter().map(row).collect();
+            let rows = users.list_tenants().await?.into_iter().map(row).collect();
             table::print(output, &["NAME", "PARTITIONS", "QUEUES", "STORED"], &["TOPICS", "MANAGED"], rows)
         }
         TenantCommand::Delete { name, confirm } => {
             warn_if_managed(&name).await?;
             confirm.ask(format!("this deletes tenant {name} and lifts its limits")).await?;
-            if !users.delete_tenant(&name).await.map_err(|e| failed(&e))? {
+            if !users.delete_tenant(&name).await? {
                 let error = CliError::usage("delete tenant", format!("tenant {name:?} does not exist"));
                 return Err(error.help("`tidemill tenant list` shows the tenants"));
             }

@@ -10,7 +10,7 @@ use std::{
 use clap::Args;
 use futures::{StreamExt, stream};
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::{CliError, Exit},
     global::Global,
     output,
@@ -161,7 +161,7 @@ pub fn run(global: &Global, args: &TopArgs) -> Result<(), CliError> {
     let terminal = std::io::stdout().is_terminal();
     connect::run_stoppable(global, |client, stop| async move {
         let watch = async {
-            let mut before = sample(&client).await.map_err(|e| failed(&e))?;
+            let mut before = sample(&client).await?;
             for _ in 0..args.iterations.unwrap_or(if terminal { u64::MAX } else { 1 }) {
                 tokio::time::sleep(args.interval).await;
                 let now = match sample(&client).await {
@@ -170,7 +170,7 @@ pub fn run(global: &Global, args: &TopArgs) -> Result<(), CliError> {
                         output::note(&format!("warning: {e}"));
                         continue;
                     }
-                    Err(e) => return Err(failed(&e)),
+                    Err(e) => return Err(e.into()),
                 };
                 if terminal {
                     output::write(CLEAR)?;

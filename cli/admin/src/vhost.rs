@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use serde_json::json;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::CliError,
     global::Global,
     output,
@@ -54,7 +54,7 @@ pub fn run(global: &Global, command: VhostCommand) -> Result<(), CliError> {
 
 async fn execute(client: Client, command: VhostCommand) -> Result<(), CliError> {
     let exchanges = client.exchanges();
-    let stored = async || exchanges.policies().await.map(|all| all.virtual_hosts).map_err(|e| failed(&e));
+    let stored = async || exchanges.policies().await.map(|all| all.virtual_hosts);
     match command {
         VhostCommand::Set { name, .. } if name.is_empty() => {
             Err(CliError::usage("set virtual host", "the name is empty")
@@ -69,7 +69,7 @@ async fn execute(client: Client, command: VhostCommand) -> Result<(), CliError> 
                 default_queue_type: default_queue_type.unwrap_or(old.default_queue_type),
                 managed_by: String::new(),
             };
-            exchanges.change_policy(PolicyChange::SetHost(host), false).await.map_err(|e| failed(&e))?;
+            exchanges.change_policy(PolicyChange::SetHost(host), false).await?;
             output::print(&format!("virtual host {} set\n", escape(&name)))
         }
         VhostCommand::List { output } => {
@@ -79,12 +79,12 @@ async fn execute(client: Client, command: VhostCommand) -> Result<(), CliError> 
         VhostCommand::Delete { name, confirm } => {
             let label = format!("virtual host {}", escape(&name));
             let change = PolicyChange::DeleteHost(v1::VirtualHost { name, ..v1::VirtualHost::default() });
-            if !exchanges.change_policy(change.clone(), true).await.map_err(|e| failed(&e))? {
+            if !exchanges.change_policy(change.clone(), true).await? {
                 return Err(CliError::usage(change.to_string(), "it is not stored")
                     .help("`tidemill vhost list` shows the virtual hosts"));
             }
             confirm.ask(format!("this deletes the settings and all policies of {label}")).await?;
-            exchanges.change_policy(change, false).await.map_err(|e| failed(&e))?;
+            exchanges.change_policy(change, false).await?;
             output::print(&format!("{label} deleted\n"))
         }
     }

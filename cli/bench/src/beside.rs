@@ -5,10 +5,7 @@ use std::time::{Duration, Instant};
 use bytesize::ByteSize;
 use clap::Args;
 use serde_json::{Value, json};
-use tidemill_cli_common::{
-    connect::{failed, interrupted},
-    error::CliError,
-};
+use tidemill_cli_common::{connect::interrupted, error::CliError};
 use tidemill_cli_records::produce::ProducerArgs;
 use tidemill_client::{Client, ClientError, ErrorCode};
 use tokio::time::sleep;
@@ -105,7 +102,7 @@ impl Bench<'_> {
     ) -> Result<T, CliError> {
         let begin = Instant::now();
         loop {
-            if let Some(done) = ask().await.map_err(|e| failed(&e))? {
+            if let Some(done) = ask().await? {
                 return Ok(done);
             }
             if self.stop.is_cancelled() {

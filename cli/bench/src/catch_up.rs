@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     progress::{count, span},
     table::json_text,
@@ -49,7 +48,7 @@ pub(super) async fn run(
     let measured = measure(args, &Bench { name: "bench catch-up", client, stop }, &topic).await;
     let deleted = client.admin().delete_topic(&topic).await;
     let report = measured?;
-    deleted.map_err(|e| failed(&e))?;
+    deleted?;
     if args.json { json_text(&report) } else { Ok(text(&report)) }
 }
 

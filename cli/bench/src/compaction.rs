@@ -8,7 +8,6 @@ use std::{
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     progress::{bytes, count, per_second, span},
     table::json_text,
@@ -68,7 +67,7 @@ pub(super) async fn run(
         match client.admin().delete_topic(log).await {
             // It was never made.
             Err(e) if e.code == Some(ErrorCode::UnknownTopic) => {}
-            Err(e) => deleted = Err(failed(&e)),
+            Err(e) => deleted = Err(e.into()),
             Ok(_) => {}
         }
     }
@@ -86,9 +85,9 @@ async fn measure(args: &CompactionArgs, bench: &Bench<'_>, logs: &[String]) -> R
     beside.calm().await?;
     let mut runs = Vec::new();
     for log in logs {
-        let before = chains(args, bench.client, log).await.map_err(|e| failed(&e))?;
+        let before = chains(args, bench.client, log).await?;
         let compact = [("cleanup.policy".to_owned(), "compact".to_owned())];
-        bench.client.admin().alter_topic(log, 0, compact).await.map_err(|e| failed(&e))?;
+        bench.client.admin().alter_topic(log, 0, compact).await?;
         begun(args, bench, log).await?;
         let begin = Instant::now();
         let compacted = async {
@@ -97,7 +96,7 @@ async fn measure(args: &CompactionArgs, bench: &Bench<'_>, logs: &[String]) -> R
         };
         let short = "a compaction finished before write latency could be measured; increase --updates";
         let took = beside.during(short, compacted).await?;
-        let after = chains(args, bench.client, log).await.map_err(|e| failed(&e))?;
+        let after = chains(args, bench.client, log).await?;
         let only = |of: &Chains, not: &Chains| -> u64 {
             of.iter().filter(|(id, _)| !not.contains_key(id)).map(|(_, n)| n).sum()
         };
@@ -129,13 +128,13 @@ async fn fill(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<(),
     let client = bench.client;
     let set = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     let config = [set("cleanup.policy", "delete"), set("min.cleanable.dirty.ratio", "0.01")];
-    client.admin().create_topic(log, args.partitions, config, false).await.map_err(|e| failed(&e))?;
+    client.admin().create_topic(log, args.partitions, config, false).await?;
     ensure(client, log, args.partitions).await?;
     let updates = |n| LoadArgs { keys: args.keys, ..args.beside.fill(log, args.partitions, n) };
     bench.write(&updates(args.updates), bench.stop).await?;
     // What is open is not compacted, and neither is what follows it: everything that was written gets closed, and something follows.
     let roll = [set("roll.bytes", "1048576")];
-    client.admin().alter_topic(log, 0, roll).await.map_err(|e| failed(&e))?;
+    client.admin().alter_topic(log, 0, roll).await?;
     closed(args, bench, log).await?;
     bench.write(&updates(100 * u64::from(args.partitions)), bench.stop).await?;
     Ok(())

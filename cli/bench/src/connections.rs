@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_cli_common::{
-    connect::{self, failed, interrupted},
+    connect::{self, interrupted},
     error::CliError,
     global::Global,
     output,
@@ -52,7 +52,7 @@ pub(super) async fn run(
         async move { admin.describe(["tidemill-bench"]).await }
     };
     let asked = stream::iter(clients.iter().map(ask)).buffer_unordered(AT_ONCE);
-    let answered = asked.try_fold(0_u32, |n, _| async move { Ok(n + 1) }).await.map_err(|e| failed(&e))?;
+    let answered = asked.try_fold(0_u32, |n, _| async move { Ok(n + 1) }).await?;
     Ok(format!(
         "{} connections opened in {opened:.2} s; {answered} of them answered after {:?} idle, in {:.2} s\n",
         clients.len(),

@@ -8,9 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tidemill_cli_common::{
-    connect::failed, error::CliError, global::Global, output, partitions::offsets, progress::Progress,
-};
+use tidemill_cli_common::{error::CliError, global::Global, output, partitions::offsets, progress::Progress};
 use tidemill_cli_records::events::{gap_text, trouble};
 use tidemill_client::{At, Client, Consumer, ConsumerConfig, ErrorCode, Event, Start};
 use tokio::sync::watch;
@@ -49,7 +47,7 @@ pub(super) async fn run(
     let mut consumer = client.consumer(ConsumerConfig::default());
     let from =
         partitions.iter().zip(ends).map(|(p, end)| (&*p.topic, p.partition, Start::Offset(end.unwrap_or(0))));
-    consumer.assign(from).map_err(|e| failed(&e))?;
+    consumer.assign(from)?;
 
     let received = Arc::new(AtomicU64::new(0));
     let progress = {
@@ -99,7 +97,7 @@ async fn read(
     let mut quiet = Instant::now();
     loop {
         let events = tokio::select! {
-            events = consumer.poll(LOOK) => events.map_err(|e| failed(&e))?,
+            events = consumer.poll(LOOK) => events?,
             // Counts from here: before, nothing had to come.
             Ok(()) = expected.changed() => {
                 quiet = Instant::now();

@@ -10,7 +10,7 @@ use clap::Args;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tidemill_cli_common::{connect::failed, error::CliError, table::json_text};
+use tidemill_cli_common::{error::CliError, table::json_text};
 use tidemill_client::{
     Client, ClientError, CommitMode, ErrorCode, Event, GroupConsumer, GroupConsumerConfig, GroupEvent,
     ProducerConfig, ResetTo, SendRecord, TopicPartition,
@@ -127,7 +127,7 @@ pub(super) async fn run(
     if load.is_finished() && !stop.is_cancelled() {
         let ended =
             load.await.map_err(|e| CliError::new("bench group", e.to_string(), ErrorCode::Internal))?;
-        ended.map_err(|e| failed(&e))?;
+        ended?;
     } else {
         load.abort();
     }
@@ -316,7 +316,7 @@ async fn idle(client: &Client, args: &GroupArgs, stop: &CancellationToken) -> Re
         let names: Vec<String> = some.map(|n| format!("bench-idle-{n}")).collect();
         let made = names.iter().map(|n| groups.reset(n, &topics, &[0], &ResetTo::Earliest, true));
         for done in join_all(made).await {
-            done.map_err(|e| failed(&e))?;
+            done?;
         }
     }
     Ok(begin.elapsed())
@@ -351,7 +351,7 @@ async fn commits(client: &Client, args: &GroupArgs, stop: &CancellationToken) ->
     let (mut calls, mut offsets) = (0, 0);
     for t in tasks {
         let done = t.await.map_err(|e| CliError::new("bench group", e.to_string(), ErrorCode::Internal))?;
-        let (c, o) = done.map_err(|e| failed(&e))?;
+        let (c, o) = done?;
         calls += c;
         offsets += o;
     }

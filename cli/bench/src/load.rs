@@ -6,7 +6,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_cli_records::pace::Pace;
 use tidemill_client::{
     Client, Counters, Delivery, ErrorCode, Producer, ProducerError, SendRecord, TopicHandle,
@@ -48,8 +48,8 @@ pub(super) async fn producers(
 ) -> Result<Vec<(Producer, TopicHandle)>, CliError> {
     let mut all = Vec::new();
     for _ in 0..args.producers {
-        let producer = client.producer(args.config()).await.map_err(|e| failed(&e))?;
-        let topic = producer.topic(&args.topic).await.map_err(|e| failed(&e))?;
+        let producer = client.producer(args.config()).await?;
+        let topic = producer.topic(&args.topic).await?;
         all.push((producer, topic));
     }
     Ok(all)

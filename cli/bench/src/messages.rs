@@ -9,10 +9,7 @@ use std::{
 use bytes::Bytes;
 use clap::Args;
 use futures::future::try_join_all;
-use tidemill_cli_common::{
-    connect::{failed, interrupted},
-    error::CliError,
-};
+use tidemill_cli_common::{connect::interrupted, error::CliError};
 use tidemill_client::{
     Client, Connection, ErrorCode, ProducerConfig, SendRecord,
     v1::{self, messages_client::MessagesClient},
@@ -76,8 +73,8 @@ struct Target {
 
 impl Target {
     fn open(client: &Client, address: &str, keys: Vec<Bytes>) -> Result<Self, CliError> {
-        let connections: Result<_, _> = (0..CONNECTIONS).map(|_| client.open_connection(address)).collect();
-        Ok(Self { connections: connections.map_err(|e| failed(&e))?, keys })
+        let connections = (0..CONNECTIONS).map(|_| client.open_connection(address));
+        Ok(Self { connections: connections.collect::<Result<_, _>>()?, keys })
     }
 
     fn connection(&self, caller: usize) -> Connection {
@@ -142,7 +139,7 @@ async fn measure(args: &MessagesArgs, client: &Client) -> Result<String, CliErro
 impl Load {
     async fn prepare(args: &MessagesArgs, client: &Client) -> Result<Self, CliError> {
         ensure(client, &args.topic, args.partitions).await?;
-        let described = client.admin().describe([args.topic.as_str()]).await.map_err(|e| failed(&e))?;
+        let described = client.admin().describe([args.topic.as_str()]).await?;
         let owners: Vec<&str> =
             described.topics.iter().flat_map(|t| &t.partitions).map(|p| p.owner.as_str()).collect();
         let live = described.brokers.iter().filter(|b| b.live).map(|b| b.address.as_str());
@@ -167,8 +164,8 @@ impl Load {
     }
 
     async fn routed_rate(&self, client: &Client, time: Duration) -> Result<f64, CliError> {
-        let producer = client.producer(ProducerConfig::default()).await.map_err(|e| failed(&e))?;
-        let topic = producer.topic(&self.topic).await.map_err(|e| failed(&e))?;
+        let producer = client.producer(ProducerConfig::default()).await?;
+        let topic = producer.topic(&self.topic).await?;
         let start = Instant::now();
         for keys in self.forwarded.keys.chunks(BULK_RECORDS).cycle().take_while(|_| start.elapsed() < time) {
             for key in keys {

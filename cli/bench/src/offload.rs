@@ -7,7 +7,7 @@ use clap::Args;
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::{failed, interrupted},
+    connect::interrupted,
     error::CliError,
     partitions::partitions,
     store::{StoreArgs, store_failed},
@@ -98,8 +98,7 @@ pub(super) async fn run(
     stop: &CancellationToken,
 ) -> Result<String, CliError> {
     let admin = client.admin();
-    let url =
-        admin.offload_status().await.map_err(|e| failed(&e))?.map(|status| status.url).unwrap_or_default();
+    let url = admin.offload_status().await?.map(|status| status.url).unwrap_or_default();
     let location: Location = url.parse().map_err(|_| {
         CliError::new(NAME, "the cluster has no bucket", ErrorCode::Unsupported)
             .help("start it with --offload")
@@ -113,11 +112,11 @@ pub(super) async fn run(
     for _ in 0..args.rounds {
         let name = format!("tidemill-bench-offload-{}", uuid::Uuid::new_v4().simple());
         let config = [("local.retention.ms".to_owned(), "0".to_owned())];
-        let topic = admin.create_topic(&name, 1, config, false).await.map_err(|e| failed(&e))?;
+        let topic = admin.create_topic(&name, 1, config, false).await?;
         let measured = round(args, &bench, &mut beside, &topic, (&store, &location)).await;
         let deleted = admin.delete_topic(&name).await;
         rounds.push(measured?);
-        deleted.map_err(|e| failed(&e))?;
+        deleted?;
     }
     let median = |of: fn(&Round) -> f64| pairs::median(rounds.iter().map(of).collect());
     let mut report = json!({
@@ -159,7 +158,7 @@ async fn round(
     // The object is read back before the bookies drop it. That is part of what producers pay for.
     let uploading = async {
         let begin = Instant::now();
-        let before = admin.offload_partition(name, 0).await.map_err(|e| failed(&e))?.offloaded_bytes;
+        let before = admin.offload_partition(name, 0).await?.offloaded_bytes;
         let after = tiers_until("the upload did not finish", |t| t.offloaded_end >= t.high_watermark).await?;
         let upload = rate(after.offloaded_bytes.saturating_sub(before), begin.elapsed());
         tiers_until("the bookies kept the records", |t| t.local_start >= t.high_watermark).await?;

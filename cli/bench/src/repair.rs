@@ -9,7 +9,6 @@ use bytesize::ByteSize;
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     progress::{bytes, per_second, span},
     table::json_text,
@@ -68,7 +67,7 @@ pub(super) async fn run(
         let done = round(args, &bench, &mut beside, &topic).await;
         let deleted = client.admin().delete_topic(&topic).await;
         all.push(done?);
-        deleted.map_err(|e| failed(&e))?;
+        deleted?;
     }
     let took: Duration = all.iter().map(|e| e.took).sum();
     let copied: u64 = all.iter().map(|e| e.bytes).sum();
@@ -90,7 +89,7 @@ async fn round(
     topic: &str,
 ) -> Result<Emptied, CliError> {
     let config = [("roll.bytes".to_owned(), LEDGER_BYTES.to_owned())];
-    bench.client.admin().create_topic(topic, args.partitions, config, false).await.map_err(|e| failed(&e))?;
+    bench.client.admin().create_topic(topic, args.partitions, config, false).await?;
     ensure(bench.client, topic, args.partitions).await?;
     let records = args.bytes.as_u64().div_ceil(RECORD.as_u64());
     let fill = LoadArgs { record_bytes: RECORD, ..args.beside.fill(topic, args.partitions, records) };
@@ -98,21 +97,21 @@ async fn round(
     beside.calm().await?;
     let fullest = fullest(bench.client).await?;
     let id = fullest.member.map(|m| m.id).unwrap_or_default();
-    bench.client.admin().drain_bookie(&id, false).await.map_err(|e| failed(&e))?;
+    bench.client.admin().drain_bookie(&id, false).await?;
     let emptied = empty(bench, beside, &id, fullest.bytes).await;
     // Whatever came of it: it was writable before.
     let undone = bench.client.admin().drain_bookie(&id, true).await;
     let emptied = emptied?;
-    undone.map_err(|e| failed(&e))?;
+    undone?;
     Ok(emptied)
 }
 
 /// The writable bookie with the most to copy.
 async fn fullest(client: &Client) -> Result<v1::BookieNeeds, CliError> {
-    let status = client.admin().cluster_status().await.map_err(|e| failed(&e))?;
+    let status = client.admin().cluster_status().await?;
     let mut fullest = v1::BookieNeeds::default();
     for b in status.members.iter().filter(|m| m.role == "bookie" && m.live && m.state == "rw") {
-        let needs = client.admin().describe_bookie(&b.id).await.map_err(|e| failed(&e))?;
+        let needs = client.admin().describe_bookie(&b.id).await?;
         if needs.bytes >= fullest.bytes {
             fullest = needs;
         }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     output,
     partitions::{offsets, partitions},
@@ -29,9 +28,9 @@ pub(super) async fn ensure(
         }
         Ok(_) => {}
         Err(e) if e.code == Some(ErrorCode::UnknownTopic) => {
-            client.admin().create_topic(topic, count, [], true).await.map_err(|e| failed(&e))?;
+            client.admin().create_topic(topic, count, [], true).await?;
         }
-        Err(e) => return Err(failed(&e)),
+        Err(e) => return Err(e.into()),
     }
     let all = partitions(client, topic).await?;
     offsets(client, &all, At::Latest).await?;

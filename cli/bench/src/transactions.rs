@@ -4,12 +4,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde_json::json;
-use tidemill_cli_common::{
-    connect::{failed, interrupted},
-    error::CliError,
-    partitions::partitions,
-    table::json_text,
-};
+use tidemill_cli_common::{connect::interrupted, error::CliError, partitions::partitions, table::json_text};
 use tidemill_cli_records::{
     events::trouble,
     source::{Source, Step},
@@ -100,7 +95,7 @@ pub(super) async fn run(
 async fn delete(client: &Client, topics: &[String]) -> Result<(), CliError> {
     for topic in topics {
         match client.admin().delete_topic(topic).await {
-            Err(e) if e.code != Some(ErrorCode::UnknownTopic) => return Err(failed(&e)),
+            Err(e) if e.code != Some(ErrorCode::UnknownTopic) => return Err(e.into()),
             _ => {}
         }
     }
@@ -115,14 +110,14 @@ async fn round(client: &Client, topics: &[String; 3], records: u64) -> Result<Ro
     let mut config = TransactionConfig::new("tidemill-bench");
     // As in Kafka, a commit returns when it is durable.
     config.wait_until_visible = false;
-    let mut producer = client.transactional_producer(config.clone()).await.map_err(|e| failed(&e))?;
+    let mut producer = client.transactional_producer(config.clone()).await?;
     let plain_write = write_plain(client, plain, records).await?;
     let plain_read = read(client, plain, records).await?;
     let transactional_write = write_committing(&mut producer, committed, records).await?;
     let commit_ms = commit_latency(&mut producer, committed).await?;
     let visible = write_mixed(&mut producer, mixed, records / TRANSACTIONS).await?;
     // Waits for the markers of the last transaction.
-    client.transactional_producer(config).await.map_err(|e| failed(&e))?;
+    client.transactional_producer(config).await?;
     let committed_read = read(client, mixed, visible).await?;
     Ok(Round { plain_write, transactional_write, commit_ms, plain_read, committed_read })
 }
@@ -136,8 +131,8 @@ fn transaction_error(error: &tidemill_client::TransactionError) -> CliError {
 }
 
 async fn write_plain(client: &Client, topic: &str, records: u64) -> Result<f64, CliError> {
-    let producer = client.producer(ProducerConfig::default()).await.map_err(|e| failed(&e))?;
-    let topic = producer.topic(topic).await.map_err(|e| failed(&e))?;
+    let producer = client.producer(ProducerConfig::default()).await?;
+    let topic = producer.topic(topic).await?;
     let mut payload = Payload::new(RECORD_BYTES, None);
     let begin = Instant::now();
     for n in 0..records {
@@ -160,7 +155,7 @@ async fn write_committing(
     topic: &str,
     records: u64,
 ) -> Result<f64, CliError> {
-    let topic = producer.topic(topic).await.map_err(|e| failed(&e))?;
+    let topic = producer.topic(topic).await?;
     let mut payload = Payload::new(RECORD_BYTES, None);
     let begin = Instant::now();
     let mut commit_at = begin + COMMIT_INTERVAL;
@@ -178,7 +173,7 @@ async fn write_committing(
 
 /// The median time of a commit whose records, one in each partition, are already acknowledged.
 async fn commit_latency(producer: &mut TransactionalProducer, topic: &str) -> Result<f64, CliError> {
-    let topic = producer.topic(topic).await.map_err(|e| failed(&e))?;
+    let topic = producer.topic(topic).await?;
     let mut times = Vec::with_capacity(COMMITS);
     for _ in 0..COMMITS {
         for partition in 0..PARTITIONS {
@@ -196,7 +191,7 @@ async fn commit_latency(producer: &mut TransactionalProducer, topic: &str) -> Re
 
 /// Writes transactions of `size` records, and returns the number of committed records.
 async fn write_mixed(producer: &mut TransactionalProducer, topic: &str, size: u64) -> Result<u64, CliError> {
-    let topic = producer.topic(topic).await.map_err(|e| failed(&e))?;
+    let topic = producer.topic(topic).await?;
     let mut payload = Payload::new(RECORD_BYTES, None);
     for transaction in 0..TRANSACTIONS {
         for n in 0..size {

@@ -179,6 +179,12 @@ fn connect_failed(e: &ClientError) -> CliError {
     }
 }
 
+impl From<ClientError> for CliError {
+    fn from(error: ClientError) -> Self {
+        failed(&error)
+    }
+}
+
 /// A client's error as the user sees it.
 pub fn failed(e: &ClientError) -> CliError {
     let code = e.code.unwrap_or(ErrorCode::NotReady);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use tidemill_client::{At, Client, OffsetQuery, TopicPartition};
 
-use crate::{connect::failed, error::CliError};
+use crate::error::CliError;
 
 /// All partitions of a topic.
 pub fn partitions<'a>(
@@ -13,7 +13,7 @@ pub fn partitions<'a>(
     topic: &'a str,
 ) -> BoxFuture<'a, Result<Vec<TopicPartition>, CliError>> {
     Box::pin(async move {
-        let count = client.partitions(topic).await.map_err(|e| failed(&e))?;
+        let count = client.partitions(topic).await?;
         let topic: Arc<str> = topic.into();
         Ok((0..count).map(|partition| TopicPartition { topic: topic.clone(), partition }).collect())
     })
@@ -28,7 +28,7 @@ pub fn offsets<'a>(
     Box::pin(async move {
         let query = |p: &TopicPartition| OffsetQuery { topic: p.topic.clone(), partition: p.partition, at };
         let queries: Vec<_> = partitions.iter().map(query).collect();
-        let found = client.list_offsets(&queries).await.map_err(|e| failed(&e))?;
+        let found = client.list_offsets(&queries).await?;
         Ok(found.into_iter().map(|r| r.offset).collect())
     })
 }

@@ -139,8 +139,8 @@ impl<'a> Copier<'a> {
         config.timeout = args.transaction_timeout;
         config.commit_interval = args.commit_interval;
         config.producer = args.producer.config();
-        let pipeline = client.pipeline(group, config).await.map_err(|e| failed(&e))?;
-        let target = pipeline.topic(&args.target).await.map_err(|e| failed(&e))?;
+        let pipeline = client.pipeline(group, config).await?;
+        let target = pipeline.topic(&args.target).await?;
         let what = format!("copy {} to {}", args.source, args.target);
         Ok(Self {
             client,
@@ -187,7 +187,7 @@ impl<'a> Copier<'a> {
         match event {
             PipelineEvent::Read(Event::Batch(batch)) => {
                 // Either topic may have grown. Both counts are cached.
-                let sources = self.client.partitions(&self.args.source).await.map_err(|e| failed(&e))?;
+                let sources = self.client.partitions(&self.args.source).await?;
                 self.send(&batch, sources == self.target.partitions()).await.map_err(|e| self.failed(&e))?;
             }
             PipelineEvent::Read(Event::Gap(gap)) if gap.kind != GapKind::Compacted => {
@@ -245,8 +245,7 @@ impl<'a> Copier<'a> {
             return Ok(false);
         }
         let all: Vec<TopicPartition> = ends.keys().cloned().collect();
-        let committed =
-            self.client.groups().committed(&self.args.group, &all).await.map_err(|e| failed(&e))?;
+        let committed = self.client.groups().committed(&self.args.group, &all).await?;
         Ok(committed.iter().all(|c| c.offset >= ends.get(&c.source).copied()))
     }
 

@@ -1,6 +1,6 @@
 //! Messages for the events of a consumer that are not records.
 
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{error::CliError, output};
 use tidemill_client::{ErrorCode, Event, Gap, GapKind};
 
 /// What is said about a gap.
@@ -32,7 +32,7 @@ pub fn trouble(event: Event) -> Result<(), CliError> {
             output::note(&format!("warning: {source}: {error}; retrying"));
             Ok(())
         }
-        Event::Failed { error, .. } => Err(failed(&error)),
+        Event::Failed { error, .. } => Err(error.into()),
     }
 }
 

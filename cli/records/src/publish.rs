@@ -102,7 +102,7 @@ pub fn run(global: &Global, host: &VirtualHost, mut args: PublishArgs) -> Result
 impl Publisher<'_> {
     async fn publish_lines(&mut self, input: Box<dyn Read + Send>) -> Result<(), CliError> {
         // A wrong name is reported before anybody types.
-        self.exchanges.describe(&self.args.name).await.map_err(|e| failed(&e))?;
+        self.exchanges.describe(&self.args.name).await?;
         let (mut blocks, mut number) = (lines::start(input)?, 0);
         while let Some(block) = blocks.recv().await {
             let block = block.map_err(input_failed)?;

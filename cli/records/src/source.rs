@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_cli_common::{connect::failed, error::CliError, partitions::offsets};
+use tidemill_cli_common::{error::CliError, partitions::offsets};
 use tidemill_client::{At, Client, ClientError, Consumer, ConsumerConfig, Event, Start, TopicPartition};
 
 use crate::ends::{Ends, refuse_recreated};
@@ -31,14 +31,14 @@ impl Source {
     /// All partitions of topics, also those that are added later.
     pub(crate) async fn follow(client: &Client, topics: &[String], start: Start) -> Result<Self, CliError> {
         let mut consumer = client.consumer(ConsumerConfig::default());
-        consumer.assign_topics(topics.iter().map(|t| (t, start))).await.map_err(|e| failed(&e))?;
+        consumer.assign_topics(topics.iter().map(|t| (t, start))).await?;
         Ok(Self { consumer, ends: None })
     }
 
     /// One partition.
     pub(crate) fn one(client: &Client, topic: &str, partition: u32, start: Start) -> Result<Self, CliError> {
         let mut consumer = client.consumer(ConsumerConfig::default());
-        consumer.assign([(topic, partition, start)]).map_err(|e| failed(&e))?;
+        consumer.assign([(topic, partition, start)])?;
         Ok(Self { consumer, ends: None })
     }
 
@@ -72,7 +72,7 @@ impl Source {
             // The earliest one may move on until it is read.
             let at = |from: i64| if start == Start::Earliest { start } else { Start::Offset(from) };
             let assigned = open.map(|(p, from, _)| (&*p.topic, p.partition, at(*from)));
-            consumer.assign(assigned).map_err(|e| failed(&e))?;
+            consumer.assign(assigned)?;
             Ok(Self { consumer, ends: Some(Ends::new(bounds)) })
         })
     }
@@ -85,17 +85,13 @@ impl Source {
     ) -> Result<Self, CliError> {
         let mut consumer = client.consumer(ConsumerConfig::default());
         let open = bounds.iter().filter(|(_, from, end)| follow || from < end);
-        consumer
-            .assign(open.map(|(p, from, _)| (&*p.topic, p.partition, Start::Offset(*from))))
-            .map_err(|e| failed(&e))?;
+        consumer.assign(open.map(|(p, from, _)| (&*p.topic, p.partition, Start::Offset(*from))))?;
         Ok(Self { consumer, ends: (!follow).then(|| Ends::new(bounds)) })
     }
 
     /// Goes on at `offset`, after a batch that cannot be read.
     pub fn skip(&mut self, partition: &TopicPartition, offset: i64) -> Result<(), CliError> {
-        self.consumer
-            .seek(&partition.topic, partition.partition, Start::Offset(offset))
-            .map_err(|e| failed(&e))
+        Ok(self.consumer.seek(&partition.topic, partition.partition, Start::Offset(offset))?)
     }
 
     /// The partitions that are not at their ends, with these.
@@ -114,12 +110,12 @@ impl Source {
     pub fn next(&mut self, wait: Duration) -> BoxFuture<'_, Result<Step, CliError>> {
         Box::pin(async move {
             let Some(ends) = &mut self.ends else {
-                return Ok(Step::Events(self.consumer.poll(wait).await.map_err(|e| failed(&e))?));
+                return Ok(Step::Events(self.consumer.poll(wait).await?));
             };
             if ends.is_done() {
                 return Ok(Step::Done);
             }
-            let came = self.consumer.poll(wait.min(LOOK)).await.map_err(|e| failed(&e))?;
+            let came = self.consumer.poll(wait.min(LOOK)).await?;
             let mut ended = Vec::new();
             if came.is_empty() {
                 let at_end: Vec<_> = ends
@@ -136,7 +132,7 @@ impl Source {
                 ended.extend(end);
             }
             for p in ended {
-                self.consumer.pause(&p.topic, p.partition).map_err(|e| failed(&e))?;
+                self.consumer.pause(&p.topic, p.partition)?;
             }
             Ok(Step::Events(events))
         })

@@ -2,7 +2,6 @@
 
 use clap::Args;
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     output,
     values::{joined_pairs, key_value},
@@ -85,7 +84,7 @@ pub(super) async fn bind(client: &Client, args: BindingArgs) -> Result<(), CliEr
     let binding = args.binding()?;
     let exchanges = client.exchanges();
     let stopped = StoppedBefore::read(client).await;
-    let is_new = exchanges.bind(v1::Binding::from(&binding)).await.map_err(|e| failed(&e))?;
+    let is_new = exchanges.bind(v1::Binding::from(&binding)).await?;
     stopped.warn_of_new(client).await;
     if !binding.key.is_empty() {
         output::warn(match exchanges.describe(binding.source.as_str()).await {
@@ -115,7 +114,7 @@ pub(super) async fn unbind(
         confirm.ask(format!("this removes {} bindings of exchange {}", found.len(), wanted.source)).await?;
     }
     for (binding, ..) in &found {
-        exchanges.unbind(v1::Binding::from(binding)).await.map_err(|e| failed(&e))?;
+        exchanges.unbind(v1::Binding::from(binding)).await?;
         output::print(&format!("unbound: {binding}\n"))?;
     }
     Ok(())

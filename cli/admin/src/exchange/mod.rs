@@ -6,14 +6,9 @@ pub(crate) mod show;
 
 use clap::Subcommand;
 use tidemill_cli_common::{
-    connect::{self, failed},
-    error::CliError,
-    global::Global,
-    output,
-    stored_name::VirtualHost,
-    table::Output,
+    connect, error::CliError, global::Global, output, stored_name::VirtualHost, table::Output,
 };
-use tidemill_client::{Client, Exchanges, v1};
+use tidemill_client::{Client, v1};
 use tidemill_crd::exchange::OnRefusal;
 use tidemill_routing::ON_REFUSAL;
 use tidemill_types::exchange::HASH_HEADER;
@@ -134,10 +129,6 @@ pub enum Request {
     },
 }
 
-async fn describe(exchanges: &Exchanges, name: &str) -> Result<v1::Exchange, CliError> {
-    exchanges.describe(name).await.map_err(|e| failed(&e))
-}
-
 impl Request {
     /// The names of the exchanges that it refers to. `describe` tries a declared name itself.
     fn exchanges(&mut self) -> Vec<&mut String> {
@@ -199,7 +190,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
                     .collect(),
             };
             let stopped = StoppedBefore::read(&client).await;
-            let created = exchanges.create(&name, config).await.map_err(|e| failed(&e))?;
+            let created = exchanges.create(&name, config).await?;
             stopped.warn_of_new(&client).await;
             if !created.created {
                 output::note(&format!("note: exchange {name} already exists"));
@@ -216,7 +207,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
                 return Err(CliError::usage("exchange alter", "no change was given")
                     .help("`tidemill exchange alter --help` lists the options"));
             }
-            let stored = describe(&exchanges, &name).await?;
+            let stored = exchanges.describe(&name).await?;
             let mut config = stored.config.unwrap_or_default();
             config.alternate = alternate.unwrap_or(config.alternate);
             config.delay_header = delay_header.unwrap_or(config.delay_header);
@@ -232,12 +223,12 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             let request =
                 v1::ApplyExchangeRequest { name: name.clone(), config, version, ..Default::default() };
             let stopped = StoppedBefore::read(&client).await;
-            exchanges.apply(request).await.map_err(|e| failed(&e))?;
+            exchanges.apply(request).await?;
             stopped.warn_of_new(&client).await;
-            show::definition(output, &describe(&exchanges, &name).await?)
+            show::definition(output, &exchanges.describe(&name).await?)
         }
         Request::List { search, output } => {
-            let mut all = exchanges.list().await.map_err(|e| failed(&e))?;
+            let mut all = exchanges.list().await?;
             all.retain(|exchange| host.contains(&exchange.name));
             show::list(output, all, search.as_deref())
         }
@@ -254,11 +245,11 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
         }
         Request::Route(args) => route::run(&exchanges, args).await,
         Request::Delete { name, if_unused, confirm } => {
-            let bindings = describe(&exchanges, &name).await?.bindings;
+            let bindings = exchanges.describe(&name).await?.bindings;
             confirm.ask(format!("this deletes exchange {name}, which has {bindings} bindings")).await?;
             let request =
                 v1::DeleteExchangeRequest { name: name.clone(), if_unused, claim_uid: String::new() };
-            exchanges.delete(request).await.map_err(|e| failed(&e))?;
+            exchanges.delete(request).await?;
             output::print(&format!("exchange {name} deleted\n"))
         }
     }

@@ -3,7 +3,6 @@
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     output,
     table::{self, Output},
@@ -50,7 +49,7 @@ pub(super) async fn run(exchanges: &Exchanges, args: RouteArgs) -> Result<(), Cl
         routing_key: args.key.unwrap_or_default(),
         headers: args.headers.into_iter().map(header).collect(),
     };
-    let explained = exchanges.explain(request).await.map_err(|e| failed(&e))?;
+    let explained = exchanges.explain(request).await?;
     let (mut names, mut rows, mut routes) = (String::new(), Vec::new(), Vec::new());
     for route in explained.routes {
         let binding = decoded(route.binding.unwrap_or_default())?;

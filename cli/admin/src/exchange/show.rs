@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     output,
     table::{self, Output, Row},
@@ -38,7 +37,7 @@ pub(crate) async fn fetch_bindings(
 ) -> Result<Vec<Listed>, CliError> {
     let request = v1::ListBindingsRequest { source, destination, ..Default::default() };
     let mut all = Vec::new();
-    for listed in exchanges.bindings(request).await.map_err(|e| failed(&e))? {
+    for listed in exchanges.bindings(request).await? {
         all.push((
             decoded(listed.binding.unwrap_or_default())?,
             listed.claim.map(|claim| claim.owner),

@@ -9,12 +9,7 @@ mod show;
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use tidemill_cli_common::{
-    connect::{self, failed},
-    error::CliError,
-    global::Global,
-    table::Output,
-};
+use tidemill_cli_common::{connect, error::CliError, global::Global, table::Output};
 use tidemill_client::{Client, ResetTo};
 
 use crate::{
@@ -137,7 +132,7 @@ async fn delete(client: &Client, name: &str, confirm: Confirm) -> Result<(), Cli
         };
         confirm.ask(question).await?;
     }
-    groups.delete(name).await.map_err(|e| failed(&e))
+    Ok(groups.delete(name).await?)
 }
 
 /// Runs it.

@@ -4,7 +4,6 @@ use std::{io::Read, path::Path};
 
 use serde::{Deserialize, Serialize};
 use tidemill_cli_common::{
-    connect::failed,
     error::{CliError, json_reason, unreadable},
     output,
 };
@@ -38,7 +37,7 @@ struct Offset {
 }
 
 pub(super) async fn export(client: &Client, name: &str) -> Result<(), CliError> {
-    let all = client.groups().committed(name, &[]).await.map_err(|e| failed(&e))?;
+    let all = client.groups().committed(name, &[]).await?;
     let offsets: Vec<Offset> = all
         .into_iter()
         .filter_map(|c| {

@@ -1,10 +1,6 @@
 //! `group alter`, and the retention of offsets in `group describe`.
 
-use tidemill_cli_common::{
-    connect::{failed, lookup_failed},
-    error::CliError,
-    output,
-};
+use tidemill_cli_common::{connect::lookup_failed, error::CliError, output};
 use tidemill_client::{ErrorCode, Groups, v1};
 use tidemill_types::{
     group::{UNLIMITED_OFFSETS_RETENTION_MS, offsets_retention_limit},
@@ -41,7 +37,7 @@ pub(super) async fn alter(groups: &Groups, name: &str, ms: u64) -> Result<(), Cl
         Ok(described) => described.declaration.and_then(|declaration| declaration.claim),
         // A group can be configured before its first member joins.
         Err(e) if e.code == Some(ErrorCode::UnknownGroup) && stored.is_some() => None,
-        Err(e) => return Err(failed(&e)),
+        Err(e) => return Err(e.into()),
     };
     let (config, version) = stored.unwrap_or_default();
     if is_queue(&config) {
@@ -53,7 +49,7 @@ pub(super) async fn alter(groups: &Groups, name: &str, ms: u64) -> Result<(), Cl
         return Ok(());
     }
     let config = v1::GroupConfig { offsets_retention_ms: ms, ..config };
-    groups.configure(name, Some(config), Some(version)).await.map_err(|e| failed(&e))?;
+    groups.configure(name, Some(config), Some(version)).await?;
     if let Some(claim) = claim {
         let in_manifest = tidemill_crd::plan::is_manifest_uid(&claim.uid);
         let reverts = if in_manifest { "the next `tidemill apply`" } else { "the operator" };

@@ -5,7 +5,7 @@
 use std::slice;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{error::CliError, output};
 use tidemill_client::{Client, ErrorCode, ResetTo, TopicPartition, v1};
 
 use super::reset;
@@ -24,7 +24,7 @@ pub(super) async fn plan(
     // Every dry run reports the selected partitions and their committed offsets.
     let current = match client.groups().reset(name, topics, partitions, &ResetTo::Earliest, false).await {
         Ok(plan) => plan.changes,
-        Err(e) => return Err(reset::explain(client, name, failed(&e)).await),
+        Err(e) => return Err(reset::explain(client, name, e.into()).await),
     };
     if let Some(missing) = current.iter().find(|change| change.from < 0) {
         let why = format!("{}/{} has no committed offset", missing.topic, missing.partition);
@@ -52,6 +52,5 @@ async fn shifted(
 ) -> Result<Vec<v1::OffsetChange>, CliError> {
     let to = ResetTo::Offset(current.from.saturating_add(count).max(0));
     let (topics, partitions) = (slice::from_ref(&current.topic), [current.partition]);
-    let plan = client.groups().reset(name, topics, &partitions, &to, false).await;
-    Ok(plan.map_err(|e| failed(&e))?.changes)
+    Ok(client.groups().reset(name, topics, &partitions, &to, false).await?.changes)
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     output,
     table::{self, Output, Row},
@@ -20,7 +19,7 @@ use crate::queue;
 const CONCURRENCY: usize = 16;
 
 pub(super) async fn list(client: &Client, form: Output) -> Result<(), CliError> {
-    let mut all = client.groups().list().await.map_err(|e| failed(&e))?;
+    let mut all = client.groups().list().await?;
     if form != Output::Name {
         use_states_of_queues(client, &mut all.groups).await;
     }
@@ -69,9 +68,9 @@ fn json_of(g: &v1::GroupSummary) -> Value {
 }
 
 pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Result<(), CliError> {
-    let d = client.groups().describe(name).await.map_err(|e| failed(&e))?;
+    let d = client.groups().describe(name).await?;
     let mut s = d.summary.clone().unwrap_or_default();
-    let config = client.groups().config(name).await.map_err(|e| failed(&e))?.map(|(config, _)| config);
+    let config = client.groups().config(name).await?.map(|(config, _)| config);
     let is_queue = config.as_ref().is_some_and(retention::is_queue);
     let retention = retention::shown(config.as_ref(), d.declaration.as_ref());
     let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };

@@ -16,7 +16,7 @@ mod source_registry;
 
 use clap::Subcommand;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::{CliError, Exit},
     global::Global,
     output,
@@ -163,10 +163,10 @@ async fn create(
 ) -> Result<(), CliError> {
     output::warn(pattern_problems(&config));
     let request = v1::ApplyMirrorRequest { name, config: Some(config), dry_run: true, ..Default::default() };
-    let mut applied = mirrors.apply(request.clone()).await.map_err(|e| failed(&e))?;
+    let mut applied = mirrors.apply(request.clone()).await?;
     if applied.created {
         let request = v1::ApplyMirrorRequest { dry_run: false, ..request };
-        applied = mirrors.apply(request).await.map_err(|e| failed(&e))?;
+        applied = mirrors.apply(request).await?;
     } else if applied.changed {
         let what = format!("create mirror {}", request.name);
         return Err(CliError::new(what, "it exists with another configuration", ErrorCode::TopicExists)
@@ -186,7 +186,7 @@ async fn alter(mirrors: &Mirrors, name: String, settings: Settings, form: Output
     let config = settings.apply_to(stored);
     output::warn(pattern_problems(&config));
     let request = v1::ApplyMirrorRequest { name, config: Some(config), ..Default::default() };
-    let applied = mirrors.apply(request).await.map_err(|e| failed(&e))?;
+    let applied = mirrors.apply(request).await?;
     show::definition(form, &applied.mirror.unwrap_or_default())
 }
 
@@ -201,7 +201,7 @@ async fn resync(
     look_up(&mirrors, &name).await?;
     // The cluster skips a name that it does not have, because a manifest may be ahead of it.
     let request = v1::ListTopicsRequest { names: topics.clone(), ..Default::default() };
-    let found = client.control().list_topics(request).await.map_err(|e| failed(&e))?.topics;
+    let found = client.control().list_topics(request).await?.topics;
     if let Some(absent) = topics.iter().find(|topic| !found.iter().any(|state| state.name == **topic)) {
         return Err(CliError::new(
             "resync",
@@ -216,7 +216,7 @@ async fn resync(
     let resync = v1::MirrorResync { id: id.unwrap_or_else(|| uuid::Uuid::new_v4().to_string()), topics };
     let request = v1::ResyncTopicsRequest { name: name.clone(), resync: Some(resync) };
     // A generated ID can be known only from an earlier attempt of this call.
-    if mirrors.resync(request).await.map_err(|e| failed(&e))? || is_generated {
+    if mirrors.resync(request).await? || is_generated {
         output::note(&format!("note: `tidemill mirror describe {name}` shows the progress"));
         output::print(&format!("resync of {listed} requested\n"))
     } else {
@@ -234,7 +234,7 @@ async fn delete(mirrors: &Mirrors, name: String, confirm: Confirm) -> Result<(),
     let status = look_up(mirrors, &name).await?;
     confirm.ask(deletion_question(&name, &status)).await?;
     let request = v1::DeleteMirrorRequest { name: name.clone(), claim_uid: String::new() };
-    mirrors.delete(request).await.map_err(|e| failed(&e))?;
+    mirrors.delete(request).await?;
     note_unpromoted(&status);
     output::print(&format!("mirror {name} deleted\n"))
 }
@@ -247,10 +247,8 @@ async fn execute(client: Client, command: ManageCommand, quiet: bool) -> Result<
             create(&mirrors, name, config, output).await
         }
         ManageCommand::Alter { name, settings, output } => alter(&mirrors, name, settings, output).await,
-        ManageCommand::List { output } => show::list(output, &mirrors.list().await.map_err(|e| failed(&e))?),
-        ManageCommand::Describe { name, output } => {
-            show::describe(output, &mirrors.describe(&name).await.map_err(|e| failed(&e))?)
-        }
+        ManageCommand::List { output } => show::list(output, &mirrors.list().await?),
+        ManageCommand::Describe { name, output } => show::describe(output, &mirrors.describe(&name).await?),
         ManageCommand::Promote(args) => promote::run(&client, args).await,
         ManageCommand::Compare(args) => compare::run(&client, args, quiet).await,
         ManageCommand::Revert(args) => revert::run(&client, args, quiet).await,

@@ -90,14 +90,10 @@ pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliErr
         }
     }
     let request = v1::PromoteTopicsRequest { name: name.clone(), topics, forced: force, cancel };
-    mirrors.promote(request).await.map_err(|e| failed(&e))?;
+    mirrors.promote(request).await?;
     let chosen: BTreeSet<&str> = chosen.iter().map(|topic| topic.name.as_str()).collect();
     if cancel {
-        return report_cancellation(
-            &before,
-            &mirrors.describe(&name).await.map_err(|e| failed(&e))?,
-            &chosen,
-        );
+        return report_cancellation(&before, &mirrors.describe(&name).await?, &chosen);
     }
     if chosen.is_empty() && !no_wait {
         output::note("note: the command cannot wait for topics that you may not describe");
@@ -247,7 +243,7 @@ async fn wait_for(
 ) -> Result<v1::MirrorStatus, CliError> {
     let (started, mut printed) = (Instant::now(), Vec::new());
     loop {
-        let status = mirrors.describe(name).await.map_err(|e| failed(&e))?;
+        let status = mirrors.describe(name).await?;
         scope.warn_early(&status);
         let (waiting, left_out) = (blockers(&status, chosen)?, scope.left_out(&status));
         if !scope.is_forced && !left_out.is_empty() {

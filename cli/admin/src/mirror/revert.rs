@@ -5,7 +5,6 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     output,
     table::{self, Output},
@@ -63,7 +62,7 @@ async fn follow(
     quiet: bool,
 ) -> Result<Report, CliError> {
     let help = if request.dry_run { "this run has changed nothing; repeat the command" } else { UNFINISHED };
-    let events = client.revert_mirror(request).await.map_err(|e| failed(&e))?;
+    let events = client.revert_mirror(request).await?;
     Report::follow(events, shown, quiet).await.map_err(|error| error.help(help))
 }
 

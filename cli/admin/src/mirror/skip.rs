@@ -1,7 +1,7 @@
 //! `tidemill mirror skip`.
 
 use clap::Args;
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{error::CliError, output};
 use tidemill_client::{Mirrors, v1};
 
 use crate::confirm::Confirm;
@@ -28,7 +28,7 @@ pub(super) async fn run(mirrors: &Mirrors, args: SkipArgs) -> Result<(), CliErro
     let batch = format!("the batch at offset {offset} of {}/{partition}", topic.escape_debug());
     confirm.ask(format!("this leaves all records of {batch} out of the copy")).await?;
     let request = v1::SkipBatchRequest { name: name.clone(), topic, partition, offset };
-    if mirrors.skip_batch(request).await.map_err(|e| failed(&e))? {
+    if mirrors.skip_batch(request).await? {
         output::note(&format!("note: `tidemill mirror describe {name}` counts its offsets as lost"));
         output::print(&format!("{batch} is skipped\n"))
     } else {

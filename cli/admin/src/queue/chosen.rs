@@ -1,7 +1,7 @@
 //! Redrives or deletes the messages at given positions.
 
 use clap::Args;
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{error::CliError, output};
 use tidemill_client::{ErrorCode, Queues, v1};
 
 use crate::confirm::Confirm;
@@ -21,7 +21,7 @@ pub struct DeleteMessagesArgs {
 pub(super) async fn delete(queues: &Queues, args: DeleteMessagesArgs) -> Result<(), CliError> {
     let DeleteMessagesArgs { name, position: positions, confirm } = args;
     confirm.ask(format!("this deletes {} messages of queue {name}", positions.len())).await?;
-    let response = queues.delete_messages(&name, positions).await.map_err(|e| failed(&e))?;
+    let response = queues.delete_messages(&name, positions).await?;
     report(&name, ("delete messages of", "deleted"), &response)
 }
 
@@ -31,7 +31,7 @@ pub(super) async fn redrive(
     positions: Vec<String>,
     to: Option<&str>,
 ) -> Result<(), CliError> {
-    let response = queues.redrive_messages(name, positions, to).await.map_err(|e| failed(&e))?;
+    let response = queues.redrive_messages(name, positions, to).await?;
     report(name, ("redrive", "moved"), &response)
 }
 

@@ -182,7 +182,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             host.refuse("queue create", "begin the name with")?;
             let (form, request) = (args.output, args.request()?);
             let stopped = StoppedBefore::read(&client).await;
-            let queue = queues.create(request.clone()).await.map_err(|e| failed(&e))?;
+            let queue = queues.create(request.clone()).await?;
             stopped.warn_of_new(&client).await;
             warn_of_unused(&client, &request.settings, &queue).await;
             output::warn(no_effect::without_bucket(&client, &Config::new(&request.topic_config)).await);
@@ -196,7 +196,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
             }
             confirm_losses(&client, &name, &changes, confirm).await?;
             let stopped = StoppedBefore::read(&client).await;
-            let queue = queues.alter(&name, changes.clone()).await.map_err(|e| failed(&e))?;
+            let queue = queues.alter(&name, changes.clone()).await?;
             stopped.warn_of_new(&client).await;
             warn_of_unused(&client, &changes, &queue).await;
             show::definition(output, &queue)
@@ -221,7 +221,7 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
         Request::Extend { receipts, lease } => receipts.settle(&client, Settlement::Extend(lease)).await,
         Request::Purge(queue) => {
             queue.confirm(&client, "purges").await?;
-            let purged = queues.purge(&queue.name).await.map_err(|e| failed(&e))?;
+            let purged = queues.purge(&queue.name).await?;
             output::print(&format!("queue {}: {purged} messages purged\n", queue.name))
         }
         Request::Redrive { name, to, message, .. } if !message.is_empty() => {
@@ -230,16 +230,16 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
         Request::Redrive { name, to, max, .. } => redrive::run(&queues, &name, to.as_deref(), max).await,
         Request::DeleteMessages(args) => chosen::delete(&queues, args).await,
         Request::Pause { name } => {
-            queues.pause(&name).await.map_err(|e| failed(&e))?;
+            queues.pause(&name).await?;
             output::print(&format!("queue {name} paused\n"))
         }
         Request::Resume { name } => {
-            queues.resume(&name).await.map_err(|e| failed(&e))?;
+            queues.resume(&name).await?;
             output::print(&format!("queue {name} resumed\n"))
         }
         Request::Delete(queue) => {
             queue.confirm(&client, "deletes").await?;
-            queues.delete(&queue.name).await.map_err(|e| failed(&e))?;
+            queues.delete(&queue.name).await?;
             output::print(&format!("queue {} deleted\n", queue.name))
         }
     }
@@ -273,8 +273,7 @@ async fn confirm_losses(
 impl Receipts {
     async fn settle(self, client: &Client, settlement: Settlement) -> Result<(), CliError> {
         let total = self.receipt.len();
-        let refused =
-            client.queues().settle_all(&self.name, self.receipt, settlement).await.map_err(|e| failed(&e))?;
+        let refused = client.queues().settle_all(&self.name, self.receipt, settlement).await?;
         let Some((_, first)) = refused.first() else { return Ok(()) };
         if total == 1 {
             return Err(failed(first));

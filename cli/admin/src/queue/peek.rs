@@ -2,7 +2,7 @@
 
 use clap::{Args, ValueEnum};
 use serde_json::json;
-use tidemill_cli_common::{connect::failed, error::CliError, output, table};
+use tidemill_cli_common::{error::CliError, output, table};
 use tidemill_client::{Queues, v1};
 
 use super::receive::{json_of, start};
@@ -47,7 +47,7 @@ pub(super) async fn run(queues: &Queues, args: PeekArgs) -> Result<(), CliError>
     loop {
         let max_messages = u32::try_from(limit - count).unwrap_or(PAGE).min(PAGE);
         let request = v1::PeekMessagesRequest { queue: args.name.clone(), from, max_messages, max_bytes: 0 };
-        let page = queues.peek(request).await.map_err(|e| failed(&e))?;
+        let page = queues.peek(request).await?;
         output::write(&render(args.output, &page.messages, count == 0))?;
         (from, count) = (page.next, count + page.messages.len() as u64);
         if from.is_empty() || count >= limit {

@@ -56,7 +56,7 @@ pub(super) async fn run(queues: &Queues, args: ReceiveArgs) -> Result<(), CliErr
         lease_ms: args.lease.map(millis),
         ..v1::ReceiveRequest::default()
     };
-    let received = queues.receive_with(request).await.map_err(|e| failed(&e))?;
+    let received = queues.receive_with(request).await?;
     if !received.read_error.is_empty() {
         let why = tidemill_types::text::escape(&received.read_error);
         output::note(&format!("warning: the queue cannot read all of its messages: {why}"));
@@ -76,8 +76,7 @@ pub(super) async fn run(queues: &Queues, args: ReceiveArgs) -> Result<(), CliErr
         .map_err(|e| CliError::new("print the messages", e.to_string(), ErrorCode::Internal))?;
     if args.ack {
         let receipts = received.messages.into_iter().map(|m| m.receipt).collect();
-        let refused =
-            queues.settle_all(&args.name, receipts, Settlement::Acknowledge).await.map_err(|e| failed(&e))?;
+        let refused = queues.settle_all(&args.name, receipts, Settlement::Acknowledge).await?;
         if let Some((_, error)) = refused.first() {
             return Err(failed(error));
         }

@@ -1,10 +1,6 @@
 //! `tidemill queue redrive`.
 
-use tidemill_cli_common::{
-    connect::{failed, lookup_failed},
-    error::CliError,
-    output,
-};
+use tidemill_cli_common::{connect::lookup_failed, error::CliError, output};
 use tidemill_client::{ErrorCode, Queues, v1};
 
 /// The messages that a redrive moves: all that are neither leased nor moving already.
@@ -24,7 +20,7 @@ pub(super) async fn run(
     max: Option<u64>,
 ) -> Result<(), CliError> {
     let wanted = waiting(&counts(queues, name).await?).min(max.unwrap_or(u64::MAX));
-    let moved = queues.redrive(name, to, max).await.map_err(|e| failed(&e))?;
+    let moved = queues.redrive(name, to, max).await?;
     output::print(&format!("queue {name}: {moved} messages moved\n"))?;
     let after = counts(queues, name).await?;
     if after.in_flight > 0 && max.is_none_or(|max| moved < max) {

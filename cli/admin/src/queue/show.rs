@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     from::now_ms,
     stored_name::VirtualHost,
@@ -135,10 +134,10 @@ pub(super) async fn list(queues: &Queues, host: &VirtualHost, form: Output) -> R
         }
         match queues.describe(&queue.name).await {
             Err(e) if e.code == Some(ErrorCode::UnknownQueue) => Ok(None),
-            other => other.map(Some).map_err(|e| failed(&e)),
+            other => other.map(Some),
         }
     };
-    let mut all = queues.list().await.map_err(|e| failed(&e))?;
+    let mut all = queues.list().await?;
     all.retain(|queue| host.contains(&queue.name));
     let all: Vec<Option<v1::Queue>> =
         stream::iter(all).map(described).buffered(CONCURRENCY).try_collect().await?;
@@ -176,7 +175,7 @@ pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Resul
     let consumers = match queues.count_consumers(&queue.name).await {
         // Such a cluster cannot have any.
         Err(e) if matches!(e.code, Some(ErrorCode::Unsupported | ErrorCode::FeatureLevelTooLow)) => 0,
-        counted => counted.map_err(|e| failed(&e))?,
+        counted => counted?,
     };
     let counts = queue.counts.unwrap_or_default();
     let lines = [

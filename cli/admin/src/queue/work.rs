@@ -12,7 +12,7 @@ use std::{
 use clap::Args;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tidemill_cli_common::{
-    connect::{self, Signals, failed},
+    connect::{self, Signals},
     error::CliError,
     global::Global,
     output,
@@ -114,7 +114,7 @@ impl Worker {
                     jobs.spawn(self.clone().handle(message, lease));
                 }
                 Some(Err(e)) if e.retryable => warn(&format!("{e}; retrying")),
-                Some(Err(e)) => return Err(failed(&e)),
+                Some(Err(e)) => return Err(e.into()),
             }
         }
         Ok(())

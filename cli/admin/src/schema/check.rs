@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::{CliError, Exit},
     global::Global,
     table::Output,
@@ -89,7 +89,7 @@ async fn ask<'a>(
     for entry in &set.entries {
         let definition = resolver.definition(entry).map_err(|why| CliError::usage(&entry.at, why))?;
         let checked = ask_one(&schemas, &mut resolver, entry, definition, level.or(entry.level)).await;
-        results.push(checked.map_err(|e| failed(&e))?);
+        results.push(checked?);
     }
     Ok(())
 }

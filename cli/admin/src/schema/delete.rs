@@ -1,12 +1,7 @@
 //! `tidemill schema delete` and `erase`.
 
 use clap::Args;
-use tidemill_cli_common::{
-    connect::{self, failed},
-    error::CliError,
-    global::Global,
-    output,
-};
+use tidemill_cli_common::{connect, error::CliError, global::Global, output};
 use tidemill_client::{Client, v1};
 
 use super::names;
@@ -47,14 +42,14 @@ pub(super) async fn run(client: Client, args: DeleteArgs) -> Result<(), CliError
         .ask(format!("this {how}deletes {what}; stored records stay readable, but its producers can fail"))
         .await?;
     let request = v1::DeleteSubjectRequest { subject, version: number, permanent, claim_uid: String::new() };
-    let deleted = client.schemas().delete(request).await.map_err(|e| failed(&e))?;
+    let deleted = client.schemas().delete(request).await?;
     output::print(&format!("{what} {}deleted\n", if deleted.is_empty() { "was already " } else { how }))
 }
 
 pub(super) fn erase(global: &Global, &EraseArgs { id, sure }: &EraseArgs) -> Result<(), CliError> {
     sure.ask(&format!("records that were written with schema {id} become unreadable"))?;
     connect::run(global, |client| async move {
-        client.schemas().erase(id).await.map_err(|e| failed(&e))?;
+        client.schemas().erase(id).await?;
         output::print(&format!("schema {id} erased\n"))
     })
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::CliError,
     global::Global,
     output,
@@ -64,7 +64,7 @@ async fn register(schemas: &Schemas, set: &Set, dry_run: bool) -> Result<Vec<Row
             dry_run,
             ..Default::default()
         };
-        let response = schemas.apply(request).await.map_err(|e| failed(&e))?;
+        let response = schemas.apply(request).await?;
         let Some(version) = response.schema else {
             let why = format!("the schema is incompatible with subject {:?}:", entry.subject);
             return Err(CliError::new(&entry.at, why, ErrorCode::WrongState)

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_client::{Schemas, v1};
 use tidemill_crd::plan;
 
@@ -23,7 +23,7 @@ impl<'a> Resolver<'a> {
         let mut resolver = Self { entries: &set.entries, ..Self::default() };
         let mut targets = set.entries.iter().flat_map(|entry| &entry.references);
         if targets.any(|(_, target)| matches!(target, Target::Object { .. })) {
-            let subjects = schemas.subjects("", false).await.map_err(|e| failed(&e))?;
+            let subjects = schemas.subjects("", false).await?;
             resolver.claimed = subjects
                 .into_iter()
                 .filter_map(|s| Some((s.claim?.owner, (s.name, s.current_version))))

@@ -2,7 +2,6 @@
 
 use clap::Args;
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     table::{self, Output},
 };
@@ -39,9 +38,9 @@ pub(super) async fn run(client: Client, args: ConfigArgs) -> Result<(), CliError
             mode: args.mode.map(Into::into),
             force: args.force,
         };
-        schemas.configure(request).await.map_err(|e| failed(&e))?;
+        schemas.configure(request).await?;
     }
-    let subject = schemas.describe(&name).await.map_err(|e| failed(&e))?;
+    let subject = schemas.describe(&name).await?;
     if !name.is_empty() && subject.versions == 0 {
         tidemill_cli_common::output::note(&format!("note: subject {name:?} has no versions"));
     }

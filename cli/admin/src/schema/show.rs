@@ -5,7 +5,6 @@ use std::io::IsTerminal;
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     output,
     table::{self, Output, Row},
@@ -47,7 +46,7 @@ pub(super) async fn get(client: Client, args: GetArgs) -> Result<(), CliError> {
         include_deleted: args.number.is_some(),
         ..Default::default()
     });
-    let version = client.schemas().get(request).await.map_err(|e| failed(&e))?.schema.unwrap_or_default();
+    let version = client.schemas().get(request).await?.schema.unwrap_or_default();
     let definition = version.definition.as_ref().map_or("", |definition| &definition.text);
     let text = format!("{}\n", definition.trim_end_matches('\n'));
     // A file must get the schema itself, without escapes.
@@ -65,7 +64,7 @@ pub(super) async fn list(
     deleted: bool,
     form: Output,
 ) -> Result<(), CliError> {
-    let subjects = client.schemas().subjects(&prefix, deleted).await.map_err(|e| failed(&e))?;
+    let subjects = client.schemas().subjects(&prefix, deleted).await?;
     let row = |subject: &v1::Subject| Row {
         name: subject.name.clone(),
         columns: columns(&subject.name, subject),
@@ -92,8 +91,8 @@ pub(crate) async fn describe(client: &Client, name: &str, form: Output) -> Resul
     let schemas = client.schemas();
     let request =
         v1::ListSchemasRequest { subject: name.to_owned(), include_deleted: true, ..Default::default() };
-    let versions = schemas.versions(request).await.map_err(|e| failed(&e))?;
-    let subject = schemas.describe(name).await.map_err(|e| failed(&e))?;
+    let versions = schemas.versions(request).await?;
+    let subject = schemas.describe(name).await?;
     let row = |version: &v1::SchemaVersion| {
         let state = match version.deleted {
             true => "deleted",

@@ -7,11 +7,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use tidemill_cli_common::{
-    connect::{self, failed},
-    error::CliError,
-    global::Global,
-    stored_name::VirtualHost,
-    table::Output,
+    connect, error::CliError, global::Global, stored_name::VirtualHost, table::Output,
 };
 use tidemill_client::{Client, v1};
 use tidemill_types::units::parse_duration;
@@ -155,35 +151,35 @@ pub(crate) async fn ask(client: &Client, command: StatsCommand) -> Result<(), Cl
     match command {
         StatsCommand::Topics { sort, page } => {
             let request = v1::ListTopicStatisticsRequest { query: Some(page.query(sort)) };
-            show::topics(&page, &admin.topic_statistics(request).await.map_err(|e| failed(&e))?)
+            show::topics(&page, &admin.topic_statistics(request).await?)
         }
         StatsCommand::Groups { sort, topic, page } => {
             let request = v1::ListGroupStatisticsRequest {
                 query: Some(page.query(sort)),
                 topic: topic.unwrap_or_default(),
             };
-            show::groups(&page, &admin.group_statistics(request).await.map_err(|e| failed(&e))?)
+            show::groups(&page, &admin.group_statistics(request).await?)
         }
         StatsCommand::Queues { sort, topic, page } => {
             let request = v1::ListQueueStatisticsRequest {
                 query: Some(page.query(sort)),
                 topic: topic.unwrap_or_default(),
             };
-            show::queues(&page, &admin.queue_statistics(request).await.map_err(|e| failed(&e))?)
+            show::queues(&page, &admin.queue_statistics(request).await?)
         }
         StatsCommand::Connections { sort, page } => {
             let request = v1::ListConnectionsRequest { query: Some(page.query(sort)) };
-            show::connections(&page, &admin.connections(request).await.map_err(|e| failed(&e))?)
+            show::connections(&page, &admin.connections(request).await?)
         }
         StatsCommand::Workers { queue, host, sort, page } => {
             let queue = host.queue(client, &queue).await;
             let request = v1::ListWorkersRequest { query: Some(page.query(sort)), queue };
-            show::workers(&page, &admin.workers(request).await.map_err(|e| failed(&e))?)
+            show::workers(&page, &admin.workers(request).await?)
         }
         StatsCommand::Traffic { last, output } => {
             let request =
                 v1::DescribeTrafficRequest { span_ms: u64::try_from(last.as_millis()).unwrap_or(u64::MAX) };
-            show::traffic(output, &admin.traffic(request).await.map_err(|e| failed(&e))?)
+            show::traffic(output, &admin.traffic(request).await?)
         }
     }
 }

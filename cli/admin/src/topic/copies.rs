@@ -1,6 +1,6 @@
 //! More copies than there are bookies: that is allowed, because bookies come and go, and it is said.
 
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{error::CliError, output};
 use tidemill_client::Client;
 
 /// The copies that the user asks for by name; the last word counts.
@@ -11,7 +11,7 @@ pub(super) fn given(config: &[(String, String)]) -> Option<usize> {
 /// Says so when there are fewer bookies than copies that were asked for.
 pub(super) async fn warn(client: &Client, wanted: Option<usize>) -> Result<(), CliError> {
     let Some(wanted) = wanted else { return Ok(()) };
-    let status = client.admin().cluster_status().await.map_err(|e| failed(&e))?;
+    let status = client.admin().cluster_status().await?;
     let bookies = status.members.iter().filter(|m| m.role == "bookie" && m.live).count();
     if bookies < wanted {
         output::note(&format!(

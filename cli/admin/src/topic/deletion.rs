@@ -1,6 +1,6 @@
 //! The restorable deletion of one topic, which `topic delete --purge-after` and `delete topic` share.
 
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_client::{Client, ErrorCode, v1};
 use tidemill_crd::{plan, wire};
 use tidemill_types::units::format_millis;
@@ -14,7 +14,7 @@ pub(crate) async fn request(
     dry_run: bool,
 ) -> Result<v1::DeletionResult, CliError> {
     let request = v1::DeleteTopicsRequest { topics: vec![deletion.clone()], dry_run };
-    let mut response = client.control().delete_topics(request).await.map_err(|e| failed(&e))?;
+    let mut response = client.control().delete_topics(request).await?;
     let result = response.results.pop().unwrap_or_default();
     let Err(refusal) = wire::topic::deleted(&result) else { return Ok(result) };
     let code = if wire::topic::is_kept_for_queue(&result) {

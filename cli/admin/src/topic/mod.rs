@@ -132,10 +132,7 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
             TopicCommand::Create { name, partitions, config, if_not_exists, output } => {
                 let config = config.pairs();
                 let wanted = copies::given(&config);
-                let topic = admin
-                    .create_topic(&name, partitions, config.clone(), if_not_exists)
-                    .await
-                    .map_err(|e| failed(&e))?;
+                let topic = admin.create_topic(&name, partitions, config.clone(), if_not_exists).await?;
                 copies::warn(&client, wanted).await?;
                 warn_of_unused(&client, &config, &topic).await;
                 print(output, vec![topic])
@@ -149,16 +146,13 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
                 let wanted = copies::given(&config);
                 let warnings =
                     ownership::check(&client, &name, partitions, !config.is_empty(), force).await?;
-                let before = admin.describe([&name]).await.map_err(|e| failed(&e))?.topics.pop();
+                let before = admin.describe([&name]).await?.topics.pop();
                 if let Some(question) =
                     before.as_ref().and_then(|t| changes::irreversible(t, partitions, &config))
                 {
                     confirm.ask(question).await?;
                 }
-                let topic = admin
-                    .alter_topic(&name, partitions.unwrap_or(0), config.clone())
-                    .await
-                    .map_err(|e| failed(&e))?;
+                let topic = admin.alter_topic(&name, partitions.unwrap_or(0), config.clone()).await?;
                 if let Some(before) = before.filter(|_| !global.quiet) {
                     changes::lines(&before, &topic, &config)
                         .iter()
@@ -188,9 +182,7 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
 
 async fn list(client: &Client, args: TopicListArgs) -> Result<(), CliError> {
     match args.view() {
-        View::Plain(form) => {
-            print(form, client.admin().describe(Vec::<String>::new()).await.map_err(|e| failed(&e))?.topics)
-        }
+        View::Plain(form) => print(form, client.admin().describe(Vec::<String>::new()).await?.topics),
         View::Statistics(command) => Box::pin(stats::ask(client, command)).await,
     }
 }
@@ -240,7 +232,7 @@ fn print(form: Output, topics: Vec<v1::Topic>) -> Result<(), CliError> {
 }
 
 async fn describe(client: &Client, name: &str, form: Output) -> Result<(), CliError> {
-    let answer = client.admin().describe([name]).await.map_err(|e| failed(&e))?;
+    let answer = client.admin().describe([name]).await?;
     let Some(topic) = answer.topics.into_iter().next() else {
         return Err(failed(&tidemill_client::ClientError::new(
             tidemill_types::ErrorCode::UnknownTopic,

@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     from::now_ms,
     output,
@@ -53,7 +52,7 @@ pub(super) async fn delete(
         let queues = state::affected_queues(client, name).await;
         confirm.ask(format!("this permanently deletes topic {name} with {contents}{queues}")).await?;
     }
-    client.admin().delete_topic(name).await.map_err(|e| failed(&e))
+    Ok(client.admin().delete_topic(name).await?)
 }
 
 async fn delete_restorably(
@@ -132,7 +131,7 @@ pub(super) async fn truncate(
     }
     let mut rows = Vec::new();
     for (&TopicPartition { partition, .. }, cut) in selected.iter().zip(cuts) {
-        let done = client.admin().delete_records(name, partition, Some(cut)).await.map_err(|e| failed(&e))?;
+        let done = client.admin().delete_records(name, partition, Some(cut)).await?;
         rows.push(Row {
             name: format!("{name}/{partition}"),
             columns: vec![partition.to_string(), done.log_start.to_string(), done.high_watermark.to_string()],

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidemill_cli_common::{connect::failed, error::CliError, progress::time};
+use tidemill_cli_common::{error::CliError, progress::time};
 use tidemill_client::{Client, ClientError, v1};
 use tidemill_types::text::escape;
 
@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The topic with its claim and tombstone, if it exists.
 pub(super) async fn find(client: &Client, name: &str) -> Result<Option<v1::TopicState>, CliError> {
     let request = v1::ListTopicsRequest { names: vec![name.to_owned()], ..v1::ListTopicsRequest::default() };
-    Ok(client.control().list_topics(request).await.map_err(|e| failed(&e))?.topics.into_iter().next())
+    Ok(client.control().list_topics(request).await?.topics.into_iter().next())
 }
 
 /// The queues that read a topic.

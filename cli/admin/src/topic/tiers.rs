@@ -115,12 +115,12 @@ pub(super) async fn offload(
     form: Output,
 ) -> Result<(), CliError> {
     let admin = client.admin();
-    let found = admin.describe([name]).await.map_err(|e| failed(&e))?.topics.pop();
+    let found = admin.describe([name]).await?.topics.pop();
     let unknown =
         || ClientError::new(ErrorCode::UnknownTopic, format!("topic {name}: the topic does not exist"));
     let topic = found.ok_or_else(|| failed(&unknown()))?;
     let requests = stream::iter(&topic.partitions).map(|p| admin.offload_partition(name, p.index));
-    let mut tiers: Vec<_> = requests.buffered(CONCURRENCY).try_collect().await.map_err(|e| failed(&e))?;
+    let mut tiers: Vec<_> = requests.buffered(CONCURRENCY).try_collect().await?;
     if wait {
         wait_for_uploads(global, client, name, &mut tiers).await?;
         wait_for_recovery_point(client).await?;
@@ -142,7 +142,7 @@ async fn wait_for_recovery_point(client: &Client) -> Result<(), CliError> {
         let reason = status.map(|s| s.recovery_point_held_back_by).filter(|why| !why.is_empty());
         let may_pass = error.retryable || error.code == Some(ErrorCode::DeadlineExceeded);
         if !may_pass || reason.is_none() || reason == before {
-            return Err(failed(&error));
+            return Err(error.into());
         }
         before = reason;
     }
@@ -178,8 +178,7 @@ async fn wait_for_uploads(
             }
             Ok::<_, ClientError>(Some(t.error.clone()).filter(|error| !error.is_empty()))
         });
-        let errors: Vec<Option<String>> =
-            polls.buffered(CONCURRENCY).try_collect().await.map_err(|e| failed(&e))?;
+        let errors: Vec<Option<String>> = polls.buffered(CONCURRENCY).try_collect().await?;
         let uploaded = total.saturating_sub(left(tiers));
         let advanced = done.swap(uploaded, Relaxed) < uploaded;
         match errors.into_iter().flatten().next() {

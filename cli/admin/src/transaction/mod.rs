@@ -3,13 +3,7 @@
 mod show;
 
 use clap::Subcommand;
-use tidemill_cli_common::{
-    connect::{self, failed},
-    error::CliError,
-    global::Global,
-    output,
-    table::Output,
-};
+use tidemill_cli_common::{connect, error::CliError, global::Global, output, table::Output};
 use tidemill_client::Client;
 use tidemill_types::text::escape;
 
@@ -52,7 +46,7 @@ pub fn run(global: &Global, command: TransactionCommand) -> Result<(), CliError>
                 confirm
                     .ask(format!("this aborts the open transaction of {id}, and discards its records"))
                     .await?;
-                let aborted = client.transactions().abort(&id).await.map_err(|e| failed(&e))?;
+                let aborted = client.transactions().abort(&id).await?;
                 if aborted {
                     output::warn(unfinished(&client, &id).await);
                 }

@@ -4,7 +4,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     output,
     progress::span,
@@ -14,7 +13,7 @@ use tidemill_client::{Client, v1};
 use tidemill_types::{text::escape, units::format_millis};
 
 pub(super) async fn list(client: &Client, form: Output) -> Result<(), CliError> {
-    let all = client.transactions().list().await.map_err(|e| failed(&e))?;
+    let all = client.transactions().list().await?;
     if !all.missing.is_empty() {
         let n = all.missing.len();
         output::note(&format!("warning: the list is incomplete for {n} coordinators"));
@@ -39,7 +38,7 @@ pub(super) async fn list(client: &Client, form: Output) -> Result<(), CliError> 
 }
 
 pub(super) async fn describe(client: &Client, id: &str, form: Output) -> Result<(), CliError> {
-    let t = client.transactions().describe(id).await.map_err(|e| failed(&e))?;
+    let t = client.transactions().describe(id).await?;
     let list = |items: &[String]| if items.is_empty() { "-".to_owned() } else { items.join(", ") };
     let partitions: Vec<String> =
         t.partitions.iter().map(|p| format!("{}/{}", p.topic, p.partition)).collect();

@@ -7,13 +7,7 @@ mod settings;
 pub(crate) mod show;
 
 use clap::Subcommand;
-use tidemill_cli_common::{
-    connect::{self, failed},
-    error::CliError,
-    global::Global,
-    output,
-    table::Output,
-};
+use tidemill_cli_common::{connect, error::CliError, global::Global, output, table::Output};
 use tidemill_client::{Client, ErrorCode, v1};
 use tidemill_types::user::{EVERYONE, Password};
 
@@ -154,9 +148,7 @@ pub fn run(global: &Global, command: UserCommand) -> Result<(), CliError> {
 /// Runs `tidemill auth`.
 pub fn run_auth(global: &Global, command: &AuthCommand) -> Result<(), CliError> {
     let AuthCommand::Whoami { output } = *command;
-    connect::run(global, |client| async move {
-        show::caller(&client.users().whoami().await.map_err(|e| failed(&e))?, output)
-    })
+    connect::run(global, |client| async move { show::caller(&client.users().whoami().await?, output) })
 }
 
 /// Whether `tidemill apply` holds the claim. No operator then generates the user's token, or restores the user.
@@ -198,7 +190,7 @@ async fn execute(
             password: password.as_ref().map(|password| password.expose().to_owned()),
             remove_password,
         };
-        users.apply(request).await.map_err(|e| failed(&e))
+        users.apply(request).await
     };
     match command {
         UserCommand::Create { name, additions, confirm, output, .. } => {
@@ -260,10 +252,8 @@ async fn execute(
             let applied = apply(user.clone(), v1::CredentialAction::Generate, Some(user)).await?;
             show::with_secrets(applied, output, quiet)
         }
-        UserCommand::List { output } => show::all(&users.list().await.map_err(|e| failed(&e))?, output),
-        UserCommand::Describe { name, output } => {
-            show::one(&users.describe(&name).await.map_err(|e| failed(&e))?, output)
-        }
+        UserCommand::List { output } => show::all(&users.list().await?, output),
+        UserCommand::Describe { name, output } => show::one(&users.describe(&name).await?, output),
         UserCommand::Routes { name, stopped, unowned, output } => {
             Box::pin(routes::list(&client, name.as_deref(), (stopped, unowned), output)).await
         }
@@ -288,7 +278,7 @@ async fn delete(client: &Client, name: &str, confirm: Confirm) -> Result<(), Cli
     {
         deleted = users.delete(name, Some(claim.owner.as_str())).await;
     }
-    deleted.map_err(|e| failed(&e))?;
+    deleted?;
     Box::pin(routes::warn_of_stopped(client, name)).await;
     output::print(&format!("user {name} deleted\n"))
 }

@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     output,
     table::{self, Output, Row},
@@ -46,7 +45,7 @@ async fn fetch(client: &Client) -> Result<Vec<Route>, CliError> {
     let mut add = |kind, from, to, matching, owner: Option<v1::Owner>| {
         routes.extend(owner.map(|owner| Route { kind, from, to, matching, owner }));
     };
-    for queue in queue::state::all(client).await.map_err(|e| failed(&e))? {
+    for queue in queue::state::all(client).await? {
         let to = match queue.dead_letter_topic.as_str() {
             "" => queue::show::dead_letters(&queue),
             topic => format!("topic {topic}"),
@@ -56,7 +55,7 @@ async fn fetch(client: &Client) -> Result<Vec<Route>, CliError> {
     let listed = match client.exchanges().list().await {
         // Brokers without the service have no exchanges.
         Err(e) if e.code == Some(ErrorCode::Unsupported) => return Ok(routes),
-        listed => listed.map_err(|e| failed(&e))?,
+        listed => listed?,
     };
     for exchange in listed {
         let to = match (exchange.config.unwrap_or_default().alternate.as_str(), exchange.policies) {
@@ -105,7 +104,7 @@ async fn count_stopped(client: &Client, user: &str) -> Result<u64, CliError> {
             };
             Ok(fetch(client).await?.iter().filter(is_stopped).count() as u64)
         }
-        Err(e) => Err(failed(&e)),
+        Err(e) => Err(e.into()),
     }
 }
 

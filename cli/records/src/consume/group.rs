@@ -6,7 +6,7 @@ use std::{
 };
 
 use tidemill_cli_common::{
-    connect::{failed, lookup_failed},
+    connect::lookup_failed,
     error::CliError,
     output,
     partitions::{offsets, partitions},
@@ -95,7 +95,7 @@ async fn join<'a>(args: &ConsumeArgs, group: &'a str, client: &'a Client) -> Res
         session_timeout: args.session_timeout,
         ..GroupConsumerConfig::new(group, args.topics.iter())
     };
-    let consumer = client.group_consumer(config).await.map_err(|e| failed(&e))?;
+    let consumer = client.group_consumer(config).await?;
     let ends = args.until_end.then(|| Ends::new(all_ends.iter().map(|(p, end)| (p.clone(), -1, *end))));
     let (starts, printed, written) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     Ok(Member {
@@ -125,7 +125,7 @@ impl Member<'_> {
             let step = if self.ends.is_some() { LOOK } else { WAIT };
             let wait = args.idle.timeout.map_or(step, |t| t.saturating_sub(last.elapsed()).min(step));
             let events = tokio::select! {
-                events = self.consumer.poll(wait) => events.map_err(|e| failed(&e))?,
+                events = self.consumer.poll(wait) => events?,
                 () = stop.cancelled() => return Err(interrupted()),
             };
             if events.iter().any(|event| !matches!(event, GroupEvent::Read(read) if !idle::is_progress(read)))
@@ -200,7 +200,7 @@ impl Member<'_> {
             None => (Some(event), None),
         };
         if let Some(p) = &ended {
-            self.consumer.pause(&p.topic, p.partition).map_err(|e| failed(&e))?;
+            self.consumer.pause(&p.topic, p.partition)?;
         }
         let Some(mut event) = event else { return Ok(false) };
         if let Event::Batch(batch) = &mut event {
@@ -256,7 +256,7 @@ impl Member<'_> {
                 output::note(&format!("warning: {e}"));
                 Ok(())
             }
-            Err(e) => Err(failed(&e)),
+            Err(e) => Err(e.into()),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use clap::Args;
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{error::CliError, output};
 use tidemill_client::{Client, RecordRef, TopicPartition};
 use tidemill_schema::{Defaults, Format, Message};
 use tidemill_types::{
@@ -91,7 +91,7 @@ impl Decoder {
             return Ok(None);
         }
         if let Some(id) = args.schema_id {
-            client.schemas().by_id(id).await.map_err(|e| failed(&e))?;
+            client.schemas().by_id(id).await?;
         }
         let mut rules = HashMap::new();
         for topic in topics {

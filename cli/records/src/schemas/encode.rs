@@ -1,7 +1,7 @@
 //! `produce --encode`.
 
 use clap::Args;
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{error::CliError, output};
 use tidemill_client::{Client, ErrorCode, v1};
 use tidemill_schema::Message;
 use tidemill_types::{
@@ -103,7 +103,7 @@ impl PartEncoder {
         };
         let response = match client.schemas().get(request).await {
             Err(e) if is_optional && e.code == Some(ErrorCode::UnknownTopic) => return Ok(None),
-            response => response.map_err(|e| failed(&e))?,
+            response => response?,
         };
         let invalid = |why: String| CliError::usage(format!("cannot encode {}s", part.name()), why);
         let loaded = Loaded::parse(response).map_err(invalid)?;

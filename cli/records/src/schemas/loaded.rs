@@ -1,6 +1,6 @@
 //! Schemas and topic settings from the cluster.
 
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_client::{Client, v1};
 use tidemill_schema::{Format, Reference, Schema};
 use tidemill_types::{
@@ -38,7 +38,7 @@ impl Loaded {
 
 /// The settings for the keys and for the values of a topic.
 pub(super) async fn settings(client: &Client, topic: &str) -> Result<[Option<TopicSchema>; 2], CliError> {
-    let response = client.admin().describe([topic.to_owned()]).await.map_err(|e| failed(&e))?;
+    let response = client.admin().describe([topic.to_owned()]).await?;
     let config = response.topics.into_iter().flat_map(|topic| topic.config);
     let settings = config.filter(|(_, value)| !value.is_empty()).collect();
     Ok(Part::BOTH.map(|part| TopicSchema::of(topic, part, &settings)))

@@ -17,7 +17,7 @@ use std::{
 use bytesize::ByteSize;
 use clap::Args;
 use tidemill_cli_common::{
-    connect::{self, failed, interrupted},
+    connect::{self, interrupted},
     error::{CliError, Exit},
     global::Global,
     output,
@@ -92,7 +92,7 @@ async fn verify(
 ) -> Result<(), CliError> {
     let random = uuid::Uuid::new_v4().as_u64_pair();
     let topic = format!("tidemill-verify-{:012x}", random.0 >> 16);
-    client.admin().create_topic(&topic, args.partitions, [], false).await.map_err(|e| failed(&e))?;
+    client.admin().create_topic(&topic, args.partitions, [], false).await?;
     let result = tokio::select! {
         result = work(global, &args, &client, &topic, random.1, &stop) => result,
         () = stop.cancelled() => Err(interrupted("verify", "interrupted by a signal")),

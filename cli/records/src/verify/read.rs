@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_client::{Client, Consumer, ConsumerConfig, Event, GapKind, Start, TopicPartition};
 use tidemill_history::{Seen, View};
 use tokio::sync::watch;
@@ -31,13 +31,11 @@ pub(super) async fn live(
     patience: Duration,
 ) -> Result<Views, CliError> {
     let mut consumer = client.consumer(ConsumerConfig::default());
-    consumer
-        .assign(partitions.iter().map(|p| (&*p.topic, p.partition, Start::Offset(0))))
-        .map_err(|e| failed(&e))?;
+    consumer.assign(partitions.iter().map(|p| (&*p.topic, p.partition, Start::Offset(0))))?;
     let mut views = empty(&partitions);
     let mut last = Instant::now();
     loop {
-        let events = consumer.poll(LOOK).await.map_err(|e| failed(&e))?;
+        let events = consumer.poll(LOOK).await?;
         if !events.is_empty() || ends.has_changed().unwrap_or(false) {
             last = Instant::now();
         }
@@ -48,7 +46,7 @@ pub(super) async fn live(
             };
             take(&mut views, event, values)?;
             if let Some((p, next)) = corrupt {
-                consumer.seek(&p.topic, p.partition, Start::Offset(next)).map_err(|e| failed(&e))?;
+                consumer.seek(&p.topic, p.partition, Start::Offset(next))?;
             }
         }
         if let Some(ends) = &*ends.borrow_and_update() {

@@ -9,7 +9,7 @@ use std::{
     time::Instant,
 };
 
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_client::{
     Client, ClientError, Delivery, ErrorCode, NotDelivered, SendRecord, TopicHandle, TransactionConfig,
     TransactionError, TransactionalProducer, v1,
@@ -60,8 +60,8 @@ pub(super) async fn write(
     for index in 0..plan.producers {
         let mut config = TransactionConfig::new(format!("{topic}-{index}"));
         config.producer = plan.config.clone();
-        let producer = client.transactional_producer(config.clone()).await.map_err(|e| failed(&e))?;
-        let topic = producer.topic(topic).await.map_err(|e| failed(&e))?;
+        let producer = client.transactional_producer(config.clone()).await?;
+        let topic = producer.topic(topic).await?;
         writers.push(Writer {
             client: client.clone(),
             plan: plan.clone(),
@@ -81,7 +81,7 @@ pub(super) async fn write(
     let mut transactions = Vec::new();
     while let Some(done) = tasks.join_next().await {
         let panicked = |e| CliError::new("verify", format!("a producer failed: {e}"), ErrorCode::Internal);
-        let writer = done.map_err(panicked)?.map_err(|e| failed(&e))?;
+        let writer = done.map_err(panicked)??;
         written.sent[writer.index as usize] = writer.sent;
         written.first_failure = written.first_failure.or(writer.first_failure);
         transactions.extend(writer.transactions);

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_client::{
     Client, Delivery, ErrorCode, NotDelivered, Producer, ProducerConfig, ProducerError, SendRecord,
     TopicHandle,
@@ -60,8 +60,8 @@ pub(super) async fn write(
     // The clock of the load starts when all producers are there.
     let mut ready = Vec::new();
     for _ in 0..plan.producers {
-        let producer = client.producer(plan.config.clone()).await.map_err(|e| failed(&e))?;
-        let handle = producer.topic(topic).await.map_err(|e| failed(&e))?;
+        let producer = client.producer(plan.config.clone()).await?;
+        let handle = producer.topic(topic).await?;
         ready.push((producer, handle));
     }
     let begin = Instant::now();

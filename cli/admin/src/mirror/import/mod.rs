@@ -127,16 +127,14 @@ fn registry(args: &ImportArgs) -> Result<Option<RegistryLogin>, CliError> {
 
 /// Whether the cluster has a built-in administrator, and cannot yet store another user with its name.
 async fn reserves_admin(client: &Client, stored: &[v1::User]) -> Result<bool, CliError> {
-    let level = client.control().get_feature_level(v1::GetFeatureLevelRequest::default()).await;
-    if level.map_err(|e| connect::failed(&e))?.level >= STORED_ADMIN_LEVEL
-        || stored.iter().any(|user| user.name == ADMIN)
-    {
+    let level = client.control().get_feature_level(v1::GetFeatureLevelRequest::default()).await?.level;
+    if level >= STORED_ADMIN_LEVEL || stored.iter().any(|user| user.name == ADMIN) {
         return Ok(false);
     }
     match client.users().describe(ADMIN).await {
         Ok(_) => Ok(true),
         Err(error) if error.code == Some(ErrorCode::UnknownUser) => Ok(false),
-        Err(error) => Err(connect::failed(&error)),
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -161,7 +159,7 @@ async fn import(
     })?;
     let mut login = registry(args)?;
     if login.is_some() {
-        let mirrors = client.mirrors().list().await.map_err(|e| connect::failed(&e))?;
+        let mirrors = client.mirrors().list().await?;
         if mirrors.iter().any(|mirror| !mirror.schema_registry.is_empty()) {
             findings.add(Severity::Note, "SchemasSkipped", "", "the schemas are left to the mirror");
             login = None;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemill_cli_common::{connect, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_client::{Client, v1};
 use tidemill_kafka_client::schema_import::{
     ImportProblem,
@@ -73,7 +73,7 @@ pub(crate) async fn transfer(
     let mut room = (0, 0);
     for request in requests::split(snapshot, &mut outcome.problems) {
         let request = v1::ImportSchemasRequest { dry_run, partial: true, ..request };
-        let response = client.import_schemas(request).await.map_err(|e| connect::failed(&e))?;
+        let response = client.import_schemas(request).await?;
         room = (response.free_versions, response.free_bytes);
         for found in response.problems {
             let kind = [Unsupported, Warning].into_iter().find(|kind| kind.name() == found.kind);
