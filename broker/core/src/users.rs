@@ -207,10 +207,18 @@ impl Users {
         after: Option<UserName>,
     ) -> BoxFuture<'a, Result<(Vec<UserInfo>, bool), RequestError>> {
         Box::pin(async move {
-            authorize(ctx, Permission::Describe, Resource::User("*"))?;
-            let page = self.read_user_page(ctx, after).await?;
+            let page = self.user_page(ctx, after).await?;
             Ok((page.users.into_iter().map(UserInfo::from).collect(), page.more))
         })
+    }
+
+    async fn user_page(
+        &self,
+        ctx: &RequestContext,
+        after: Option<UserName>,
+    ) -> Result<UserPage, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::User("*"))?;
+        self.read_user_page(ctx, after).await
     }
 
     async fn read_user_page(
