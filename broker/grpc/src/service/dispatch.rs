@@ -33,23 +33,6 @@ pub(super) async fn call_admin<'a, Q, R, F: Future<Output = Result<R, RequestErr
     handler(slot.get().map_err(status)?, ctx, request.into_inner()).await.map(Response::new).map_err(status)
 }
 
-/// Like [`call`], for a list that grows with the cluster.
-pub(super) async fn call_list<'a, Q, R: prost::Message, F: Future<Output = Result<R, RequestError>>>(
-    slot: &'a BrokerSlot,
-    request: Request<Q>,
-    handler: impl FnOnce(&'a Arc<Broker>, RequestContext, Q) -> F,
-) -> Reply<R> {
-    let (ctx, broker) = (context::of(&request)?, slot.get().map_err(status)?);
-    listed(
-        broker,
-        &ctx,
-        broker.metadata().listing_bytes(),
-        handler(broker, ctx.clone(), request.into_inner()),
-    )
-    .await
-    .map_err(status)
-}
-
 /// The memory that it takes to build a list of topics, groups or queues.
 pub(super) fn object_list_bytes(broker: &Broker) -> usize {
     broker.metadata().listing_bytes()

@@ -12,8 +12,11 @@ use tidemill_proto::v1::{self, groups_server::Groups};
 use tidemill_types::Version;
 use tonic::{Request, Status, Streaming};
 
-use super::dispatch::{Reply, call, call_admin, call_list};
-use crate::convert::{error, group, group_config, membership, offsets, optional};
+use super::dispatch::{Reply, call, call_admin, listed, object_list_bytes};
+use crate::{
+    context,
+    convert::{error, group, group_config, membership, offsets, optional},
+};
 
 /// With this setting, `ConfigureGroup` only validates. Older brokers refuse it, whereas they would ignore a new field.
 const VALIDATE_ONLY: &str = "queue.validate.only";
@@ -143,14 +146,16 @@ impl Groups for GroupService {
     }
 
     async fn list_groups(&self, request: Request<v1::ListGroupsRequest>) -> Reply<v1::ListGroupsResponse> {
-        call_list(&self.0, request, |broker, ctx, _| async move {
+        let ctx = context::of(&request)?;
+        let broker = self.0.get().map_err(error::status)?;
+        let list = async {
             let list = broker.groups().list_groups(&ctx).await?;
             Ok(v1::ListGroupsResponse {
                 groups: list.groups.into_iter().map(group::summary).collect(),
                 missing: list.missing,
             })
-        })
-        .await
+        };
+        listed(broker, &ctx, object_list_bytes(broker), list).await.map_err(error::status)
     }
 
     async fn describe_group(
