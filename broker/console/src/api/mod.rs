@@ -29,6 +29,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
     Broker, ConsoleMode, Deadline, ListenerName, RequestContext, RequestError,
@@ -47,47 +48,6 @@ const MAX_FORM: usize = 256 << 10;
 const PAGE: usize = 50;
 /// Requests in progress. A browser keeps idle connections open, so only a running request counts as a connection.
 const MAX_REQUESTS: usize = 10_000;
-/// The operations of [`run`].
-const OPERATIONS: [&str; 38] = [
-    "session",
-    "users",
-    "tenants",
-    "resolve",
-    "backlog",
-    "bindings",
-    "cluster",
-    "disks",
-    "traffic",
-    "connections",
-    "workers",
-    "transactions",
-    "topics",
-    "topic",
-    "records",
-    "record",
-    "groups",
-    "group",
-    "queues",
-    "queue",
-    "messages",
-    "message",
-    "exchanges",
-    "exchange",
-    "route",
-    "policies",
-    "mirrors",
-    "mirror",
-    "subjects",
-    "subject",
-    "publish",
-    "reset",
-    "purge",
-    "redrive",
-    "redrive-messages",
-    "delete-messages",
-    "pause",
-    "resume",
-];
 
 const JSON: &str = "application/json";
 
@@ -146,14 +106,60 @@ impl Call<'_> {
     }
 }
 
+type Handler = for<'a> fn(&'a Call<'a>) -> BoxFuture<'a, Reply>;
+
+/// The reads that respond with JSON. `record` and `message` respond with bytes instead.
+const READS: &[(&str, Handler)] = &[
+    ("session", |call| Box::pin(async move { Ok(caller::session(call)) })),
+    ("users", |call| Box::pin(users::list(call))),
+    ("tenants", |call| Box::pin(tenants::list(call))),
+    ("resolve", |call| Box::pin(async move { Ok(names::resolve(call)) })),
+    ("backlog", |call| Box::pin(groups::backlog(call))),
+    ("bindings", |call| Box::pin(exchanges::bindings_of_queue(call))),
+    ("cluster", |call| Box::pin(cluster::status(call))),
+    ("disks", |call| Box::pin(cluster::disks(call))),
+    ("traffic", |call| Box::pin(cluster::traffic(call))),
+    ("connections", |call| Box::pin(lists::connections(call))),
+    ("workers", |call| Box::pin(lists::workers(call))),
+    ("transactions", |call| Box::pin(cluster::transactions(call))),
+    ("topics", |call| Box::pin(topics::list(call))),
+    ("topic", |call| Box::pin(topics::describe(call))),
+    ("records", |call| Box::pin(records::browse(call))),
+    ("groups", |call| Box::pin(groups::list(call))),
+    ("group", |call| Box::pin(groups::describe(call))),
+    ("queues", |call| Box::pin(queues::list(call))),
+    ("queue", |call| Box::pin(queues::describe(call))),
+    ("messages", |call| Box::pin(messages::page(call))),
+    ("exchanges", |call| Box::pin(exchanges::list(call))),
+    ("exchange", |call| Box::pin(exchanges::describe(call))),
+    ("route", |call| Box::pin(exchanges::route(call))),
+    ("policies", |call| Box::pin(policies::list(call))),
+    ("mirrors", |call| Box::pin(mirrors::list(call))),
+    ("mirror", |call| Box::pin(mirrors::describe(call))),
+    ("subjects", |call| Box::pin(subjects::list(call))),
+    ("subject", |call| Box::pin(subjects::describe(call))),
+];
+
+const ACTIONS: &[(&str, Handler)] = &[
+    ("publish", |call| Box::pin(records::publish(call))),
+    ("reset", |call| Box::pin(groups::reset(call))),
+    ("purge", |call| Box::pin(queues::purge(call))),
+    ("redrive", |call| Box::pin(queues::redrive(call))),
+    ("redrive-messages", |call| Box::pin(messages::redrive(call))),
+    ("delete-messages", |call| Box::pin(messages::delete(call))),
+    ("pause", |call| Box::pin(queues::set_paused(call, true))),
+    ("resume", |call| Box::pin(queues::set_paused(call, false))),
+];
+
 /// How the listener layer treats the console's callers.
 pub(crate) fn policy() -> Policy {
+    let names = READS.iter().chain(ACTIONS).map(|(name, _)| *name).chain(["record", "message"]);
     Policy {
         name: ListenerName("console"),
         max_connections: MAX_REQUESTS,
         authentication: Authentication::PerRequest { recount_after_expiry: false },
         quota: QuotaPolicy::Refuse,
-        operations: OPERATIONS.map(|name| (name.to_owned(), Traffic::default())).into(),
+        operations: names.map(|name| (name.to_owned(), Traffic::default())).collect(),
     }
 }
 
@@ -213,10 +219,9 @@ async fn respond(
     pending.authenticate(caller::credentials(&head)).await?;
     let Admitted { ctx, meter, .. } = pending.admit(0, deadline).await?;
     let form = if head.method == Method::POST {
-        let body = ctx.deadline.bound(to_bytes(body, MAX_FORM)).await;
+        let body = ctx.deadline.bound(to_bytes(body, MAX_FORM)).await?;
         let allowed = format!("a form of at most {MAX_FORM} bytes");
-        body.map_err(|_| RequestError::deadline())?
-            .map_err(|e| RequestError::field(ErrorCode::MessageTooLarge, "body", &e.to_string(), &allowed))?
+        body.map_err(|e| RequestError::field(ErrorCode::MessageTooLarge, "body", &e.to_string(), &allowed))?
     } else {
         head.uri.query().unwrap_or_default().to_owned().into()
     };
@@ -234,51 +239,17 @@ async fn respond(
     let is_list = matches!(operation, "topics" | "groups" | "queues" | "exchanges" | "transactions");
     let bytes = if is_list { call.broker.metadata().listing_bytes() } else { 0 };
     let _building = call.broker.metadata().reserve_listing(&call.ctx, bytes).await?;
-    let text = run(&call, is_action, operation).await?.to_string();
+    let text = handler(is_action, operation)?(&call).await?.to_string();
     meter.charge_response(text.len());
     Ok((JSON, Bytes::from(text)))
 }
 
-async fn run(call: &Call<'_>, is_action: bool, operation: &str) -> Reply {
-    match (is_action, operation) {
-        (false, "session") => Ok(caller::session(call)),
-        (false, "users") => users::list(call).await,
-        (false, "tenants") => tenants::list(call).await,
-        (false, "resolve") => Ok(names::resolve(call)),
-        (false, "backlog") => groups::backlog(call).await,
-        (false, "bindings") => exchanges::bindings_of_queue(call).await,
-        (false, "cluster") => cluster::status(call).await,
-        (false, "disks") => cluster::disks(call).await,
-        (false, "traffic") => cluster::traffic(call).await,
-        (false, "connections") => lists::connections(call).await,
-        (false, "workers") => lists::workers(call).await,
-        (false, "transactions") => cluster::transactions(call).await,
-        (false, "topics") => topics::list(call).await,
-        (false, "topic") => topics::describe(call).await,
-        (false, "records") => Box::pin(records::browse(call)).await,
-        (false, "groups") => groups::list(call).await,
-        (false, "group") => groups::describe(call).await,
-        (false, "queues") => queues::list(call).await,
-        (false, "queue") => queues::describe(call).await,
-        (false, "messages") => messages::page(call).await,
-        (false, "exchanges") => exchanges::list(call).await,
-        (false, "exchange") => exchanges::describe(call).await,
-        (false, "route") => exchanges::route(call).await,
-        (false, "policies") => policies::list(call).await,
-        (false, "mirrors") => mirrors::list(call).await,
-        (false, "mirror") => mirrors::describe(call).await,
-        (false, "subjects") => subjects::list(call).await,
-        (false, "subject") => subjects::describe(call).await,
-        (true, "publish") => records::publish(call).await,
-        (true, "reset") => groups::reset(call).await,
-        (true, "purge") => queues::purge(call).await,
-        (true, "redrive") => queues::redrive(call).await,
-        (true, "redrive-messages") => messages::redrive(call).await,
-        (true, "delete-messages") => messages::delete(call).await,
-        (true, "pause") => queues::set_paused(call, true).await,
-        (true, "resume") => queues::set_paused(call, false).await,
-        _ => Err(RequestError::invalid("operation", quoted(operation), "one that the console's pages use")),
-    }
+fn handler(is_action: bool, operation: &str) -> Result<Handler, RequestError> {
+    let known = if is_action { ACTIONS } else { READS };
+    let found = known.iter().find(|(name, _)| *name == operation);
+    let unknown =
+        || RequestError::invalid("operation", quoted(operation), "one that the console's pages use");
+    found.map(|(_, handler)| *handler).ok_or_else(unknown)
 }
 
 fn status_of(code: ErrorCode) -> StatusCode {
