@@ -32,8 +32,7 @@ handle_requests! {
     }
 
     Settle => |Settle { items, visibility_rules }| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().settle(ctx, &activity, items, visibility_rules).await
+        queues.coordinator().settle(ctx, &queue, items, visibility_rules).await
     }
 
     GiveBack => |GiveBack(attempt)| {
@@ -51,19 +50,10 @@ handle_requests! {
         Ok(queues.coordinator().count_messages(ctx, &activity, false).await?.stats)
     }
 
-    Purge => |_| {
-        let coordinator = queues.coordinator();
-        coordinator.wait_for_transactions(ctx, &queue, "purge").await?;
-        if coordinator.needs_truncation(ctx, &queue).await? {
-            return coordinator.purge_by_truncation(ctx, &queue, PurgeScope::All).await;
-        }
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        coordinator.purge(ctx, &activity, PurgeScope::All).await
-    }
+    Purge => |_| { queues.coordinator().purge(ctx, &queue, PurgeScope::All).await }
 
     Redrive => |Redrive { destination, max }| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().redrive(ctx, &activity, destination, max).await
+        queues.coordinator().redrive(ctx, &queue, destination, max).await
     }
 
     Needed => |Needed(id)| { queues.machines().activity(&queue, ctx.deadline).await?.needed(ctx, id).await }
@@ -73,40 +63,24 @@ handle_requests! {
         activity.handle.apply(ctx.deadline, |machine, _| (machine.reconcile(), ())).await
     }
 
-    Peek => |Peek(max)| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().peek(ctx, &activity, max as usize).await
-    }
+    Peek => |Peek(max)| { queues.coordinator().peek(ctx, &queue, max as usize).await }
 
     OpenShare => |_| {
         let activity = queues.machines().activity(&queue, ctx.deadline).await?;
         queues.coordinator().open_partitions(ctx, &activity).await
     }
 
-    AcquireShare => |AcquireShare(request)| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().lease_records(ctx, &activity, request).await
-    }
+    AcquireShare => |AcquireShare(request)| { queues.coordinator().lease_records(ctx, &queue, request).await }
 
     SettleShare => |SettleShare(holder, items)| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().settle_records(ctx, &activity, holder, items).await
+        queues.coordinator().settle_records(ctx, &queue, holder, items).await
     }
 
-    ReleaseShare => |ReleaseShare(holder)| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().release_records(ctx, &activity, holder).await
-    }
+    ReleaseShare => |ReleaseShare(holder)| { queues.coordinator().release_records(ctx, &queue, holder).await }
 
-    ReadShare => |_| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().read_progress(ctx, &activity).await
-    }
+    ReadShare => |_| { queues.coordinator().read_progress(ctx, &queue).await }
 
-    ResetShare => |ResetShare(starts)| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().reopen_partitions(ctx, &activity, starts).await
-    }
+    ResetShare => |ResetShare(starts)| { queues.coordinator().reopen_partitions(ctx, &queue, starts).await }
 
     Account => |_| {
         let activity = queues.machines().activity(&queue, ctx.deadline).await?;
@@ -134,21 +108,9 @@ handle_requests! {
 
     PollLink => |PollLink { id, poll }| { queues.coordinator().poll_link(ctx, (&queue, id), poll).await }
 
-    Measure => |_| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().measure(ctx, &activity).await
-    }
+    Measure => |_| { queues.coordinator().measure(ctx, &queue).await }
 
-    PurgeWaiting => |_| {
-        let coordinator = queues.coordinator();
-        coordinator.wait_for_transactions(ctx, &queue, "purge").await?;
-        if coordinator.needs_truncation(ctx, &queue).await? {
-            coordinator.check_may_purge_held(ctx, &queue).await?;
-            return coordinator.purge_by_truncation(ctx, &queue, PurgeScope::Waiting).await;
-        }
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        coordinator.purge(ctx, &activity, PurgeScope::Waiting).await
-    }
+    PurgeWaiting => |_| { queues.coordinator().purge(ctx, &queue, PurgeScope::Waiting).await }
 
     Browse => |browse| { queues.coordinator().browse_here(ctx, &queue, browse).await }
 
@@ -159,14 +121,12 @@ handle_requests! {
     }
 
     CopyStarts => |CopyStarts(starts)| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
         let progress = starts.into_iter().map(|(id, start)| (id, start, Runs::default())).collect();
-        queues.coordinator().store_progress(ctx, &activity, progress).await
+        queues.coordinator().store_progress(ctx, &queue, progress).await
     }
 
     CopyProgress => |CopyProgress(progress)| {
-        let activity = queues.machines().activity(&queue, ctx.deadline).await?;
-        queues.coordinator().store_progress(ctx, &activity, progress).await
+        queues.coordinator().store_progress(ctx, &queue, progress).await
     }
 
     ReadSettled => |ReadSettled(max_runs)| {

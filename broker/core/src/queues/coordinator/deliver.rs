@@ -8,7 +8,7 @@ use std::{
 use futures::future::BoxFuture;
 use tidemill_queue::{Action, Grant, GrantRequest, Now, Options, SettleError, Store};
 use tidemill_record::Record;
-use tidemill_types::PartitionId;
+use tidemill_types::{GroupName, PartitionId};
 
 use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
@@ -267,10 +267,11 @@ impl Coordinator {
     pub(in crate::queues) async fn peek(
         self: &Arc<Self>,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
+        name: &GroupName,
         max: usize,
     ) -> Result<Received, RequestError> {
-        let queue = self.catalog.definition(&activity.name)?;
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
+        let queue = self.catalog.definition(name)?;
         let _ends = self.catch_up(ctx, activity, &queue, FAR_BEHIND).await;
         let first = activity.observe(ctx.deadline, move |store, name, _| {
             let mut first = Vec::new();
@@ -304,11 +305,12 @@ impl Coordinator {
     pub(in crate::queues) async fn settle(
         &self,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
+        name: &GroupName,
         items: Vec<(Receipt, Action)>,
         visibility_rules: bool,
     ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
-        let options = self.catalog.definition(&activity.name)?.options;
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
+        let options = self.catalog.definition(name)?.options;
         let settled = activity.update(ctx.deadline, move |store, name, now| {
             let before = Moves::of(store, name);
             if let Some(queue) = store.queue_mut(name) {

@@ -28,7 +28,7 @@ const CONCURRENCY: usize = 16;
 
 impl Coordinator {
     /// Whether a purge of this queue, which this broker coordinates, cannot store its events.
-    pub(in crate::queues) async fn needs_truncation(
+    pub(super) async fn needs_truncation(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -38,7 +38,7 @@ impl Coordinator {
     }
 
     /// A truncation cannot spare the messages that are leased or being moved, and only a manager of the queue may remove those.
-    pub(in crate::queues) async fn check_may_purge_held(
+    pub(super) async fn check_may_purge_held(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -63,7 +63,7 @@ impl Coordinator {
 
     /// Deletes the records that an ordinary purge would leave to delete on acknowledgement. If that would keep any, it
     /// deletes none.
-    pub(in crate::queues) async fn purge_by_truncation(
+    pub(super) async fn purge_by_truncation(
         &self,
         ctx: &RequestContext,
         name: &GroupName,

@@ -12,10 +12,7 @@ use crate::{
     produce::Measured,
     queues::{
         catalog::definition::Definition,
-        machines::{
-            activity::{Activity, disk_full},
-            machine::Changes,
-        },
+        machines::{activity::disk_full, machine::Changes},
     },
 };
 
@@ -43,8 +40,9 @@ impl Coordinator {
     pub(in crate::queues) async fn measure(
         self: &Arc<Self>,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
+        name: &GroupName,
     ) -> Result<Measured, RequestError> {
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
         let (Definition { options, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
         let waiting = activity.waiting_receives.clone();
         let measured = activity.apply(ctx.deadline, move |machine, name, now| {

@@ -63,7 +63,7 @@ impl Coordinator {
 
     /// Makes sure that no open transaction hides a message that was sent before the call from `command`. A queue on a mirror
     /// topic refuses it.
-    pub(in crate::queues) async fn wait_for_transactions(
+    pub(super) async fn wait_for_transactions(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -79,9 +79,17 @@ impl Coordinator {
     pub(in crate::queues) async fn purge(
         self: &Arc<Self>,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
+        name: &GroupName,
         scope: PurgeScope,
     ) -> Result<u64, RequestError> {
+        self.wait_for_transactions(ctx, name, "purge").await?;
+        if self.needs_truncation(ctx, name).await? {
+            if scope == PurgeScope::Waiting {
+                self.check_may_purge_held(ctx, name).await?;
+            }
+            return self.purge_by_truncation(ctx, name, scope).await;
+        }
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
         let (_, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
         let first_step = move |store: &mut Store, name: &GroupName, now: Now| {
             if ends.iter().any(|(id, _)| store.partition(name, *id).is_none()) {
@@ -103,8 +111,8 @@ impl Coordinator {
             PurgeScope::Waiting => activity.update(ctx.deadline, first_step).await?,
         };
         let (purged, left) = done.ok_or_else(|| RequestError::not_ready("the queue is being opened"))?;
-        let may_remove_moving = scope == PurgeScope::All
-            || permits(ctx, Permission::Manage, Resource::Group(activity.name.as_str()));
+        let may_remove_moving =
+            scope == PurgeScope::All || permits(ctx, Permission::Manage, Resource::Group(name.as_str()));
         if left.is_empty() || !may_remove_moving {
             return Ok(purged);
         }

@@ -2,7 +2,7 @@
 
 use tidemill_partition_log::OffsetSpec;
 use tidemill_queue::{MAX_SETTLED_RUNS, Runs};
-use tidemill_types::{PartitionId, mirror};
+use tidemill_types::{GroupName, PartitionId, mirror};
 
 use super::Coordinator;
 use crate::{
@@ -43,9 +43,10 @@ impl Coordinator {
     pub(in crate::queues) async fn store_progress(
         &self,
         ctx: &RequestContext,
-        activity: &Activity,
+        name: &GroupName,
         mut progress: Vec<(PartitionId, u64, Runs)>,
     ) -> Result<(), RequestError> {
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
         // After a forced promotion, new messages get the offsets that were not copied.
         let with_runs: Vec<_> = progress.iter_mut().filter(|(_, _, settled)| !settled.is_empty()).collect();
         let queries: Vec<_> = with_runs.iter().map(|(id, ..)| (*id, OffsetSpec::Latest)).collect();

@@ -42,13 +42,14 @@ impl Coordinator {
     pub(in crate::queues) async fn redrive(
         self: &Arc<Self>,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
+        name: &GroupName,
         destination: Option<GroupName>,
         max: u64,
     ) -> Result<u64, RequestError> {
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
         // No step begins in the second half of the time, so that the last one can end.
         let last_step = ctx.deadline.at_most(ctx.deadline.remaining().unwrap_or(Duration::from_secs(20)) / 2);
-        self.wait_for_transactions(ctx, &activity.name, "redrive").await?;
+        self.wait_for_transactions(ctx, name, "redrive").await?;
         let (queue, ends) = self.caught_up(ctx, activity, u64::MAX).await?;
         let (mut moved, mut room) = (0, RedriveRoom::default());
         for (id, end) in ends {

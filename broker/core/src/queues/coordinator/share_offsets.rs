@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemill_partition_log::OffsetSpec;
-use tidemill_types::PartitionId;
+use tidemill_types::{GroupName, PartitionId};
 
 use super::{Coordinator, catch_up::FAR_BEHIND};
 use crate::{
@@ -36,9 +36,10 @@ impl Coordinator {
     pub(in crate::queues) async fn read_progress(
         self: &Arc<Self>,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
+        name: &GroupName,
     ) -> Result<Vec<ShareOffset>, RequestError> {
-        let queue = self.catalog.stored_definition(&activity.name)?;
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
+        let queue = self.catalog.stored_definition(name)?;
         let ends = self.catch_up(ctx, activity, &queue, FAR_BEHIND).await;
         let ends: Vec<_> =
             queue.partitions().zip(ends).map(|(id, end)| (id, end.ok().map(|(_, end)| end))).collect();
@@ -58,12 +59,13 @@ impl Coordinator {
     pub(in crate::queues) async fn reopen_partitions(
         self: &Arc<Self>,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
+        name: &GroupName,
         mut starts: Vec<(PartitionId, u64)>,
     ) -> Result<(), RequestError> {
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
         // Otherwise the other partitions of a new topic would count as added later, and start at their first record.
         self.open_partitions(ctx, activity).await?;
-        let queue = self.catalog.stored_definition(&activity.name)?;
+        let queue = self.catalog.stored_definition(name)?;
         starts.retain(|(id, _)| queue.topic(id.topic).is_some());
         let queries: Vec<_> = starts
             .iter()

@@ -7,7 +7,7 @@ use std::{
 
 use tidemill_queue::{GrantRequest, SettleError};
 use tidemill_record::{BatchBuilder, BatchError, BatchOptions, HeaderRef, Limits};
-use tidemill_types::PartitionId;
+use tidemill_types::{GroupName, PartitionId};
 
 use super::{Coordinator, deliver::Undelivered};
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
         bodies::leases::{LeasedRecord, LeasesRead},
         catalog::definition::Definition,
         headers::stored_name,
-        machines::{activity::Activity, machine::QueueMachine},
+        machines::machine::QueueMachine,
         mover::wait::Moves,
         records::signed,
     },
@@ -68,15 +68,16 @@ impl Coordinator {
     pub(in crate::queues) async fn lease_records(
         self: &Arc<Self>,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
+        name: &GroupName,
         request: AcquireRequest,
     ) -> Result<Vec<AcquiredBatch>, RequestError> {
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
         let wait = ctx.deadline.at_most(request.wait.min(MAX_WAIT));
         let (max_bytes, attempt) =
             (request.max_bytes.min(MAX_BYTES) as usize, request.holder.attempt(request.number));
         let max_records = (request.max_records as usize).clamp(1, MAX_QUEUE_MESSAGES);
         loop {
-            let queue = self.catalog.stored_definition(&activity.name)?;
+            let queue = self.catalog.stored_definition(name)?;
             self.follow(activity, &queue);
             let wanted = request.partitions.iter().copied().filter(|id| queue.topic(id.topic).is_some());
             let ids: Arc<[PartitionId]> = wanted.collect();
@@ -129,11 +130,12 @@ impl Coordinator {
     pub(in crate::queues) async fn settle_records(
         &self,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
+        name: &GroupName,
         holder: ShareHolder,
         items: Vec<ShareSettlements>,
     ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
-        let options = self.catalog.stored_definition(&activity.name)?.options;
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
+        let options = self.catalog.stored_definition(name)?.options;
         let settled = activity.update(ctx.deadline, move |store, name, now| {
             let before = Moves::of(store, name);
             let settle = |(id, ranges): ShareSettlements| {
@@ -152,10 +154,11 @@ impl Coordinator {
     pub(in crate::queues) async fn release_records(
         &self,
         ctx: &RequestContext,
-        activity: &Activity,
+        name: &GroupName,
         holder: ShareHolder,
     ) -> Result<(), RequestError> {
-        let options = self.catalog.stored_definition(&activity.name)?.options;
+        let activity = &self.machines.activity(name, ctx.deadline).await?;
+        let options = self.catalog.stored_definition(name)?.options;
         let released = activity.update(ctx.deadline, move |store, name, now| {
             for partition in store.queue_mut(name).into_iter().flat_map(|state| state.partitions.values_mut())
             {
