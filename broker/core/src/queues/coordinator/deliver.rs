@@ -56,7 +56,7 @@ impl Drop for Undelivered {
                     partition.give_back(grant, queue_time(now));
                 }
             }
-            Changes { records: machine.store.drain(&name), touched: vec![name], ..Changes::default() }
+            Changes::of(machine.store.drain(&name), name)
         });
         if let Err(error) = submitted {
             tracing::debug!(queue = %self.activity.name, %error, "cannot undo leases; they will run out");
@@ -195,14 +195,7 @@ impl Coordinator {
             let id = (holder.name.clone(), holder.queue_id);
             on_queue(machine, id, queue_time(now), |machine, name, now| {
                 let leasing = Leasing::of(&mut machine.store, holder, &read.options, receive, now);
-                (
-                    Changes {
-                        records: machine.store.drain(&name),
-                        touched: vec![name],
-                        ..Changes::default()
-                    },
-                    leasing,
-                )
+                (Changes::of(machine.store.drain(&name), name), leasing)
             })
         };
         Box::pin(async move {

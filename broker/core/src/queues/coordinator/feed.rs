@@ -303,10 +303,7 @@ impl Feed {
                 machine.open(&name, start, opening, now);
             }
             let cursor = machine.store.partition(&name, id).map(PartitionQueue::cursor);
-            (
-                Changes { records: machine.store.drain(&name), touched: vec![name], ..Changes::default() },
-                cursor,
-            )
+            (Changes::of(machine.store.drain(&name), name), cursor)
         });
         opened.await
     }
@@ -377,7 +374,7 @@ impl Feed {
             }
             // Few events stay in the journal until the next grant or tick, which saves a write before each delivery.
             let records = if stores { machine.store.drain(&name) } else { Vec::new() };
-            (Changes { records, touched: vec![name], ..Changes::default() }, outcome)
+            (Changes::of(records, name), outcome)
         });
         indexed.await
     }

@@ -91,10 +91,7 @@ impl Coordinator {
                     state.partitions.values().any(|p| p.has_pending()),
                 )
             });
-            (
-                Changes { records: machine.store.drain(&name), touched: vec![name], ..Changes::default() },
-                Ok(updated),
-            )
+            (Changes::of(machine.store.drain(&name), name), Ok(updated))
         });
         let Some((updated, has_moves)) = applied.await?? else {
             // It has no lease that the link could have to settle.

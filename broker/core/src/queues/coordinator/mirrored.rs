@@ -85,7 +85,7 @@ impl Coordinator {
                 }
             }
             records.extend(machine.store.drain(&name));
-            (Changes { records, touched: vec![name], ..Changes::default() }, is_complete)
+            (Changes::of(records, name), is_complete)
         });
         if stored.await? {
             Ok(())

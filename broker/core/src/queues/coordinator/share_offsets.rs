@@ -84,7 +84,7 @@ impl Coordinator {
                 machine.open(&name, (id, start), opening, now);
             }
             records.extend(machine.store.drain(&name));
-            (Changes { records, touched: vec![name], ..Changes::default() }, ())
+            (Changes::of(records, name), ())
         });
         reopened.await?;
         activity.reopened.send_replace(());

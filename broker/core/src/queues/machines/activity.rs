@@ -135,10 +135,7 @@ impl Activity {
     ) -> Result<T, RequestError> {
         let applied = self.apply(deadline, move |machine, name, now| {
             let value = operation(&mut machine.store, &name, now);
-            (
-                Changes { records: machine.store.drain(&name), touched: vec![name], ..Changes::default() },
-                value,
-            )
+            (Changes::of(machine.store.drain(&name), name), value)
         });
         applied.await
     }

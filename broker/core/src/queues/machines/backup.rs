@@ -62,7 +62,7 @@ impl Machines {
             let records = machine.store.adopt(saved, queue_time(now));
             machine.apply_pause(&name);
             machine.reconciled = None;
-            (Changes { records, touched: vec![name], ..Changes::default() }, ())
+            (Changes::of(records, name), ())
         });
         stored.await
     }

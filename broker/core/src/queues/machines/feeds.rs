@@ -79,7 +79,7 @@ impl Activity {
                 Some(partition) => partition.trim(log_start, queue_time(now)),
                 None => {}
             }
-            Changes { records: Vec::new(), touched: vec![name], ..Changes::default() }
+            Changes::of(Vec::new(), name)
         })?;
         feeds.log_starts.insert(id, log_start);
         Ok(())

@@ -49,6 +49,13 @@ pub(crate) struct Changes {
     pub(in crate::queues) reports: Vec<(GroupName, Report)>,
 }
 
+impl Changes {
+    /// Those of an operation on one queue.
+    pub(in crate::queues) fn of(records: Vec<Record>, queue: GroupName) -> Self {
+        Self { records, touched: vec![queue], reports: Vec::new() }
+    }
+}
+
 impl Effects for Changes {
     type Key = GroupName;
 

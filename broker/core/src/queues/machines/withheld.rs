@@ -37,7 +37,7 @@ impl Activity {
             if let Some(partition) = machine.store.partition_mut(&name, id) {
                 partition.withhold_before(end);
             }
-            Changes { records: Vec::new(), touched: vec![name], ..Changes::default() }
+            Changes::of(Vec::new(), name)
         })
     }
 
