@@ -29,6 +29,12 @@ impl Deadline {
         Self(Some(self.0.map_or(bound, |at| at.min(bound))))
     }
 
+    /// `wait` from now, or halfway to this deadline if that is earlier. It suits a step that must leave time for others.
+    #[must_use]
+    pub fn at_most_half(self, wait: Duration) -> Self {
+        self.at_most(self.remaining().map_or(wait, |left| wait.min(left / 2)))
+    }
+
     /// The time that is left; `None` without a deadline.
     #[must_use]
     pub fn remaining(self) -> Option<Duration> {

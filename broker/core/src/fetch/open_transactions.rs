@@ -22,8 +22,7 @@ impl Reads {
         ids: &[PartitionId],
         action: &str,
     ) -> Result<(), RequestError> {
-        let patience =
-            ctx.deadline.at_most(ctx.deadline.remaining().map_or(TIMEOUT, |left| TIMEOUT.min(left / 2)));
+        let patience = ctx.deadline.at_most_half(TIMEOUT);
         let queries: Vec<_> = ids.iter().map(|id| (*id, OffsetSpec::Latest)).collect();
         let ends = self.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;
         let ends = ends.into_iter().collect::<Result<Vec<_>, _>>()?;

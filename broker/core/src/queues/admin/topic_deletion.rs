@@ -150,6 +150,5 @@ impl QueueAdmin {
 
 /// The context of a step before the deletion, which leaves at least half of the caller's time.
 fn step_context(ctx: &RequestContext, timeout: Duration) -> RequestContext {
-    let wait = ctx.deadline.remaining().map_or(timeout, |left| timeout.min(left / 2));
-    RequestContext::system(ctx.deadline.at_most(wait))
+    RequestContext::system(ctx.deadline.at_most_half(timeout))
 }

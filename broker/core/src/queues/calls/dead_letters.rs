@@ -18,8 +18,7 @@ impl QueueCalls {
         ctx: &RequestContext,
         name: &'a GroupName,
     ) -> BoxFuture<'a, ()> {
-        let wait = ctx.deadline.remaining().map_or(TIMEOUT, |left| TIMEOUT.min(left / 2));
-        let ctx = ctx.with_deadline(ctx.deadline.at_most(wait));
+        let ctx = ctx.with_deadline(ctx.deadline.at_most_half(TIMEOUT));
         Box::pin(async move {
             let mut seen = None;
             while self.call_queue(&ctx, name, Describe).await.is_ok_and(|stats| stats.moving > 0) {

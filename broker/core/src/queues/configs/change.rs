@@ -173,8 +173,7 @@ impl GroupConfigs {
         ctx: &RequestContext,
         queue: &Definition,
     ) -> Result<QueueStats, RequestError> {
-        let patience =
-            ctx.deadline.at_most(ctx.deadline.remaining().map_or(TIMEOUT, |left| TIMEOUT.min(left / 2)));
+        let patience = ctx.deadline.at_most_half(TIMEOUT);
         let queries: Vec<_> = queue.partitions().map(|id| (id, OffsetSpec::Latest)).collect();
         let ends = self.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;
         let ends = ends.into_iter().collect::<Result<Vec<_>, _>>()?;

@@ -53,7 +53,7 @@ impl Coordinator {
         if feeds.stalled.is_empty() {
             return wait;
         }
-        let extended = catch_up_deadline(ctx);
+        let extended = ctx.deadline.at_most_half(CATCH_UP);
         if wait.remaining() < extended.remaining() { extended } else { wait }
     }
 
@@ -68,7 +68,7 @@ impl Coordinator {
     ) -> Vec<Result<(PartitionId, u64), RequestError>> {
         let mut cursors = self.follow(activity, queue).into_iter();
         let extents = self.bodies.extents(ctx, queue).await;
-        let deadline = catch_up_deadline(ctx);
+        let deadline = ctx.deadline.at_most_half(CATCH_UP);
         let mut results = Vec::with_capacity(extents.len());
         for extent in extents {
             let end =
@@ -127,8 +127,4 @@ impl Coordinator {
             tokio::time::sleep(offloaded::PATIENCE).await;
         }
     }
-}
-
-fn catch_up_deadline(ctx: &RequestContext) -> Deadline {
-    ctx.deadline.at_most(ctx.deadline.remaining().map_or(CATCH_UP, |left| CATCH_UP.min(left / 2)))
 }

@@ -22,7 +22,7 @@ const MOVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Until when a request waits for moves before it removes their messages.
 pub(super) fn move_deadline(ctx: &RequestContext) -> Deadline {
-    ctx.deadline.at_most(ctx.deadline.remaining().map_or(MOVE_TIMEOUT, |left| MOVE_TIMEOUT.min(left / 2)))
+    ctx.deadline.at_most_half(MOVE_TIMEOUT)
 }
 
 fn has_current_move(store: &Store, name: &GroupName) -> bool {
@@ -94,8 +94,7 @@ impl Mover {
             // The moves may be waiting for the bucket.
             return;
         }
-        let deadline =
-            ctx.deadline.at_most(ctx.deadline.remaining().map_or(TIMEOUT, |left| TIMEOUT.min(left / 2)));
+        let deadline = ctx.deadline.at_most_half(TIMEOUT);
         let (name, mut blocked) = (activity.name.clone(), activity.moves_blocked.subscribe());
         let done = Box::pin(activity.handle.park(activity.name.clone(), move |machine| {
             let now = Moves::of(&machine.store, &name);
