@@ -10,7 +10,7 @@ use std::{
 use clap::Subcommand;
 use futures::future::BoxFuture;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::{CliError, unreadable},
     global::Global,
     output, progress,

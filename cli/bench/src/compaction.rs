@@ -67,7 +67,7 @@ pub(super) async fn run(
         match client.admin().delete_topic(log).await {
             // It was never made.
             Err(e) if e.code == Some(ErrorCode::UnknownTopic) => {}
-            Err(e) => deleted = Err(e.into()),
+            Err(e) => deleted = Err(e),
             Ok(_) => {}
         }
     }
