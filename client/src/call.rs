@@ -14,7 +14,7 @@ use tidemill_proto::{
         transactions_client::TransactionsClient, users_client::UsersClient,
     },
 };
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, error::Elapsed, sleep_until, timeout_at};
 use tonic::{Request, Response, Status};
 
 use crate::{Client, ClientError, ErrorCode, connection::Connection};
@@ -323,15 +323,16 @@ impl Client {
         call: Call,
         make: &Make<'_>,
     ) -> Result<Answer, ClientError> {
-        match timeout_at(Instant::now() + call.timeout, make(call)).await {
-            Ok(Ok(answer)) => {
-                self.inner.topology.answered(server);
-                Ok(answer)
-            }
-            Ok(Err(status)) => Err(ClientError::from_status(what, &status)),
-            Err(_) => Err(ClientError::deadline(what, None)),
-        }
+        let answer = flatten(what, timeout_at(Instant::now() + call.timeout, make(call)).await)?;
+        self.inner.topology.answered(server);
+        Ok(answer)
     }
+}
+
+/// The result of a gRPC call that ran under a timeout.
+pub(crate) fn flatten<T>(what: &str, result: Result<Result<T, Status>, Elapsed>) -> Result<T, ClientError> {
+    let result = result.map_err(|_| ClientError::deadline(what, None))?;
+    result.map_err(|status| ClientError::from_status(what, &status))
 }
 
 /// Keeps the reason to tell at the deadline. A try that the deadline itself cut off says less than the one before it. A broker

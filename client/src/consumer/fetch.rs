@@ -15,7 +15,7 @@ use super::{
     state::{LINES, Staged},
     tail::Tail,
 };
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, call::flatten};
 
 /// Decoding is the only long work here: after so many bytes others run. Each such pause is a system call, too much for each partition.
 const YIELD_AFTER_BYTES: usize = 64 << 10;
@@ -85,10 +85,7 @@ pub(super) async fn fetch(
         Some(answer) => answer,
         None => {
             let started = Instant::now();
-            let answer = match timeout(patience, call.fetch(request)).await {
-                Ok(answer) => answer.map_err(|status| ClientError::from_status(&what, &status)),
-                Err(_) => Err(ClientError::deadline(&what, None)),
-            };
+            let answer = flatten(&what, timeout(patience, call.fetch(request)).await);
             if answer.is_err() && started.elapsed() >= STALLED_AFTER {
                 client.inner.pool.mark_slow(broker)?;
             }

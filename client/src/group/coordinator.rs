@@ -10,7 +10,7 @@ use tonic::{Response, Status};
 
 use crate::{
     Client, ClientError,
-    call::{Call, rpc},
+    call::{Call, flatten, rpc},
 };
 
 /// Known coordinators; more groups than this are looked up each time.
@@ -91,10 +91,9 @@ impl Client {
             let address = self.coordinator(group, permission).await?;
             let timeout = left.min(self.inner.config.attempt_timeout);
             let call = self.call_to(&address, timeout)?;
-            let error = match timeout_at(Instant::now() + timeout, make(call)).await {
-                Ok(Ok(response)) => return Ok(response.into_inner()),
-                Ok(Err(status)) => ClientError::from_status(what, &status),
-                Err(_) => ClientError::deadline(what, None),
+            let error = match flatten(what, timeout_at(Instant::now() + timeout, make(call)).await) {
+                Ok(response) => return Ok(response.into_inner()),
+                Err(error) => error,
             };
             if !error.retryable {
                 return Err(error);

@@ -7,7 +7,7 @@ use tidemill_record::BatchHeader;
 use tidemill_types::ErrorCode;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, call::flatten};
 
 /// A batch in doubt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,10 +115,7 @@ async fn once(
     });
     let mut stub = call.producer();
     let answer = timeout_at(Instant::now() + left, stub.producer_outcome(request)).await;
-    let answer = answer
-        .map_err(|_| ClientError::deadline(what, None))?
-        .map_err(|s| ClientError::from_status(what, &s))?
-        .into_inner();
+    let answer = flatten(what, answer)?.into_inner();
     Ok(match answer.outcome() {
         Outcome::Written => Some(Fate::Written(
             (answer.base_offset >= 0).then_some(answer.base_offset),

@@ -11,7 +11,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::Member;
-use crate::ClientError;
+use crate::{ClientError, call::flatten};
 
 /// A stream's opening, and its first answer.
 const OPEN: Duration = Duration::from_secs(10);
@@ -44,17 +44,8 @@ impl Member {
         let first = self.opening();
         drop(tx.send(first).await);
         // No deadline of the call as a whole: it lives as long as the member.
-        let opening = call.groups();
-        let answer = timeout(OPEN, async move {
-            let mut opening = opening;
-            opening.subscribe(ReceiverStream::new(rx)).await
-        })
-        .await;
-        let mut answers = match answer {
-            Err(_) => return Err(ClientError::deadline(&what, None)),
-            Ok(Err(status)) => return Err(ClientError::from_status(&what, &status)),
-            Ok(Ok(r)) => r.into_inner(),
-        };
+        let opened = timeout(OPEN, call.groups().subscribe(ReceiverStream::new(rx))).await;
+        let mut answers = flatten(&what, opened)?.into_inner();
         let mut interval = Duration::from_secs(3);
         // The first answer comes for what opened the stream.
         let mut waits = true;

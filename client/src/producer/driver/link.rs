@@ -15,7 +15,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::Event;
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, call::flatten};
 
 /// Frames that are unanswered at once, besides the credit in bytes: bounds the queue to the stream.
 pub(super) const MAX_FRAMES: usize = 1_024;
@@ -133,14 +133,12 @@ async fn pump(
     let config = &client.inner.config;
     let opened_by = Instant::now() + config.connect_timeout + config.attempt_timeout;
     let call = client.call_to(address, config.attempt_timeout)?;
-    let fail = |s: &tonic::Status| ClientError::from_status(&what, s);
-    let late = || ClientError::deadline(&what, None);
     let mut stub = call.producer();
     // No deadline on the request itself: the stream lives as long as the producer.
     let opened = timeout_at(opened_by, stub.produce_stream(outbound(ReceiverStream::new(frames)))).await;
-    let mut answers = opened.map_err(|_| late())?.map_err(|s| fail(&s))?.into_inner();
+    let mut answers = flatten(&what, opened)?.into_inner();
     let first = timeout_at(opened_by, answers.message()).await;
-    let Some(first) = first.map_err(|_| late())?.map_err(|s| fail(&s))? else { return Ok(()) };
+    let Some(first) = flatten(&what, first)? else { return Ok(()) };
     let or = |n: u64, default: u64| if n == 0 { default } else { n };
     let opened = Event::Opened {
         link,
@@ -156,7 +154,7 @@ async fn pump(
         if !results.is_empty() && events.send(Event::Answers { link, generation, results }).await.is_err() {
             return Ok(());
         }
-        match answers.message().await.map_err(|s| fail(&s))? {
+        match answers.message().await.map_err(|status| ClientError::from_status(&what, &status))? {
             Some(ack) => results = ack.results,
             None => return Ok(()),
         }
