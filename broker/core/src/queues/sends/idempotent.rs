@@ -16,9 +16,8 @@ use crate::{
     limits,
     messages::publish,
     names::user_topic_name,
-    produce::trace,
+    produce::{LengthCheck, trace},
     queues::{bounds::check_id, calls::wire::FromClient, records::signed},
-    routing::with_retry_deadline,
     topic_settings::DEDUP_WINDOW,
 };
 
@@ -67,9 +66,14 @@ impl Sends {
                     .check_record_schemas(ctx, &topic, (Some("records"), &records), Instant::now())
                     .await?;
             }
-            let ctx = &with_retry_deadline(ctx);
-            let _permits = self.writes.admit_records(&topic, &records, None, ctx.deadline).await?;
-            let append = self.append_admitted(ctx, (&topic, partition), window_ms, records, FromClient(true));
+            let append = self.append_once(
+                ctx,
+                (&topic, partition),
+                window_ms,
+                records,
+                FromClient(true),
+                LengthCheck::Needed,
+            );
             let published =
                 |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
             Ok(Box::pin(append).await?.into_iter().map(published).collect())

@@ -19,7 +19,6 @@ use crate::{
         headers::{self, header},
         receipt::hex,
     },
-    routing::with_retry_deadline,
 };
 
 pub(crate) fn check(deduplication: &Deduplication) -> Result<(), RequestError> {
@@ -58,14 +57,8 @@ impl Sends {
             // The partition's owner expects the key last.
             record.headers.sort_by_key(|h| h.key == headers::DEDUP_KEY);
         }
-        let ctx = &with_retry_deadline(ctx);
-        let _permits = match check {
-            LengthCheck::Needed => self.writes.admit_records(topic, &records, None, ctx.deadline).await?,
-            LengthCheck::Done => Vec::new(),
-        };
-        let placed =
-            Box::pin(self.append_admitted(ctx, (topic, None), FIFO_WINDOW_MS, records, FromClient(false)))
-                .await;
+        let append = self.append_once(ctx, (topic, None), FIFO_WINDOW_MS, records, FromClient(false), check);
+        let placed = Box::pin(append).await;
         let result = |(_, at): Placed| at.map(drop).map_err(as_shortage);
         Ok(placed.map_err(as_shortage)?.into_iter().map(result).collect())
     }

@@ -21,7 +21,7 @@ use crate::{
     limits,
     messages::publish,
     metadata::Topic,
-    produce::trace,
+    produce::{LengthCheck, trace},
     queues::{
         bounds::{bounded_ms, check_id},
         calls::{
@@ -245,31 +245,22 @@ impl Sends {
         })
     }
 
-    /// Writes records whose last header is their deduplication key. One without a key is routed by that, so that its
-    /// duplicates meet it.
+    /// Writes records whose last header is their deduplication key. With a partition, all of them go there. Otherwise one
+    /// without a key is routed by its deduplication key, so that its duplicates meet it.
     pub(super) async fn append_once(
-        &self,
-        ctx: &RequestContext,
-        topic: &Topic,
-        window_ms: u64,
-        records: Vec<Record>,
-        from_client: FromClient,
-    ) -> Result<Vec<Placed>, RequestError> {
-        let ctx = &with_retry_deadline(ctx);
-        let _permits = self.writes.admit_records(topic, &records, None, ctx.deadline).await?;
-        self.append_admitted(ctx, (topic, None), window_ms, records, from_client).await
-    }
-
-    /// [`Self::append_once`] for records that the length limits of the topic's queues have admitted. With a partition, all
-    /// of them go there.
-    pub(super) async fn append_admitted(
         &self,
         ctx: &RequestContext,
         (topic, partition): (&Topic, Option<u32>),
         window_ms: u64,
         records: Vec<Record>,
         from_client: FromClient,
+        check: LengthCheck,
     ) -> Result<Vec<Placed>, RequestError> {
+        let ctx = &with_retry_deadline(ctx);
+        let _permits = match check {
+            LengthCheck::Needed => self.writes.admit_records(topic, &records, None, ctx.deadline).await?,
+            LengthCheck::Done => Vec::new(),
+        };
         let (mut routes, mut parts) = (Vec::new(), BTreeMap::<u32, Vec<Record>>::new());
         for record in records {
             let key = record.key.as_deref().or_else(|| record.headers.last()?.value.as_deref());

@@ -112,7 +112,15 @@ impl Sends {
         self.fix_start(ctx, queue).await?;
         let placed = match window_ms {
             Some(window_ms) => {
-                Box::pin(self.append_once(ctx, topic, window_ms, records, FromClient(false))).await?
+                let append = self.append_once(
+                    ctx,
+                    (topic, None),
+                    window_ms,
+                    records,
+                    FromClient(false),
+                    LengthCheck::Needed,
+                );
+                Box::pin(append).await?
             }
             None => {
                 let lost =
