@@ -30,6 +30,15 @@ pub(super) fn bounded_ms(
     }
 }
 
+/// A limit of at most `max`, for which 0 means `default`.
+pub(super) fn limit_or(field: &str, value: u32, default: u32, max: usize) -> Result<u32, RequestError> {
+    match value {
+        0 => Ok(default),
+        _ if value as usize <= max => Ok(value),
+        _ => Err(RequestError::invalid(field, value, &format!("1 to {max}, or 0 for the default"))),
+    }
+}
+
 pub(super) fn check_id(field: &str, id: &str) -> Result<(), RequestError> {
     if (1..=MAX_ID_BYTES).contains(&id.len()) {
         return Ok(());

@@ -10,7 +10,7 @@ use crate::{
     error::RequestError,
     limits::MAX_CHOSEN_MESSAGES,
     queues::{
-        bounds::{DEFAULT_BYTES, MAX_BYTES},
+        bounds::{DEFAULT_BYTES, MAX_BYTES, limit_or},
         calls::requests::Browse,
         catalog::grants::authorize_reader,
         position::Position,
@@ -32,15 +32,10 @@ impl Consumers {
     ) -> BoxFuture<'a, Result<MessagePage, RequestError>> {
         Box::pin(async move {
             ctx.require_queue(Permission::Read, &request.queue)?;
-            let limit = |field: &str, value: u32, default: u32, max: usize| match value {
-                0 => Ok(default),
-                _ if value as usize <= max => Ok(value),
-                _ => Err(RequestError::invalid(field, value, &format!("1 to {max}, or 0 for the default"))),
-            };
-            let max_bytes = limit("max_bytes", request.max_bytes, DEFAULT_BYTES, MAX_BYTES as usize)?;
+            let max_bytes = limit_or("max_bytes", request.max_bytes, DEFAULT_BYTES, MAX_BYTES as usize)?;
             let browse = Browse {
                 from: request.from.as_deref().map(|from| Position::parse("from", from)).transpose()?,
-                max_messages: limit(
+                max_messages: limit_or(
                     "max_messages",
                     request.max_messages,
                     DEFAULT_MESSAGES,

@@ -14,7 +14,7 @@ use crate::{
     error::{RequestError, quoted},
     limits::{MAX_FETCH_WAIT_MS, MAX_QUEUE_MESSAGES},
     queues::{
-        bounds::{DEFAULT_BYTES, MAX_BYTES, bounded_ms, check_id, millis},
+        bounds::{DEFAULT_BYTES, MAX_BYTES, bounded_ms, check_id, limit_or, millis},
         calls::{
             requests::{Peek, PurgeWaiting, Receive, Settle},
             wire,
@@ -107,18 +107,8 @@ impl Consumers {
     ) -> BoxFuture<'a, Result<(Received, UnsentLeases), RequestError>> {
         Box::pin(async move {
             ctx.require_queue(Permission::Read, &request.queue)?;
-            for (field, value, max) in [
-                ("max_messages", request.max_messages as usize, MAX_QUEUE_MESSAGES),
-                ("max_bytes", request.max_bytes as usize, MAX_BYTES as usize),
-            ] {
-                if value > max {
-                    return Err(RequestError::invalid(
-                        field,
-                        value,
-                        &format!("1 to {max}, or 0 for the default"),
-                    ));
-                }
-            }
+            let max_messages = limit_or("max_messages", request.max_messages, 1, MAX_QUEUE_MESSAGES)?;
+            let max_bytes = limit_or("max_bytes", request.max_bytes, DEFAULT_BYTES, MAX_BYTES as usize)?;
             bounded_ms("wait", Some(request.wait), MAX_FETCH_WAIT_MS.into())?;
             let lease_ms = bounded_ms("lease", request.lease, MAX_LEASE_MS)?;
             request.attempt_id.as_deref().map(|id| check_id("attempt_id", id)).transpose()?;
@@ -139,8 +129,8 @@ impl Consumers {
             }
             let receive = Receive {
                 topic,
-                max_messages: request.max_messages.max(1),
-                max_bytes: if request.max_bytes == 0 { DEFAULT_BYTES } else { request.max_bytes },
+                max_messages,
+                max_bytes,
                 wait_ms: 0,
                 lease_ms,
                 // With an ID of its own, a retry after a failover finds the leases of the attempt whose response was lost.
