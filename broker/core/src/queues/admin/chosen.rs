@@ -73,20 +73,18 @@ impl QueueAdmin {
     }
 
     /// Checks the grants of a purge, the positions and the feature level.
-    fn admit_chosen<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
-        positions: &'a [String],
-    ) -> BoxFuture<'a, Result<(Definition, Vec<Position>), RequestError>> {
-        Box::pin(async move {
-            self.admit_queue_admin(ctx, name).await?;
-            let queue = self.catalog.find_queue(ctx, name).await?;
-            authorize_sources(ctx, queue.name(), &queue.record.config)?;
-            let positions = parse_positions(positions)?;
-            self.metadata.check_level(ctx, "actions on chosen messages", INSPECTION_LEVEL).await?;
-            ctx.principal.charge_work(Work::Items(positions.len()));
-            Ok((queue, positions))
-        })
+    async fn admit_chosen(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        positions: &[String],
+    ) -> Result<(Definition, Vec<Position>), RequestError> {
+        self.admit_queue_admin(ctx, name).await?;
+        let queue = self.catalog.find_queue(ctx, name).await?;
+        authorize_sources(ctx, queue.name(), &queue.record.config)?;
+        let positions = parse_positions(positions)?;
+        self.metadata.check_level(ctx, "actions on chosen messages", INSPECTION_LEVEL).await?;
+        ctx.principal.charge_work(Work::Items(positions.len()));
+        Ok((queue, positions))
     }
 }

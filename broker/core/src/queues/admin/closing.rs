@@ -9,7 +9,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
 use tidemill_queue::keys;
 use tidemill_types::{GroupName, GroupRecord, Settings, TopicId, Version, meta::QueueChange};
 
@@ -33,51 +32,47 @@ const OVERDUE_MS: u64 = 10_000;
 
 impl QueueAdmin {
     /// Deletes the queue and `topic` if the conditions hold, and returns the number of messages that were waiting.
-    pub(super) fn delete_checked<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        (queue, topic): (&'a Definition, Option<TopicId>),
+    pub(super) async fn delete_checked(
+        &self,
+        ctx: &RequestContext,
+        (queue, topic): (&Definition, Option<TopicId>),
         conditions: DeleteConditions,
-    ) -> BoxFuture<'a, Result<u64, RequestError>> {
-        Box::pin(async move {
-            // A queue that is in use is usually refused here, without a pause for its clients.
-            self.check_conditions(ctx, queue.name(), conditions).await?;
-            let (since, brief) = (
-                self.node.clock().realtime_ms().to_string(),
-                &ctx.with_deadline(ctx.deadline.at_most(MAX_PAUSE)),
-            );
-            let deletion = async {
-                let mut settings = queue.record.config.settings.clone();
-                settings.set(keys::CLOSING, Some(since.clone()));
-                settings.set(keys::CLOSING_IF_EMPTY, conditions.if_empty.then(|| true.to_string()));
-                self.replace_settings(brief, &queue.record, settings).await?;
-                self.calls.wait_for_brokers(brief.deadline).await?;
-                let waiting = self.check_conditions(brief, queue.name(), conditions).await?;
-                let marked = Version(queue.record.version.0 + 1);
-                self.remove_stored(brief, queue, topic, Some(marked)).await.map(|()| waiting)
-            };
-            let deleted = deletion.await;
-            if deleted.is_err() {
-                self.reopen(queue.name(), &since).await;
-            }
-            deleted
-        })
+    ) -> Result<u64, RequestError> {
+        // A queue that is in use is usually refused here, without a pause for its clients.
+        self.check_conditions(ctx, queue.name(), conditions).await?;
+        let (since, brief) = (
+            self.node.clock().realtime_ms().to_string(),
+            &ctx.with_deadline(ctx.deadline.at_most(MAX_PAUSE)),
+        );
+        let deletion = async {
+            let mut settings = queue.record.config.settings.clone();
+            settings.set(keys::CLOSING, Some(since.clone()));
+            settings.set(keys::CLOSING_IF_EMPTY, conditions.if_empty.then(|| true.to_string()));
+            self.replace_settings(brief, &queue.record, settings).await?;
+            self.calls.wait_for_brokers(brief.deadline).await?;
+            let waiting = self.check_conditions(brief, queue.name(), conditions).await?;
+            let marked = Version(queue.record.version.0 + 1);
+            self.remove_stored(brief, queue, topic, Some(marked)).await.map(|()| waiting)
+        };
+        let deleted = deletion.await;
+        if deleted.is_err() {
+            self.reopen(queue.name(), &since).await;
+        }
+        deleted
     }
 
-    fn check_conditions<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a GroupName,
+    async fn check_conditions(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
         conditions: DeleteConditions,
-    ) -> BoxFuture<'a, Result<u64, RequestError>> {
-        Box::pin(async move {
-            let mut found = self.calls.call_queue(ctx, name, Inspect { renew: false }).await?;
-            if conditions.if_empty {
-                // These counts include the records of open transactions.
-                found.accounts = self.calls.call_queue(ctx, name, Account).await?;
-            }
-            check_deletion(name, conditions, &found.accounts.stats, found.consumers)
-        })
+    ) -> Result<u64, RequestError> {
+        let mut found = self.calls.call_queue(ctx, name, Inspect { renew: false }).await?;
+        if conditions.if_empty {
+            // These counts include the records of open transactions.
+            found.accounts = self.calls.call_queue(ctx, name, Account).await?;
+        }
+        check_deletion(name, conditions, &found.accounts.stats, found.consumers)
     }
 
     async fn replace_settings(
@@ -96,19 +91,17 @@ impl QueueAdmin {
     }
 
     /// Removes the mark with this time, if this broker sees it.
-    fn reopen<'a>(&'a self, name: &'a GroupName, since: &'a str) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            let found = self.metadata.mirror().table().group(name).cloned();
-            let Some(queue) = found.filter(|queue| queue.config.settings.get(keys::CLOSING) == Some(since))
-            else {
-                return;
-            };
-            let settings =
-                queue.config.settings.iter().filter(|(key, _)| !key.starts_with(keys::CLOSING)).collect();
-            if let Err(error) = self.replace_settings(&step_context(), &queue, settings).await {
-                tracing::debug!(queue = %name, %error, "cannot open a queue that was not deleted; will retry");
-            }
-        })
+    async fn reopen(&self, name: &GroupName, since: &str) {
+        let found = self.metadata.mirror().table().group(name).cloned();
+        let Some(queue) = found.filter(|queue| queue.config.settings.get(keys::CLOSING) == Some(since))
+        else {
+            return;
+        };
+        let settings =
+            queue.config.settings.iter().filter(|(key, _)| !key.starts_with(keys::CLOSING)).collect();
+        if let Err(error) = self.replace_settings(&step_context(), &queue, settings).await {
+            tracing::debug!(queue = %name, %error, "cannot open a queue that was not deleted; will retry");
+        }
     }
 
     /// Removes the marks that no deletion waits for any more.

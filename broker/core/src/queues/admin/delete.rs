@@ -85,15 +85,13 @@ impl QueueAdmin {
         })
     }
 
-    fn count_briefly<'a>(&'a self, ctx: &RequestContext, name: &'a GroupName) -> BoxFuture<'a, u64> {
+    async fn count_briefly(&self, ctx: &RequestContext, name: &GroupName) -> u64 {
         let ctx = ctx.with_deadline(ctx.deadline.at_most(COUNT_TIMEOUT));
-        Box::pin(async move {
-            let counted = self.calls.call_queue(&ctx, name, Describe).await;
-            counted.map(|stats| waiting_messages(&stats)).unwrap_or_else(|error| {
+        let counted = self.calls.call_queue(&ctx, name, Describe).await;
+        counted.map(|stats| waiting_messages(&stats)).unwrap_or_else(|error| {
                 tracing::debug!(queue = %name, %error, "cannot count the messages of a queue that is being deleted");
                 0
             })
-        })
     }
 
     /// Deletes the queue with this ID, for the broker itself.
@@ -126,46 +124,37 @@ impl QueueAdmin {
         Ok(queue)
     }
 
-    fn delete_defined<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        queue: &'a Definition,
-    ) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move {
-            let (name, id) = (queue.name(), queue.options.id);
-            if queue.is_temporary() {
-                let delete = DeleteTemporary { id, conditions: DeleteConditions::default() };
-                return self.calls.call_queue(ctx, name, delete).await.map(drop);
-            }
-            let topic = self.prepare_deletion(ctx, queue).await?;
-            self.remove_stored(ctx, queue, topic, None).await?;
-            self.forget_deleted(ctx, name).await;
-            Ok(())
-        })
+    async fn delete_defined(&self, ctx: &RequestContext, queue: &Definition) -> Result<(), RequestError> {
+        let (name, id) = (queue.name(), queue.options.id);
+        if queue.is_temporary() {
+            let delete = DeleteTemporary { id, conditions: DeleteConditions::default() };
+            return self.calls.call_queue(ctx, name, delete).await.map(drop);
+        }
+        let topic = self.prepare_deletion(ctx, queue).await?;
+        self.remove_stored(ctx, queue, topic, None).await?;
+        self.forget_deleted(ctx, name).await;
+        Ok(())
     }
 
     /// Checks that the caller may delete a stored queue, and lets its dead letters leave. Returns the topic that is deleted with it.
-    fn prepare_deletion<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        queue: &'a Definition,
-    ) -> BoxFuture<'a, Result<Option<TopicId>, RequestError>> {
-        Box::pin(async move {
-            let name = queue.name();
-            if self.configs.name_usage(ctx, name).await?.0 {
-                let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
-                return Err(RequestError::new(ErrorCode::GroupClaimed, why));
-            }
-            let topic =
-                queue.topics.first().filter(|_| self.catalog.has_own_topic(queue)).map(|topic| topic.id);
-            if topic.is_some() {
-                authorize(ctx, Permission::Manage, Resource::Topic(name.as_str()))?;
-            }
-            if queue.options.dead_letter_exchange.is_some() {
-                self.calls.await_dead_letters(ctx, name).await;
-            }
-            Ok(topic)
-        })
+    async fn prepare_deletion(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+    ) -> Result<Option<TopicId>, RequestError> {
+        let name = queue.name();
+        if self.configs.name_usage(ctx, name).await?.0 {
+            let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
+            return Err(RequestError::new(ErrorCode::GroupClaimed, why));
+        }
+        let topic = queue.topics.first().filter(|_| self.catalog.has_own_topic(queue)).map(|topic| topic.id);
+        if topic.is_some() {
+            authorize(ctx, Permission::Manage, Resource::Topic(name.as_str()))?;
+        }
+        if queue.options.dead_letter_exchange.is_some() {
+            self.calls.await_dead_letters(ctx, name).await;
+        }
+        Ok(topic)
     }
 
     /// Removes a stored queue and `topic` from the metadata. `version` needs feature level 13.
@@ -188,13 +177,11 @@ impl QueueAdmin {
         })
     }
 
-    fn forget_deleted<'a>(&'a self, ctx: &RequestContext, name: &'a GroupName) -> BoxFuture<'a, ()> {
+    async fn forget_deleted(&self, ctx: &RequestContext, name: &GroupName) {
         let ctx = ctx.with_deadline(ctx.deadline.at_most(EFFECT_TIMEOUT));
-        Box::pin(async move {
-            if let Err(error) = self.calls.call_queue(&ctx, name, Forget).await {
-                tracing::warn!(queue = %name, %error, "the state of a deleted queue is removed when its coordinator is back");
-            }
-        })
+        if let Err(error) = self.calls.call_queue(&ctx, name, Forget).await {
+            tracing::warn!(queue = %name, %error, "the state of a deleted queue is removed when its coordinator is back");
+        }
     }
 
     /// Deletes a queue below the feature level that does it in one command.

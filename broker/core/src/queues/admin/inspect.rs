@@ -88,28 +88,26 @@ impl QueueAdmin {
     }
 
     /// Asks the coordinator, and returns the queue with the settings that it has there. `renew` counts as a use of the queue.
-    pub(super) fn inspect<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
+    pub(super) async fn inspect(
+        &self,
+        ctx: &RequestContext,
         mut queue: Definition,
         renew: bool,
-    ) -> BoxFuture<'a, Result<(Definition, Inspected), RequestError>> {
-        Box::pin(async move {
-            let mut inspected = self.calls.call_queue(ctx, queue.name(), Inspect { renew }).await?;
-            let settings = std::mem::take(&mut inspected.settings);
-            if settings.parse::<u64>(keys::ID).unwrap_or(0) != queue.options.id {
-                // The queue was created again. The caller's next request must not use the earlier one.
-                self.metadata.refresh_metadata(ctx).await?;
-                queue = self.catalog.definition(queue.name())?;
-            }
-            if settings != queue.record.config.settings {
-                queue.options = Arc::new(Options::stored(&settings));
-                let config = GroupConfig { settings, ..queue.record.config.clone() };
-                let (name, version) = (queue.name().clone(), queue.record.version);
-                queue.record = Arc::new(GroupRecord { name, version, config });
-            }
-            Ok((queue, inspected))
-        })
+    ) -> Result<(Definition, Inspected), RequestError> {
+        let mut inspected = self.calls.call_queue(ctx, queue.name(), Inspect { renew }).await?;
+        let settings = std::mem::take(&mut inspected.settings);
+        if settings.parse::<u64>(keys::ID).unwrap_or(0) != queue.options.id {
+            // The queue was created again. The caller's next request must not use the earlier one.
+            self.metadata.refresh_metadata(ctx).await?;
+            queue = self.catalog.definition(queue.name())?;
+        }
+        if settings != queue.record.config.settings {
+            queue.options = Arc::new(Options::stored(&settings));
+            let config = GroupConfig { settings, ..queue.record.config.clone() };
+            let (name, version) = (queue.name().clone(), queue.record.version);
+            queue.record = Arc::new(GroupRecord { name, version, config });
+        }
+        Ok((queue, inspected))
     }
 
     /// Asks the coordinator for the counts. Below feature level 11, it may know only the main ones.

@@ -166,28 +166,23 @@ impl QueueAdmin {
                     if_not_exists: true,
                     ..QueueSpec::default()
                 };
-                self.create_boxed(ctx, dead).await?;
+                self.create_queue(ctx, dead).await?;
             }
             self.configs.check_dead_letter_topic(&options)?;
             if has_own_topic && self.create_with_topic(ctx, &name, &config, own_topic).await? {
                 return Ok((self.catalog.stored_definition(&name)?, true));
             }
             if options.topics.is_empty() {
-                match Box::pin(self.admin.create_topic(ctx, &spec.name, partitions, &topic_config, false))
-                    .await
-                {
+                match self.admin.create_topic(ctx, &spec.name, partitions, &topic_config, false).await {
                     Err(e) if e.code() != ErrorCode::TopicExists => return Err(e),
                     _ => {}
                 }
             }
             if old.is_none() {
-                match Box::pin(self.configs.configure_group(
-                    ctx,
-                    name.clone(),
-                    Some(Version(0)),
-                    Some(config.clone()),
-                ))
-                .await
+                match self
+                    .configs
+                    .configure_group(ctx, name.clone(), Some(Version(0)), Some(config.clone()))
+                    .await
                 {
                     Err(e) if e.code() != ErrorCode::Conflict => return Err(e),
                     // Another request was faster.
@@ -205,14 +200,6 @@ impl QueueAdmin {
             }
             Ok((self.catalog.stored_definition(&name)?, false))
         })
-    }
-
-    fn create_boxed<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        spec: QueueSpec,
-    ) -> futures::future::BoxFuture<'a, Result<QueueInfo, RequestError>> {
-        Box::pin(self.create_queue(ctx, spec))
     }
 
     /// Sets the given settings of a queue, and removes those whose value is `None`. Messages that were sent before
@@ -249,13 +236,10 @@ impl QueueAdmin {
                     topic_names(&name, &options)
                         .try_for_each(|topic| self.configs.check_topic(keys::TOPICS, topic))?;
                 }
-                match Box::pin(self.configs.configure_group(
-                    ctx,
-                    name.clone(),
-                    Some(old.record.version),
-                    Some(config),
-                ))
-                .await
+                match self
+                    .configs
+                    .configure_group(ctx, name.clone(), Some(old.record.version), Some(config))
+                    .await
                 {
                     Ok(_) => break,
                     Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}

@@ -77,46 +77,40 @@ impl QueueAdmin {
     }
 
     /// Gives the queues of those topics that the caller may delete some time to read them.
-    fn read_before_deletion<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        mut topics: BTreeSet<&'a str>,
-    ) -> BoxFuture<'a, ()> {
+    async fn read_before_deletion(&self, ctx: &RequestContext, mut topics: BTreeSet<&str>) {
         topics.retain(|topic| permits(ctx, Permission::Delete, Resource::Topic(topic)));
-        Box::pin(async move {
-            if topics.is_empty() {
-                return;
-            }
-            let reading = step_context(ctx, TIMEOUT);
-            if let Err(error) = self.metadata.refresh_metadata(&reading).await {
-                tracing::debug!(%error, "cannot look for new queues before a topic is deleted");
-            }
-            let readers = self.queues_reading(&topics);
-            let mut behind = Vec::new();
-            for queues in readers.chunks(CONCURRENCY) {
-                let mut done = Vec::new();
-                if !reading.deadline.passed() {
-                    let mut reads = Vec::new();
-                    for queue in queues {
-                        reads.push(self.read_to_end(&reading, queue));
-                    }
-                    done = reading.deadline.bound(join_all(reads)).await.unwrap_or_default();
+        if topics.is_empty() {
+            return;
+        }
+        let reading = step_context(ctx, TIMEOUT);
+        if let Err(error) = self.metadata.refresh_metadata(&reading).await {
+            tracing::debug!(%error, "cannot look for new queues before a topic is deleted");
+        }
+        let readers = self.queues_reading(&topics);
+        let mut behind = Vec::new();
+        for queues in readers.chunks(CONCURRENCY) {
+            let mut done = Vec::new();
+            if !reading.deadline.passed() {
+                let mut reads = Vec::new();
+                for queue in queues {
+                    reads.push(self.read_to_end(&reading, queue));
                 }
-                for (i, queue) in queues.iter().enumerate() {
-                    if done.get(i) != Some(&true) {
-                        behind.push(queue);
-                    }
+                done = reading.deadline.bound(join_all(reads)).await.unwrap_or_default();
+            }
+            for (i, queue) in queues.iter().enumerate() {
+                if done.get(i) != Some(&true) {
+                    behind.push(queue);
                 }
             }
-            let counting = step_context(ctx, COUNT_TIMEOUT);
-            let mut counts = Vec::new();
-            for queue in behind {
-                counts.push(self.note_ends(&counting, queue));
-            }
-            if counting.deadline.bound(join_all(counts)).await.is_err() {
-                tracing::warn!("a topic is being deleted before its queues have counted all of its messages");
-            }
-        })
+        }
+        let counting = step_context(ctx, COUNT_TIMEOUT);
+        let mut counts = Vec::new();
+        for queue in behind {
+            counts.push(self.note_ends(&counting, queue));
+        }
+        if counting.deadline.bound(join_all(counts)).await.is_err() {
+            tracing::warn!("a topic is being deleted before its queues have counted all of its messages");
+        }
     }
 
     /// The queues that read any of these topics, including those that are read-only on them.

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use tidemill_queue::{Now, PartitionQueue, Reason, SkipReason};
 use tidemill_types::GroupName;
 
@@ -48,19 +47,17 @@ async fn apply_to_each(
 
 impl Coordinator {
     /// A queue that this broker coordinates, once it has read its recent messages.
-    fn open_for_chosen<'a>(
-        self: &'a Arc<Self>,
-        ctx: &'a RequestContext,
-        name: &'a GroupName,
-    ) -> BoxFuture<'a, Result<(Arc<Activity>, Definition), RequestError>> {
-        Box::pin(async move {
-            let activity = self.machines.activity(name, ctx.deadline).await?;
-            if activity.handle.disks_are_full() {
-                return Err(disk_full(name));
-            }
-            let (queue, _) = self.caught_up(ctx, &activity, FAR_BEHIND).await?;
-            Ok((activity, queue))
-        })
+    async fn open_for_chosen(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &GroupName,
+    ) -> Result<(Arc<Activity>, Definition), RequestError> {
+        let activity = self.machines.activity(name, ctx.deadline).await?;
+        if activity.handle.disks_are_full() {
+            return Err(disk_full(name));
+        }
+        let (queue, _) = self.caught_up(ctx, &activity, FAR_BEHIND).await?;
+        Ok((activity, queue))
     }
 
     /// Runs a `DeleteChosen` at the coordinator.
