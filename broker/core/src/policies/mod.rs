@@ -22,9 +22,7 @@ use tidemill_types::{
 pub(crate) use self::follow::run;
 use crate::{
     access::{Permission, RequestContext, Resource, Work, permits, require_caller},
-    api::policies::{
-        Applied, HostAction, HostChange, Pattern, Policy, PolicyRecord, QueueType, Target, VirtualHostRecord,
-    },
+    api::policies::{HostAction, HostChange, Pattern, Policy, PolicyRecord, QueueType, VirtualHostRecord},
     error::RequestError,
     exchanges::Exchanges,
     metadata::Metadata,
@@ -95,12 +93,6 @@ impl Policies {
             .get(host)
             .map(|host| host.config.default_queue_type)
             .unwrap_or_default()
-    }
-
-    /// The policies that match what the clients of a virtual host call `name`. No grant is checked.
-    #[must_use]
-    pub fn matching(&self, host: &str, name: &str, target: Target) -> Applied {
-        self.queues.catalog().virtual_hosts().resolve_in(host, name, target).applied()
     }
 
     /// The stored virtual hosts in which the caller has a grant, in order of name. One has its policies only if the caller may

@@ -21,7 +21,7 @@ use crate::{
     },
     deadline::Deadline,
     error::RequestError,
-    queues::catalog::redrive_task::CANCEL,
+    queues::catalog::redrive_task::{CANCEL, LOST},
     stop::StopTokens,
 };
 
@@ -30,8 +30,6 @@ const STEP: u32 = 1_000;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of each request that a task makes.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(28);
-const BROKER_STOPPED: &str =
-    "The broker that ran the task stopped. Start another task to move the remaining messages.";
 const USER_DELETED: &str =
     "The user that started the task was deleted. Start another task to move the remaining messages.";
 /// How often a task that waits for a grant tries again.
@@ -264,7 +262,7 @@ impl Job {
                 return Ok(Some(RedriveStatus::Cancelled));
             }
             if self.tokens.drain.is_cancelled() {
-                return Err(Failure(BROKER_STOPPED.to_owned()));
+                return Err(Failure(LOST.to_owned()));
             }
             let moved = match task.total.saturating_sub(task.moved).min(task.rate.unwrap_or(STEP).into()) {
                 0 => 0,

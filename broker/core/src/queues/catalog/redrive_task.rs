@@ -20,7 +20,8 @@ const PREFIX: &str = "sqs.move.task.";
 pub(in crate::queues) const CANCEL: &str = "sqs.move.cancel";
 /// A task that has not reported for this long has lost its broker. One step takes at most three request timeouts.
 const LOST_AFTER_MS: i64 = 120_000;
-const LOST: &str = "The broker that ran the task stopped. Start another task to move the remaining messages.";
+pub(in crate::queues) const LOST: &str =
+    "The broker that ran the task stopped. Start another task to move the remaining messages.";
 
 impl RedriveStatus {
     pub(in crate::queues) fn is_active(self) -> bool {
