@@ -92,7 +92,7 @@ pub(super) fn check_unreserved(field: &str, settings: &Settings) -> Result<(), R
         return Ok(());
     }
     let allowed = "keys that do not begin with the character U+10FFFF";
-    Err(RequestError::field(ErrorCode::InvalidArgument, field, "a key is reserved", allowed))
+    Err(RequestError::invalid_because(field, "a key is reserved", allowed))
 }
 
 fn rejected(action: &str, rejection: &Rejection) -> RequestError {

@@ -4,11 +4,8 @@ use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
 use tidemill_routing::{MAX_PATTERNS, PATTERNS_LEVEL, Pattern, with_owner};
-use tidemill_types::{
-    ErrorCode,
-    exchange::{
-        Binding, BindingRecord, CONSISTENT_HASH_LEVEL, ExchangeConfig, ExchangeKind, HASH_HEADER, MAX_KEY_LEN,
-    },
+use tidemill_types::exchange::{
+    Binding, BindingRecord, CONSISTENT_HASH_LEVEL, ExchangeConfig, ExchangeKind, HASH_HEADER, MAX_KEY_LEN,
 };
 
 use super::{Exchanges, changes::invalid};
@@ -83,8 +80,7 @@ impl Exchanges {
             *count += 1;
             if *count > MAX_PATTERNS.max(source.pattern_count()) {
                 let why = format!("exchange {} has too many bindings with a pattern", binding.source);
-                return Err(RequestError::field(
-                    ErrorCode::InvalidArgument,
+                return Err(RequestError::invalid_because(
                     "filter.pattern",
                     &why,
                     &format!("at most {MAX_PATTERNS}"),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidemill_queue::{MAX_DELAY_MS, TTL_HEADER};
 use tidemill_routing::{BCC_HEADER, CC_HEADER, EXCHANGE_HEADER, Envelope};
-use tidemill_types::{ErrorCode, exchange::MAX_KEY_LEN};
+use tidemill_types::exchange::MAX_KEY_LEN;
 
 use crate::{
     api::{
@@ -30,7 +30,7 @@ fn check_key(field: &str, len: usize) -> Result<(), RequestError> {
         return Ok(());
     }
     let (why, allowed) = (format!("a routing key has {len} bytes"), format!("at most {MAX_KEY_LEN}"));
-    Err(RequestError::field(ErrorCode::InvalidArgument, field, &why, &allowed))
+    Err(RequestError::invalid_because(field, &why, &allowed))
 }
 
 pub(super) fn validate(message: &RoutedMessage) -> Result<(), RequestError> {

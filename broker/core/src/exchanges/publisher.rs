@@ -137,7 +137,7 @@ impl Publisher {
                 message.hook.take(),
             );
             let is_deduplicated = message.deduplication.is_some();
-            let (record, hidden_keys) = message::into_record(message, exchanges.node.clock().realtime_ms());
+            let (record, hidden_keys) = message::into_record(message, exchanges.node.now_ms());
             let hidden = hidden_keys.as_ref().and_then(|keys| keys.value.as_ref()).map_or(0, Bytes::len);
             let traced = ctx.trace.as_deref().map_or(0, trace::size);
             if traced > 0 {

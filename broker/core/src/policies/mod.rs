@@ -13,7 +13,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use tidemill_routing::policy::{VirtualHosts, changed_host, host_prefix};
 use tidemill_types::{
-    ErrorCode, GroupName,
+    GroupName,
     meta::{RoutingChange, RoutingDone},
     policy::POLICIES_LEVEL,
     user::ResourceKind,
@@ -68,7 +68,7 @@ fn admit(ctx: &RequestContext, change: &HostChange) -> Result<(), RequestError> 
     for policy in change.action.policies() {
         Pattern::for_names(&policy.pattern).map_err(|why| {
             let allowed = "a regular expression in PCRE's syntax";
-            RequestError::field(ErrorCode::InvalidArgument, "pattern", &why.to_string(), allowed)
+            RequestError::invalid_because("pattern", &why.to_string(), allowed)
         })?;
     }
     Ok(())

@@ -69,7 +69,7 @@ impl Upkeep<'_> {
             + queues.sends().memory_used()
             + queues.catalog().hosted().pools.used();
         metrics.memory.set(memory.cast_signed());
-        metrics.series.refresh(node.clock().realtime_ms(), node.config().group_lag_series);
+        metrics.series.refresh(node.now_ms(), node.config().group_lag_series);
         Box::pin(queues.admin().reopen_overdue(&self.inspector.due_records())).await;
         self.inspector.inspect().await
     }

@@ -40,10 +40,8 @@ impl QueueAdmin {
     ) -> Result<u64, RequestError> {
         // A queue that is in use is usually refused here, without a pause for its clients.
         self.check_conditions(ctx, queue.name(), conditions).await?;
-        let (since, brief) = (
-            self.node.clock().realtime_ms().to_string(),
-            &ctx.with_deadline(ctx.deadline.at_most(MAX_PAUSE)),
-        );
+        let (since, brief) =
+            (self.node.now_ms().to_string(), &ctx.with_deadline(ctx.deadline.at_most(MAX_PAUSE)));
         let deletion = async {
             let mut settings = queue.record.config.settings.clone();
             settings.set(keys::CLOSING, Some(since.clone()));
@@ -106,7 +104,7 @@ impl QueueAdmin {
 
     /// Removes the marks that no deletion waits for any more.
     pub(in crate::queues) async fn reopen_overdue(&self, queues: &[Arc<GroupRecord>]) {
-        let now_ms = self.node.clock().realtime_ms();
+        let now_ms = self.node.now_ms();
         for queue in queues {
             if let Some(since) = queue.config.settings.get(keys::CLOSING)
                 && since.parse::<i64>().unwrap_or(0).abs_diff(now_ms) > OVERDUE_MS

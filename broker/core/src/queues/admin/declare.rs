@@ -62,13 +62,13 @@ fn settings(declaration: &QueueDeclaration) -> Result<Settings, RequestError> {
     if count > MAX_KEYS || bytes > MAX_BYTES {
         let why = format!("the settings and arguments take {count} keys and {bytes} bytes");
         let allowed = format!("at most {MAX_KEYS} keys and {MAX_BYTES} bytes");
-        return Err(RequestError::field(ErrorCode::InvalidArgument, "arguments", &why, &allowed));
+        return Err(RequestError::invalid_because("arguments", &why, &allowed));
     }
     let options = parse_options(&all)?;
     let deduplicates = options.dedup_window_ms.is_some() || options.dedup_content;
     if !options.topics.is_empty() || options.filter != Filter::default() || deduplicates {
         let (why, allowed) = ("a declaration cannot set them", "no topics, filter or deduplication");
-        return Err(RequestError::field(ErrorCode::InvalidArgument, "settings", why, allowed));
+        return Err(RequestError::invalid_because("settings", why, allowed));
     }
     Ok(all)
 }

@@ -93,7 +93,7 @@ impl QueueAdmin {
                 check_destination(ctx, source.0, &destination.queue)?;
             }
             let (source, stats) = self.describe_queue(ctx, &source.0.name).await?;
-            let now_ms = self.node.clock().realtime_ms();
+            let now_ms = self.node.now_ms();
             // A description leaves out the tasks of other users.
             let stored = self.catalog.find_queue(ctx, &source.name).await?.record;
             let earlier = RedriveTask::all(&stored.config.settings, now_ms);
@@ -119,7 +119,7 @@ impl QueueAdmin {
     /// The tasks of the queue `source` that the caller may see, newest first.
     #[must_use]
     pub fn redrive_tasks(&self, ctx: &RequestContext, source: &QueueInfo) -> Vec<RedriveTask> {
-        let mut tasks = RedriveTask::all(&source.settings, self.node.clock().realtime_ms());
+        let mut tasks = RedriveTask::all(&source.settings, self.node.now_ms());
         tasks.retain(|task| task.is_visible_to(ctx));
         tasks
     }
@@ -311,7 +311,7 @@ impl Job {
         if self.current_source().await?.is_none() {
             return Ok(());
         }
-        task.updated_ms = self.admin.node.clock().realtime_ms();
+        task.updated_ms = self.admin.node.now_ms();
         self.admin.configure_queue(&self.fresh(), &self.source.name, &[task.change()]).await?;
         Ok(())
     }

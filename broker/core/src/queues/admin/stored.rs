@@ -101,7 +101,7 @@ impl QueueAdmin {
             } else if spec.partitions > 0 || !spec.topic_config.is_empty() {
                 let (why, allowed) =
                     ("the queue reads existing topics", "no partitions and no topic configuration");
-                return Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, why, allowed));
+                return Err(RequestError::invalid_because(keys::TOPICS, why, allowed));
             }
             // The quorum itself checks that the names are free, so this case needs no current metadata.
             let (has_own_topic, own_topic) = (options.topics.is_empty(), (partitions, &topic_config));

@@ -124,8 +124,7 @@ impl Bodies {
         if let Lookup::Known(record) = self.look_up(&activity.storage, id, offset) {
             return Ok(record);
         }
-        let reading =
-            ctx.deadline.bound(activity.reading.lock()).await.map_err(|_| RequestError::deadline())?;
+        let reading = ctx.deadline.bound(activity.reading.lock()).await?;
         if let Some(record) = self.cache.get(id, offset) {
             return Ok(Some(record));
         }

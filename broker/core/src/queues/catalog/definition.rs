@@ -76,12 +76,7 @@ pub(in crate::queues) fn validate(name: &GroupName, config: &GroupConfig) -> Res
             return Ok(Options::default());
         };
         let why = format!("{} is a setting of queues", quoted(key));
-        return Err(RequestError::field(
-            ErrorCode::InvalidArgument,
-            "settings",
-            &why,
-            "mode queue or fifo-queue",
-        ));
+        return Err(RequestError::invalid_because("settings", &why, "mode queue or fifo-queue"));
     }
     let options = parse_options(&config.settings)?;
     if options.topics.is_empty() {

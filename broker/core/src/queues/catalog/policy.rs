@@ -89,7 +89,7 @@ impl Catalog {
         let old = &queue.config.settings;
         let mut new =
             Some(with_policies(&self.virtual_hosts(), &queue.name, old)).filter(|new| new != old)?;
-        let now_ms = self.node.clock().realtime_ms();
+        let now_ms = self.node.now_ms();
         if let Some(earlier) =
             EarlierLimits::after_change(&Options::stored(old), &Options::stored(&new), now_ms)
         {

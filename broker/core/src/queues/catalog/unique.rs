@@ -15,6 +15,6 @@ impl Catalog {
     /// Text that no other request in the cluster has.
     pub(in crate::queues) fn unique_id(&self) -> String {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
-        format!("{}/{}/{number}", self.node.member(), self.node.clock().realtime_ms())
+        format!("{}/{}/{number}", self.node.member(), self.node.now_ms())
     }
 }

@@ -152,7 +152,7 @@ impl GroupConfigs {
         if EarlierLimits::after_change(old, &new, 0).is_some() {
             let level = self.metadata.feature_level(ctx).await?;
             if level >= QUEUE_ID_LEVEL {
-                let earlier = EarlierLimits::after_change(old, &new, self.node.clock().realtime_ms());
+                let earlier = EarlierLimits::after_change(old, &new, self.node.now_ms());
                 config.settings.set(keys::EARLIER, earlier.as_ref().map(ToString::to_string));
             } else {
                 let stats = self.wait_until_read(ctx, queue).await?;
@@ -194,7 +194,7 @@ impl GroupConfigs {
                 };
                 let allowed =
                     "the current settings until it has read them, because the change must not apply to them";
-                return Err(RequestError::field(ErrorCode::InvalidArgument, "settings", &why, allowed));
+                return Err(RequestError::invalid_because("settings", &why, allowed));
             }
             // The end of a transaction moves the queue's cursor too.
             seen = self.calls.await_change(patience, queue.name(), seen).await;

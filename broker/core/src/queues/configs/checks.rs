@@ -29,7 +29,7 @@ pub(in crate::queues) fn compacted(field: &str, topic: &str) -> RequestError {
         "a topic that is not compacted, or {}=true (--allow-compacted, or delivery.allowCompacted in a manifest)",
         keys::ALLOW_COMPACTED
     );
-    RequestError::field(ErrorCode::InvalidArgument, field, &why, &allowed)
+    RequestError::invalid_because(field, &why, &allowed)
 }
 
 impl GroupConfigs {
@@ -68,7 +68,7 @@ impl GroupConfigs {
                 .is_some_and(|group| group.config.mode != config.mode)
         {
             let why = format!("group {name} exists with another mode");
-            return Err(RequestError::field(ErrorCode::InvalidArgument, "mode", &why, "its current mode"));
+            return Err(RequestError::invalid_because("mode", &why, "its current mode"));
         }
         if old != Some(config.mode) {
             self.check_queue_level(ctx, config).await?;
@@ -157,7 +157,7 @@ impl GroupConfigs {
                 } else {
                     "a list that keeps this topic until its messages are settled or purged"
                 };
-                return Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, &why, allowed));
+                return Err(RequestError::invalid_because(keys::TOPICS, &why, allowed));
             }
         }
         Ok(())
@@ -176,7 +176,7 @@ impl GroupConfigs {
         }
         let why = format!("queue {name} has bindings, which write to its first topic");
         let allowed = "a list that begins with the same topic, until the bindings are removed";
-        Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, &why, allowed))
+        Err(RequestError::invalid_because(keys::TOPICS, &why, allowed))
     }
 
     pub(in crate::queues) async fn check_queue_level(
@@ -244,6 +244,6 @@ impl GroupConfigs {
             queue.name()
         );
         let allowed = "a limit that they fit, a dead-letter topic or exchange, or queue.overflow=reject-publish; or purge the queue first";
-        Err(RequestError::field(ErrorCode::InvalidArgument, "settings", &why, allowed))
+        Err(RequestError::invalid_because("settings", &why, allowed))
     }
 }

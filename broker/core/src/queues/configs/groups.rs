@@ -87,7 +87,7 @@ impl GroupConfigs {
             check_not_generated(name)?;
             if self.catalog.host_session(name).is_some() {
                 let why = format!("{name} is a temporary queue, which cannot be configured");
-                return Err(RequestError::field(ErrorCode::InvalidArgument, "name", &why, "another name"));
+                return Err(RequestError::invalid_because("name", &why, "another name"));
             }
             if config.mode != GroupMode::Stream {
                 if let Ok(queue) = self.catalog.stored_definition(name) {

@@ -263,7 +263,7 @@ impl QueueChannel {
                 if let Some(got) = channel.take_got(&get, auto_ack)? {
                     return Ok(got.map(|delivery| (delivery, available)));
                 }
-                ctx.deadline.bound(inbox.signalled()).await.map_err(|_| RequestError::deadline())?;
+                ctx.deadline.bound(inbox.signalled()).await?;
             }
         })
     }

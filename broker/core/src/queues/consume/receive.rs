@@ -56,9 +56,7 @@ fn refusal(error: SettleError) -> RequestError {
     match error {
         SettleError::Expired => expired(),
         SettleError::Gone => expired().with("settled", "true"),
-        SettleError::TooLong => {
-            RequestError::field(ErrorCode::InvalidArgument, "lease", &error.to_string(), "a shorter lease")
-        }
+        SettleError::TooLong => RequestError::invalid_because("lease", &error.to_string(), "a shorter lease"),
     }
 }
 

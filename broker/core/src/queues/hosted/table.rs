@@ -9,8 +9,7 @@ use parking_lot::Mutex;
 use tidemill_queue::{Options, Sharing, keys, stable_hash};
 use tidemill_transaction::Connection;
 use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, SessionId, Settings, TopicId,
-    Version,
+    GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, SessionId, Settings, TopicId, Version,
 };
 
 use super::messages::{Messages, TemporaryPools};
@@ -69,7 +68,7 @@ impl HostedQueues {
         if sharing != Sharing::Shared {
             let Some(owned) = hosted.owner.and_then(|owner| table.owned.get_mut(&owner)) else {
                 let why = "the request belongs to no open connection";
-                return Err(RequestError::field(ErrorCode::InvalidArgument, "exclusive", why, "false"));
+                return Err(RequestError::invalid_because("exclusive", why, "false"));
             };
             owned.insert(hosted.name().clone());
         }

@@ -65,8 +65,7 @@ impl PartitionMover<'_> {
     }
 
     fn letter(&self, stored: &Stored, message: &Pending) -> Letter {
-        let (queue, now_ms) =
-            ((self.queue.name().as_str(), &*self.queue.options), self.mover.node.clock().realtime_ms());
+        let (queue, now_ms) = ((self.queue.name().as_str(), &*self.queue.options), self.mover.node.now_ms());
         Letter::new(stored, self.moved(stored, message), queue, now_ms)
     }
 

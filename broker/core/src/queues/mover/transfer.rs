@@ -93,7 +93,7 @@ impl PartitionMover<'_> {
         let mut records = Vec::new();
         for message in pending {
             let record = self.body(ctx, message).await?;
-            let timestamp = self.mover.node.clock().realtime_ms();
+            let timestamp = self.mover.node.now_ms();
             let empty = tidemill_record::Record {
                 offset_delta: 0,
                 timestamp,

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use tidemill_queue::Filter;
-use tidemill_types::ErrorCode;
 
 use super::Sends;
 use crate::{
@@ -25,12 +24,7 @@ pub(super) fn check_timing(
         queue.options.check_timing(message.delay.map(millis), message.ttl.map(millis), topic.retention_ms);
     checked.map_err(|e| {
         let allowed = format!("a delay of less than {} ms", e.limit_ms);
-        RequestError::field(
-            ErrorCode::InvalidArgument,
-            &format!("messages[{i}].delay"),
-            &e.to_string(),
-            &allowed,
-        )
+        RequestError::invalid_because(&format!("messages[{i}].delay"), &e.to_string(), &allowed)
     })
 }
 

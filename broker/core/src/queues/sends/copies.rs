@@ -182,12 +182,7 @@ fn check_filter(queue: &Definition, record: &mut Record) -> Result<(), RequestEr
     };
     if !queue.options.filter.matches(record.key.as_deref(), has_header) {
         let why = format!("the filter of queue {} does not match it", queue.name());
-        return Err(RequestError::field(
-            ErrorCode::InvalidArgument,
-            "message",
-            &why,
-            "a key and headers that match",
-        ));
+        return Err(RequestError::invalid_because("message", &why, "a key and headers that match"));
     }
     if marks_messages(queue) {
         record.headers.push(header(headers::SENT_TO, &queue.options.id));

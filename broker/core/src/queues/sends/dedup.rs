@@ -192,8 +192,7 @@ impl Appender {
         let window = match self.window.take().filter(|window| window.length_ms >= length_ms) {
             Some(window) => window,
             None => {
-                let (now_ms, share) =
-                    (self.sends.node.clock().realtime_ms(), Share::new(self.sends.window_pool.clone()));
+                let (now_ms, share) = (self.sends.node.now_ms(), Share::new(self.sends.window_pool.clone()));
                 Window::load(&self.log, length_ms, now_ms, share).await.map_err(|e| {
                     RequestError::not_ready(&format!(
                         "cannot read the deduplication window of {}: {e}",
@@ -202,7 +201,7 @@ impl Appender {
                 })?
             }
         };
-        let (window, now_ms) = (self.window.insert(window), self.sends.node.clock().realtime_ms());
+        let (window, now_ms) = (self.window.insert(window), self.sends.node.now_ms());
         window.expire(now_ms);
         // A new record is known by its position among the new ones until they have offsets.
         let (mut positions, mut new, mut placed) = (BTreeMap::<u128, u64>::new(), Vec::new(), Vec::new());

@@ -59,7 +59,7 @@ impl Sends {
                 record.headers.push(dedup_key(2, &request, &(i as u64).to_be_bytes()));
             }
             trace::add_to_all(ctx, &mut records, topic.max_batch);
-            publish::validate(&topic, &mut records, self.node.clock().realtime_ms())?;
+            publish::validate(&topic, &mut records, self.node.now_ms())?;
             self.writes.check_record_timing(&topic, &records, Provenance::Client)?;
             if topic.schemas.is_some() {
                 self.writes

@@ -128,7 +128,7 @@ fn check_filter(queue: &Definition, topic: &Topic, i: usize, record: &Record) ->
     let why = format!("the filter of queue {} does not match the message", queue.name());
     let allowed =
         format!("a key and headers that match; to let filters route it, produce to topic {}", topic.name);
-    Err(RequestError::field(ErrorCode::InvalidArgument, &format!("messages[{i}]"), &why, &allowed))
+    Err(RequestError::invalid_because(&format!("messages[{i}]"), &why, &allowed))
 }
 
 /// The error for the whole request if nothing was stored.
@@ -179,7 +179,7 @@ impl Sends {
                 .enumerate()
                 .try_for_each(|(i, message)| check_timing(&queue, &topic, i, message))?;
             self.check_room(ctx, (&queue, &topic), &messages).await?;
-            let now_ms = self.node.clock().realtime_ms();
+            let now_ms = self.node.now_ms();
             let built =
                 messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));
             let (mut records, has_id): (Vec<Record>, Vec<bool>) = built.collect::<Result<_, _>>()?;

@@ -80,7 +80,7 @@ impl Sends {
             Storage::Memory(_) => ("a temporary queue does not deduplicate", "no ID".to_owned()),
         };
         let field = format!("messages[{index}].dedup_id");
-        Err(RequestError::field(ErrorCode::InvalidArgument, &field, why, &allowed))
+        Err(RequestError::invalid_because(&field, why, &allowed))
     }
 
     /// Checks a copy with a delay or a time to live against the retention and the queues of the sink's topic.

@@ -181,7 +181,7 @@ async fn free(sends: &Sends, log: &Arc<PartitionLog>, limit: Offset) -> Result<b
     let unneeded_end = end;
     // A new owner rebuilds the deduplication window from the log.
     if let Some(window_ms) = sends.catalog.longest_window(&topic) {
-        let since_ms = sends.node.clock().realtime_ms().saturating_sub_unsigned(window_ms);
+        let since_ms = sends.node.now_ms().saturating_sub_unsigned(window_ms);
         end = end.min(window::appended_after(log, since_ms).await.map_err(failed)?);
     }
     if is_held(sends, log) {

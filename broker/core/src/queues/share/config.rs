@@ -200,10 +200,5 @@ impl ShareGroups {
 
 fn fixed_topics(group: &GroupName) -> RequestError {
     let why = format!("queue {group} is a FIFO queue or has its own topic, so its topics cannot change");
-    RequestError::field(
-        ErrorCode::InvalidArgument,
-        "topics",
-        &why,
-        "the topics of the queue, or another group",
-    )
+    RequestError::invalid_because("topics", &why, "the topics of the queue, or another group")
 }

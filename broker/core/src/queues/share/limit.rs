@@ -2,7 +2,7 @@
 //! user's queues do not count against another.
 
 use tidemill_queue::keys;
-use tidemill_types::{ErrorCode, GroupConfig, GroupName};
+use tidemill_types::{GroupConfig, GroupName};
 
 use super::ShareGroups;
 use crate::{
@@ -37,7 +37,7 @@ fn check_totals(user: &str, partitions: &[u64], state_bytes: u64) -> Result<(), 
     let allowed = format!(
         "{MAX_QUEUES} share groups and {max_partitions} partitions: delete unused groups, create them with a manage grant, or raise memory-bytes"
     );
-    Err(RequestError::field(ErrorCode::InvalidArgument, "group", &why, &allowed))
+    Err(RequestError::invalid_because("group", &why, &allowed))
 }
 
 impl ShareGroups {

@@ -76,7 +76,7 @@ impl TemporaryQueues {
         let activity = self.machines.temporary_activity(name)?;
         let hosted = activity.storage.hosted().cloned().filter(|hosted| hosted.id == put.id);
         let hosted = hosted.ok_or_else(|| unknown_queue(name))?;
-        let now_ms = self.node.clock().realtime_ms();
+        let now_ms = self.node.now_ms();
         let records: Vec<_> = put.records.into_iter().map(|record| messages::copy(record, now_ms)).collect();
         let is_reply =
             GeneratedName::parse(name.as_str()).is_some_and(|parts| parts.sharing == Sharing::Reply);
