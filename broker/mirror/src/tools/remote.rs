@@ -65,6 +65,15 @@ impl<'a> Remote<'a> {
         self.setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
     }
 
+    /// Reports a difference or an obstacle in this topic.
+    pub(super) async fn error(&self, reason: &'static str, why: impl Into<String>) {
+        self.run.error(reason, Some(&self.topic.record.name), why).await;
+    }
+
+    pub(super) async fn warn(&self, reason: &'static str, why: impl Into<String>) {
+        self.run.warn(reason, Some(&self.topic.record.name), why).await;
+    }
+
     pub(super) async fn offset(&self, index: u32, bound: Bound) -> Result<Offset> {
         let ask = || async {
             self.reader.offset(wire_index(index), bound, Isolation::Uncommitted).await.map_err(source_failed)

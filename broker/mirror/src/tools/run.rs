@@ -145,12 +145,17 @@ impl<'a> Run<'a> {
     }
 
     /// Reports a difference or an obstacle.
-    pub(super) async fn error(&self, reason: &'static str, topic: Option<&TopicName>, message: String) {
-        self.find(JobFinding { is_error: true, reason, topic: topic.cloned(), message }).await;
+    pub(super) async fn error(
+        &self,
+        reason: &'static str,
+        topic: Option<&TopicName>,
+        why: impl Into<String>,
+    ) {
+        self.find(JobFinding { is_error: true, reason, topic: topic.cloned(), message: why.into() }).await;
     }
 
-    pub(super) async fn warn(&self, reason: &'static str, topic: Option<&TopicName>, message: String) {
-        self.find(JobFinding { is_error: false, reason, topic: topic.cloned(), message }).await;
+    pub(super) async fn warn(&self, reason: &'static str, topic: Option<&TopicName>, why: impl Into<String>) {
+        self.find(JobFinding { is_error: false, reason, topic: topic.cloned(), message: why.into() }).await;
     }
 
     pub(super) async fn find(&self, finding: JobFinding) {

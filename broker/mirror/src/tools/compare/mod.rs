@@ -37,7 +37,7 @@ pub(super) async fn run(run: &Run<'_>) -> Result<&'static str> {
         let remote = match Remote::open(run, topic).await? {
             Ok(remote) => remote,
             Err((reason, why)) => {
-                run.error(reason, Some(name), why.to_owned()).await;
+                run.error(reason, Some(name), why).await;
                 continue;
             }
         };
@@ -58,12 +58,7 @@ async fn find_uncopied(run: &Run<'_>) -> Result<()> {
     for topic in listed {
         let name = topic.name.filter(|_| !topic.internal).and_then(|name| TopicName::new(&name).ok());
         if let Some(name) = name.filter(|name| run.job.leaves_out(name)) {
-            run.error(
-                "TopicNotCopied",
-                Some(&name),
-                "the mirror selects it, and has not copied it".to_owned(),
-            )
-            .await;
+            run.error("TopicNotCopied", Some(&name), "the mirror selects it, and has not copied it").await;
         }
     }
     Ok(())
@@ -74,19 +69,14 @@ async fn compare_topic(
     ranges: &[Range<Offset>],
     is_reverted: bool,
 ) -> Result<JobCounts> {
-    let Remote { run, topic, .. } = *remote;
-    let (name, mut counts) = (Some(&topic.record.name), JobCounts::default());
+    let (topic, mut counts) = (remote.topic, JobCounts::default());
     if let MirrorState::Stopped { reason, detail } = &topic.copy.state {
-        run.error(reason.name(), name, format!("the copy has stopped: {detail}")).await;
+        remote.error(reason.name(), format!("the copy has stopped: {detail}")).await;
     }
     let copied = topic.promoted().map_or(ranges.len(), |promoted| promoted.ends.len());
     if (remote.partitions as usize) < copied {
-        run.error(
-            "PartitionsMissing",
-            name,
-            format!("the source has {} of {copied} partitions", remote.partitions),
-        )
-        .await;
+        let why = format!("the source has {} of {copied} partitions", remote.partitions);
+        remote.error("PartitionsMissing", why).await;
     }
     for index in 0..remote.partitions {
         // The local bounds were read first, so the source's cannot be older.
@@ -94,7 +84,7 @@ async fn compare_topic(
         let source =
             remote.offset(index, Bound::LogStart).await?..remote.offset(index, Bound::HighWatermark).await?;
         if let Some((reason, why)) = check_bounds(topic, &here, &source, is_reverted) {
-            run.error(reason, name, format!("partition {index} {why}")).await;
+            remote.error(reason, format!("partition {index} {why}")).await;
         }
         if topic.promoted().is_none() {
             counts.lag = counts.lag.saturating_add(span(here.end.max(source.start), source.end));
@@ -104,32 +94,24 @@ async fn compare_topic(
         let common = here.start.max(source.start)..here.end.min(source.end);
         match compare_records(remote, index, common, is_reverted, &mut merge).await {
             Err(error) if error.code() == ErrorCode::Corrupt => {
-                run.error("Unreadable", name, error.to_string()).await;
+                remote.error("Unreadable", error.to_string()).await;
             }
             result => result?,
         }
         if let Some((offset, what)) = merge.first {
             let count = merge.counts.different - counts.different;
-            run.error(
-                "RecordsDiffer",
-                name,
-                format!("partition {index}, offset {offset}: {what} (1 of {count})"),
-            )
-            .await;
+            let why = format!("partition {index}, offset {offset}: {what} (1 of {count})");
+            remote.error("RecordsDiffer", why).await;
         }
         counts = merge.counts;
     }
     if counts.unverified > 0 {
         let why = "tombstones may have expired, or the keys exceed the broker's memory";
-        run.warn(
-            "Unverified",
-            name,
-            format!("one side lacks {}; {why}", counted(counts.unverified, "record")),
-        )
-        .await;
+        let count = counted(counts.unverified, "record");
+        remote.warn("Unverified", format!("one side lacks {count}; {why}")).await;
     }
     if is_reverted {
-        run.warn("Reverted", name, "only its records before the promotion are compared".to_owned()).await;
+        remote.warn("Reverted", "only its records before the promotion are compared").await;
     }
     Ok(counts)
 }

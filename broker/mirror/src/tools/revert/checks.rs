@@ -57,14 +57,14 @@ pub(super) async fn plan<'a>(run: &'a Run<'a>, topic: &'a JobTopic) -> Result<Op
         if is_named || topic.copy.state.has_left_source() {
             run.error("NotPromoted", name, format!("it is {}", topic.copy.state.name())).await;
         } else {
-            run.warn("NotPromoted", name, "it is left as it is".to_owned()).await;
+            run.warn("NotPromoted", name, "it is left as it is").await;
         }
         return Ok(None);
     };
     let bounds = run.retry(|| run.job.bounds(topic)).await?;
     let is_read_only = mirror::is_set_read_only(&topic.record.config);
     if is_read_only && is_reverted(run, topic, &bounds).await? {
-        run.warn("AlreadyReverted", name, "it is left as it is".to_owned()).await;
+        run.warn("AlreadyReverted", name, "it is left as it is").await;
         return Ok(None);
     }
     let is_unwritten = (0..).zip(&bounds).all(|(index, b)| Some(b.end) == topic.promoted_end(index));
@@ -82,7 +82,7 @@ pub(super) async fn plan<'a>(run: &'a Run<'a>, topic: &'a JobTopic) -> Result<Op
     };
     let is_short = promoted.ends.iter().zip(&bounds).any(|(promoted, bounds)| bounds.end < promoted.end);
     if is_short || (promoted.digest.is_none() && topic.copy.source_topic.is_some()) {
-        run.error("Diverged", name, "a restore has lost records from before the promotion".to_owned()).await;
+        run.error("Diverged", name, "a restore has lost records from before the promotion").await;
     }
     if let Some(owner) = topic.owner.as_ref().filter(|_| !is_read_only) {
         run.error("TopicClaimed", name, format!("{owner} manages it; set spec.readOnly there first")).await;
@@ -96,28 +96,21 @@ pub(super) async fn plan<'a>(run: &'a Run<'a>, topic: &'a JobTopic) -> Result<Op
 }
 
 async fn check_source(remote: &Remote<'_>) {
-    let (run, record) = (remote.run, &remote.topic.record);
-    let name = Some(&record.name);
+    let record = &remote.topic.record;
     if remote.partitions < record.partitions {
         let counts =
             format!("it has {} partitions here and {} at the source", record.partitions, remote.partitions);
-        run.error("PartitionsMissing", name, format!("{counts}; add them there")).await;
+        remote.error("PartitionsMissing", format!("{counts}; add them there")).await;
     }
     if remote.setting(MIRROR_STATE).is_some() {
-        run.error(
-            "SourceReadOnly",
-            name,
-            "it is a mirror topic at the source; promote it there instead".to_owned(),
-        )
-        .await;
+        remote.error("SourceReadOnly", "it is a mirror topic at the source; promote it there instead").await;
     } else if remote.setting(READ_ONLY) == Some("true") {
-        run.error("SourceReadOnly", name, "it has read.only=true at the source; remove that".to_owned())
-            .await;
+        remote.error("SourceReadOnly", "it has read.only=true at the source; remove that").await;
     }
 }
 
 async fn check_may_write(remote: &Remote<'_>) -> Result<()> {
-    let (run, name) = (remote.run, Some(&remote.topic.record.name));
+    let run = remote.run;
     let request = MetadataRequest {
         include_topic_operations: true,
         ..metadata_request(Some(vec![remote.name().to_owned()]))
@@ -125,48 +118,38 @@ async fn check_may_write(remote: &Remote<'_>) -> Result<()> {
     let described = run.retry(|| async { run.pool.call_any(&request).await.map_err(source_failed) }).await?;
     // A source that does not report operations sends 0 or a negative number.
     if described.topics.iter().any(|t| t.operations > 0 && t.operations & MAY_WRITE == 0) {
-        run.error(
-            "NotAuthorized",
-            name,
-            "the source's user may not write to it; allow that, or use --source".to_owned(),
-        )
-        .await;
+        let why = "the source's user may not write to it; allow that, or use --source";
+        remote.error("NotAuthorized", why).await;
     }
     Ok(())
 }
 
 async fn warn_of_changes(remote: &Remote<'_>) {
     let Remote { run, topic, .. } = *remote;
-    let name = Some(&topic.record.name);
     if remote.setting("message.timestamp.type") == Some("LogAppendTime") {
-        run.warn("TimestampsChange", name, "the source gives the appended records new timestamps".to_owned())
-            .await;
+        remote.warn("TimestampsChange", "the source gives the appended records new timestamps").await;
     }
     if run.may_have_dropped_tombstones(topic) {
         let why = "its promotion is older than delete.retention.ms, so keys that were deleted here may remain at the source";
-        run.warn("TombstonesMissed", name, why.to_owned()).await;
+        remote.warn("TombstonesMissed", why).await;
     }
     for queue in &topic.queues {
         let why = format!(
             "the acknowledgements of queue {queue} are not carried over, so its messages repeat at the source"
         );
-        run.warn("QueueNotReverted", name, why).await;
+        remote.warn("QueueNotReverted", why).await;
     }
 }
 
 async fn find_positions<'a>(remote: Remote<'a>, bounds: &[Range<Offset>]) -> Result<Plan<'a>> {
     let Remote { run, topic, .. } = remote;
-    let (name, cuts) = (Some(&topic.record.name), Cuts::new());
+    let cuts = Cuts::new();
     let (mut left, mut appended, mut deleted) = (Vec::new(), 0, 0);
     for index in 0..remote.partitions {
         let Some(bounds) = bounds.get(index as usize) else {
             if remote.offset(index, Bound::HighWatermark).await? > Offset(0) {
-                run.error(
-                    "SourceWritten",
-                    name,
-                    format!("the source has records in its new partition {index}"),
-                )
-                .await;
+                let why = format!("the source has records in its new partition {index}");
+                remote.error("SourceWritten", why).await;
             }
             continue;
         };
@@ -177,7 +160,7 @@ async fn find_positions<'a>(remote: Remote<'a>, bounds: &[Range<Offset>]) -> Res
                 deleted += span(cursor.local, bounds.start);
                 left.push(cursor.local..bounds.end);
             }
-            Err(why) => run.error("SourceWritten", name, format!("partition {index} {why}")).await,
+            Err(why) => remote.error("SourceWritten", format!("partition {index} {why}")).await,
         }
     }
     if deleted > 0 {
@@ -185,7 +168,7 @@ async fn find_positions<'a>(remote: Remote<'a>, bounds: &[Range<Offset>]) -> Res
             "the revert leaves out what was deleted here since the promotion: {}",
             counted(deleted, "offset")
         );
-        run.warn("RecordsDeleted", name, why).await;
+        remote.warn("RecordsDeleted", why).await;
     }
     Ok(Plan { remote, left, records: appended })
 }
@@ -193,7 +176,7 @@ async fn find_positions<'a>(remote: Remote<'a>, bounds: &[Range<Offset>]) -> Res
 /// Counts the records that are left, and reports those that the source would refuse.
 pub(super) async fn scan(plan: &Plan<'_>) -> Result<u64> {
     let (remote, run) = (&plan.remote, plan.remote.run);
-    let (name, limit, needs_keys) = (Some(&remote.topic.record.name), batch_limit(remote), remote.compacts());
+    let (limit, needs_keys) = (batch_limit(remote), remote.compacts());
     let (mut count, mut largest, mut keyless, mut has_odd_names) = (0, None, None, false);
     let (mut oldest, mut newest) = (None, None);
     for (index, left) in (0..).zip(&plan.left) {
@@ -214,22 +197,20 @@ pub(super) async fn scan(plan: &Plan<'_>) -> Result<u64> {
         let what = format!(
             "offset {offset} of partition {index} needs {size} bytes, and the source accepts {limit}"
         );
-        run.error("RecordTooLarge", name, format!("{what}; raise max.message.bytes there")).await;
+        remote.error("RecordTooLarge", format!("{what}; raise max.message.bytes there")).await;
     }
     if let Some((index, offset)) = keyless {
         let what =
             format!("offset {offset} of partition {index} has no key, and the source compacts the topic");
-        run.error("KeyMissing", name, format!("{what}; change cleanup.policy there")).await;
+        remote.error("KeyMissing", format!("{what}; change cleanup.policy there")).await;
     }
     for (timestamp, index, offset) in oldest.into_iter().chain(newest.filter(|_| newest != oldest)) {
         if let Some(why) = timestamps::refusal(|key| remote.setting(key), timestamp, run.job.now_ms()) {
-            run.error("TimestampOutOfRange", name, format!("offset {offset} of partition {index} {why}"))
-                .await;
+            remote.error("TimestampOutOfRange", format!("offset {offset} of partition {index} {why}")).await;
         }
     }
     if has_odd_names {
-        run.warn("HeadersChange", name, "bytes in header names that are not UTF-8 become U+FFFD".to_owned())
-            .await;
+        remote.warn("HeadersChange", "bytes in header names that are not UTF-8 become U+FFFD").await;
     }
     Ok(count)
 }

@@ -122,12 +122,8 @@ impl Groups {
             run.warn("GroupNotSelected", None, why).await;
         }
         for group in &self.absent {
-            run.warn(
-                "GroupNotHere",
-                None,
-                format!("group {group} has no offsets here, and keeps those at the source"),
-            )
-            .await;
+            let why = format!("group {group} has no offsets here, and keeps those at the source");
+            run.warn("GroupNotHere", None, why).await;
         }
         let ids: BTreeSet<_> =
             self.moved.values().flatten().map(|p| unescape_group_id(p.group.as_str())).collect();
@@ -177,7 +173,7 @@ async fn translate(
             "group {} has moved during the revert, and may repeat records of partition {index}",
             position.group
         );
-        remote.run.warn("RecordsMayRepeat", Some(&topic.record.name), why).await;
+        remote.warn("RecordsMayRepeat", why).await;
     }
     Ok(source.min(cursor.source))
 }
@@ -203,7 +199,7 @@ pub(super) async fn commit(remote: &Remote<'_>, cursors: &[RevertCursor], groups
                     "group {} goes back from offset {before} to {source} in partition {index} at the source",
                     position.group
                 );
-                run.warn("GroupRewound", Some(&remote.topic.record.name), why).await;
+                remote.warn("GroupRewound", why).await;
             }
             partitions.push(CommitPartition {
                 index: wire_index(index),

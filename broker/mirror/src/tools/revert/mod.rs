@@ -61,12 +61,8 @@ pub(super) async fn run(run: &Run<'_>, options: &RevertOptions) -> Result<&'stat
             groups.warn_of_kept(run, topic).await;
         }
         for group in &groups.active_here {
-            run.warn(
-                "GroupActiveHere",
-                None,
-                format!("the revert waits until group {group} has stopped here"),
-            )
-            .await;
+            let why = format!("the revert waits until group {group} has stopped here");
+            run.warn("GroupActiveHere", None, why).await;
         }
         return Ok("Ready");
     }
@@ -86,7 +82,7 @@ pub(super) async fn run(run: &Run<'_>, options: &RevertOptions) -> Result<&'stat
 async fn plan<'a>(run: &'a Run<'a>) -> Result<Vec<Plan<'a>>> {
     let mut plans = Vec::new();
     if run.job.topics.iter().all(|topic| topic.promoted().is_none()) {
-        run.error("NotPromoted", None, "none of these topics is promoted".to_owned()).await;
+        run.error("NotPromoted", None, "none of these topics is promoted").await;
         return Ok(plans);
     }
     for topic in &run.job.topics {
@@ -94,7 +90,7 @@ async fn plan<'a>(run: &'a Run<'a>) -> Result<Vec<Plan<'a>>> {
     }
     for name in run.job.other_topics() {
         let why = "the mirror has not copied it, so it stays here and stays writable";
-        run.warn("TopicNotReverted", Some(&name), why.to_owned()).await;
+        run.warn("TopicNotReverted", Some(&name), why).await;
     }
     Ok(plans)
 }
@@ -156,7 +152,7 @@ async fn append_topic(plan: &Plan<'_>, groups: &Groups) -> Result<Vec<RevertCurs
             "retention or compaction has removed {} during the revert",
             counted(plan.records - records, "record")
         );
-        plan.remote.run.warn("RecordsDeleted", Some(&topic.record.name), why).await;
+        plan.remote.warn("RecordsDeleted", why).await;
     }
     report(plan.remote.run, topic, records).await;
     Ok(cursors)

@@ -51,7 +51,7 @@ pub(super) async fn check(run: &Run<'_>) -> Result<()> {
         && !run.retry(|| run.job.schemas_missing_from(&nothing)).await?.versions.is_empty()
     {
         let why = "the source has no registry configured, so the schemas here are not registered there";
-        run.warn("RegistryNotConfigured", None, why.to_owned()).await;
+        run.warn("RegistryNotConfigured", None, why).await;
     }
     if let Some(Missing { versions, .. }) = plan(run).await? {
         let count = counted(versions.len() as u64, "schema version");
@@ -89,12 +89,8 @@ pub(super) async fn carry_back(run: &Run<'_>) -> Result<()> {
     for SubjectVersion { key, .. } in deleted.into_iter().rev() {
         let path = format!("/subjects/{}/versions/{}", RegistryClient::segment(&key.subject), key.number);
         if let Err(why) = registry.send("DELETE", path, None).await.and_then(Response::success) {
-            run.warn(
-                "SchemaNotDeleted",
-                None,
-                format!("{key} is deleted here, and live at the source: {why}"),
-            )
-            .await;
+            let why = format!("{key} is deleted here, and live at the source: {why}");
+            run.warn("SchemaNotDeleted", None, why).await;
         }
     }
     Ok(())
