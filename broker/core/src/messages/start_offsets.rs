@@ -47,11 +47,7 @@ impl Messages {
     ) -> BoxFuture<'a, Result<Vec<Offset>, RequestError>> {
         Box::pin(async move {
             let (topic, partitions) = self.readable_topic(ctx, name).await?;
-            let spec = match at {
-                StartAt::Earliest => OffsetSpec::Earliest,
-                StartAt::Latest => OffsetSpec::Latest,
-                StartAt::Timestamp(ms) => OffsetSpec::Timestamp(ms),
-            };
+            let spec = offset_spec(at);
             let queries: Vec<_> = (0..partitions).map(|index| (PartitionId { topic, index }, spec)).collect();
             let ctx = with_retry_deadline(ctx);
             let mut retry = BACKOFF.start_for(ctx.deadline.remaining().unwrap_or_default());
@@ -64,5 +60,13 @@ impl Messages {
                 }
             }
         })
+    }
+}
+
+pub(super) fn offset_spec(at: StartAt) -> OffsetSpec {
+    match at {
+        StartAt::Earliest => OffsetSpec::Earliest,
+        StartAt::Latest => OffsetSpec::Latest,
+        StartAt::Timestamp(ms) => OffsetSpec::Timestamp(ms),
     }
 }

@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemill_group::Assignment;
-use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{Offset, PartitionId, StartAt};
 
 use super::{options::Options, positions::Grant};
@@ -11,7 +10,7 @@ use crate::{
     access::RequestContext,
     deadline::Deadline,
     error::RequestError,
-    messages::{Messages, forward, token::Token},
+    messages::{Messages, forward, start_offsets::offset_spec, token::Token},
 };
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,7 +42,7 @@ pub(super) async fn find(
             }
         }
     }
-    let queries: Vec<_> = open.iter().map(|(grant, at)| (grant.0, spec(*at))).collect();
+    let queries: Vec<_> = open.iter().map(|(grant, at)| (grant.0, offset_spec(*at))).collect();
     let mut to_commit = Vec::new();
     for ((grant, _), offset) in
         open.into_iter().zip(messages.reads.partition_offsets_with(&ctx, &queries, options.isolation).await)
@@ -75,12 +74,4 @@ pub(super) async fn find(
         );
     }
     Ok(found)
-}
-
-fn spec(at: StartAt) -> OffsetSpec {
-    match at {
-        StartAt::Earliest => OffsetSpec::Earliest,
-        StartAt::Latest => OffsetSpec::Latest,
-        StartAt::Timestamp(ms) => OffsetSpec::Timestamp(ms),
-    }
 }
