@@ -1,19 +1,17 @@
 //! A load beside which something else is done, again and again: its acknowledgements meanwhile and in between.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytesize::ByteSize;
 use clap::Args;
 use serde_json::{Value, json};
-use tidemill_cli_common::{connect::interrupted, error::CliError};
+use tidemill_cli_common::{error::CliError, progress::span};
 use tidemill_cli_records::produce::ProducerArgs;
-use tidemill_client::{Client, ClientError, ErrorCode};
-use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
+use tidemill_client::ErrorCode;
 
 use crate::{
     args::{BoundArgs, LoadArgs, record_bytes},
-    load,
+    bench::Bench,
     pairs::{self, Ratios},
     setup::ensure,
     tally::Latency,
@@ -21,8 +19,6 @@ use crate::{
 
 /// The topic of the load.
 const TOPIC: &str = "tidemill-bench";
-/// Between two looks at how far something is.
-const LOOK: Duration = Duration::from_millis(50);
 /// What comes before is not measured: the first records of a producer wait for more than the others.
 const WARMUP: Duration = Duration::from_secs(1);
 /// Longest of what is done beside it.
@@ -70,59 +66,9 @@ impl BesideArgs {
     }
 }
 
-/// Whoever measures it.
-pub(super) struct Bench<'a> {
-    /// The command.
-    pub(super) name: &'static str,
-    pub(super) client: &'a Client,
-    pub(super) stop: &'a CancellationToken,
-}
-
-impl Bench<'_> {
-    /// Writes a load to its end, or until `stop`.
-    pub(super) async fn write(
-        &self,
-        args: &LoadArgs,
-        stop: &CancellationToken,
-    ) -> Result<Option<Latency>, CliError> {
-        let producers = load::producers(self.client, args).await?;
-        let rate = args.rate.unwrap_or(0);
-        let done = load::run(args, rate, producers, Instant::now(), None, stop).await?;
-        match done.acks.first_failure {
-            Some(why) => Err(CliError::new(self.name, why, ErrorCode::NotWritten)),
-            None => Ok(done.acks.latency()),
-        }
-    }
-
-    /// Asks until there is an answer.
-    pub(super) async fn until<T>(
-        &self,
-        (limit, what): (Duration, &str),
-        ask: impl AsyncFn() -> Result<Option<T>, ClientError>,
-    ) -> Result<T, CliError> {
-        let begin = Instant::now();
-        loop {
-            if let Some(done) = ask().await? {
-                return Ok(done);
-            }
-            if self.stop.is_cancelled() {
-                return Err(self.interrupted());
-            }
-            if begin.elapsed() > limit {
-                return Err(CliError::new(self.name, what, ErrorCode::DeadlineExceeded));
-            }
-            sleep(LOOK).await;
-        }
-    }
-
-    fn interrupted(&self) -> CliError {
-        interrupted(self.name, "interrupted by a signal")
-    }
-}
-
 /// What was measured.
 pub(super) struct Beside<'a> {
-    bench: &'a Bench<'a>,
+    bench: Bench<'a>,
     args: &'a BesideArgs,
     partitions: u32,
     between: Vec<Latency>,
@@ -132,7 +78,7 @@ pub(super) struct Beside<'a> {
 
 impl<'a> Beside<'a> {
     /// Nothing is measured yet: the first stretch in between is the caller's.
-    pub(super) async fn new(bench: &'a Bench<'a>, args: &'a BesideArgs) -> Result<Self, CliError> {
+    pub(super) async fn new(bench: Bench<'a>, args: &'a BesideArgs) -> Result<Self, CliError> {
         let partitions = ensure(bench.client, TOPIC, 8).await?.len();
         let partitions = u32::try_from(partitions).unwrap_or(u32::MAX);
         Ok(Self { bench, args, partitions, between: Vec::new(), during: Vec::new() })
@@ -172,7 +118,7 @@ impl<'a> Beside<'a> {
         let load = self.load(PATIENCE);
         let (seen, done) = tokio::join!(self.bench.write(&load, &ended), worked);
         let (seen, done) = (seen?, done?);
-        let seen = seen.ok_or_else(|| CliError::new(self.bench.name, short, ErrorCode::DeadlineExceeded))?;
+        let seen = seen.ok_or_else(|| self.bench.error(short, ErrorCode::DeadlineExceeded))?;
         self.during.push((self.between.len() - 1, seen));
         self.calm().await?;
         Ok(done)
@@ -219,6 +165,12 @@ pub(super) fn text(r: &Value, what: &str) -> String {
         ms(&latency["during"]["p99"]),
         pairs::change(&r["p99Ratio"]),
     )
+}
+
+/// The total time of a report's rounds.
+pub(super) fn total_time(report: &Value) -> String {
+    let seconds = report["seconds"].as_array().into_iter().flatten().filter_map(Value::as_f64);
+    span(Duration::from_secs_f64(seconds.sum()))
 }
 
 #[cfg(test)]

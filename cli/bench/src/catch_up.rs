@@ -4,16 +4,11 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde_json::{Value, json};
-use tidemill_cli_common::{
-    error::CliError,
-    progress::{count, span},
-    table::json_text,
-};
-use tidemill_client::Client;
-use tokio_util::sync::CancellationToken;
+use tidemill_cli_common::{error::CliError, progress::count, table::json_text};
 
 use crate::{
-    beside::{self, Bench, Beside, BesideArgs},
+    bench::Bench,
+    beside::{self, Beside, BesideArgs},
     consume,
     setup::ensure,
 };
@@ -38,21 +33,17 @@ pub(crate) struct CatchUpArgs {
 }
 
 /// Runs it; the report as text or JSON.
-pub(super) async fn run(
-    args: &CatchUpArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<String, CliError> {
+pub(super) async fn run(args: &CatchUpArgs, bench: Bench<'_>) -> Result<String, CliError> {
     let topic = format!("tidemill-bench-catch-up-{}", uuid::Uuid::new_v4().simple());
-    ensure(client, &topic, args.partitions).await?;
-    let measured = measure(args, &Bench { name: "bench catch-up", client, stop }, &topic).await;
-    let deleted = client.admin().delete_topic(&topic).await;
+    ensure(bench.client, &topic, args.partitions).await?;
+    let measured = measure(args, bench, &topic).await;
+    let deleted = bench.client.admin().delete_topic(&topic).await;
     let report = measured?;
     deleted?;
     if args.json { json_text(&report) } else { Ok(text(&report)) }
 }
 
-async fn measure(args: &CatchUpArgs, bench: &Bench<'_>, topic: &str) -> Result<Value, CliError> {
+async fn measure(args: &CatchUpArgs, bench: Bench<'_>, topic: &str) -> Result<Value, CliError> {
     bench.write(&args.beside.fill(topic, args.partitions, args.records), bench.stop).await?;
     let mut beside = Beside::new(bench, &args.beside).await?;
     beside.calm().await?;
@@ -60,7 +51,7 @@ async fn measure(args: &CatchUpArgs, bench: &Bench<'_>, topic: &str) -> Result<V
     for _ in 0..args.rounds {
         let reading = async {
             let begin = Instant::now();
-            consume::everything(bench.client, topic, bench.stop).await?;
+            consume::everything(bench, topic).await?;
             Ok(begin.elapsed())
         };
         let short = "the read finished before write latency could be measured; increase --records";
@@ -80,12 +71,11 @@ async fn measure(args: &CatchUpArgs, bench: &Bench<'_>, topic: &str) -> Result<V
 
 fn text(r: &Value) -> String {
     let n = |v: &Value| v.as_u64().unwrap_or_default();
-    let took = r["seconds"].as_array().into_iter().flatten();
     format!(
         "bench catch-up: {} records read {} times in {}: {:.0} records/s\n",
         count(n(&r["settings"]["records"])),
         r["settings"]["rounds"],
-        span(Duration::from_secs_f64(took.filter_map(Value::as_f64).sum())),
+        beside::total_time(r),
         r["recordsPerSecond"].as_f64().unwrap_or_default(),
     ) + &beside::text(r, "reader")
 }

@@ -13,6 +13,7 @@ use tidemill_client::ErrorCode;
 
 use crate::{
     args::{LoadArgs, ReadArgs},
+    bench::Bench,
     catch_up::{self, CatchUpArgs},
     compaction::{self, CompactionArgs},
     connections::{self, ConnectionArgs},
@@ -93,37 +94,40 @@ pub(crate) enum BenchCommand {
 pub fn run(global: &Global, args: BenchArgs) -> Result<(), CliError> {
     let command = args.chosen()?;
     connect::run_stoppable(global, |client, stop| async move {
-        let (report, json) = match &command {
-            BenchCommand::Produce(args) => (produce::run(global, args, &client, &stop).await?, args.json),
-            BenchCommand::Consume(args) => (consume::run(global, args, &client, &stop).await?, args.json),
-            BenchCommand::E2e(args) => (e2e::run(global, args, &client, &stop).await?, args.json),
-            BenchCommand::Group(args) => return output::print(&group::run(args, &client, &stop).await?),
-            BenchCommand::CatchUp(args) => return output::print(&catch_up::run(args, &client, &stop).await?),
-            BenchCommand::Compaction(args) => {
-                return output::print(&compaction::run(args, &client, &stop).await?);
+        let bench = |name| Bench { name, client: &client, stop: &stop };
+        let finish = |report: Report, json: bool, page: Option<&PathBuf>| {
+            if let Some(to) = page {
+                html::write(&report, to)?;
             }
-            BenchCommand::Offload(args) => return output::print(&offload::run(args, &client, &stop).await?),
-            BenchCommand::Repair(args) => return output::print(&repair::run(args, &client, &stop).await?),
-            BenchCommand::Idempotence(args) => {
-                return output::print(&idempotence::run(args, &client, &stop).await?);
+            output::print(&if json { report.json()? } else { report.text() })?;
+            verdict(&report, stop.is_cancelled())
+        };
+        let text = match &command {
+            BenchCommand::Produce(args) => {
+                let report = produce::run(global, args, bench("bench produce")).await?;
+                return finish(report, args.json, args.report.as_ref());
             }
-            BenchCommand::Messages(args) => {
-                return output::print(&messages::run(args, &client, &stop).await?);
+            BenchCommand::Consume(args) => {
+                let report = consume::run(global, args, bench("bench consume")).await?;
+                return finish(report, args.json, None);
             }
-            BenchCommand::Transactions(args) => {
-                return output::print(&transactions::run(args, &client, &stop).await?);
+            BenchCommand::E2e(args) => {
+                let report = e2e::run(global, args, bench("bench e2e")).await?;
+                return finish(report, args.json, args.report.as_ref());
             }
+            BenchCommand::Group(args) => group::run(args, bench("bench group")).await?,
+            BenchCommand::CatchUp(args) => catch_up::run(args, bench("bench catch-up")).await?,
+            BenchCommand::Compaction(args) => compaction::run(args, bench("bench compaction")).await?,
+            BenchCommand::Offload(args) => offload::run(args, bench("bench offload")).await?,
+            BenchCommand::Repair(args) => repair::run(args, bench("bench repair")).await?,
+            BenchCommand::Idempotence(args) => idempotence::run(args, bench("bench idempotence")).await?,
+            BenchCommand::Messages(args) => messages::run(args, bench("bench messages")).await?,
+            BenchCommand::Transactions(args) => transactions::run(args, bench("bench transactions")).await?,
             BenchCommand::Connections(args) => {
-                return output::print(&connections::run(global, args, &stop).await?);
+                connections::run(global, args, bench("bench connections")).await?
             }
         };
-        if let BenchCommand::Produce(LoadArgs { report: Some(to), .. })
-        | BenchCommand::E2e(LoadArgs { report: Some(to), .. }) = &command
-        {
-            html::write(&report, to)?;
-        }
-        output::print(&if json { report.json()? } else { report.text() })?;
-        verdict(&report, stop.is_cancelled())
+        output::print(&text)
     })
 }
 

@@ -9,15 +9,15 @@ use clap::Args;
 use serde_json::{Value, json};
 use tidemill_cli_common::{
     error::CliError,
-    progress::{bytes, count, per_second, span},
+    progress::{bytes, count, per_second},
     table::json_text,
 };
 use tidemill_client::{Client, ClientError, ErrorCode};
-use tokio_util::sync::CancellationToken;
 
 use crate::{
     args::LoadArgs,
-    beside::{self, Bench, Beside, BesideArgs, PATIENCE},
+    bench::Bench,
+    beside::{self, Beside, BesideArgs, PATIENCE},
     setup::ensure,
 };
 
@@ -53,18 +53,14 @@ type Chains = BTreeMap<u64, u64>;
 type Run = (Duration, u64, u64);
 
 /// Runs it; the report as text or JSON.
-pub(super) async fn run(
-    args: &CompactionArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<String, CliError> {
+pub(super) async fn run(args: &CompactionArgs, bench: Bench<'_>) -> Result<String, CliError> {
     let run = uuid::Uuid::new_v4().simple().to_string();
     let logs: Vec<String> =
         (0..args.rounds).map(|n| format!("tidemill-bench-compaction-{run}-{n}")).collect();
-    let done = measure(args, &Bench { name: "bench compaction", client, stop }, &logs).await;
+    let done = measure(args, bench, &logs).await;
     let mut deleted = Ok(());
     for log in &logs {
-        match client.admin().delete_topic(log).await {
+        match bench.client.admin().delete_topic(log).await {
             // It was never made.
             Err(e) if e.code == Some(ErrorCode::UnknownTopic) => {}
             Err(e) => deleted = Err(e),
@@ -76,7 +72,7 @@ pub(super) async fn run(
     if args.json { json_text(&report) } else { Ok(text(&report)) }
 }
 
-async fn measure(args: &CompactionArgs, bench: &Bench<'_>, logs: &[String]) -> Result<Value, CliError> {
+async fn measure(args: &CompactionArgs, bench: Bench<'_>, logs: &[String]) -> Result<Value, CliError> {
     // All of them first: what the bookies still do for a load that ended concerns no stretch more than another.
     for log in logs {
         fill(args, bench, log).await?;
@@ -124,7 +120,7 @@ fn report(args: &CompactionArgs, runs: &[Run]) -> Value {
 }
 
 /// A changelog that can be compacted as a whole, and is not yet.
-async fn fill(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<(), CliError> {
+async fn fill(args: &CompactionArgs, bench: Bench<'_>, log: &str) -> Result<(), CliError> {
     let client = bench.client;
     let set = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     let config = [set("cleanup.policy", "delete"), set("min.cleanable.dirty.ratio", "0.01")];
@@ -142,7 +138,6 @@ async fn fill(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<(),
 
 fn text(r: &Value) -> String {
     let n = |v: &Value| v.as_u64().unwrap_or_default();
-    let took = r["seconds"].as_array().into_iter().flatten();
     format!(
         "bench compaction: {} times {} updates of {} keys, {} became {} in {}: {}/s, {} records/s\n",
         r["settings"]["rounds"],
@@ -150,7 +145,7 @@ fn text(r: &Value) -> String {
         count(n(&r["settings"]["keys"])),
         bytes(n(&r["replacedBytes"])),
         bytes(n(&r["leftBytes"])),
-        span(Duration::from_secs_f64(took.filter_map(Value::as_f64).sum())),
+        beside::total_time(r),
         bytes(n(&r["bytesPerSecond"])),
         count(n(&r["recordsPerSecond"])),
     ) + &beside::text(r, "compaction")
@@ -166,7 +161,7 @@ async fn chains(args: &CompactionArgs, client: &Client, log: &str) -> Result<Cha
 }
 
 /// Waits until all updates stand in closed ledgers.
-async fn closed(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<(), CliError> {
+async fn closed(args: &CompactionArgs, bench: Bench<'_>, log: &str) -> Result<(), CliError> {
     let what = "ledgers below 1 MiB are not closed; increase --updates or reduce --partitions";
     let ask = async || {
         let mut records = 0;
@@ -180,7 +175,7 @@ async fn closed(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<(
 }
 
 /// Waits until a compaction of it runs, or has ended already.
-async fn begun(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<(), CliError> {
+async fn begun(args: &CompactionArgs, bench: Bench<'_>, log: &str) -> Result<(), CliError> {
     let ask = async || {
         for p in 0..args.partitions {
             let told = bench.client.admin().describe_partition(log, p).await?.compaction;
@@ -194,7 +189,7 @@ async fn begun(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<()
 }
 
 /// Waits until every partition is clean.
-async fn clean(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<(), CliError> {
+async fn clean(args: &CompactionArgs, bench: Bench<'_>, log: &str) -> Result<(), CliError> {
     let ask = async || {
         for p in 0..args.partitions {
             let told = bench.client.admin().describe_partition(log, p).await?.compaction;

@@ -4,14 +4,10 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use futures::{StreamExt, TryStreamExt, stream};
-use tidemill_cli_common::{
-    connect::{self, interrupted},
-    error::CliError,
-    global::Global,
-    output,
-};
+use tidemill_cli_common::{connect, error::CliError, global::Global, output};
 use tidemill_client::Client;
-use tokio_util::sync::CancellationToken;
+
+use crate::bench::Bench;
 
 /// Connections that are opened, or asked, at once.
 const AT_ONCE: usize = 64;
@@ -31,20 +27,14 @@ pub(crate) struct ConnectionArgs {
 pub(super) async fn run(
     global: &Global,
     args: &ConnectionArgs,
-    stop: &CancellationToken,
+    bench: Bench<'_>,
 ) -> Result<String, CliError> {
     let begin = Instant::now();
     let open = stream::iter(0..args.connections).map(|_| connect::open(global)).buffer_unordered(AT_ONCE);
-    let clients: Vec<Client> = tokio::select! {
-        clients = open.try_collect() => clients?,
-        () = stop.cancelled() => return Err(interrupted("bench connections", "interrupted by a signal")),
-    };
+    let clients: Vec<Client> = bench.unless_stopped(open.try_collect()).await??;
     let opened = begin.elapsed().as_secs_f64();
     output::note(&format!("{} connections are open for {:?}", clients.len(), args.duration));
-    tokio::select! {
-        () = tokio::time::sleep(args.duration) => {}
-        () = stop.cancelled() => return Err(interrupted("bench connections", "interrupted by a signal")),
-    }
+    bench.unless_stopped(tokio::time::sleep(args.duration)).await?;
     let begin = Instant::now();
     // A small answer, whether there is such a topic or not.
     let ask = |client: &Client| {

@@ -21,17 +21,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     args::{BoundArgs, ReadArgs},
+    bench::Bench,
     report::Report,
     setup::PATIENCE,
 };
 
 /// Runs it: each consumer reads the whole topic, over a connection of its own.
-pub(super) async fn run(
-    global: &Global,
-    args: &ReadArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<Report, CliError> {
+pub(super) async fn run(global: &Global, args: &ReadArgs, bench: Bench<'_>) -> Result<Report, CliError> {
+    let Bench { client, stop, .. } = bench;
     let all = partitions(client, &args.topic).await.map_err(|e| {
         e.help(format!("`tidemill admin bench produce --topic {}` creates and fills it", args.topic))
     })?;
@@ -58,7 +55,7 @@ pub(super) async fn run(
     }
     let (mut bytes, mut last) = (0, shared.begin);
     while let Some(read) = readers.join_next().await {
-        let read = read.map_err(|e| CliError::new("bench consume", e.to_string(), ErrorCode::Internal))??;
+        let read = read.map_err(|e| bench.error(e.to_string(), ErrorCode::Internal))??;
         bytes += read.bytes;
         last = last.max(read.last);
     }
@@ -74,20 +71,16 @@ pub(super) async fn run(
 }
 
 /// Reads a topic from its start up to where it ends.
-pub(super) async fn everything(
-    client: &Client,
-    topic: &str,
-    stop: &CancellationToken,
-) -> Result<(), CliError> {
+pub(super) async fn everything(bench: Bench<'_>, topic: &str) -> Result<(), CliError> {
     let shared = Shared {
         records: Arc::default(),
         // Without any bound the usual time would be one.
         bound: BoundArgs { records: Some(u64::MAX), duration: None },
         begin: Instant::now(),
         patience: PATIENCE,
-        stop: stop.clone(),
+        stop: bench.stop.clone(),
     };
-    read(client.clone(), partitions(client, topic).await?, Arc::new(shared)).await.map(drop)
+    read(bench.client.clone(), partitions(bench.client, topic).await?, Arc::new(shared)).await.map(drop)
 }
 
 /// What all readers go by.
@@ -111,11 +104,8 @@ async fn read(client: Client, all: Vec<TopicPartition>, shared: Arc<Shared>) -> 
     let mut got = Read { bytes: 0, last: Instant::now() };
     let most = bound.records.unwrap_or(u64::MAX);
     while !bound.over(begin.elapsed()) && records.load(Ordering::Relaxed) < most {
-        let step = tokio::select! {
-            step = source.next(*patience) => step?,
-            () = stop.cancelled() => break,
-        };
-        let Step::Events(events) = step else { break };
+        let step = stop.run_until_cancelled(source.next(*patience)).await.transpose()?;
+        let Some(Step::Events(events)) = step else { break };
         if events.is_empty() && got.last.elapsed() > *patience {
             let last_error = source.last_error().map(|e| format!("; last error: {e}")).unwrap_or_default();
             let why = format!(

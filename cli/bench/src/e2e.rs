@@ -10,12 +10,12 @@ use std::{
 
 use tidemill_cli_common::{error::CliError, global::Global, output, partitions::offsets, progress::Progress};
 use tidemill_cli_records::events::{gap_text, trouble};
-use tidemill_client::{At, Client, Consumer, ConsumerConfig, ErrorCode, Event, Start};
+use tidemill_client::{At, Consumer, ConsumerConfig, ErrorCode, Event, Start};
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use crate::{
     args::LoadArgs,
+    bench::Bench,
     load,
     payload::Stamp,
     report::Report,
@@ -27,18 +27,14 @@ use crate::{
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Runs it.
-pub(super) async fn run(
-    global: &Global,
-    args: &LoadArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<Report, CliError> {
+pub(super) async fn run(global: &Global, args: &LoadArgs, bench: Bench<'_>) -> Result<Report, CliError> {
     if args.value.is_some() {
         return Err(CliError::usage(
             "--value-file",
             "e2e writes a timestamp into each value; use `bench produce`",
         ));
     }
+    let Bench { client, stop, .. } = bench;
     let partitions = ensure(client, &args.topic, args.partitions).await?;
     let rate = args.rate.unwrap_or(E2E_RATE);
     let producers = load::producers(client, args).await?;
@@ -62,26 +58,16 @@ pub(super) async fn run(
     let reading = tokio::spawn(read(consumer, (stamp, warm), expected, received, patience));
     let loaded = load::run(args, rate, producers, begin, Some(stamp), stop).await?;
     acked.send_replace(Some(loaded.acks.count()));
-    let tally = reading.await.map_err(|e| {
-        CliError::new("bench e2e", format!("the consumer failed: {e}"), ErrorCode::Internal)
-    })??;
+    let tally = reading
+        .await
+        .map_err(|e| bench.error(format!("the consumer failed: {e}"), ErrorCode::Internal))??;
     drop(progress);
-    let c = loaded.counters;
     Ok(Report {
         command: "e2e",
         settings: args.settings(rate, partitions.len()),
-        records: tally.count(),
-        bytes: tally.count() * args.record_bytes.as_u64(),
-        took: tally.last.unwrap_or(begin).saturating_duration_since(warm),
-        latency: tally.latency(),
         ack_latency: loaded.acks.latency(),
-        slots: tally.slots().to_vec(),
-        warmup_records: c.acked.saturating_sub(loaded.acks.count()),
-        not_written: c.not_written,
-        unknown: c.unknown,
         missing: loaded.acks.count().saturating_sub(tally.count()),
-        batch_retries: c.batch_retries,
-        first_failure: loaded.acks.first_failure,
+        ..Report::of_load(&loaded, &tally, args.value_bytes())
     })
 }
 

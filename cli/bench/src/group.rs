@@ -12,13 +12,13 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tidemill_cli_common::{error::CliError, table::json_text};
 use tidemill_client::{
-    Client, ClientError, CommitMode, ErrorCode, Event, GroupConsumer, GroupConsumerConfig, GroupEvent,
-    ProducerConfig, ResetTo, SendRecord, TopicPartition,
+    Client, ClientError, CommitMode, ErrorCode, Event, GroupConsumerConfig, GroupEvent, ProducerConfig,
+    ResetTo, SendRecord, TopicPartition,
 };
 use tokio::{task::JoinHandle, time::sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::setup::ensure;
+use crate::{bench::Bench, setup::ensure};
 
 /// Between two polls of a member; what it sees is that exact.
 const POLL: Duration = Duration::from_millis(20);
@@ -80,11 +80,8 @@ struct Member {
 }
 
 /// Runs it; the report as text or JSON.
-pub(super) async fn run(
-    args: &GroupArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<String, CliError> {
+pub(super) async fn run(args: &GroupArgs, bench: Bench<'_>) -> Result<String, CliError> {
+    let Bench { client, stop, .. } = bench;
     let count = ensure(client, &args.topic, args.partitions).await?.len();
     let group = format!("bench-{}", uuid::Uuid::new_v4());
     let seen = Arc::new(Mutex::new(Seen::default()));
@@ -95,7 +92,7 @@ pub(super) async fn run(
     }
     settled(&seen, count, None, stop).await?;
     begin_part(&seen);
-    rest(args.duration, stop).await;
+    stop.run_until_cancelled(sleep(args.duration)).await;
     let before = pauses(&seen);
     // One leaves.
     begin_part(&seen);
@@ -116,7 +113,7 @@ pub(super) async fn run(
     }
     settled(&seen, count, Some(0), stop).await?;
     let rebalanced = left.elapsed();
-    rest(args.duration, stop).await;
+    stop.run_until_cancelled(sleep(args.duration)).await;
     let after = pauses(&seen);
     let moved: BTreeMap<TopicPartition, Duration> = seen.lock().moved.clone();
     for m in members {
@@ -125,9 +122,7 @@ pub(super) async fn run(
     }
     let commits = commits(client, args, stop).await?;
     if load.is_finished() && !stop.is_cancelled() {
-        let ended =
-            load.await.map_err(|e| CliError::new("bench group", e.to_string(), ErrorCode::Internal))?;
-        ended?;
+        load.await.map_err(|e| bench.error(e.to_string(), ErrorCode::Internal))??;
     } else {
         load.abort();
     }
@@ -180,13 +175,6 @@ fn text(r: &Value) -> String {
         f(&r["commits"]["offsetsPerSecond"]),
         r["commits"]["members"],
     )
-}
-
-async fn rest(d: Duration, stop: &CancellationToken) {
-    tokio::select! {
-        () = sleep(d) => {}
-        () = stop.cancelled() => {}
-    }
 }
 
 fn begin_part(seen: &Mutex<Seen>) {
@@ -339,7 +327,8 @@ async fn commits(client: &Client, args: &GroupArgs, stop: &CancellationToken) ->
             let begin = Instant::now();
             let (mut calls, mut offsets) = (0u64, 0u64);
             while begin.elapsed() < duration && !stop.is_cancelled() {
-                commit(&mut consumer, &mine, i64::from(calls % 2 == 0)).await?;
+                let offset = i64::from(calls % 2 == 0);
+                consumer.commit_offsets(mine.iter().map(|p| (p.clone(), offset))).await?;
                 calls += 1;
                 offsets += mine.len() as u64;
                 consumer.poll(Duration::ZERO).await?;
@@ -350,8 +339,8 @@ async fn commits(client: &Client, args: &GroupArgs, stop: &CancellationToken) ->
     }
     let (mut calls, mut offsets) = (0, 0);
     for t in tasks {
-        let done = t.await.map_err(|e| CliError::new("bench group", e.to_string(), ErrorCode::Internal))?;
-        let (c, o) = done?;
+        let (c, o) =
+            t.await.map_err(|e| CliError::new("bench group", e.to_string(), ErrorCode::Internal))??;
         calls += c;
         offsets += o;
     }
@@ -361,8 +350,4 @@ async fn commits(client: &Client, args: &GroupArgs, stop: &CancellationToken) ->
         "callsPerSecond": calls as f64 / seconds,
         "offsetsPerSecond": offsets as f64 / seconds,
     }))
-}
-
-async fn commit(consumer: &mut GroupConsumer, of: &[TopicPartition], offset: i64) -> Result<(), ClientError> {
-    consumer.commit_offsets(of.iter().map(|p| (p.clone(), offset))).await
 }

@@ -8,7 +8,7 @@ use tidemill_cli_common::error::CliError;
 use tidemill_client::ErrorCode;
 
 use crate::{
-    report::Report,
+    report::{Report, plain},
     tally::{Latency, SLOT, Slot},
 };
 
@@ -37,7 +37,7 @@ fn page(report: &Report) -> String {
     out.push_str("<h2>Settings</h2>\n<table>\n");
     if let Value::Object(settings) = &report.settings {
         for (name, value) in settings {
-            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            let value = plain(value);
             let _infallible =
                 writeln!(out, "<tr><td>{}</td><td>{}</td></tr>", escaped(name), escaped(&value));
         }

@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use bytesize::ByteSize;
 use clap::Args;
 use serde_json::{Value, json};
-use tidemill_cli_common::{connect::interrupted, error::CliError, progress::count, table::json_text};
+use tidemill_cli_common::{error::CliError, progress::count, table::json_text};
 use tidemill_cli_records::produce::ProducerArgs;
-use tidemill_client::{Client, ErrorCode};
-use tokio_util::sync::CancellationToken;
+use tidemill_client::ErrorCode;
 
 use crate::{
     args::{BoundArgs, LoadArgs, record_bytes},
+    bench::Bench,
     load,
     pairs::{self, Ratios},
     setup::ensure,
@@ -46,19 +46,15 @@ pub(crate) struct IdempotenceArgs {
 }
 
 /// Runs it; the report as text or JSON.
-pub(super) async fn run(
-    args: &IdempotenceArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<String, CliError> {
-    let partitions = ensure(client, &args.topic, args.partitions).await?.len();
+pub(super) async fn run(args: &IdempotenceArgs, bench: Bench<'_>) -> Result<String, CliError> {
+    let partitions = ensure(bench.client, &args.topic, args.partitions).await?.len();
     // One that nobody looks at: the first connections, the first ledgers.
-    rate(args, client, true, stop).await?;
+    rate(args, bench, true).await?;
     let (mut with, mut without, mut ratios) = (Vec::new(), Vec::new(), Ratios::default());
     for pair in 0..args.pairs {
         // Who comes second finds the machine warmer: each does in turn.
         let first = pair % 2 == 0;
-        let (a, b) = (rate(args, client, first, stop).await?, rate(args, client, !first, stop).await?);
+        let (a, b) = (rate(args, bench, first).await?, rate(args, bench, !first).await?);
         let (w, o) = if first { (a, b) } else { (b, a) };
         ratios.push(w, o);
         with.push(w);
@@ -90,12 +86,7 @@ fn text(r: &Value) -> String {
 }
 
 /// Records per second of one run. One batch of a partition is unanswered at once in both: more are only possible with sequences.
-async fn rate(
-    args: &IdempotenceArgs,
-    client: &Client,
-    idempotent: bool,
-    stop: &CancellationToken,
-) -> Result<f64, CliError> {
+async fn rate(args: &IdempotenceArgs, bench: Bench<'_>, idempotent: bool) -> Result<f64, CliError> {
     let load = LoadArgs {
         topic: args.topic.clone(),
         partitions: args.partitions,
@@ -112,16 +103,13 @@ async fn rate(
         json: false,
         report: None,
     };
-    let producers = load::producers(client, &load).await?;
-    let begin = Instant::now();
-    let done = load::run(&load, 0, producers, begin, None, stop).await?;
-    if stop.is_cancelled() {
-        return Err(interrupted("bench idempotence", "interrupted by a signal"));
+    let producers = load::producers(bench.client, &load).await?;
+    let done = load::run(&load, 0, producers, Instant::now(), None, bench.stop).await?;
+    if bench.stop.is_cancelled() {
+        return Err(bench.interrupted());
     }
     if let Some(why) = done.acks.first_failure {
-        return Err(CliError::new("bench idempotence", why, ErrorCode::NotWritten));
+        return Err(bench.error(why, ErrorCode::NotWritten));
     }
-    let last = done.acks.last.unwrap_or(begin);
-    let took = last.saturating_duration_since(begin + args.warmup);
-    Ok(done.acks.count() as f64 / took.as_secs_f64().max(1e-6))
+    Ok(done.acks.count() as f64 / done.acks.took().as_secs_f64().max(1e-6))
 }

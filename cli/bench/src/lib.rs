@@ -1,6 +1,7 @@
 //! `tidemill bench`: load of a given rate, and the latencies of every record from when it was due.
 
 mod args;
+mod bench;
 mod beside;
 mod catch_up;
 mod command;

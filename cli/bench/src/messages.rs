@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use clap::Args;
 use futures::future::try_join_all;
-use tidemill_cli_common::{connect::interrupted, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_client::{
     Client, Connection, ErrorCode, ProducerConfig, SendRecord,
     v1::{self, messages_client::MessagesClient},
@@ -17,10 +17,9 @@ use tidemill_client::{
 use tidemill_proto::convert::code_of;
 use tidemill_record::partition_for_key;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
-use crate::setup::ensure;
+use crate::{bench::Bench, setup::ensure};
 
 const WHAT: &str = "bench messages";
 const BULK_RECORDS: usize = 1_000;
@@ -83,13 +82,8 @@ impl Target {
 }
 
 /// Runs the benchmark and returns its report.
-pub(super) async fn run(
-    args: &MessagesArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<String, CliError> {
-    let report = stop.run_until_cancelled(Box::pin(measure(args, client))).await;
-    report.unwrap_or_else(|| Err(interrupted(WHAT, "interrupted by a signal")))
+pub(super) async fn run(args: &MessagesArgs, bench: Bench<'_>) -> Result<String, CliError> {
+    bench.unless_stopped(Box::pin(measure(args, bench.client))).await?
 }
 
 async fn measure(args: &MessagesArgs, client: &Client) -> Result<String, CliError> {

@@ -7,7 +7,6 @@ use clap::Args;
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::interrupted,
     error::CliError,
     partitions::partitions,
     store::{StoreArgs, store_failed},
@@ -17,19 +16,18 @@ use tidemill_cli_records::{
     events::{gap_text, trouble},
     source::{Source, Step},
 };
-use tidemill_client::{Client, ErrorCode, Event, Start, v1};
+use tidemill_client::{ErrorCode, Event, Start, v1};
 use tidemill_offload::{Listed, Location, Store, StoreError};
 use tidemill_types::{PartitionId, TopicId};
-use tokio_util::sync::CancellationToken;
 
 use crate::{
-    beside::{self, Bench, Beside, BesideArgs, PATIENCE},
+    bench::Bench,
+    beside::{self, Beside, BesideArgs, PATIENCE},
     pairs,
     setup::ensure,
     store_metrics::StoreMetrics,
 };
 
-const NAME: &str = "bench offload";
 /// The baseline downloads ranges of this size, this many at once.
 const RANGE_BYTES: u64 = 8 << 20;
 const PARALLEL_RANGES: usize = 8;
@@ -76,6 +74,10 @@ impl OffloadArgs {
     fn records_per_reader(&self) -> u64 {
         self.records_per_reader.map_or(self.records, |n| n.min(self.records))
     }
+
+    async fn scrape(&self) -> Result<StoreMetrics, CliError> {
+        StoreMetrics::scrape(&self.metrics, self.metrics_token_file.as_deref()).await
+    }
 }
 
 /// The results of one round. Rates are in MB per second.
@@ -92,28 +94,22 @@ struct Round {
 }
 
 /// Runs it; the report as text or JSON.
-pub(super) async fn run(
-    args: &OffloadArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<String, CliError> {
-    let admin = client.admin();
+pub(super) async fn run(args: &OffloadArgs, bench: Bench<'_>) -> Result<String, CliError> {
+    let admin = bench.client.admin();
     let url = admin.offload_status().await?.map(|status| status.url).unwrap_or_default();
     let location: Location = url.parse().map_err(|_| {
-        CliError::new(NAME, "the cluster has no bucket", ErrorCode::Unsupported)
-            .help("start it with --offload")
+        bench.error("the cluster has no bucket", ErrorCode::Unsupported).help("start it with --offload")
     })?;
     let store = args.store.open(&location)?;
     store.owner().await.map_err(|e| store_failed(&location, &e))?;
-    StoreMetrics::scrape(&args.metrics, args.metrics_token_file.as_deref()).await?;
-    let bench = Bench { name: NAME, client, stop };
-    let mut beside = Beside::new(&bench, &args.beside).await?;
+    args.scrape().await?;
+    let mut beside = Beside::new(bench, &args.beside).await?;
     let mut rounds = Vec::new();
     for _ in 0..args.rounds {
         let name = format!("tidemill-bench-offload-{}", uuid::Uuid::new_v4().simple());
         let config = [("local.retention.ms".to_owned(), "0".to_owned())];
         let topic = admin.create_topic(&name, 1, config, false).await?;
-        let measured = round(args, &bench, &mut beside, &topic, (&store, &location)).await;
+        let measured = round(args, bench, &mut beside, &topic, (&store, &location)).await;
         let deleted = admin.delete_topic(&name).await;
         rounds.push(measured?);
         deleted?;
@@ -140,7 +136,7 @@ pub(super) async fn run(
 
 async fn round(
     args: &OffloadArgs,
-    bench: &Bench<'_>,
+    bench: Bench<'_>,
     beside: &mut Beside<'_>,
     topic: &v1::Topic,
     (store, location): (&Store, &Location),
@@ -154,7 +150,7 @@ async fn round(
             .until((PATIENCE, what), async || Ok(Some(admin.describe_tiers(name, 0).await?).filter(done)))
             .await
     };
-    let at_start = StoreMetrics::scrape(&args.metrics, args.metrics_token_file.as_deref()).await?;
+    let at_start = args.scrape().await?;
     // The object is read back before the bookies drop it. That is part of what producers pay for.
     let uploading = async {
         let begin = Instant::now();
@@ -173,10 +169,10 @@ async fn round(
     let readers = (0..args.readers).map(|n| consume(bench, name, u64::from(n) * step, count));
     let waits = tokio::select! {
         waits = try_join_all(readers) => waits?,
-        error = sample_cache(&args.metrics, args.metrics_token_file.as_deref(), &mut peak_cache_bytes) => return Err(error),
+        error = sample_cache(args, &mut peak_cache_bytes) => return Err(error),
     };
     let read = rate(bytes, begin.elapsed()) * count as f64 / args.records as f64;
-    let at_end = StoreMetrics::scrape(&args.metrics, args.metrics_token_file.as_deref()).await?;
+    let at_end = args.scrape().await?;
     let partition = PartitionId { topic: TopicId(topic.id), index: 0 };
     Ok(Round {
         upload,
@@ -190,14 +186,10 @@ async fn round(
 }
 
 /// Runs until it fails.
-async fn sample_cache(
-    addresses: &[String],
-    token_file: Option<&std::path::Path>,
-    peak_bytes: &mut f64,
-) -> CliError {
+async fn sample_cache(args: &OffloadArgs, peak_bytes: &mut f64) -> CliError {
     loop {
         tokio::time::sleep(SAMPLE_INTERVAL).await;
-        match StoreMetrics::scrape(addresses, token_file).await {
+        match args.scrape().await {
             Ok(metrics) => *peak_bytes = peak_bytes.max(metrics.cache_bytes),
             Err(error) => return error,
         }
@@ -205,24 +197,19 @@ async fn sample_cache(
 }
 
 /// Reads `count` records from an offset on. Returns the time that the first ones took.
-async fn consume(bench: &Bench<'_>, topic: &str, from: u64, count: u64) -> Result<Duration, CliError> {
+async fn consume(bench: Bench<'_>, topic: &str, from: u64, count: u64) -> Result<Duration, CliError> {
     let all = partitions(bench.client, topic).await?;
     let mut source = Source::until_end(bench.client, all, Start::Offset(from.cast_signed())).await?;
     let (begin, mut first, mut left) = (Instant::now(), None, count);
     let mut last = begin;
     while left > 0 {
-        let step = tokio::select! {
-            step = source.next(READ_PATIENCE) => step?,
-            () = bench.stop.cancelled() => return Err(interrupted(NAME, "interrupted by a signal")),
-        };
+        let step = bench.unless_stopped(source.next(READ_PATIENCE)).await??;
         let events = match step {
             Step::Events(events) if !events.is_empty() || last.elapsed() < READ_PATIENCE => events,
             _ => {
-                return Err(CliError::new(
-                    NAME,
-                    format!("{left} records did not arrive"),
-                    ErrorCode::DeadlineExceeded,
-                ));
+                return Err(
+                    bench.error(format!("{left} records did not arrive"), ErrorCode::DeadlineExceeded)
+                );
             }
         };
         for event in events {
@@ -232,7 +219,7 @@ async fn consume(bench: &Bench<'_>, topic: &str, from: u64, count: u64) -> Resul
                     first.get_or_insert(last - begin);
                     left = left.saturating_sub(batch.records.len() as u64);
                 }
-                Event::Gap(gap) => return Err(CliError::new(NAME, gap_text(&gap), ErrorCode::Corrupt)),
+                Event::Gap(gap) => return Err(bench.error(gap_text(&gap), ErrorCode::Corrupt)),
                 other => trouble(other)?,
             }
         }

@@ -10,15 +10,15 @@ use clap::Args;
 use serde_json::{Value, json};
 use tidemill_cli_common::{
     error::CliError,
-    progress::{bytes, per_second, span},
+    progress::{bytes, per_second},
     table::json_text,
 };
 use tidemill_client::{Client, v1};
-use tokio_util::sync::CancellationToken;
 
 use crate::{
     args::LoadArgs,
-    beside::{self, Bench, Beside, BesideArgs, PATIENCE},
+    bench::Bench,
+    beside::{self, Beside, BesideArgs, PATIENCE},
     setup::ensure,
 };
 
@@ -53,19 +53,14 @@ struct Emptied {
 }
 
 /// Runs it; the report as text or JSON.
-pub(super) async fn run(
-    args: &RepairArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<String, CliError> {
-    let bench = Bench { name: "bench repair", client, stop };
+pub(super) async fn run(args: &RepairArgs, bench: Bench<'_>) -> Result<String, CliError> {
     let run = uuid::Uuid::new_v4().simple().to_string();
-    let mut beside = Beside::new(&bench, &args.beside).await?;
+    let mut beside = Beside::new(bench, &args.beside).await?;
     let mut all = Vec::new();
     for n in 0..args.rounds {
         let topic = format!("tidemill-bench-repair-{run}-{n}");
-        let done = round(args, &bench, &mut beside, &topic).await;
-        let deleted = client.admin().delete_topic(&topic).await;
+        let done = round(args, bench, &mut beside, &topic).await;
+        let deleted = bench.client.admin().delete_topic(&topic).await;
         all.push(done?);
         deleted?;
     }
@@ -84,7 +79,7 @@ pub(super) async fn run(
 
 async fn round(
     args: &RepairArgs,
-    bench: &Bench<'_>,
+    bench: Bench<'_>,
     beside: &mut Beside<'_>,
     topic: &str,
 ) -> Result<Emptied, CliError> {
@@ -121,7 +116,7 @@ async fn fullest(client: &Client) -> Result<v1::BookieNeeds, CliError> {
 
 /// Measures from the first copy on, until nothing needs the bookie.
 async fn empty(
-    bench: &Bench<'_>,
+    bench: Bench<'_>,
     beside: &mut Beside<'_>,
     bookie: &str,
     bytes: u64,
@@ -143,12 +138,11 @@ async fn empty(
 
 fn text(r: &Value) -> String {
     let n = |v: &Value| v.as_u64().unwrap_or_default();
-    let took = r["seconds"].as_array().into_iter().flatten();
     format!(
         "bench repair: {} bookies emptied, {} copied in {}: {}/s\n",
         r["settings"]["rounds"],
         bytes(n(&r["copiedBytes"])),
-        span(Duration::from_secs_f64(took.filter_map(Value::as_f64).sum())),
+        beside::total_time(r),
         bytes(n(&r["bytesPerSecond"])),
     ) + &beside::text(r, "repair")
 }

@@ -9,7 +9,10 @@ use tidemill_cli_common::{
     table::json_text,
 };
 
-use crate::tally::{Latency, SLOT, Slot};
+use crate::{
+    load::Loaded,
+    tally::{Latency, SLOT, Slot, Tally},
+};
 
 /// The result of a run.
 #[derive(Clone, Debug, Default)]
@@ -39,6 +42,23 @@ pub(super) struct Report {
 }
 
 impl Report {
+    /// The figures of a load, with the records and latencies of `measured`.
+    pub(super) fn of_load(loaded: &Loaded, measured: &Tally, value_bytes: usize) -> Self {
+        Self {
+            records: measured.count(),
+            bytes: measured.count() * value_bytes as u64,
+            took: measured.took(),
+            latency: measured.latency(),
+            slots: measured.slots().to_vec(),
+            warmup_records: loaded.counters.acked.saturating_sub(loaded.acks.count()),
+            not_written: loaded.counters.not_written,
+            unknown: loaded.counters.unknown,
+            batch_retries: loaded.counters.batch_retries,
+            first_failure: loaded.acks.first_failure.clone(),
+            ..Self::default()
+        }
+    }
+
     /// Lines for people.
     pub(super) fn text(&self) -> String {
         let mut text = format!(
@@ -98,11 +118,9 @@ impl Report {
     }
 }
 
-fn plain(value: &Value) -> String {
-    match value {
-        Value::String(s) => s.clone(),
-        other => other.to_string(),
-    }
+/// A setting's value, without the quotes of a string.
+pub(super) fn plain(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(super) struct Tally {
     begin: Instant,
     /// Records and longest latency by when they were done, [`SLOT`] after [`SLOT`] from the beginning.
     slots: Vec<Slot>,
-    pub(super) last: Option<Instant>,
+    last: Option<Instant>,
     /// Why the first record that failed did.
     pub(super) first_failure: Option<String>,
 }
@@ -92,6 +92,11 @@ impl Tally {
 
     pub(super) fn count(&self) -> u64 {
         self.histogram.len()
+    }
+
+    /// From the beginning until the last record was done.
+    pub(super) fn took(&self) -> Duration {
+        self.last.unwrap_or(self.begin).saturating_duration_since(self.begin)
     }
 
     /// `None` without records.

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde_json::json;
-use tidemill_cli_common::{connect::interrupted, error::CliError, partitions::partitions, table::json_text};
+use tidemill_cli_common::{error::CliError, partitions::partitions, table::json_text};
 use tidemill_cli_records::{
     events::trouble,
     source::{Source, Step},
@@ -13,9 +13,8 @@ use tidemill_cli_records::{
 use tidemill_client::{
     Client, ErrorCode, Event, ProducerConfig, SendRecord, Start, TransactionConfig, TransactionalProducer,
 };
-use tokio_util::sync::CancellationToken;
 
-use crate::{pairs::median, payload::Payload, setup::ensure};
+use crate::{bench::Bench, pairs::median, payload::Payload, setup::ensure};
 
 const WHAT: &str = "bench transactions";
 const PARTITIONS: u32 = 8;
@@ -55,22 +54,15 @@ struct Round {
 }
 
 /// Runs it, and returns the report as text or JSON.
-pub(super) async fn run(
-    args: &TransactionArgs,
-    client: &Client,
-    stop: &CancellationToken,
-) -> Result<String, CliError> {
+pub(super) async fn run(args: &TransactionArgs, bench: Bench<'_>) -> Result<String, CliError> {
     let (begin, mut rounds) = (Instant::now(), Vec::new());
     while rounds.len() < args.rounds as usize {
         let measured = begin.elapsed() >= args.warmup;
         let prefix = format!("tidemill-bench-{}", uuid::Uuid::new_v4().simple());
         let topics = ["plain", "committed", "mixed"].map(|kind| format!("{prefix}-{kind}"));
-        let result = tokio::select! {
-            result = round(client, &topics, args.records) => result,
-            () = stop.cancelled() => Err(interrupted(WHAT, "interrupted by a signal")),
-        };
-        let deleted = delete(client, &topics).await;
-        rounds.extend(Some(result?).filter(|_| measured));
+        let result = bench.unless_stopped(Box::pin(round(bench.client, &topics, args.records))).await;
+        let deleted = delete(bench.client, &topics).await;
+        rounds.extend(Some(result??).filter(|_| measured));
         deleted?;
     }
     let of = |figure: fn(&Round) -> f64| median(rounds.iter().map(figure).collect()).unwrap_or_default();
