@@ -38,10 +38,7 @@ pub(super) async fn run(global: &Global, args: &ReadArgs, bench: Bench<'_>) -> R
         clients.push(connect::open(global).await?);
     }
     let records = Arc::new(AtomicU64::new(0));
-    let progress = {
-        let records = records.clone();
-        Progress::start(global, false, args.bound.records, move || records.load(Ordering::Relaxed))
-    };
+    let progress = Progress::counting(global, false, args.bound.records, records.clone());
     let shared = Arc::new(Shared {
         records,
         bound: args.bound,

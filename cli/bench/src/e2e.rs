@@ -46,10 +46,7 @@ pub(super) async fn run(global: &Global, args: &LoadArgs, bench: Bench<'_>) -> R
     consumer.assign(from)?;
 
     let received = Arc::new(AtomicU64::new(0));
-    let progress = {
-        let received = received.clone();
-        Progress::start(global, false, args.bound.records, move || received.load(Ordering::Relaxed))
-    };
+    let progress = Progress::counting(global, false, args.bound.records, received.clone());
     let begin = Instant::now();
     let stamp = Stamp { run: uuid::Uuid::new_v4().as_u64_pair().1, begin };
     let (acked, expected) = watch::channel(None);

@@ -84,8 +84,7 @@ async fn copy(
         copier = Copier::start(&client, &args) => copier?,
         () = stop.cancelled() => return Err(CliError::quiet(Exit::Interrupted)),
     };
-    let copied = copier.copied.clone();
-    let progress = Progress::start(global, false, None, move || copied.load(Ordering::Relaxed));
+    let progress = Progress::counting(global, false, None, copier.copied.clone());
     let result = copier.run(&stop).await;
     // After an error, part of a poll may not have been sent.
     let ended = if result.is_ok() { copier.pipeline.close().await } else { copier.pipeline.abort().await };

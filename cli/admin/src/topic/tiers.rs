@@ -162,8 +162,7 @@ async fn wait_for_uploads(
         tiers.iter().zip(&targets).map(|(t, end)| missing(t, *end)).sum::<u64>()
     };
     let (total, done) = (left(tiers), Arc::new(AtomicU64::new(0)));
-    let shown = done.clone();
-    let _progress = Progress::start(global, false, Some(total), move || shown.load(Relaxed));
+    let _progress = Progress::counting(global, false, Some(total), done.clone());
     let mut last_good = Instant::now();
     while left(tiers) > 0 {
         tokio::time::sleep(POLL_INTERVAL).await;

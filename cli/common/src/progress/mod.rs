@@ -4,6 +4,10 @@ mod text;
 
 use std::{
     io::IsTerminal,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -39,6 +43,11 @@ impl Progress {
         let terminal = std::io::stderr().is_terminal() && !(data && std::io::stdout().is_terminal());
         let task = (terminal && !global.quiet).then(|| tokio::spawn(show(bar.clone(), total, done)));
         Self { task, bar }
+    }
+
+    /// As [`Self::start`], for a command that counts its records in `done`.
+    pub fn counting(global: &Global, data: bool, total: Option<u64>, done: Arc<AtomicU64>) -> Self {
+        Self::start(global, data, total, move || done.load(Ordering::Relaxed))
     }
 }
 

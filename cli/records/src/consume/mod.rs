@@ -79,10 +79,7 @@ async fn consume(
     };
     let begin = Instant::now();
     let done = Arc::new(AtomicU64::new(0));
-    let progress = {
-        let done = done.clone();
-        Progress::start(global, true, args.max, move || done.load(Ordering::Relaxed))
-    };
+    let progress = Progress::counting(global, true, args.max, done.clone());
     let mut printer = Printer {
         form: args.output.clone(),
         left: args.max,

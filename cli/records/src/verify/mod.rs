@@ -7,10 +7,7 @@ mod value;
 mod write;
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, atomic::AtomicU64},
     time::{Duration, Instant},
 };
 
@@ -129,10 +126,7 @@ async fn work(
     let values = Values { run, max_bytes: usize::try_from(args.record_bytes.as_u64()).unwrap_or(usize::MAX) };
     let clock = Instant::now();
     let acked = Arc::new(AtomicU64::new(0));
-    let progress = {
-        let acked = acked.clone();
-        Progress::start(global, false, None, move || acked.load(Ordering::Relaxed))
-    };
+    let progress = Progress::counting(global, false, None, acked.clone());
 
     let (finish, ends) = watch::channel(None);
     let reading = tokio::spawn(read::live(client.clone(), all.clone(), values, ends, patience));

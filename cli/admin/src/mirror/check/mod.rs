@@ -111,8 +111,7 @@ async fn examine(source: SourceConfig, global: &Global, args: &CheckArgs) -> Res
     }
 
     let read = Arc::new(AtomicU64::new(0));
-    let shown = read.clone();
-    let _progress = Progress::start(global, false, None, move || shown.load(Ordering::Relaxed));
+    let _progress = Progress::counting(global, false, None, read.clone());
     let depth = if args.all_records { Depth::All } else { Depth::Sample };
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     for topic in &found.selected {
