@@ -5,17 +5,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tidemill_client::Start;
 use tidemill_types::units::parse_time;
 
-/// Where to begin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct From {
-    /// The position.
-    pub start: Start,
-}
-
 /// Parses `earliest`, `latest`, an offset or a time. A plain number is an offset, so a Unix time needs a leading `@`;
 /// other times may have one.
-pub fn parse(text: &str) -> Result<From, String> {
-    parse_at(text, now_ms()).map(|start| From { start })
+pub fn parse(text: &str) -> Result<Start, String> {
+    parse_at(text, now_ms())
 }
 
 fn parse_at(text: &str, now_ms: i64) -> Result<Start, String> {
@@ -48,11 +41,6 @@ pub fn past_the_end(offset: i64) -> String {
     let warning = format!("warning: offset {offset} is past the end of every partition");
     // As a time, a smaller number is in 1970, so following the hint would rewind to the start.
     if offset < 1_000_000_000 { warning } else { format!("{warning}; if it is a Unix time, write @{offset}") }
-}
-
-/// `earliest`, `latest`, an offset or `@TIMESTAMP`, for other commands.
-pub fn parse_start(text: &str) -> Result<Start, String> {
-    parse(text).map(|f| f.start)
 }
 
 #[cfg(test)]

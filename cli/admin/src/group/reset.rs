@@ -23,7 +23,7 @@ pub(super) fn parse_target(text: &str) -> Result<ResetTo, String> {
             "an offset has no sign; use --shift-by {text} to move by a count, or a unit for a time, such as -1h"
         ));
     }
-    Ok(match from::parse_start(text)? {
+    Ok(match from::parse(text)? {
         Start::Earliest => ResetTo::Earliest,
         Start::Latest => ResetTo::Latest,
         Start::Offset(n) => ResetTo::Offset(n),

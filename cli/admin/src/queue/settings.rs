@@ -28,7 +28,7 @@ pub struct CreateArgs {
     topic: Vec<String>,
     /// Where to start in existing topics: earliest, latest, or a time such as -1h. [default: earliest]
     #[arg(long, value_name = "POSITION", value_parser = from::parse, allow_hyphen_values = true)]
-    from: Option<from::From>,
+    from: Option<Start>,
     /// Number of partitions of the new topic. It does not limit the number of workers.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     partitions: u32,
@@ -178,7 +178,7 @@ impl SettingsArgs {
 
 impl CreateArgs {
     pub(super) fn request(self) -> Result<v1::CreateQueueRequest, CliError> {
-        let at = match self.from.map(|from| from.start) {
+        let at = match self.from {
             None => None,
             Some(Start::Earliest) => Some(v1::start_at::At::Earliest(true)),
             Some(Start::Latest) => Some(v1::start_at::At::Latest(true)),

@@ -22,7 +22,7 @@ use tidemill_cli_common::{
     global::Global,
     table::{self, Output, Row},
 };
-use tidemill_client::{Client, v1};
+use tidemill_client::{Client, Start, v1};
 
 use self::config::ConfigArgs;
 use crate::{
@@ -100,7 +100,7 @@ pub enum TopicCommand {
         /// Delete the records before this position: an offset, latest (all records), or a time such as -7d,
         /// 2026-01-31, 2026-01-31T12:00:00Z or @UNIX_MS.
         #[arg(long, value_name = "POSITION", value_parser = from::parse, allow_hyphen_values = true)]
-        before: from::From,
+        before: Start,
         /// Partitions to truncate, comma-separated or repeated. Required with an offset. [default: all partitions]
         #[arg(long, value_name = "N", value_delimiter = ',')]
         partition: Vec<u32>,
@@ -166,7 +166,7 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
                 print(output, vec![topic])
             }
             TopicCommand::Truncate { name, before, partition, confirm, output } => {
-                remove::truncate(&client, &name, before.start, partition, confirm, output).await
+                remove::truncate(&client, &name, before, partition, confirm, output).await
             }
             TopicCommand::Offload { name, wait, output } => {
                 tiers::offload(global, &client, &name, wait, output).await

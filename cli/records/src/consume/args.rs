@@ -3,12 +3,8 @@
 use std::{ops::RangeInclusive, time::Duration};
 
 use clap::{Args, ValueEnum};
-use tidemill_cli_common::{
-    error::CliError,
-    from::{self, From},
-    values::key_value,
-};
-use tidemill_client::RecordFilter;
+use tidemill_cli_common::{error::CliError, from, values::key_value};
+use tidemill_client::{RecordFilter, Start};
 
 use super::{
     format::{self, Format},
@@ -36,7 +32,7 @@ pub struct ConsumeArgs {
     /// Where to start: earliest, latest, an offset, or a time such as -1h, 2026-01-31, 2026-01-31T12:00:00Z or
     /// @UNIX_MS. With --group, this applies only to partitions without a committed offset.
     #[arg(long, default_value = "earliest", value_name = "POSITION", value_parser = from::parse, allow_hyphen_values = true)]
-    pub(super) from: From,
+    pub(super) from: Start,
     /// Print the last N records of each partition, and exit. [default: start at --from]
     #[arg(long, value_name = "N", conflicts_with_all = ["from", "group"], value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(super) last: Option<u32>,

@@ -89,7 +89,7 @@ async fn join<'a>(args: &ConsumeArgs, group: &'a str, client: &'a Client) -> Res
         }
     }
     let config = GroupConsumerConfig {
-        start: args.from.start,
+        start: args.from,
         commit: CommitMode::Manual,
         client: format!("tidemill consume {}", std::process::id()),
         session_timeout: args.session_timeout,

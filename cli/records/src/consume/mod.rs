@@ -158,7 +158,7 @@ async fn read(
 
 /// What is to be read.
 async fn open(args: &ConsumeArgs, client: &Client, filter: &RecordFilter) -> Result<Source, CliError> {
-    let start = args.from.start;
+    let start = args.from;
     let Some(one) = args.partition else {
         if !args.until_end && args.last.is_none() {
             return Source::follow(client, &args.topics, start).await;

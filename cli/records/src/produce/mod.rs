@@ -33,11 +33,7 @@ use tidemill_cli_common::{
 };
 use tidemill_client::{Client, ClientError, HeaderRef, TransactionConfig};
 
-use self::{
-    parse::Form,
-    pump::Pump,
-    verdict::{Counts, Stop},
-};
+use self::{parse::Form, pump::Pump, verdict::Stop};
 use crate::{
     pace::Pace,
     schemas::{EncodeArgs, Encoder},
@@ -240,7 +236,7 @@ async fn produce(
         (Err(e), _) | (Ok(Stop::End | Stop::Interrupted), Err(e)) => Stop::Output(e.why),
         (Ok(why), _) => why,
     };
-    let counts = Counts::new(producer.counters());
+    let counts = producer.counters();
     if !global.quiet {
         let took = begin.elapsed();
         output::note(&format!(

@@ -21,32 +21,16 @@ pub(super) enum Stop {
     Output(String),
 }
 
-/// Records by outcome.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Counts {
-    pub(super) sent: u64,
-    pub(super) acked: u64,
-    pub(super) not_written: u64,
-    pub(super) unknown: u64,
-}
-
-impl Counts {
-    /// Of a producer that has decided everything; what is undecided all the same counts as unknown.
-    pub(super) fn new(c: Counters) -> Self {
-        let unknown = c.sent.saturating_sub(c.acked).saturating_sub(c.not_written);
-        Self { sent: c.sent, acked: c.acked, not_written: c.not_written, unknown }
-    }
-}
-
-/// The error, or success.
+/// The error, or success. The producer has decided everything; what is undecided all the same counts as unknown.
 pub(super) fn verdict(
     topic: &str,
     stop: &Stop,
     lines: u64,
-    counts: Counts,
+    counters: Counters,
     first: Option<&DeliveryError>,
 ) -> Result<(), CliError> {
-    let Counts { acked, not_written, unknown, .. } = counts;
+    let Counters { sent, acked, not_written, .. } = counters;
+    let unknown = sent.saturating_sub(acked).saturating_sub(not_written);
     let mut code = match (first, unknown) {
         (_, 1..) => ErrorCode::OutcomeUnknown,
         (Some(e), 0) => {
@@ -118,8 +102,8 @@ fn help(stop: &Stop, not_written: u64, unknown: u64) -> String {
 mod tests {
     use super::*;
 
-    fn counts(acked: u64, not_written: u64, unknown: u64) -> Counts {
-        Counts { sent: acked + not_written + unknown, acked, not_written, unknown }
+    fn counts(acked: u64, not_written: u64, unknown: u64) -> Counters {
+        Counters { sent: acked + not_written + unknown, acked, not_written, unknown, batch_retries: 0 }
     }
 
     fn failure(kind: NotDelivered, code: Option<ErrorCode>) -> Option<DeliveryError> {
