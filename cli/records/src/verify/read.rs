@@ -40,12 +40,7 @@ pub(super) async fn live(
             last = Instant::now();
         }
         for event in events {
-            let corrupt = match &event {
-                Event::Corrupt { source, next_offset, .. } => Some((source.clone(), *next_offset)),
-                _ => None,
-            };
-            take(&mut views, event, values)?;
-            if let Some((p, next)) = corrupt {
+            if let Some((p, next)) = take(&mut views, event, values)? {
                 consumer.seek(&p.topic, p.partition, Start::Offset(next))?;
             }
         }
@@ -99,12 +94,7 @@ pub(super) async fn from_the_start(
             return Ok(views);
         }
         for event in events {
-            let corrupt = match &event {
-                Event::Corrupt { source, next_offset, .. } => Some((source.clone(), *next_offset)),
-                _ => None,
-            };
-            take(&mut views, event, values)?;
-            if let Some((p, next)) = corrupt {
+            if let Some((p, next)) = take(&mut views, event, values)? {
                 source.skip(&p, next)?;
             }
         }
@@ -122,8 +112,8 @@ fn stuck(views: &mut Views, partition: &TopicPartition, end: i64) {
     view.stuck = (view.end < end).then_some(end);
 }
 
-/// Notes an event.
-fn take(views: &mut Views, event: Event, values: Values) -> Result<(), CliError> {
+/// Notes an event. After a corrupt batch, it returns the partition and the offset at which the reader must continue.
+fn take(views: &mut Views, event: Event, values: Values) -> Result<Option<(TopicPartition, i64)>, CliError> {
     match event {
         Event::Batch(batch) => {
             let view = views.entry(batch.source.partition).or_default();
@@ -134,7 +124,6 @@ fn take(views: &mut Views, event: Event, values: Values) -> Result<(), CliError>
                 view.seen.push(Seen { offset: record.offset, body, digest });
                 view.end = view.end.max(record.offset.saturating_add(1));
             }
-            Ok(())
         }
         Event::Gap(gap) => {
             let view = views.entry(gap.source.partition).or_default();
@@ -142,15 +131,15 @@ fn take(views: &mut Views, event: Event, values: Values) -> Result<(), CliError>
             if gap.kind == GapKind::DataLoss {
                 view.gaps.push((gap.from, gap.to));
             }
-            Ok(())
         }
         // What cannot be read is as good as lost; the reader goes on behind it.
         Event::Corrupt { source, offset, next_offset, .. } => {
             let view = views.entry(source.partition).or_default();
             view.gaps.push((offset, next_offset));
             view.end = view.end.max(next_offset);
-            Ok(())
+            return Ok(Some((source, next_offset)));
         }
-        other => trouble(other),
+        other => trouble(other)?,
     }
+    Ok(None)
 }

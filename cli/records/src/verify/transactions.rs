@@ -2,24 +2,21 @@
 //! aborts some, and leaves some open for a successor with the same transactional id to abort.
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, atomic::AtomicU64},
     time::Instant,
 };
 
 use tidemill_cli_common::error::CliError;
 use tidemill_client::{
-    Client, ClientError, Delivery, ErrorCode, NotDelivered, SendRecord, TopicHandle, TransactionConfig,
-    TransactionError, TransactionalProducer, v1,
+    Client, ClientError, Delivery, ErrorCode, SendRecord, TopicHandle, TransactionConfig, TransactionError,
+    TransactionalProducer, v1,
 };
 use tidemill_history::{Id, Outcome, Sent, Transaction, TransactionOutcome};
 use tokio::task::JoinSet;
 
 use super::{
     value::key,
-    write::{Plan, Written, ns},
+    write::{Plan, Written, ns, settle},
 };
 use crate::pace::Pace;
 
@@ -141,26 +138,8 @@ impl Writer {
     async fn acknowledge(&mut self, first: u32, deliveries: Vec<Result<Delivery, TransactionError>>) -> bool {
         let mut complete = true;
         for (sent, delivery) in self.sent[first as usize..].iter_mut().zip(deliveries) {
-            let failure = match delivery {
-                Err(e) => e.to_string(),
-                Ok(delivery) => match delivery.await {
-                    Ok(meta) => {
-                        self.acked.fetch_add(1, Ordering::Relaxed);
-                        let at_ns = ns(self.plan.clock);
-                        sent.outcome =
-                            Outcome::Acked { partition: meta.partition, offset: meta.offset, at_ns };
-                        continue;
-                    }
-                    Err(e) => {
-                        if e.kind == NotDelivered::Unknown {
-                            sent.outcome = Outcome::Unknown;
-                        }
-                        e.to_string()
-                    }
-                },
-            };
-            complete = false;
-            self.first_failure.get_or_insert(failure);
+            sent.outcome = settle(delivery, self.plan.clock, &self.acked, &mut self.first_failure).await;
+            complete &= matches!(sent.outcome, Outcome::Acked { .. });
         }
         complete
     }

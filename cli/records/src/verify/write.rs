@@ -151,29 +151,32 @@ async fn collect(
     let mut outcomes = Vec::new();
     let mut failure = None;
     while let Some(taken) = rx.recv().await {
-        let outcome = match taken {
-            // What was not taken is not sent.
-            Err(e) => {
-                failure.get_or_insert_with(|| e.to_string());
-                Outcome::NotWritten
-            }
-            Ok(delivery) => match delivery.await {
-                Ok(meta) => {
-                    acked.fetch_add(1, Ordering::Relaxed);
-                    Outcome::Acked { partition: meta.partition, offset: meta.offset, at_ns: ns(clock) }
-                }
-                Err(e) => {
-                    failure.get_or_insert_with(|| e.to_string());
-                    match e.kind {
-                        NotDelivered::NotWritten => Outcome::NotWritten,
-                        NotDelivered::Unknown => Outcome::Unknown,
-                    }
-                }
-            },
-        };
-        outcomes.push(outcome);
+        outcomes.push(settle(taken, clock, &acked, &mut failure).await);
     }
     (outcomes, failure)
+}
+
+/// Waits for the outcome of a record. It counts an acknowledgement in `acked`, and keeps the first reason for a `failure`.
+pub(super) async fn settle(
+    taken: Result<Delivery, impl ToString>,
+    clock: Instant,
+    acked: &AtomicU64,
+    failure: &mut Option<String>,
+) -> Outcome {
+    let (outcome, why) = match taken {
+        // What was not taken is not sent.
+        Err(e) => (Outcome::NotWritten, e.to_string()),
+        Ok(delivery) => match delivery.await {
+            Ok(meta) => {
+                acked.fetch_add(1, Ordering::Relaxed);
+                return Outcome::Acked { partition: meta.partition, offset: meta.offset, at_ns: ns(clock) };
+            }
+            Err(e) if e.kind == NotDelivered::Unknown => (Outcome::Unknown, e.to_string()),
+            Err(e) => (Outcome::NotWritten, e.to_string()),
+        },
+    };
+    failure.get_or_insert(why);
+    outcome
 }
 
 pub(super) fn ns(clock: Instant) -> u64 {
