@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tidemill_client::{At, Client, OffsetQuery, TopicPartition};
+use tidemill_client::{At, Client, ErrorCode, OffsetQuery, TopicPartition};
 
 use crate::error::CliError;
 
@@ -16,6 +16,14 @@ pub fn partitions<'a>(
         let count = client.partitions(topic).await?;
         let topic: Arc<str> = topic.into();
         Ok((0..count).map(|partition| TopicPartition { topic: topic.clone(), partition }).collect())
+    })
+}
+
+/// The partition with this index among `all` partitions of a topic.
+pub fn partition(topic: &str, all: &[TopicPartition], index: u32) -> Result<TopicPartition, CliError> {
+    all.get(index as usize).cloned().ok_or_else(|| {
+        let why = format!("topic {topic:?} has partitions 0 to {}", all.len().saturating_sub(1));
+        CliError::new(format!("invalid partition {index}"), why, ErrorCode::UnknownPartition)
     })
 }
 

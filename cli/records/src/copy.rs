@@ -15,17 +15,17 @@ use tidemill_cli_common::{
     error::{CliError, Exit},
     global::Global,
     output,
-    partitions::{offsets, partitions},
+    partitions::partitions,
     progress::{Progress, count, per_second, span},
 };
 use tidemill_client::{
-    At, Client, ConsumedBatch, ErrorCode, Event, GapKind, GroupConsumerConfig, HeaderRef, Pipeline,
+    Client, ConsumedBatch, ErrorCode, Event, GapKind, GroupConsumerConfig, HeaderRef, Pipeline,
     PipelineEvent, SendRecord, TopicHandle, TopicPartition, TransactionConfig, TransactionError,
 };
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    ends::refuse_recreated,
+    ends::{current_ends, refuse_recreated},
     events::{gap_text, trouble},
     produce::{ProducerArgs, warn_of_recreation},
     transactions::{parse_timeout, transaction_failed},
@@ -129,7 +129,7 @@ impl<'a> Copier<'a> {
         // Before the takeover, so that a mistyped topic does not stop a running copy.
         let sources = partitions(client, &args.source).await?;
         partitions(client, &args.target).await?;
-        let ends = if args.until_end { Some(ends(client, sources).await?) } else { None };
+        let ends = if args.until_end { Some(current_ends(client, sources).await?) } else { None };
         let group = GroupConsumerConfig {
             client: format!("tidemill copy {}", std::process::id()),
             ..GroupConsumerConfig::new(&args.group, [&args.source])
@@ -251,14 +251,4 @@ impl<'a> Copier<'a> {
     fn failed(&self, error: &TransactionError) -> CliError {
         transaction_failed(&self.what, &self.args.transactional_id, error)
     }
-}
-
-async fn ends(
-    client: &Client,
-    sources: Vec<TopicPartition>,
-) -> Result<BTreeMap<TopicPartition, i64>, CliError> {
-    let ends = offsets(client, &sources, At::Latest).await?;
-    let starts = offsets(client, &sources, At::Earliest).await?;
-    let bounds = sources.into_iter().zip(starts).zip(ends);
-    Ok(bounds.filter(|((_, start), end)| start < end).filter_map(|((p, _), end)| Some((p, end?))).collect())
 }

@@ -1,9 +1,9 @@
 //! Which partitions have not reached their end.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
-use tidemill_cli_common::error::CliError;
-use tidemill_client::{ConsumedBatch, ErrorCode, Event, TopicPartition};
+use tidemill_cli_common::{error::CliError, partitions::offsets};
+use tidemill_client::{At, Client, ConsumedBatch, ErrorCode, Event, TopicPartition};
 
 /// Fails if `event` reports a re-created topic. The ends belong to the old topic, so the new one might never reach them.
 pub(crate) fn refuse_recreated(event: &Event) -> Result<(), CliError> {
@@ -15,6 +15,18 @@ pub(crate) fn refuse_recreated(event: &Event) -> Result<(), CliError> {
         }
         _ => Ok(()),
     }
+}
+
+/// Where each of the partitions ends now, if it has records.
+pub(crate) async fn current_ends(
+    client: &Client,
+    partitions: Vec<TopicPartition>,
+) -> Result<BTreeMap<TopicPartition, i64>, CliError> {
+    // The ends come first, so that records which are appended meanwhile cannot put a start after its end.
+    let ends = offsets(client, &partitions, At::Latest).await?;
+    let starts = offsets(client, &partitions, At::Earliest).await?;
+    let bounds = partitions.into_iter().zip(starts).zip(ends);
+    Ok(bounds.filter(|((_, start), end)| start < end).filter_map(|((p, _), end)| Some((p, end?))).collect())
 }
 
 /// Partitions on the way to their ends.

@@ -16,7 +16,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde_json::json;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::CliError,
     from,
     global::Global,
@@ -232,13 +232,7 @@ fn print(form: Output, topics: Vec<v1::Topic>) -> Result<(), CliError> {
 }
 
 async fn describe(client: &Client, name: &str, form: Output) -> Result<(), CliError> {
-    let answer = client.admin().describe([name]).await?;
-    let Some(topic) = answer.topics.into_iter().next() else {
-        return Err(failed(&tidemill_client::ClientError::new(
-            tidemill_types::ErrorCode::UnknownTopic,
-            format!("topic {name}: the topic does not exist"),
-        )));
-    };
+    let topic = state::existing(client, name).await?;
     let extents = extent::of(client, &topic).await;
     let row = |p: &v1::Partition| {
         let known = extents.get(&p.index).map(|(start, end, size)| {

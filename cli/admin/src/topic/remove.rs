@@ -7,7 +7,7 @@ use tidemill_cli_common::{
     error::CliError,
     from::now_ms,
     output,
-    partitions::{offsets, partitions},
+    partitions::{offsets, partition, partitions},
     progress::{count, time},
     table::{self, Output, Row},
 };
@@ -149,13 +149,7 @@ fn select(name: &str, all: Vec<TopicPartition>, chosen: &[u32]) -> Result<Vec<To
     if chosen.is_empty() {
         return Ok(all);
     }
-    let find = |index: &u32| {
-        all.get(*index as usize).cloned().ok_or_else(|| {
-            let why = format!("topic {name:?} has partitions 0 to {}", all.len().saturating_sub(1));
-            CliError::new(format!("invalid partition {index}"), why, ErrorCode::UnknownPartition)
-        })
-    };
-    chosen.iter().map(find).collect()
+    chosen.iter().map(|index| partition(name, &all, *index)).collect()
 }
 
 /// The first offset that each partition keeps. The ends are read first, so records that arrive later always survive.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidemill_cli_common::{error::CliError, progress::time};
-use tidemill_client::{Client, ClientError, v1};
+use tidemill_client::{Client, ClientError, ErrorCode, v1};
 use tidemill_types::text::escape;
 
 /// A topic must be describable while the metadata quorum or a queue's coordinator is down.
@@ -14,6 +14,13 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn find(client: &Client, name: &str) -> Result<Option<v1::TopicState>, CliError> {
     let request = v1::ListTopicsRequest { names: vec![name.to_owned()], ..v1::ListTopicsRequest::default() };
     Ok(client.control().list_topics(request).await?.topics.into_iter().next())
+}
+
+/// A topic with its partitions and their owners.
+pub(super) async fn existing(client: &Client, name: &str) -> Result<v1::Topic, ClientError> {
+    let found = client.admin().describe([name]).await?.topics.pop();
+    let why = format!("topic {name}: the topic does not exist");
+    found.ok_or_else(|| ClientError::new(ErrorCode::UnknownTopic, why))
 }
 
 /// The queues that read a topic.

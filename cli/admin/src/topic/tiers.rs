@@ -11,7 +11,6 @@ use std::{
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 use tidemill_cli_common::{
-    connect::failed,
     error::CliError,
     global::Global,
     output,
@@ -115,10 +114,7 @@ pub(super) async fn offload(
     form: Output,
 ) -> Result<(), CliError> {
     let admin = client.admin();
-    let found = admin.describe([name]).await?.topics.pop();
-    let unknown =
-        || ClientError::new(ErrorCode::UnknownTopic, format!("topic {name}: the topic does not exist"));
-    let topic = found.ok_or_else(|| failed(&unknown()))?;
+    let topic = super::state::existing(client, name).await?;
     let requests = stream::iter(&topic.partitions).map(|p| admin.offload_partition(name, p.index));
     let mut tiers: Vec<_> = requests.buffered(CONCURRENCY).try_collect().await?;
     if wait {

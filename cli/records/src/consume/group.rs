@@ -5,14 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tidemill_cli_common::{
-    connect::lookup_failed,
-    error::CliError,
-    output,
-    partitions::{offsets, partitions},
-};
+use tidemill_cli_common::{connect::lookup_failed, error::CliError, output, partitions::partitions};
 use tidemill_client::{
-    At, Client, CommitMode, ErrorCode, Event, GroupConsumer, GroupConsumerConfig, GroupEvent, RecordFilter,
+    Client, CommitMode, ErrorCode, Event, GroupConsumer, GroupConsumerConfig, GroupEvent, RecordFilter,
     TopicPartition,
 };
 use tokio_util::sync::CancellationToken;
@@ -23,7 +18,7 @@ use super::{
     printer::Printer,
     stop::{WAIT, interrupted},
 };
-use crate::ends::{Ends, refuse_recreated};
+use crate::ends::{Ends, current_ends, refuse_recreated};
 
 /// What was printed is committed so often.
 const COMMIT: Duration = Duration::from_secs(1);
@@ -78,14 +73,7 @@ async fn join<'a>(args: &ConsumeArgs, group: &'a str, client: &'a Client) -> Res
         // A topic that is not there is told at once; a member of a group would wait for it.
         let parts = partitions(client, topic).await?;
         if args.until_end {
-            // Ends before starts, as without a group.
-            let ends = offsets(client, &parts, At::Latest).await?;
-            let starts = offsets(client, &parts, At::Earliest).await?;
-            let bounds = parts.into_iter().zip(starts).zip(ends);
-            all_ends.extend(bounds.filter_map(|((p, start), end)| {
-                let end = end?;
-                (start.unwrap_or(0) < end).then_some((p, end))
-            }));
+            all_ends.extend(current_ends(client, parts).await?);
         }
     }
     let config = GroupConsumerConfig {

@@ -22,7 +22,7 @@ use tidemill_cli_common::{
     error::CliError,
     global::Global,
     output,
-    partitions::{offsets, partitions},
+    partitions::{offsets, partition, partitions},
     progress::{Progress, count, per_second, span},
     values::joined_pairs,
 };
@@ -173,12 +173,7 @@ async fn open(args: &ConsumeArgs, client: &Client, filter: &RecordFilter) -> Res
         };
     };
     let topic = &args.topics[0];
-    let all = partitions(client, topic).await?;
-    let count = all.len();
-    let Some(found) = all.into_iter().find(|p| p.partition == one) else {
-        let why = format!("topic {topic:?} has partitions 0 to {}", count.saturating_sub(1));
-        return Err(CliError::new(format!("invalid partition {one}"), why, ErrorCode::UnknownPartition));
-    };
+    let found = partition(topic, &partitions(client, topic).await?, one)?;
     if let Some(count) = args.last {
         last::open(client, vec![found], count, args.follow, filter).await
     } else if args.until_end {
