@@ -3,13 +3,9 @@
 use std::io::{BufRead, BufReader, Read};
 
 use tidemill_cli_common::error::CliError;
-use tidemill_types::ErrorCode;
 use tokio::sync::mpsc;
 
-use super::lines::{Block, InputError, MAX_LINE_BYTES};
-
-/// Records that wait for the sender.
-const BLOCKS: usize = 8;
+use super::lines::{Block, InputError, MAX_LINE_BYTES, spawn};
 
 /// The value of `--delimiter`.
 pub(super) fn parse(text: &str) -> Result<String, String> {
@@ -23,15 +19,7 @@ pub(super) fn start(
     delimiter: Option<String>,
     raw: bool,
 ) -> Result<mpsc::Receiver<Block>, CliError> {
-    let (sender, blocks) = mpsc::channel(BLOCKS);
-    let run = move || {
-        read(input, delimiter.as_deref().map(str::as_bytes), raw, |block| {
-            sender.blocking_send(block).is_ok()
-        });
-    };
-    let thread = std::thread::Builder::new().name("tidemill-input".to_owned()).spawn(run);
-    thread.map_err(|e| CliError::new("read the input", e.to_string(), ErrorCode::Internal))?;
-    Ok(blocks)
+    spawn(move |give| read(input, delimiter.as_deref().map(str::as_bytes), raw, give))
 }
 
 fn read(input: impl Read, delimiter: Option<&[u8]>, raw: bool, mut give: impl FnMut(Block) -> bool) {

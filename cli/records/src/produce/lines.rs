@@ -28,10 +28,17 @@ pub(crate) type Block = Result<Vec<u8>, InputError>;
 
 /// Starts the thread; it ends with the input, with the process, or when nobody receives.
 pub(crate) fn start(input: Box<dyn Read + Send>) -> Result<mpsc::Receiver<Block>, CliError> {
+    spawn(move |give| read(input, MAX_LINE_BYTES, give))
+}
+
+/// Runs `read` on the thread. It passes each block to the given function, which returns whether more is wanted.
+pub(super) fn spawn(
+    read: impl FnOnce(&dyn Fn(Block) -> bool) + Send + 'static,
+) -> Result<mpsc::Receiver<Block>, CliError> {
     let (tx, rx) = mpsc::channel(BLOCKS);
     std::thread::Builder::new()
         .name("tidemill-input".to_owned())
-        .spawn(move || read(input, MAX_LINE_BYTES, |block| tx.blocking_send(block).is_ok()))
+        .spawn(move || read(&|block| tx.blocking_send(block).is_ok()))
         .map_err(|e| CliError::new("read the input", e.to_string(), ErrorCode::Internal))?;
     Ok(rx)
 }
