@@ -26,7 +26,6 @@ use crate::{
         MirrorTopicStatus, MissingBroker,
     },
     error::RequestError,
-    names::address,
     routing::Target,
 };
 

@@ -14,7 +14,6 @@ use crate::{
     api::MissingBroker,
     deadline::Deadline,
     error::RequestError,
-    names::address,
     routing::{Request, Scoped},
 };
 
