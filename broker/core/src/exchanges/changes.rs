@@ -1,7 +1,6 @@
 //! Sends a change to the quorum, and waits until no broker routes without it.
 
 use futures::future::BoxFuture;
-use tidemill_ledger::MetaError;
 use tidemill_types::{
     Claim, ErrorCode, Revision, Settings, Subcode,
     exchange::{EXCHANGES_LEVEL, InvalidRouting},
@@ -12,12 +11,7 @@ use tidemill_types::{
 };
 
 use super::Exchanges;
-use crate::{
-    access::{RequestContext, Work},
-    error::RequestError,
-    quorum::Batchable,
-    routing::with_retry_deadline,
-};
+use crate::{access::RequestContext, error::RequestError, quorum::Batchable, routing::with_retry_deadline};
 
 /// The largest change, which keeps a command far below the limit of the quorum.
 const MAX_CHANGE_BYTES: usize = 1 << 20;
@@ -71,15 +65,6 @@ impl Batchable for RoutingChanges {
 fn policy_size(policy: &Policy) -> usize {
     let pairs: usize = policy.definition.iter().map(|(key, value)| 4 + key.len() + value.len()).sum();
     16 + policy.name.len() + policy.pattern.len() + pairs
-}
-
-fn undecided(action: &str, error: &MetaError) -> RequestError {
-    let code = match error {
-        MetaError::OutcomeUnknown => ErrorCode::OutcomeUnknown,
-        MetaError::Unavailable(_) => ErrorCode::QuorumUnavailable,
-        MetaError::SessionExpired => ErrorCode::SessionExpired,
-    };
-    RequestError::new(code, format!("{action}: {error}"))
 }
 
 pub(super) fn invalid(error: &InvalidRouting) -> RequestError {
@@ -176,9 +161,7 @@ impl Exchanges {
                 .ok_or_else(|| RequestError::unexpected_response(action))?
                 .map(|done| (done, revision))
         } else {
-            ctx.principal.charge_work(Work::Lookups(1));
-            let sent = ctx.deadline.bound(self.changes.send(change)).await;
-            sent.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| undecided(action, &error))?
+            self.changes.propose(ctx, action, change).await?
         };
         result.map_err(|rejection| rejected(action, &rejection))
     }

@@ -7,12 +7,16 @@ use tidemill_ledger::MetaError;
 use tidemill_meta_client::{MetaClient, MetaError as ClientError};
 use tidemill_runtime::Supervisor;
 use tidemill_types::{
-    LedgerRecord,
+    ErrorCode, LedgerRecord,
     meta::{Command, MAX_BATCH, RecoveryStart, Rejection, Reply, TakeOver},
 };
 use tokio::sync::{mpsc, oneshot};
 
 use super::errors::of_command;
+use crate::{
+    access::{RequestContext, Work},
+    error::RequestError,
+};
 
 /// A command takes no further element after this many bytes, which keeps it below the quorum's limit.
 const COMMAND_BYTES: usize = 2 << 20;
@@ -126,6 +130,25 @@ impl<M: Batchable> Batches<M> {
             // The task may have ended with the command under way.
             rx.await.unwrap_or(Err(MetaError::OutcomeUnknown))
         }
+    }
+
+    /// [`Self::send`] for a client's request, which pays for it. `action` names it in errors.
+    pub(crate) async fn propose(
+        &self,
+        ctx: &RequestContext,
+        action: &str,
+        item: M::Item,
+    ) -> Result<Result<M::Output, Rejection>, RequestError> {
+        ctx.principal.charge_work(Work::Lookups(1));
+        let sent = ctx.deadline.bound(self.send(item)).await;
+        sent.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| {
+            let code = match error {
+                MetaError::OutcomeUnknown => ErrorCode::OutcomeUnknown,
+                MetaError::Unavailable(_) => ErrorCode::QuorumUnavailable,
+                MetaError::SessionExpired => ErrorCode::SessionExpired,
+            };
+            RequestError::new(code, format!("{action}: {error}"))
+        })
     }
 }
 

@@ -1,18 +1,13 @@
 //! Creates and deletes queues in the metadata, each with its topic in one command that many requests share.
 
 use futures::future::BoxFuture;
-use tidemill_ledger::MetaError;
 use tidemill_types::{
-    ErrorCode, Revision, Settings,
+    Revision, Settings,
     meta::{Command, QueueChange, Rejection, Reply},
 };
 
 use super::Catalog;
-use crate::{
-    access::{RequestContext, Work},
-    error::RequestError,
-    quorum::Batchable,
-};
+use crate::{access::RequestContext, error::RequestError, quorum::Batchable};
 
 /// The command `Queues`.
 pub(super) struct QueueChanges;
@@ -58,16 +53,7 @@ impl Catalog {
             if ctx.deadline.passed() {
                 return Err(RequestError::deadline_not_written());
             }
-            ctx.principal.charge_work(Work::Lookups(1));
-            let sent = ctx.deadline.bound(self.changes.send(change)).await;
-            let decided = sent.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| {
-                let code = match error {
-                    MetaError::OutcomeUnknown => ErrorCode::OutcomeUnknown,
-                    MetaError::Unavailable(_) => ErrorCode::QuorumUnavailable,
-                    MetaError::SessionExpired => ErrorCode::SessionExpired,
-                };
-                RequestError::new(code, format!("{action}: {error}"))
-            })?;
+            let decided = self.changes.propose(ctx, action, change).await?;
             let (revision, result) =
                 decided.map_err(|rejection| RequestError::rejected(action, &rejection))?;
             if result.is_err() {
