@@ -7,8 +7,7 @@ use tidemill_types::{ErrorCode, StatusClass, Subcode};
 use crate::VirtualHost;
 
 /// The exception for any error, with the core's message.
-#[must_use]
-pub fn exception(error: &RequestError) -> Exception {
+pub(crate) fn exception(error: &RequestError) -> Exception {
     let code = match (error.code(), error.code().class()) {
         _ if error.has_subcode(Subcode::QUEUE_LOCKED) => ReplyCode::ResourceLocked,
         _ if error.has_subcode(Subcode::QUEUE_FULL) => ReplyCode::PreconditionFailed,
@@ -25,14 +24,12 @@ pub fn exception(error: &RequestError) -> Exception {
 }
 
 /// Whether the same request may succeed later.
-#[must_use]
-pub fn is_transient(exception: &Exception) -> bool {
+pub(crate) fn is_transient(exception: &Exception) -> bool {
     matches!(exception.code, ReplyCode::ConnectionForced | ReplyCode::ResourceError)
 }
 
 /// The exception for an error of a request about the queue that a client calls `name`.
-#[must_use]
-pub fn queue_exception(error: &RequestError, vhost: &VirtualHost, name: &str) -> Exception {
+pub(crate) fn queue_exception(error: &RequestError, vhost: &VirtualHost, name: &str) -> Exception {
     let queue = vhost.label("queue", name);
     let extra =
         |key: &str| error.details().extra.iter().find(|(k, _)| k == key).map(|(_, value)| value.as_str());
@@ -53,8 +50,7 @@ pub fn queue_exception(error: &RequestError, vhost: &VirtualHost, name: &str) ->
 }
 
 /// The exception for an error of a request about the exchange that a client calls `name`.
-#[must_use]
-pub fn exchange_exception(error: &RequestError, vhost: &VirtualHost, name: &str) -> Exception {
+pub(crate) fn exchange_exception(error: &RequestError, vhost: &VirtualHost, name: &str) -> Exception {
     let exchange = vhost.label("exchange", name);
     if error.has_subcode(Subcode::UNKNOWN_EXCHANGE) {
         Exception::new(ReplyCode::NotFound, format!("no {exchange}"))

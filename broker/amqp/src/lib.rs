@@ -5,13 +5,13 @@
 //!                        writer <── output <── confirms, deliveries and responses ──┘
 //! ```
 //!
-//! `message` converts between messages and records. [`Topology`] declares and binds in RabbitMQ's terms, with the names of a
-//! [`VirtualHost`] and RabbitMQ's [`arguments`]. `docs/reference/amqp.md` lists the differences from RabbitMQ.
+//! `message` converts between messages and records. `Topology` declares and binds in RabbitMQ's terms, with the names of a
+//! `VirtualHost` and RabbitMQ's `arguments`. `docs/reference/amqp.md` lists the differences from RabbitMQ.
 
-pub mod arguments;
+mod arguments;
 mod channel;
 mod connection;
-pub mod exceptions;
+mod exceptions;
 mod management;
 mod message;
 mod metrics;
@@ -22,6 +22,5 @@ mod text;
 mod topology;
 
 pub use management::{MANAGEMENT_PORT, management_front};
-pub use names::VirtualHost;
+use names::VirtualHost;
 pub use server::{DEFAULT_PORT, front};
-pub use topology::{BindingSpec, BindingTarget, Topology};

@@ -22,22 +22,20 @@ pub(crate) const REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 /// A virtual host. It is only a prefix of names, so every one exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VirtualHost {
+pub(crate) struct VirtualHost {
     namespace: String,
     prefix: String,
 }
 
 impl VirtualHost {
     /// The virtual host with this name. An empty name means `/`.
-    #[must_use]
-    pub fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         let namespace = if name == "/" { "" } else { name };
         Self { namespace: namespace.to_owned(), prefix: namespace_prefix(namespace) }
     }
 
     /// The virtual host of the queue or exchange with this stored name and these settings.
-    #[must_use]
-    pub fn of(stored: &str, settings: &Settings) -> Self {
+    pub(crate) fn of(stored: &str, settings: &Settings) -> Self {
         let is_generated = is_generated_queue_name(stored);
         match settings.get(VHOST_KEY).map(Self::new) {
             Some(declared) if is_generated || stored.starts_with(&declared.prefix) => declared,
@@ -48,38 +46,32 @@ impl VirtualHost {
     }
 
     /// Its name for clients.
-    #[must_use]
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         if self.namespace.is_empty() { "/" } else { &self.namespace }
     }
 
     /// Its namespace in the core, which is empty for `/`.
-    #[must_use]
-    pub fn namespace(&self) -> &str {
+    pub(crate) fn namespace(&self) -> &str {
         &self.namespace
     }
 
     /// What its stored names begin with.
-    #[must_use]
-    pub fn prefix(&self) -> &str {
+    pub(crate) fn prefix(&self) -> &str {
         &self.prefix
     }
 
     /// The stored name of a queue. A generated name is the same in every virtual host.
-    #[must_use]
-    pub fn queue(&self, name: &str) -> String {
+    pub(crate) fn queue(&self, name: &str) -> String {
         if is_generated_queue_name(name) { name.to_owned() } else { self.exchange(name) }
     }
 
     /// The stored name of an exchange other than the default one.
-    #[must_use]
-    pub fn exchange(&self, name: &str) -> String {
+    pub(crate) fn exchange(&self, name: &str) -> String {
         scoped_name(&self.namespace, name)
     }
 
     /// The name that its clients use for the queue or exchange with this stored name and these settings.
-    #[must_use]
-    pub fn client_name(&self, stored: &str, settings: &Settings) -> String {
+    pub(crate) fn client_name(&self, stored: &str, settings: &Settings) -> String {
         self.client_name_with(stored, &|| settings.get(NAME_KEY).map(str::to_owned))
     }
 

@@ -37,18 +37,18 @@ use crate::{
 ///
 /// Every operation can be repeated after an exception that [is transient](crate::exceptions::is_transient).
 #[derive(Clone, Copy)]
-pub struct Topology<'a> {
+pub(crate) struct Topology<'a> {
     /// The broker that serves the request.
-    pub broker: &'a Broker,
+    pub(crate) broker: &'a Broker,
     /// The virtual host.
-    pub vhost: &'a VirtualHost,
+    pub(crate) vhost: &'a VirtualHost,
     /// The request.
-    pub ctx: &'a RequestContext,
+    pub(crate) ctx: &'a RequestContext,
 }
 
 /// Where a binding leads.
 #[derive(Clone, Copy, Debug)]
-pub enum BindingTarget<'a> {
+pub(crate) enum BindingTarget<'a> {
     /// The queue with this name.
     Queue(&'a str),
     /// The exchange with this name.
@@ -57,15 +57,15 @@ pub enum BindingTarget<'a> {
 
 /// A binding as a client describes it.
 #[derive(Clone, Copy, Debug)]
-pub struct BindingSpec<'a> {
+pub(crate) struct BindingSpec<'a> {
     /// The exchange.
-    pub source: &'a str,
+    pub(crate) source: &'a str,
     /// Where its messages go.
-    pub target: BindingTarget<'a>,
+    pub(crate) target: BindingTarget<'a>,
     /// The binding key.
-    pub key: &'a str,
+    pub(crate) key: &'a str,
     /// The arguments.
-    pub arguments: &'a Table,
+    pub(crate) arguments: &'a Table,
 }
 
 pub(crate) fn check_unreserved(kind: &str, name: &str) -> Result<(), Exception> {
@@ -91,127 +91,112 @@ impl<'a> Topology<'a> {
     ///
     /// # Errors
     /// The exception that closes the channel.
-    pub fn declare_queue(
+    pub(crate) async fn declare_queue(
         self,
-        method: &'a QueueDeclare,
-    ) -> BoxFuture<'a, Result<(String, QueueState), Exception>> {
-        Box::pin(async move {
-            let typed =
-                with_default_type(method, self.broker.policies().default_queue_type(self.vhost.name()));
-            let method = typed.as_ref().unwrap_or(method);
-            let (queues, name) = (self.broker.queues(), &method.queue);
-            self.note_name(name);
-            self.note_argument(&method.arguments, "x-dead-letter-exchange");
-            if let Some(state) = self.declare_stream(method).await? {
-                return Ok((name.clone(), state));
-            }
-            // Nobody can create a reply queue, so as in RabbitMQ its declaration is always passive.
-            let declared = if method.passive || name.starts_with(REPLY_TO) {
-                let stored = self.vhost.queue(name);
-                queues.admin().declare_passively(self.ctx, &stored).await
-            } else {
-                check_unreserved("queue", name)?;
-                let declaration = queue_declaration(self.vhost, method)?;
-                queues.admin().declare_queue(self.ctx, declaration).await
-            };
-            let state = declared.map_err(|error| queue_exception(&error, self.vhost, name))?;
-            if name.is_empty() {
-                return Ok((self.vhost.client_name(&state.info.name, &state.info.settings), state));
-            }
-            Ok((name.clone(), state))
-        })
+        method: &QueueDeclare,
+    ) -> Result<(String, QueueState), Exception> {
+        let typed = with_default_type(method, self.broker.policies().default_queue_type(self.vhost.name()));
+        let method = typed.as_ref().unwrap_or(method);
+        let (queues, name) = (self.broker.queues(), &method.queue);
+        self.note_name(name);
+        self.note_argument(&method.arguments, "x-dead-letter-exchange");
+        if let Some(state) = self.declare_stream(method).await? {
+            return Ok((name.clone(), state));
+        }
+        // Nobody can create a reply queue, so as in RabbitMQ its declaration is always passive.
+        let declared = if method.passive || name.starts_with(REPLY_TO) {
+            let stored = self.vhost.queue(name);
+            queues.admin().declare_passively(self.ctx, &stored).await
+        } else {
+            check_unreserved("queue", name)?;
+            let declaration = queue_declaration(self.vhost, method)?;
+            queues.admin().declare_queue(self.ctx, declaration).await
+        };
+        let state = declared.map_err(|error| queue_exception(&error, self.vhost, name))?;
+        if name.is_empty() {
+            return Ok((self.vhost.client_name(&state.info.name, &state.info.settings), state));
+        }
+        Ok((name.clone(), state))
     }
 
     /// Deletes a queue if it exists, and returns the number of messages that were waiting in it.
     ///
     /// # Errors
     /// The exception that closes the channel.
-    pub fn delete_queue(self, method: &'a QueueDelete) -> BoxFuture<'a, Result<u64, Exception>> {
-        Box::pin(async move {
-            self.note_name(&method.queue);
-            if self.delete_stream(&method.queue).await? {
-                return Ok(0);
-            }
-            let stored = self.vhost.queue(&method.queue);
-            let conditions = DeleteConditions { if_unused: method.if_unused, if_empty: method.if_empty };
-            match self.broker.queues().admin().delete_queue_if(self.ctx, &stored, conditions).await {
-                Err(error) if error.code() == ErrorCode::UnknownQueue => Ok(0),
-                deleted => deleted.map_err(|error| queue_exception(&error, self.vhost, &method.queue)),
-            }
-        })
+    pub(crate) async fn delete_queue(self, method: &QueueDelete) -> Result<u64, Exception> {
+        self.note_name(&method.queue);
+        if self.delete_stream(&method.queue).await? {
+            return Ok(0);
+        }
+        let stored = self.vhost.queue(&method.queue);
+        let conditions = DeleteConditions { if_unused: method.if_unused, if_empty: method.if_empty };
+        match self.broker.queues().admin().delete_queue_if(self.ctx, &stored, conditions).await {
+            Err(error) if error.code() == ErrorCode::UnknownQueue => Ok(0),
+            deleted => deleted.map_err(|error| queue_exception(&error, self.vhost, &method.queue)),
+        }
     }
 
     /// Removes the messages that wait in a queue, and returns their number.
     ///
     /// # Errors
     /// The exception that closes the channel.
-    pub fn purge_queue(self, name: &'a str) -> BoxFuture<'a, Result<u64, Exception>> {
-        Box::pin(async move {
-            let stored = self.vhost.queue(name);
-            self.note_name(name);
-            self.refuse_stream(name, "queue.purge").await?;
-            let purged = self.broker.queues().consumers().purge_waiting(self.ctx, &stored).await;
-            purged.map_err(|error| queue_exception(&error, self.vhost, name))
-        })
+    pub(crate) async fn purge_queue(self, name: &str) -> Result<u64, Exception> {
+        let stored = self.vhost.queue(name);
+        self.note_name(name);
+        self.refuse_stream(name, "queue.purge").await?;
+        let purged = self.broker.queues().consumers().purge_waiting(self.ctx, &stored).await;
+        purged.map_err(|error| queue_exception(&error, self.vhost, name))
     }
 
     /// Declares an exchange, or with `passive` requires it. Returns whether it was created.
     ///
     /// # Errors
     /// The exception that closes the channel.
-    pub fn declare_exchange(self, method: &'a ExchangeDeclare) -> BoxFuture<'a, Result<bool, Exception>> {
-        self.declare_or_check_exchange(method, false)
+    pub(crate) async fn declare_exchange(self, method: &ExchangeDeclare) -> Result<bool, Exception> {
+        self.declare_or_check_exchange(method, false).await
     }
 
     /// As [`Self::declare_exchange`]. With `dry_run` it only returns what that would do.
-    pub(crate) fn declare_or_check_exchange(
+    pub(crate) async fn declare_or_check_exchange(
         self,
-        method: &'a ExchangeDeclare,
+        method: &ExchangeDeclare,
         dry_run: bool,
-    ) -> BoxFuture<'a, Result<bool, Exception>> {
-        Box::pin(async move {
-            let (exchanges, name) = (self.broker.exchanges(), self.exchange_name(&method.exchange)?);
-            let failed = |error: RequestError| exchange_exception(&error, self.vhost, &method.exchange);
-            if let Some(built_in) = built_in_exchange(&method.exchange) {
-                self.ctx
-                    .require(Permission::Describe, ResourceKind::Exchange, name.as_str())
-                    .map_err(failed)?;
-                if !method.passive {
-                    compare_exchanges(self.vhost, method, &built_in)?;
-                }
+    ) -> Result<bool, Exception> {
+        let (exchanges, name) = (self.broker.exchanges(), self.exchange_name(&method.exchange)?);
+        let failed = |error: RequestError| exchange_exception(&error, self.vhost, &method.exchange);
+        if let Some(built_in) = built_in_exchange(&method.exchange) {
+            self.ctx.require(Permission::Describe, ResourceKind::Exchange, name.as_str()).map_err(failed)?;
+            if !method.passive {
+                compare_exchanges(self.vhost, method, &built_in)?;
+            }
+            return Ok(false);
+        }
+        if method.passive {
+            return exchanges.describe_exchange(self.ctx, name.as_str()).await.map(|_| false).map_err(failed);
+        }
+        check_unreserved("exchange", &method.exchange)?;
+        self.note_argument(&method.arguments, "alternate-exchange");
+        let config = exchange_config(self.vhost, method)?;
+        let declared = if dry_run {
+            exchanges.check_exchange(self.ctx, &name, config).await
+        } else {
+            exchanges.declare_exchange(self.ctx, &name, config).await.map(|(_, is_created)| is_created)
+        };
+        let error = match declared {
+            Ok(is_created) => return Ok(is_created),
+            Err(error) => error,
+        };
+        if error.has_subcode(Subcode::EXCHANGE_EXISTS)
+            && let Some(current) = exchanges.find_exchange(self.ctx, name.as_str())
+        {
+            compare_exchanges(self.vhost, method, &declared_exchange(&current).1)?;
+            // The declaration is the original one, and an administrator or a policy has changed the exchange since.
+            let has = |key: &str| current.config.settings.get(key).is_some();
+            if has(DECLARED_DURABLE) || has(POLICY_ALTERNATE_KEY) {
                 return Ok(false);
             }
-            if method.passive {
-                return exchanges
-                    .describe_exchange(self.ctx, name.as_str())
-                    .await
-                    .map(|_| false)
-                    .map_err(failed);
-            }
-            check_unreserved("exchange", &method.exchange)?;
-            self.note_argument(&method.arguments, "alternate-exchange");
-            let config = exchange_config(self.vhost, method)?;
-            let declared = if dry_run {
-                exchanges.check_exchange(self.ctx, &name, config).await
-            } else {
-                exchanges.declare_exchange(self.ctx, &name, config).await.map(|(_, is_created)| is_created)
-            };
-            let error = match declared {
-                Ok(is_created) => return Ok(is_created),
-                Err(error) => error,
-            };
-            if error.has_subcode(Subcode::EXCHANGE_EXISTS)
-                && let Some(current) = exchanges.find_exchange(self.ctx, name.as_str())
-            {
-                compare_exchanges(self.vhost, method, &declared_exchange(&current).1)?;
-                // The declaration is the original one, and an administrator or a policy has changed the exchange since.
-                let has = |key: &str| current.config.settings.get(key).is_some();
-                if has(DECLARED_DURABLE) || has(POLICY_ALTERNATE_KEY) {
-                    return Ok(false);
-                }
-            }
-            Err(failed(error))
-        })
+        }
+        Err(failed(error))
     }
 
     /// Whether this broker knows an exchange that the caller may describe, and that `method` matches.
@@ -227,63 +212,53 @@ impl<'a> Topology<'a> {
     ///
     /// # Errors
     /// The exception that closes the channel.
-    pub fn delete_exchange(self, method: &'a ExchangeDelete) -> BoxFuture<'a, Result<(), Exception>> {
-        Box::pin(async move {
-            let name = self.exchange_name(&method.exchange)?;
-            if method.exchange.starts_with(RESERVED_PREFIX) {
-                let exchange = self.vhost.label("exchange", &method.exchange);
-                return Err(access_refused(format!("deletion of system {exchange} not allowed")));
-            }
-            let deletion = ExchangeDeletion { name, uid: None, if_unused: method.if_unused };
-            let deleted = self.broker.exchanges().delete_exchange(self.ctx, deletion, false).await;
-            deleted.map(drop).map_err(|error| exchange_exception(&error, self.vhost, &method.exchange))
-        })
+    pub(crate) async fn delete_exchange(self, method: &ExchangeDelete) -> Result<(), Exception> {
+        let name = self.exchange_name(&method.exchange)?;
+        if method.exchange.starts_with(RESERVED_PREFIX) {
+            let exchange = self.vhost.label("exchange", &method.exchange);
+            return Err(access_refused(format!("deletion of system {exchange} not allowed")));
+        }
+        let deletion = ExchangeDeletion { name, uid: None, if_unused: method.if_unused };
+        let deleted = self.broker.exchanges().delete_exchange(self.ctx, deletion, false).await;
+        deleted.map(drop).map_err(|error| exchange_exception(&error, self.vhost, &method.exchange))
     }
 
     /// Adds a binding unless it exists. Returns whether it was created.
     ///
     /// # Errors
     /// The exception that closes the channel.
-    pub fn bind(self, spec: BindingSpec<'a>) -> BoxFuture<'a, Result<bool, Exception>> {
-        Box::pin(async move {
-            self.provide_exchange(spec.source).await?;
-            if let BindingTarget::Exchange(name) = spec.target {
-                self.provide_exchange(name).await?;
-            }
-            let binding = self.binding(spec, None).await?;
-            let bound = self.broker.exchanges().bind(self.ctx, binding, None).await;
-            bound
-                .map(|done| done == RoutingDone::Created)
-                .map_err(|error| self.binding_exception(&error, spec))
-        })
+    pub(crate) async fn bind(self, spec: BindingSpec<'_>) -> Result<bool, Exception> {
+        self.provide_exchange(spec.source).await?;
+        if let BindingTarget::Exchange(name) = spec.target {
+            self.provide_exchange(name).await?;
+        }
+        let binding = self.binding(spec, None).await?;
+        let bound = self.broker.exchanges().bind(self.ctx, binding, None).await;
+        bound.map(|done| done == RoutingDone::Created).map_err(|error| self.binding_exception(&error, spec))
     }
 
     /// Checks a binding from an exchange of this kind, and changes nothing. Its ends need not exist.
-    pub(crate) fn check_binding(
+    pub(crate) async fn check_binding(
         self,
-        spec: BindingSpec<'a>,
+        spec: BindingSpec<'_>,
         kind: ExchangeKind,
-    ) -> BoxFuture<'a, Result<(), Exception>> {
-        Box::pin(async move {
-            let binding = self.binding(spec, Some(kind)).await?;
-            let checked = self.broker.exchanges().check_binding(self.ctx, &binding, kind).await;
-            checked.map_err(|error| self.binding_exception(&error, spec))
-        })
+    ) -> Result<(), Exception> {
+        let binding = self.binding(spec, Some(kind)).await?;
+        let checked = self.broker.exchanges().check_binding(self.ctx, &binding, kind).await;
+        checked.map_err(|error| self.binding_exception(&error, spec))
     }
 
     /// Removes a binding if it exists.
     ///
     /// # Errors
     /// The exception that closes the channel.
-    pub fn unbind(self, spec: BindingSpec<'a>) -> BoxFuture<'a, Result<(), Exception>> {
-        Box::pin(async move {
-            let binding = match self.binding(spec, None).await {
-                Err(missing) if missing.code == ReplyCode::NotFound => return Ok(()),
-                found => found?,
-            };
-            let unbound = self.broker.exchanges().unbind(self.ctx, binding).await;
-            unbound.map(drop).map_err(|error| self.binding_exception(&error, spec))
-        })
+    pub(crate) async fn unbind(self, spec: BindingSpec<'_>) -> Result<(), Exception> {
+        let binding = match self.binding(spec, None).await {
+            Err(missing) if missing.code == ReplyCode::NotFound => return Ok(()),
+            found => found?,
+        };
+        let unbound = self.broker.exchanges().unbind(self.ctx, binding).await;
+        unbound.map(drop).map_err(|error| self.binding_exception(&error, spec))
     }
 
     /// Stores a built-in exchange unless it exists. It does nothing for other names.

@@ -20,8 +20,7 @@ fn sorted(arguments: &Table) -> BTreeMap<&str, &Value> {
 }
 
 /// The stored form of a binding's arguments. Integers of all widths are equal in it.
-#[must_use]
-pub fn binding_arguments(arguments: &Table) -> Settings {
+pub(crate) fn binding_arguments(arguments: &Table) -> Settings {
     let mut stored = Settings::default();
     for (name, value) in sorted(arguments) {
         let widened = value.as_integer().map(Value::I64);
@@ -38,8 +37,7 @@ pub fn binding_arguments(arguments: &Table) -> Settings {
 }
 
 /// The reverse of [`binding_arguments`].
-#[must_use]
-pub fn binding_table(stored: &Settings) -> Table {
+pub(crate) fn binding_table(stored: &Settings) -> Table {
     let entry = |(key, text): (&str, &str)| {
         let name = text::client_name(key)?;
         let value = match stored.get(&format!("{TYPE}{name}")) {
@@ -55,7 +53,7 @@ pub fn binding_table(stored: &Settings) -> Table {
 ///
 /// # Errors
 /// `x-match` is invalid.
-pub fn header_filter(arguments: &Table) -> Result<HeaderFilter, Exception> {
+pub(crate) fn header_filter(arguments: &Table) -> Result<HeaderFilter, Exception> {
     let modes = ["all", "any", "all-with-x", "any-with-x"];
     let mode = Arguments { table: arguments, label: "a binding" }.one_of(MATCH, &modes)?.unwrap_or("all");
     let is_condition = |name: &str| name != MATCH && (mode.ends_with("-with-x") || !name.starts_with("x-"));

@@ -32,7 +32,7 @@ const ALTERNATE_KEY: &str = "amqp.alternate";
 pub(crate) const POLICY_ALTERNATE_KEY: &str = "amqp.alternate.policy";
 
 /// The exchanges that every virtual host has, besides the default one. They are stored at their first use.
-pub const BUILT_IN_EXCHANGES: [(&str, ExchangeKind); 5] = [
+pub(crate) const BUILT_IN_EXCHANGES: [(&str, ExchangeKind); 5] = [
     ("amq.direct", ExchangeKind::Direct),
     ("amq.fanout", ExchangeKind::Fanout),
     ("amq.topic", ExchangeKind::Topic),
@@ -41,8 +41,7 @@ pub const BUILT_IN_EXCHANGES: [(&str, ExchangeKind); 5] = [
 ];
 
 /// The declaration of `name`, if that is one of the [`BUILT_IN_EXCHANGES`].
-#[must_use]
-pub fn built_in_exchange(name: &str) -> Option<ExchangeDeclare> {
+pub(crate) fn built_in_exchange(name: &str) -> Option<ExchangeDeclare> {
     let (_, kind) = BUILT_IN_EXCHANGES.iter().find(|(built_in, _)| *built_in == name)?;
     let (exchange, kind) = (name.to_owned(), kind.as_str().to_owned());
     Some(ExchangeDeclare { exchange, kind, durable: true, ..ExchangeDeclare::default() })
@@ -60,7 +59,10 @@ fn is_ignored(name: &str, value: &Value) -> bool {
 ///
 /// # Errors
 /// The type is not supported, or an argument is invalid.
-pub fn exchange_config(vhost: &VirtualHost, method: &ExchangeDeclare) -> Result<ExchangeConfig, Exception> {
+pub(crate) fn exchange_config(
+    vhost: &VirtualHost,
+    method: &ExchangeDeclare,
+) -> Result<ExchangeConfig, Exception> {
     let label = &vhost.label("exchange", &method.exchange);
     let (arguments, is_delayed) = (Arguments { table: &method.arguments, label }, method.kind == DELAYED);
     let kind = if is_delayed {
@@ -98,8 +100,7 @@ pub(crate) fn has_own_delay_header(config: &ExchangeConfig) -> bool {
 }
 
 /// The virtual host of an exchange, and the method that declares it.
-#[must_use]
-pub fn declared_exchange(exchange: &ExchangeRecord) -> (VirtualHost, ExchangeDeclare) {
+pub(crate) fn declared_exchange(exchange: &ExchangeRecord) -> (VirtualHost, ExchangeDeclare) {
     let (name, config) = (exchange.name.as_str(), &exchange.config);
     let (vhost, mut arguments) = (VirtualHost::of(name, &config.settings), Table::default());
     if exchange.claim.is_none() && config.settings.get(DECLARED_DURABLE).is_some() {
@@ -137,7 +138,7 @@ pub fn declared_exchange(exchange: &ExchangeRecord) -> (VirtualHost, ExchangeDec
 ///
 /// # Errors
 /// The first field or argument that differs, with both values.
-pub fn compare_exchanges(
+pub(crate) fn compare_exchanges(
     vhost: &VirtualHost,
     received: &ExchangeDeclare,
     current: &ExchangeDeclare,

@@ -15,16 +15,15 @@ use std::ops::RangeInclusive;
 use tidemill_amqp_wire::{Exception, MAX_SHORT_STRING, Table, Value};
 use tidemill_broker_core::limits::MAX_TIME_TO_LIVE_MS;
 
-pub(crate) use self::consumer::consumer_spec;
-pub(crate) use self::exchange::{ON_REFUSAL_ARGUMENT, POLICY_ALTERNATE_KEY, has_own_delay_header};
-pub(crate) use self::hash::HASH_ARGUMENTS;
-pub(crate) use self::queue::{lifted_limits, queue_settings};
-pub use self::{
+pub(crate) use self::{
     binding::{binding_arguments, binding_table, header_filter},
+    consumer::consumer_spec,
     exchange::{
-        BUILT_IN_EXCHANGES, built_in_exchange, compare_exchanges, declared_exchange, exchange_config,
+        BUILT_IN_EXCHANGES, ON_REFUSAL_ARGUMENT, POLICY_ALTERNATE_KEY, built_in_exchange, compare_exchanges,
+        declared_exchange, exchange_config, has_own_delay_header,
     },
-    queue::{declared_queue, queue_declaration},
+    hash::HASH_ARGUMENTS,
+    queue::{declared_queue, lifted_limits, queue_declaration, queue_settings},
 };
 use crate::exceptions::precondition_failed;
 

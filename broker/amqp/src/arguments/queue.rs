@@ -137,7 +137,10 @@ pub(crate) fn queue_settings(vhost: &VirtualHost, method: &QueueDeclare) -> Sett
 ///
 /// # Errors
 /// An argument is invalid. The caller handles streams.
-pub fn queue_declaration(vhost: &VirtualHost, method: &QueueDeclare) -> Result<QueueDeclaration, Exception> {
+pub(crate) fn queue_declaration(
+    vhost: &VirtualHost,
+    method: &QueueDeclare,
+) -> Result<QueueDeclaration, Exception> {
     let label = &vhost.label("queue", &method.queue);
     let given = Arguments { table: &method.arguments, label };
     let arguments = normalize(given)?;
@@ -163,8 +166,7 @@ pub fn queue_declaration(vhost: &VirtualHost, method: &QueueDeclare) -> Result<Q
 
 /// The virtual host of a queue, and the method that declared it, except for `exclusive`. A queue that no declaration has
 /// created is durable and has no arguments.
-#[must_use]
-pub fn declared_queue(queue: &QueueInfo) -> (VirtualHost, QueueDeclare) {
+pub(crate) fn declared_queue(queue: &QueueInfo) -> (VirtualHost, QueueDeclare) {
     let value = |(name, text): (&str, &str)| {
         if let Some(value) = super::stream::stream_value(name, text) {
             return Some((name.to_owned(), value));

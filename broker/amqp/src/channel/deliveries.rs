@@ -118,20 +118,11 @@ impl Deliveries {
         );
     }
 
-    /// Cancels the consumer with this tag, if there is one. The future resolves once that is stored.
-    pub(super) fn cancel(
-        &mut self,
-        tag: &str,
-        deadline: Deadline,
-    ) -> BoxFuture<'static, Result<(), Exception>> {
-        let cancelled = self.by_tag.get(tag).copied().map(|id| {
-            self.forget(id);
-            self.queues.cancel(id, deadline)
-        });
-        Box::pin(async move {
-            let Some(cancelled) = cancelled else { return Ok(()) };
-            cancelled.await.map_err(|error| exception(&error))
-        })
+    /// Cancels the consumer with this tag, if there is one, and waits until that is stored.
+    pub(super) async fn cancel(&mut self, tag: &str, deadline: Deadline) -> Result<(), Exception> {
+        let Some(id) = self.by_tag.get(tag).copied() else { return Ok(()) };
+        self.forget(id);
+        self.queues.cancel(id, deadline).await.map_err(|error| exception(&error))
     }
 
     /// Returns the consumer's tag.

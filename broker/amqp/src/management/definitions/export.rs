@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tidemill_amqp_wire::methods::{ExchangeDeclare, QueueDeclare};
 use tidemill_broker_core::{
@@ -61,100 +60,94 @@ pub(in crate::management) fn exchange_definition(vhost: &VirtualHost, method: &E
 
 /// Exports the stored queues, the exchanges and the bindings that the caller may describe. As in RabbitMQ, the definitions of
 /// one virtual host do not name it, so that they can be imported into another.
-pub(in crate::management) fn export<'a>(
-    call: Call<'a>,
-    selected: Option<&'a VirtualHost>,
-) -> BoxFuture<'a, Result<String>> {
-    Box::pin(async move {
-        let [mut listed_hosts, mut queues, mut exchanges, mut bindings, mut skipped] =
-            <[JsonList; 5]>::default();
-        let add = |list: &mut JsonList, mut definition: Value| {
-            if let (Some(_), Value::Object(fields)) = (selected, &mut definition) {
-                fields.remove("vhost");
-            }
-            list.try_push(&definition)
-        };
-        let mut known: HashMap<Destination, Named> = HashMap::new();
-        for queue in call.broker.queues().catalog().list_queues(call.ctx).await? {
-            let (vhost, mut method) = declared_queue(&queue);
-            if !has_name(("queue", &queue.name), (&vhost, &method.queue), selected, &mut skipped)? {
-                continue;
-            }
-            // Otherwise an import would give it the default type.
-            if call.broker.policies().default_queue_type(vhost.name()) != QueueType::Classic
-                && method.arguments.get("x-queue-type").is_none()
-            {
-                method.arguments.insert("x-queue-type", QueueType::Classic.as_str().into());
-            }
-            if covers(selected, &vhost) {
-                add(&mut queues, queue_definition(&vhost, &method))?;
-            }
-            let stored = Destination::Queue(group_name(&queue.name)?);
-            known.insert(stored, Named { vhost, name: method.queue, is_headers_exchange: false });
+pub(in crate::management) async fn export(call: Call<'_>, selected: Option<&VirtualHost>) -> Result<String> {
+    let [mut listed_hosts, mut queues, mut exchanges, mut bindings, mut skipped] = <[JsonList; 5]>::default();
+    let add = |list: &mut JsonList, mut definition: Value| {
+        if let (Some(_), Value::Object(fields)) = (selected, &mut definition) {
+            fields.remove("vhost");
         }
-        for stream in call.broker.queues().streams().known_streams(call.ctx) {
-            let (vhost, method) = declared_queue(&stream);
-            if covers(selected, &vhost) {
-                add(&mut queues, queue_definition(&vhost, &method))?;
-            }
-            let stored = Destination::Topic(topic_name(&stream.name)?);
-            known.insert(stored, Named { vhost, name: method.queue, is_headers_exchange: false });
+        list.try_push(&definition)
+    };
+    let mut known: HashMap<Destination, Named> = HashMap::new();
+    for queue in call.broker.queues().catalog().list_queues(call.ctx).await? {
+        let (vhost, mut method) = declared_queue(&queue);
+        if !has_name(("queue", &queue.name), (&vhost, &method.queue), selected, &mut skipped)? {
+            continue;
         }
-        for exchange in call.broker.exchanges().list_exchanges(call.ctx).await? {
-            let (vhost, method) = declared_exchange(&exchange.record);
-            let stored = exchange.record.name.as_str();
-            if !has_name(("exchange", stored), (&vhost, &method.exchange), selected, &mut skipped)? {
-                continue;
-            }
-            if covers(selected, &vhost) && built_in_exchange(&method.exchange).is_none() {
-                add(&mut exchanges, exchange_definition(&vhost, &method))?;
-            }
-            let is_headers_exchange = exchange.record.config.kind == ExchangeKind::Headers;
-            let stored = Destination::Exchange(exchange.record.name.clone());
-            known.insert(stored, Named { vhost, name: method.exchange, is_headers_exchange });
+        // Otherwise an import would give it the default type.
+        if call.broker.policies().default_queue_type(vhost.name()) != QueueType::Classic
+            && method.arguments.get("x-queue-type").is_none()
+        {
+            method.arguments.insert("x-queue-type", QueueType::Classic.as_str().into());
         }
-        let mut page_token = Vec::new();
-        loop {
-            let query = BindingQuery { page_token, limit: 10_000, ..BindingQuery::default() };
-            let page = call.broker.exchanges().list_bindings(call.ctx, query).await?;
-            for record in &page.bindings {
-                let binding = &record.binding;
-                let source = known.get(&Destination::Exchange(binding.source.clone()));
-                let Some(source) = source.filter(|source| covers(selected, &source.vhost)) else { continue };
-                match binding_definition(binding, source, known.get(&binding.destination)) {
-                    Ok(definition) => add(&mut bindings, definition)?,
-                    Err(reason) => {
-                        let name = format!("{} to {}", source.name, label(&binding.destination));
-                        skipped.try_push(&skipped_entry("binding", Some(&source.vhost), &name, reason))?;
-                    }
+        if covers(selected, &vhost) {
+            add(&mut queues, queue_definition(&vhost, &method))?;
+        }
+        let stored = Destination::Queue(group_name(&queue.name)?);
+        known.insert(stored, Named { vhost, name: method.queue, is_headers_exchange: false });
+    }
+    for stream in call.broker.queues().streams().known_streams(call.ctx) {
+        let (vhost, method) = declared_queue(&stream);
+        if covers(selected, &vhost) {
+            add(&mut queues, queue_definition(&vhost, &method))?;
+        }
+        let stored = Destination::Topic(topic_name(&stream.name)?);
+        known.insert(stored, Named { vhost, name: method.queue, is_headers_exchange: false });
+    }
+    for exchange in call.broker.exchanges().list_exchanges(call.ctx).await? {
+        let (vhost, method) = declared_exchange(&exchange.record);
+        let stored = exchange.record.name.as_str();
+        if !has_name(("exchange", stored), (&vhost, &method.exchange), selected, &mut skipped)? {
+            continue;
+        }
+        if covers(selected, &vhost) && built_in_exchange(&method.exchange).is_none() {
+            add(&mut exchanges, exchange_definition(&vhost, &method))?;
+        }
+        let is_headers_exchange = exchange.record.config.kind == ExchangeKind::Headers;
+        let stored = Destination::Exchange(exchange.record.name.clone());
+        known.insert(stored, Named { vhost, name: method.exchange, is_headers_exchange });
+    }
+    let mut page_token = Vec::new();
+    loop {
+        let query = BindingQuery { page_token, limit: 10_000, ..BindingQuery::default() };
+        let page = call.broker.exchanges().list_bindings(call.ctx, query).await?;
+        for record in &page.bindings {
+            let binding = &record.binding;
+            let source = known.get(&Destination::Exchange(binding.source.clone()));
+            let Some(source) = source.filter(|source| covers(selected, &source.vhost)) else { continue };
+            match binding_definition(binding, source, known.get(&binding.destination)) {
+                Ok(definition) => add(&mut bindings, definition)?,
+                Err(reason) => {
+                    let name = format!("{} to {}", source.name, label(&binding.destination));
+                    skipped.try_push(&skipped_entry("binding", Some(&source.vhost), &name, reason))?;
                 }
             }
-            if page.next_page_token.is_empty() {
-                break;
-            }
-            page_token = page.next_page_token;
         }
-        let mut hosts = vhosts::all(call).await?;
-        hosts.retain(|host| covers(selected, &VirtualHost::new(&host.name)));
-        let [policies, parameters] = policy::export(&hosts, &add, &mut skipped)?;
-        let mut head = versions();
-        if let (Some(_), Some(host)) = (selected, hosts.first()) {
-            head["metadata"] = vhosts::metadata(&host.config);
+        if page.next_page_token.is_empty() {
+            break;
         }
-        let mut lists = vec![
-            policies,
-            parameters,
-            ("queues", queues),
-            ("exchanges", exchanges),
-            ("bindings", bindings),
-            (SKIPPED_SECTION, skipped),
-        ];
-        if selected.is_none() {
-            hosts.iter().try_for_each(|host| listed_hosts.try_push(&vhosts::definition(host)))?;
-            lists.insert(0, ("vhosts", listed_hosts));
-        }
-        Ok(with_lists(&head, lists))
-    })
+        page_token = page.next_page_token;
+    }
+    let mut hosts = vhosts::all(call).await?;
+    hosts.retain(|host| covers(selected, &VirtualHost::new(&host.name)));
+    let [policies, parameters] = policy::export(&hosts, &add, &mut skipped)?;
+    let mut head = versions();
+    if let (Some(_), Some(host)) = (selected, hosts.first()) {
+        head["metadata"] = vhosts::metadata(&host.config);
+    }
+    let mut lists = vec![
+        policies,
+        parameters,
+        ("queues", queues),
+        ("exchanges", exchanges),
+        ("bindings", bindings),
+        (SKIPPED_SECTION, skipped),
+    ];
+    if selected.is_none() {
+        hosts.iter().try_for_each(|host| listed_hosts.try_push(&vhosts::definition(host)))?;
+        lists.insert(0, ("vhosts", listed_hosts));
+    }
+    Ok(with_lists(&head, lists))
 }
 
 /// A generated name is all that is needed to use its queue, so it must not end up in a file.

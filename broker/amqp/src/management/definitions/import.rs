@@ -11,7 +11,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::join_all;
 use serde_json::Value;
 use tidemill_amqp_wire::{Exception, ReplyCode};
 use tidemill_broker_core::{Deadline, api::policies::VirtualHostRecord};
@@ -94,40 +94,38 @@ async fn run(steps: Vec<Step<'_>>) -> Vec<Result<Imported, Exception>> {
 }
 
 /// Imports `document`, into the virtual host `selected` if there is one, and returns the report.
-pub(in crate::management) fn import<'a>(
-    call: Call<'a>,
-    selected: Option<&'a VirtualHost>,
+pub(in crate::management) async fn import(
+    call: Call<'_>,
+    selected: Option<&VirtualHost>,
     document: Value,
     dry_run: bool,
-) -> BoxFuture<'a, Result<String>> {
-    Box::pin(async move {
-        let import = Import { call, dry_run };
-        let mut report = Report::new(dry_run);
-        let file = File::parse(&document, selected, &mut report)?;
-        let users = selected.is_none().then_some(document).map(Users::parse).transpose()?;
-        let mut progress = Progress::default();
-        Box::pin(file.hosts.import_settings(import, &mut progress, &mut report)).await?;
-        Box::pin(import.exchanges(&file, &mut progress, &mut report)).await?;
+) -> Result<String> {
+    let import = Import { call, dry_run };
+    let mut report = Report::new(dry_run);
+    let file = File::parse(&document, selected, &mut report)?;
+    let users = selected.is_none().then_some(document).map(Users::parse).transpose()?;
+    let mut progress = Progress::default();
+    Box::pin(file.hosts.import_settings(import, &mut progress, &mut report)).await?;
+    Box::pin(import.exchanges(&file, &mut progress, &mut report)).await?;
 
-        let known = Box::pin(KnownBindings::read(call, &file.bindings)).await?;
-        let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
-        let stored_hosts = call.broker.policies().virtual_hosts(&ctx).await?;
-        let plan = Plan { file: &file, stored_hosts, known };
-        let mut paths = Box::pin(DeadLetterPaths::read(import, &plan, &progress)).await?;
-        let withheld = Box::pin(unsafe_queues::to_withhold(import, &plan, &mut paths, &progress)).await?;
-        Box::pin(import.queues(&file, &withheld, &mut progress, &mut report)).await?;
-        let refused = Box::pin(import.routes_and_policies(&plan, &mut paths, &progress, &mut report)).await?;
-        for Assessed { queue, gap, .. } in Box::pin(unsafe_queues::assess(&plan, &paths, &refused)).await {
-            if let Some(gap) = gap.filter(|_| progress.queues.contains(&queue.vhost.queue(&queue.name))) {
-                report.warn(&queue.vhost, &queue.name, &format!("its dead letters may be dropped: {gap}"));
-            }
+    let known = Box::pin(KnownBindings::read(call, &file.bindings)).await?;
+    let ctx = call.ctx.with_deadline(Deadline::within(TIMEOUT));
+    let stored_hosts = call.broker.policies().virtual_hosts(&ctx).await?;
+    let plan = Plan { file: &file, stored_hosts, known };
+    let mut paths = Box::pin(DeadLetterPaths::read(import, &plan, &progress)).await?;
+    let withheld = Box::pin(unsafe_queues::to_withhold(import, &plan, &mut paths, &progress)).await?;
+    Box::pin(import.queues(&file, &withheld, &mut progress, &mut report)).await?;
+    let refused = Box::pin(import.routes_and_policies(&plan, &mut paths, &progress, &mut report)).await?;
+    for Assessed { queue, gap, .. } in Box::pin(unsafe_queues::assess(&plan, &paths, &refused)).await {
+        if let Some(gap) = gap.filter(|_| progress.queues.contains(&queue.vhost.queue(&queue.name))) {
+            report.warn(&queue.vhost, &queue.name, &format!("its dead letters may be dropped: {gap}"));
         }
-        let late: Vec<&BindingEntry> = file.bindings.iter().filter(|entry| !paths.includes(entry)).collect();
-        Box::pin(import.bindings(&late, &plan.known, &progress, &mut report)).await?;
+    }
+    let late: Vec<&BindingEntry> = file.bindings.iter().filter(|entry| !paths.includes(entry)).collect();
+    Box::pin(import.bindings(&late, &plan.known, &progress, &mut report)).await?;
 
-        Box::pin(users.unwrap_or_default().import(import, &file.queues, &mut report)).await?;
-        Ok(report.render())
-    })
+    Box::pin(users.unwrap_or_default().import(import, &file.queues, &mut report)).await?;
+    Ok(report.render())
 }
 
 impl Import<'_> {
