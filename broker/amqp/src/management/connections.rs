@@ -72,12 +72,9 @@ pub(super) async fn find_quickly(call: Call<'_>, filter: ConnectionFilter) -> Op
 
 async fn list(call: Call<'_>, input: Input) -> Result<Reply> {
     let paging = Paging::parse(&input.query)?;
-    let (mut connections, mut items) = (find(call, filter(&input)).await?, JsonList::default());
+    let mut connections = find(call, filter(&input)).await?;
     let page = Page::select(paging.as_ref(), &mut connections, |connection| &connection.name)?;
-    for connection in &connections {
-        items.try_push(&render(connection))?;
-    }
-    Ok(page.render(items).into())
+    page.reply(connections.iter().map(render))
 }
 
 async fn one(call: Call<'_>, input: Input) -> Result<Reply> {
@@ -101,15 +98,12 @@ async fn close(call: Call<'_>, input: Input) -> Result<Reply> {
 async fn list_channels(call: Call<'_>, input: Input) -> Result<Reply> {
     let paging = Paging::parse(&input.query)?;
     let connections = find(call, ConnectionFilter { with_channels: true, ..filter(&input) }).await?;
-    let (mut channels, mut items) = (Vec::new(), JsonList::default());
+    let mut channels = Vec::new();
     for connection in &connections {
         channels.extend(connection.channels.iter().map(|channel| (connection, channel)));
     }
     let page = Page::select(paging.as_ref(), &mut channels, |(connection, _)| &connection.name)?;
-    for (connection, channel) in channels {
-        items.try_push(&render_channel(connection, channel))?;
-    }
-    Ok(page.render(items).into())
+    page.reply(channels.into_iter().map(|(connection, channel)| render_channel(connection, channel)))
 }
 
 async fn one_channel(call: Call<'_>, input: Input) -> Result<Reply> {

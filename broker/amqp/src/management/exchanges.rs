@@ -16,7 +16,6 @@ use super::{
     definitions::exchange_definition,
     error::Result,
     input::Input,
-    json::JsonList,
     paging::{Page, Paging},
     reply::Reply,
     route::Route,
@@ -98,11 +97,7 @@ async fn list(call: Call<'_>, input: Input) -> Result<Reply> {
     }
     exchanges.sort_by(|a, b| (a.0.name(), name(a)).cmp(&(b.0.name(), name(b))));
     exchanges.dedup_by(|a, b| a.0 == b.0 && name(a) == name(b));
-    let (page, mut items) = (Page::select(paging.as_ref(), &mut exchanges, name)?, JsonList::default());
-    for exchange in &exchanges {
-        items.try_push(&render(exchange))?;
-    }
-    Ok(page.render(items).into())
+    Page::select(paging.as_ref(), &mut exchanges, name)?.reply(exchanges.iter().map(render))
 }
 
 async fn find(call: Call<'_>, input: &Input) -> Result<Listed> {

@@ -9,6 +9,7 @@ use tidemill_broker_core::quoted;
 use super::{
     error::{ApiError, Result},
     json::{JsonList, with_lists},
+    reply::Reply,
 };
 
 /// These are RabbitMQ's.
@@ -91,11 +92,14 @@ impl Page {
         }))))
     }
 
-    /// The body of the response.
-    pub(super) fn render(self, items: JsonList) -> String {
-        match self.0 {
-            Some(counts) => with_lists(&counts, vec![("items", items)]),
-            None => items.finish(),
-        }
+    /// The response with these items.
+    pub(super) fn reply(self, items: impl IntoIterator<Item = Value>) -> Result<Reply> {
+        let mut list = JsonList::default();
+        items.into_iter().try_for_each(|item| list.try_push(&item))?;
+        let body = match self.0 {
+            Some(counts) => with_lists(&counts, vec![("items", list)]),
+            None => list.finish(),
+        };
+        Ok(body.into())
     }
 }

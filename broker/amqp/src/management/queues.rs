@@ -19,7 +19,7 @@ use super::{
     definitions::queue_definition,
     error::{ApiError, Result},
     input::Input,
-    json::{JsonList, merge, with_lists},
+    json::{merge, with_lists},
     paging::{Page, Paging},
     policies,
     reply::Reply,
@@ -109,16 +109,13 @@ fn wants_counts(input: &Input) -> Result<bool> {
 
 async fn list(call: Call<'_>, input: Input) -> Result<Reply> {
     let paging = Paging::parse(&input.query)?;
-    let (mut queues, mut items) = (visible(call, input.selected().as_ref()).await?, JsonList::default());
+    let mut queues = visible(call, input.selected().as_ref()).await?;
     let page = Page::select(paging.as_ref(), &mut queues, Listed::name)?;
-    if wants_counts(&input)? {
-        for counted in count(call, &stored_names(&queues)).await? {
-            items.try_push(&queues[counted.index].render(Some(&counted)))?;
-        }
-    } else {
-        queues.iter().try_for_each(|queue| items.try_push(&queue.render(None)))?;
+    if !wants_counts(&input)? {
+        return page.reply(queues.iter().map(|queue| queue.render(None)));
     }
-    Ok(page.render(items).into())
+    let counts = count(call, &stored_names(&queues)).await?;
+    page.reply(counts.into_iter().map(|counted| queues[counted.index].render(Some(&counted))))
 }
 
 /// Only the coordinator has the settings of every temporary queue.

@@ -21,7 +21,6 @@ use super::{
     Call,
     error::{ApiError, Result},
     input::Input,
-    json::JsonList,
     paging::{Page, Paging},
     reply::Reply,
     route::Route,
@@ -138,9 +137,7 @@ async fn list(call: Call<'_>, input: Input, is_listed: fn(&UserInfo) -> bool) ->
     })
     .await?;
     let page = Page::select(paging.as_ref(), &mut users, |user| user["name"].as_str().unwrap_or_default())?;
-    let mut list = JsonList::default();
-    users.iter().try_for_each(|user| list.try_push(user))?;
-    Ok(page.render(list).into())
+    page.reply(users)
 }
 
 /// Whether a request has an empty `password_hash` that its client has chosen, and not read from an earlier release.
