@@ -6,8 +6,8 @@ use futures::future::BoxFuture;
 use tidemill_amqp_wire::{
     Exception, Method, ReplyCode,
     methods::{
-        AccessRequestOk, BasicCancelOk, BasicConsumeOk, ChannelFlowOk, QueueDeclare, QueueDeclareOk,
-        QueueDeleteOk, QueuePurgeOk,
+        AccessRequestOk, BasicCancelOk, BasicConsumeOk, ChannelFlowOk, ExchangeBind, ExchangeUnbind,
+        QueueBind, QueueDeclare, QueueDeclareOk, QueueDeleteOk, QueuePurgeOk, QueueUnbind,
     },
 };
 use tidemill_broker_core::{Deadline, RequestContext};
@@ -123,23 +123,14 @@ impl Channel {
             Method::QueuePurge(purge) => {
                 QueuePurgeOk { message_count: count(topology.purge_queue(&purge.queue).await?) }.into()
             }
-            Method::QueueBind(bind) => {
-                let (source, target) = (&bind.exchange, BindingTarget::Queue(&bind.queue));
-                topology
-                    .bind(BindingSpec { source, target, key: &bind.routing_key, arguments: &bind.arguments })
-                    .await?;
+            Method::QueueBind(QueueBind { queue, exchange: source, routing_key: key, arguments, .. }) => {
+                let target = BindingTarget::Queue(queue);
+                topology.bind(BindingSpec { source, target, key, arguments }).await?;
                 Method::QueueBindOk
             }
-            Method::QueueUnbind(unbind) => {
-                let (source, target) = (&unbind.exchange, BindingTarget::Queue(&unbind.queue));
-                topology
-                    .unbind(BindingSpec {
-                        source,
-                        target,
-                        key: &unbind.routing_key,
-                        arguments: &unbind.arguments,
-                    })
-                    .await?;
+            Method::QueueUnbind(QueueUnbind { queue, exchange: source, routing_key: key, arguments }) => {
+                let target = BindingTarget::Queue(queue);
+                topology.unbind(BindingSpec { source, target, key, arguments }).await?;
                 Method::QueueUnbindOk
             }
             Method::ExchangeDeclare(declare) => {
@@ -148,23 +139,22 @@ impl Channel {
             Method::ExchangeDelete(delete) => {
                 topology.delete_exchange(delete).await.map(|()| Method::ExchangeDeleteOk)?
             }
-            Method::ExchangeBind(bind) => {
-                let (source, target) = (&bind.source, BindingTarget::Exchange(&bind.destination));
-                topology
-                    .bind(BindingSpec { source, target, key: &bind.routing_key, arguments: &bind.arguments })
-                    .await?;
+            Method::ExchangeBind(ExchangeBind {
+                destination, source, routing_key: key, arguments, ..
+            }) => {
+                let target = BindingTarget::Exchange(destination);
+                topology.bind(BindingSpec { source, target, key, arguments }).await?;
                 Method::ExchangeBindOk
             }
-            Method::ExchangeUnbind(unbind) => {
-                let (source, target) = (&unbind.source, BindingTarget::Exchange(&unbind.destination));
-                topology
-                    .unbind(BindingSpec {
-                        source,
-                        target,
-                        key: &unbind.routing_key,
-                        arguments: &unbind.arguments,
-                    })
-                    .await?;
+            Method::ExchangeUnbind(ExchangeUnbind {
+                destination,
+                source,
+                routing_key: key,
+                arguments,
+                ..
+            }) => {
+                let target = BindingTarget::Exchange(destination);
+                topology.unbind(BindingSpec { source, target, key, arguments }).await?;
                 Method::ExchangeUnbindOk
             }
             // Nobody would get the messages, but their deliveries would count.
