@@ -45,7 +45,7 @@ impl Options {
         let count = fields
             .number("count", u32::MAX.into())?
             .ok_or_else(|| ApiError::invalid("count", "an integer"))?;
-        let disposition = match fields.0["ackmode"].as_str() {
+        let disposition = match fields.object["ackmode"].as_str() {
             Some("ack_requeue_true" | "reject_requeue_true") => Disposition::Requeue,
             Some("ack_requeue_false") => Disposition::Acknowledge,
             Some("reject_requeue_false") => Disposition::Reject,
@@ -55,7 +55,7 @@ impl Options {
                 return Err(ApiError::invalid("ackmode", modes));
             }
         };
-        let allows_text = match fields.0["encoding"].as_str() {
+        let allows_text = match fields.object["encoding"].as_str() {
             Some("auto") => true,
             Some("base64") => false,
             _ => return Err(ApiError::invalid("encoding", "auto or base64")),

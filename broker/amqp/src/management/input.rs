@@ -48,46 +48,62 @@ impl Input {
     }
 
     pub(super) fn fields(&self) -> Fields<'_> {
-        Fields(&self.body)
+        Fields::of(&self.body)
     }
 }
 
 /// The fields of an object. A field that is null counts as absent.
 #[derive(Clone, Copy)]
-pub(super) struct Fields<'a>(pub(super) &'a Value);
+pub(super) struct Fields<'a> {
+    /// Indexing it gives null for a field that it does not have.
+    pub(super) object: &'a Value,
+    /// The list that has the object and its index there, if errors must name them.
+    pub(super) place: Option<(&'a str, usize)>,
+}
 
 impl<'a> Fields<'a> {
+    pub(super) fn of(object: &'a Value) -> Self {
+        Self { object, place: None }
+    }
+
+    pub(super) fn invalid(self, field: &str, expected: &str) -> ApiError {
+        match self.place {
+            Some((list, index)) => ApiError::invalid(&format!("{list}[{index}].{field}"), expected),
+            None => ApiError::invalid(field, expected),
+        }
+    }
+
     pub(super) fn optional_text(self, field: &str) -> Result<Option<&'a str>> {
-        match &self.0[field] {
+        match &self.object[field] {
             Value::Null => Ok(None),
             Value::String(text) if text.len() <= MAX_SHORT_STRING => Ok(Some(text)),
-            _ => Err(ApiError::invalid(field, "a string of at most 255 bytes")),
+            _ => Err(self.invalid(field, "a string of at most 255 bytes")),
         }
     }
 
     pub(super) fn text(self, field: &str) -> Result<&'a str> {
-        self.optional_text(field)?.ok_or_else(|| ApiError::invalid(field, "a string"))
+        self.optional_text(field)?.ok_or_else(|| self.invalid(field, "a string"))
     }
 
     /// As in RabbitMQ, it may be written as a string.
     pub(super) fn flag(self, field: &str, default: bool) -> Result<bool> {
-        let value = &self.0[field];
+        let value = &self.object[field];
         let flag = value.as_bool().or_else(|| value.as_str()?.parse().ok());
-        flag.or(value.is_null().then_some(default)).ok_or_else(|| ApiError::invalid(field, "true or false"))
+        flag.or(value.is_null().then_some(default)).ok_or_else(|| self.invalid(field, "true or false"))
     }
 
     /// An integer from 0 to `max`. As in RabbitMQ, it may be written as a string.
     pub(super) fn number(self, field: &str, max: u64) -> Result<Option<u64>> {
-        let value = &self.0[field];
+        let value = &self.object[field];
         if value.is_null() {
             return Ok(None);
         }
         let number = value.as_u64().or_else(|| value.as_str()?.parse().ok()).filter(|n| *n <= max);
-        number.map(Some).ok_or_else(|| ApiError::invalid(field, &format!("an integer from 0 to {max}")))
+        number.map(Some).ok_or_else(|| self.invalid(field, &format!("an integer from 0 to {max}")))
     }
 
     pub(super) fn table(self, field: &str) -> Result<Table> {
-        let table = match &self.0[field] {
+        let table = match &self.object[field] {
             Value::Object(object) if object.len() <= MAX_TABLE_ENTRIES => to_table(object),
             // RabbitMQ writes some empty tables as lists.
             other => (other.is_null() || other.as_array().is_some_and(Vec::is_empty)).then(Table::default),
@@ -95,7 +111,7 @@ impl<'a> Fields<'a> {
         table.ok_or_else(|| {
             let limits =
                 format!("at most {MAX_TABLE_ENTRIES} names of at most 255 bytes, and {MAX_DEPTH} levels");
-            ApiError::invalid(field, &format!("an object with {limits}"))
+            self.invalid(field, &format!("an object with {limits}"))
         })
     }
 }

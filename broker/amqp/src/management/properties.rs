@@ -33,7 +33,7 @@ pub(super) fn parse(object: &Value) -> Result<Properties> {
     if !(object.is_object() || object.is_null() || *object == json!([])) {
         return Err(ApiError::invalid("properties", "an object"));
     }
-    let fields = Fields(object);
+    let fields = Fields::of(object);
     let byte = |name| fields.number(name, u8::MAX.into()).map(|n| n.and_then(|n| u8::try_from(n).ok()));
     let mut properties = Properties {
         delivery_mode: byte("delivery_mode")?,

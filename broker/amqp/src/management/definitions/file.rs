@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 use tidemill_amqp_wire::{
-    MAX_DEPTH, MAX_SHORT_STRING, Table, Value as Field,
+    MAX_SHORT_STRING, Table, Value as Field,
     methods::{ExchangeDeclare, QueueDeclare},
 };
 use tidemill_broker_core::api::policies::PolicyKind;
@@ -17,7 +17,7 @@ use crate::{
     arguments::queue_declaration,
     management::{
         error::{ApiError, Result},
-        json::to_table,
+        input::Fields,
     },
 };
 
@@ -25,8 +25,6 @@ use crate::{
 const MAX_ENTRIES: usize = 100_000;
 /// Each policy has a compiled pattern, which is tested against every queue and exchange.
 const MAX_POLICIES: usize = 1_000;
-/// The arguments of one definition, and the keys of one policy.
-const MAX_ARGUMENTS: usize = 128;
 
 const NO_USERS: &str = "an import into one virtual host has no users: use /api/definitions";
 
@@ -100,73 +98,32 @@ impl BindingEntry {
 #[derive(Clone, Copy)]
 struct Entry<'a> {
     section: &'a str,
-    index: usize,
-    /// Indexing it gives null for a field that it does not have.
-    fields: &'a Value,
+    fields: Fields<'a>,
     /// The virtual host in the request's path, which replaces that of the entry.
     selected: Option<&'a VirtualHost>,
 }
 
 impl<'a> Entry<'a> {
-    fn invalid(self, field: &str, expected: &str) -> ApiError {
-        ApiError::bad_request(format!(
-            "invalid {}[{}].{field}: expected {expected}",
-            self.section, self.index
-        ))
-    }
-
-    fn optional_text(self, field: &str) -> Result<Option<&'a str>> {
-        match &self.fields[field] {
-            Value::Null => Ok(None),
-            Value::String(text) if text.len() <= MAX_SHORT_STRING => Ok(Some(text.as_str())),
-            _ => Err(self.invalid(field, "a string of at most 255 bytes")),
-        }
-    }
-
-    fn text(self, field: &str) -> Result<String> {
-        self.optional_text(field)?.map(str::to_owned).ok_or_else(|| self.invalid(field, "a string"))
-    }
-
-    fn flag(self, field: &str, default: bool) -> Result<bool> {
-        match &self.fields[field] {
-            Value::Null => Ok(default),
-            Value::Bool(set) => Ok(*set),
-            other => other
-                .as_str()
-                .and_then(|text| text.parse().ok())
-                .ok_or_else(|| self.invalid(field, "true or false")),
-        }
-    }
-
-    fn table(self, field: &str) -> Result<Table> {
-        let table = match &self.fields[field] {
-            Value::Object(object) if object.len() <= MAX_ARGUMENTS => to_table(object),
-            // RabbitMQ has written an empty table as a list.
-            other => is_empty(other).then(Table::default),
-        };
-        table.ok_or_else(|| {
-            let limits =
-                format!("at most {MAX_ARGUMENTS} names of at most 255 bytes, and {MAX_DEPTH} levels");
-            self.invalid(field, &format!("an object with {limits}"))
-        })
+    fn new(section: &'a str, index: usize, object: &'a Value, selected: Option<&'a VirtualHost>) -> Self {
+        Self { section, fields: Fields { object, place: Some((section, index)) }, selected }
     }
 
     fn vhost(self) -> Result<VirtualHost> {
         if let Some(selected) = self.selected {
             return Ok(selected.clone());
         }
-        let missing = || self.invalid("vhost", "a string, or the path /api/definitions/VHOST");
-        self.optional_text("vhost")?.map(VirtualHost::new).ok_or_else(missing)
+        let missing = || self.fields.invalid("vhost", "a string, or the path /api/definitions/VHOST");
+        self.fields.optional_text("vhost")?.map(VirtualHost::new).ok_or_else(missing)
     }
 
     fn exchange(self) -> Result<(VirtualHost, ExchangeDeclare)> {
         let method = ExchangeDeclare {
-            exchange: self.text("name")?,
-            kind: self.text("type")?,
-            durable: self.flag("durable", true)?,
-            auto_delete: self.flag("auto_delete", false)?,
-            internal: self.flag("internal", false)?,
-            arguments: self.table("arguments")?,
+            exchange: self.fields.text("name")?.to_owned(),
+            kind: self.fields.text("type")?.to_owned(),
+            durable: self.fields.flag("durable", true)?,
+            auto_delete: self.fields.flag("auto_delete", false)?,
+            internal: self.fields.flag("internal", false)?,
+            arguments: self.fields.table("arguments")?,
             ..ExchangeDeclare::default()
         };
         Ok((self.vhost()?, method))
@@ -174,56 +131,58 @@ impl<'a> Entry<'a> {
 
     fn queue(self) -> Result<QueueEntry> {
         let method = QueueDeclare {
-            queue: self.text("name")?,
-            durable: self.flag("durable", true)?,
-            auto_delete: self.flag("auto_delete", false)?,
-            arguments: self.table("arguments")?,
+            queue: self.fields.text("name")?.to_owned(),
+            durable: self.fields.flag("durable", true)?,
+            auto_delete: self.fields.flag("auto_delete", false)?,
+            arguments: self.fields.table("arguments")?,
             ..QueueDeclare::default()
         };
         if method.queue.is_empty() {
-            return Err(self.invalid("name", "a string that is not empty"));
+            return Err(self.fields.invalid("name", "a string that is not empty"));
         }
         let declared = method.arguments.get("x-queue-type").and_then(Field::as_str);
-        let queue_type = declared.or(self.optional_text("type")?).unwrap_or("classic").to_owned();
+        let queue_type = declared.or(self.fields.optional_text("type")?).unwrap_or("classic").to_owned();
         Ok(QueueEntry { vhost: self.vhost()?, method, queue_type })
     }
 
     fn binding(self) -> Result<BindingEntry> {
-        let is_to_queue = match self.optional_text("destination_type")? {
+        let is_to_queue = match self.fields.optional_text("destination_type")? {
             Some("queue") => true,
             Some("exchange") => false,
-            _ => return Err(self.invalid("destination_type", "queue or exchange")),
+            _ => return Err(self.fields.invalid("destination_type", "queue or exchange")),
         };
         Ok(BindingEntry {
             vhost: self.vhost()?,
-            source: self.text("source")?,
-            destination: self.text("destination")?,
+            source: self.fields.text("source")?.to_owned(),
+            destination: self.fields.text("destination")?.to_owned(),
             is_to_queue,
-            key: self.optional_text("routing_key")?.unwrap_or_default().to_owned(),
-            arguments: self.table("arguments")?,
+            key: self.fields.optional_text("routing_key")?.unwrap_or_default().to_owned(),
+            arguments: self.fields.table("arguments")?,
         })
     }
 
     fn add_policy(self, kind: PolicyKind, hosts: &mut Hosts, report: &mut Report) -> Result<()> {
         let is_nested = kind == PolicyKind::Operator || self.section == SKIPPED_SECTION;
-        let fields = if is_nested { &self.fields["value"] } else { self.fields };
-        let added = hosts.add_policy(self.vhost()?, (kind, &self.text("name")?), fields, report);
-        added.map_err(|error| self.invalid(&error.field, &error.allowed))
+        let fields = if is_nested { &self.fields.object["value"] } else { self.fields.object };
+        let added = hosts.add_policy(self.vhost()?, (kind, self.fields.text("name")?), fields, report);
+        added.map_err(|error| self.fields.invalid(&error.field, &error.allowed))
     }
 
     fn add_host(self, hosts: &mut Hosts, report: &mut Report) -> Result<()> {
-        let vhost = VirtualHost::new(&self.text("name")?);
-        check_limits(&vhost, self.fields, report);
+        let vhost = VirtualHost::new(self.fields.text("name")?);
+        check_limits(&vhost, self.fields.object, report);
         if self.selected.is_some_and(|selected| *selected != vhost) {
             report.skip("vhost", Some(&vhost), vhost.name(), "the request's path names another virtual host");
             return Ok(());
         }
-        hosts.add_host(vhost, self.fields).map_err(|error| self.invalid(&error.field, &error.allowed))
+        hosts
+            .add_host(vhost, self.fields.object)
+            .map_err(|error| self.fields.invalid(&error.field, &error.allowed))
     }
 
     /// Reports an entry of a section that is not imported. Only its name is repeated: the rest can hold passwords.
     fn skip(self, report: &mut Report) {
-        let text = |field: &str| self.fields[field].as_str().map(shortened);
+        let text = |field: &str| self.fields.object[field].as_str().map(shortened);
         let (kind, reason) = match self.section {
             "users" => ("user", NO_USERS),
             "permissions" => ("permission", NO_USERS),
@@ -289,13 +248,13 @@ impl File {
                 _ if selected.is_none() && super::users::SECTIONS.contains(&section) => {}
                 Value::Array(entries) => {
                     for (index, fields) in entries.iter().enumerate() {
-                        file.add(Entry { section, index, fields, selected }, report)?;
+                        file.add(Entry::new(section, index, fields, selected), report)?;
                     }
                 }
                 _ if is_imported => {
                     return Err(ApiError::bad_request(format!("invalid {section}: expected a list")));
                 }
-                Value::Object(_) => Entry { section, index: 0, fields: value, selected }.skip(report),
+                Value::Object(_) => Entry::new(section, 0, value, selected).skip(report),
                 // Versions and descriptions.
                 _ => {}
             }
@@ -316,12 +275,12 @@ impl File {
             "queues" => self.queues.push(entry.queue()?),
             "bindings" => self.bindings.push(entry.binding()?),
             "policies" => entry.add_policy(PolicyKind::Regular, &mut self.hosts, report)?,
-            "parameters" if entry.fields["component"] == OPERATOR_POLICY => {
+            "parameters" if entry.fields.object["component"] == OPERATOR_POLICY => {
                 entry.add_policy(PolicyKind::Operator, &mut self.hosts, report)?;
             }
             // An export has its policies without keys here, because RabbitMQ refuses them. They still hide lower ones.
-            SKIPPED_SECTION if entry.fields["value"].is_object() => {
-                let kind = PolicyKind::of(entry.fields["kind"] == PolicyKind::Operator.as_str());
+            SKIPPED_SECTION if entry.fields.object["value"].is_object() => {
+                let kind = PolicyKind::of(entry.fields.object["kind"] == PolicyKind::Operator.as_str());
                 entry.add_policy(kind, &mut self.hosts, report)?;
             }
             SKIPPED_SECTION => {}

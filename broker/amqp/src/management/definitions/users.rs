@@ -61,7 +61,7 @@ impl PermissionEntry {
     }
 
     fn add_to(&self, access: &mut RabbitAccess, user: &str, report: &mut Report) -> Result<()> {
-        let (vhost, fields, mut narrowed) = (&self.vhost, Fields(&self.fields), Vec::new());
+        let (vhost, fields, mut narrowed) = (&self.vhost, Fields::of(&self.fields), Vec::new());
         let effect = if self.is_topic {
             let topic = read::topic_permission(vhost, fields, &mut narrowed)?;
             let effect = format!("is denied for all of exchange '{}'", topic.exchange);
@@ -81,7 +81,7 @@ impl PermissionEntry {
 
 impl Entries {
     async fn read(&self, name: &str, foreign: &ForeignTopics, report: &mut Report) -> Result<RabbitUser> {
-        let fields = Fields(
+        let fields = Fields::of(
             self.user.as_ref().ok_or_else(|| ApiError::bad_request("it is not among the file's users"))?,
         );
         let access =
@@ -99,7 +99,7 @@ impl Entries {
         if has_default_password {
             user.password = RabbitPassword::Keep;
         }
-        let limits = fields.0["limits"].as_object().filter(|limits| !limits.is_empty());
+        let limits = fields.object["limits"].as_object().filter(|limits| !limits.is_empty());
         if limits.is_some_and(|limits| limits.values().any(|limit| *limit == 0)) {
             return Err(ApiError::bad_request("a limit of 0 locks it out of RabbitMQ"));
         }

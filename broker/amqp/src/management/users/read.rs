@@ -40,7 +40,7 @@ pub(in crate::management) fn login_name(name: &str) -> Result<UserName> {
 
 /// A list, or the text with commas of older versions. `None` if the field is absent.
 pub(in crate::management) fn tags(fields: Fields<'_>) -> Result<Option<Vec<String>>> {
-    let tags: Option<Vec<&str>> = match &fields.0["tags"] {
+    let tags: Option<Vec<&str>> = match &fields.object["tags"] {
         Value::Null => return Ok(None),
         Value::String(text) => Some(text.split(',').take(MAX_TAGS + 1).collect()),
         other => other.as_array().and_then(|list| list.iter().map(Value::as_str).collect()),
@@ -54,12 +54,12 @@ pub(in crate::management) fn tags(fields: Fields<'_>) -> Result<Option<Vec<Strin
 
 /// The ID of the password for which `password_hash` stands, if that field is from a response.
 pub(in crate::management) fn placeholder(fields: Fields<'_>) -> Option<&str> {
-    fields.0["password_hash"].as_str()?.strip_prefix(PLACEHOLDER)
+    fields.object["password_hash"].as_str()?.strip_prefix(PLACEHOLDER)
 }
 
 /// A [`placeholder`] keeps the password, unless there is a new one.
 pub(in crate::management) fn password(fields: Fields<'_>) -> Result<RabbitPassword> {
-    let plain = match &fields.0["password"] {
+    let plain = match &fields.object["password"] {
         Value::Null => None,
         other => Some(other.as_str().ok_or_else(|| ApiError::invalid("password", "a string"))?),
     };
@@ -104,13 +104,14 @@ fn name_set(
     vhost: Option<&VirtualHost>,
     narrowed: &mut Narrowed,
 ) -> Result<NameSet> {
-    let text =
-        fields.0[field].as_str().filter(|text| text.len() <= expression::MAX_BYTES).ok_or_else(|| {
+    let text = fields.object[field].as_str().filter(|text| text.len() <= expression::MAX_BYTES).ok_or_else(
+        || {
             ApiError::invalid(
                 field,
                 &format!("a regular expression of at most {} bytes", expression::MAX_BYTES),
             )
-        })?;
+        },
+    )?;
     let (set, expected) =
         vhost.map_or_else(|| expression::keys(text), |vhost| expression::names(vhost, text));
     narrowed.extend(expected.map(|expected| (field, expected)));
