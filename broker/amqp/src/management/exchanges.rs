@@ -138,7 +138,8 @@ async fn put(call: Call<'_>, input: Input) -> Result<Reply> {
     match call.topology(&vhost).declare_exchange(&method).await {
         // An exchange of another protocol can have options that no declaration expresses.
         Err(error)
-            if error.code == ReplyCode::PreconditionFailed && is_shown_as(call, &input, &method).await =>
+            if error.code == ReplyCode::PreconditionFailed
+                && is_stored_as(call, &input, &method).await == Ok(true) =>
         {
             Ok(Reply::no_content())
         }
@@ -153,10 +154,6 @@ async fn is_stored_as(call: Call<'_>, input: &Input, method: &ExchangeDeclare) -
         Err(error) if error.status == StatusCode::NOT_FOUND => Ok(false),
         found => Ok(definition(&found?.1) == definition(method)),
     }
-}
-
-async fn is_shown_as(call: Call<'_>, input: &Input, method: &ExchangeDeclare) -> bool {
-    is_stored_as(call, input, method).await.unwrap_or(false)
 }
 
 async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {

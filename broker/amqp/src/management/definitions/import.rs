@@ -56,7 +56,7 @@ pub(super) fn stops_import(error: &Exception) -> bool {
 }
 
 /// The error of an import that cannot continue at the definition `what`.
-pub(super) fn stopped(what: &str, error: Exception) -> ApiError {
+pub(super) fn stopped(what: &str, error: impl Into<ApiError>) -> ApiError {
     let ApiError { status, reason } = error.into();
     let advice = "What was imported before stays, so repeat the request";
     ApiError::new(status, format!("the import stopped at {what}: {reason}. {advice}"))

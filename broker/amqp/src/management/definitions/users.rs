@@ -13,7 +13,12 @@ use tidemill_types::{
     user::{Permission, ResourceKind, rabbitmq::RabbitAccess},
 };
 
-use super::{file::QueueEntry, foreign::ForeignTopics, import::Import, report::Report};
+use super::{
+    file::QueueEntry,
+    foreign::ForeignTopics,
+    import::{Import, stopped},
+    report::Report,
+};
 use crate::{
     VirtualHost,
     management::{
@@ -231,14 +236,7 @@ impl Users {
                     Err(error) if is_refusal(error.code()) => {
                         entries.skip(user.name.as_str(), &error.to_string(), report);
                     }
-                    Err(error) => {
-                        let ApiError { status, reason } = error.into();
-                        let advice = "What was imported before stays, so repeat the request";
-                        return Err(ApiError::new(
-                            status,
-                            format!("the import stopped at user '{}': {reason}. {advice}", user.name),
-                        ));
-                    }
+                    Err(error) => return Err(stopped(&format!("user '{}'", user.name), error)),
                 }
             }
         }
