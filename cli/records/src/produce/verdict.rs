@@ -194,7 +194,8 @@ mod tests {
     #[test]
     fn what_is_undecided_counts_as_unknown() {
         let c = Counters { sent: 10, acked: 6, not_written: 1, unknown: 0, batch_retries: 0 };
-        assert_eq!(Counts::new(c), counts(6, 1, 3));
+        let e = verdict("t", &Stop::End, 10, c, None).unwrap_err();
+        assert_eq!(e.why, "6 records acknowledged, 1 not written, 3 of unknown outcome");
     }
 
     #[test]
