@@ -120,6 +120,11 @@ impl ProduceArgs {
         }
     }
 
+    /// Whether a block of the input holds lines. Otherwise it is one record.
+    fn has_lines(&self) -> bool {
+        !self.whole_file && self.delimiter.is_none()
+    }
+
     fn open(&self) -> Result<Box<dyn Read + Send>, CliError> {
         let Some(path) = &self.file else { return Ok(Box::new(std::io::stdin())) };
         let file = File::open(path).map_err(|e| unreadable(path, &e))?;
@@ -187,22 +192,15 @@ async fn produce(
     let headers: Vec<HeaderRef<'_>> =
         args.headers.iter().map(|(key, value)| HeaderRef { key, value: Some(value.as_bytes()) }).collect();
     let begin = Instant::now();
-    let mut pump = Pump::new(&producer, &topic);
-    pump.form = args.form();
+    let mut pump = Pump::new(&producer, &topic, &args);
     pump.encoder = encoder.as_ref();
-    pump.raw = args.raw;
     pump.headers = &headers;
-    pump.partition = args.partition;
-    pump.ignore_partition = args.ignore_partition;
-    pump.key = args.key.as_deref().map(str::as_bytes);
-    pump.split = !args.whole_file && args.delimiter.is_none();
-    let blocks = if pump.split {
+    let blocks = if args.has_lines() {
         lines::start(input)?
     } else {
         delimited::start(input, args.delimiter.clone(), args.raw)?
     };
     pump.pace = (args.rate > 0).then(|| Pace::new(begin, args.rate));
-    pump.print = args.print_offsets;
     // A progress line would overwrite what the user is typing.
     let typed = args.file.is_none() && std::io::stdin().is_terminal();
     let progress = (!typed).then(|| {

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    encoded,
+    ProduceArgs, encoded,
     failure::Failure,
     lines::{self, Block, InputError, MAX_LINE_BYTES},
     parse::{Form, parse},
@@ -31,22 +31,16 @@ const IDLE_CHECK: Duration = Duration::from_millis(500);
 pub(super) struct Pump<'a> {
     producer: &'a Producer,
     topic: &'a TopicHandle,
-    pub(super) form: Form,
+    args: &'a ProduceArgs,
+    form: Form,
     /// With `--encode`.
     pub(super) encoder: Option<&'a Encoder>,
-    /// Whether lines keep their byte order marks and carriage returns.
-    pub(super) raw: bool,
     pub(super) headers: &'a [HeaderRef<'a>],
-    pub(super) partition: Option<u32>,
-    /// Whether a line's own partition is ignored.
-    pub(super) ignore_partition: bool,
     /// The key of records without one.
-    pub(super) key: Option<&'a [u8]>,
-    /// Whether a block holds lines. Otherwise it is one record.
-    pub(super) split: bool,
+    key: Option<&'a [u8]>,
     pub(super) pace: Option<Pace>,
     /// Whether partitions and offsets are printed.
-    pub(super) print: bool,
+    print: bool,
     /// Lines that were taken.
     pub(super) lines: u64,
     /// Bytes of the input that were taken.
@@ -61,22 +55,19 @@ pub(super) struct Pump<'a> {
 }
 
 impl<'a> Pump<'a> {
-    pub(super) fn new(producer: &'a Producer, topic: &'a TopicHandle) -> Self {
+    pub(super) fn new(producer: &'a Producer, topic: &'a TopicHandle, args: &'a ProduceArgs) -> Self {
         Self {
             producer,
             topic,
-            form: Form::Plain,
+            args,
+            form: args.form(),
             encoder: None,
-            raw: false,
             warned_of_timestamp: false,
             warned_of_recreation: false,
             headers: &[],
-            partition: None,
-            ignore_partition: false,
-            key: None,
-            split: true,
+            key: args.key.as_deref().map(str::as_bytes),
             pace: None,
-            print: false,
+            print: args.print_offsets,
             lines: 0,
             bytes: 0,
             first: None,
@@ -115,7 +106,8 @@ impl<'a> Pump<'a> {
     }
 
     async fn block(&mut self, block: &[u8], stop: &CancellationToken) -> Result<Option<Stop>, CliError> {
-        let (whole, parts) = if self.split { (None, Some(lines::split(block))) } else { (Some(block), None) };
+        let (whole, parts) =
+            if self.args.has_lines() { (None, Some(lines::split(block))) } else { (Some(block), None) };
         for line in whole.into_iter().chain(parts.into_iter().flatten()) {
             if self.lines.is_multiple_of(TURN) {
                 self.look()?;
@@ -171,7 +163,7 @@ impl<'a> Pump<'a> {
         if line.len() > MAX_LINE_BYTES {
             return Ok(Some(self.too_long(number)));
         }
-        let line = if self.raw { line } else { super::encoding::trim(line) };
+        let line = if self.args.raw { line } else { super::encoding::trim(line) };
         if self.form.skips(line) {
             return Ok(None);
         }
@@ -220,7 +212,7 @@ impl<'a> Pump<'a> {
         stop: &CancellationToken,
     ) -> Result<Result<Result<Delivery, ProducerError>, Stop>, CliError> {
         let record = SendRecord {
-            partition: self.partition.or(parsed.partition.filter(|_| !self.ignore_partition)),
+            partition: self.args.partition.or(parsed.partition.filter(|_| !self.args.ignore_partition)),
             key: parsed.key.as_deref().or(self.key),
             value: parsed.value.as_deref(),
             headers,
