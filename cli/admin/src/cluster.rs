@@ -6,7 +6,7 @@ use tidemill_cli_common::{
     connect,
     error::CliError,
     global::Global,
-    table::{self, Output, Row},
+    table::{self, Output, OutputArgs, Row},
 };
 use tidemill_client::v1;
 use tidemill_types::text::escape;
@@ -17,23 +17,11 @@ use crate::cluster_init::{self, InitArgs};
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Show the cluster's health: the quorum, members, partitions without an owner and under-replicated ledgers.
-    Status {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    Status(OutputArgs),
     /// Say whether the cluster is healthy, and exit with code 1 if it is not.
-    Health {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    Health(OutputArgs),
     /// List all members with their role, state and load.
-    Members {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    Members(OutputArgs),
     /// Initialise the metadata quorum of a cluster whose roles were started by hand. Run this once.
     Init(InitArgs),
 }
@@ -41,14 +29,14 @@ pub enum ClusterCommand {
 /// Runs it.
 pub fn run(global: &Global, command: ClusterCommand) -> Result<(), CliError> {
     match command {
-        ClusterCommand::Status { output } => connect::run(global, |client| async move {
+        ClusterCommand::Status(OutputArgs { output }) => connect::run(global, |client| async move {
             let (status, problems) = crate::health::ask(&client).await?;
             print_status(output, &status, &problems)
         }),
-        ClusterCommand::Members { output } => connect::run(global, |client| async move {
+        ClusterCommand::Members(OutputArgs { output }) => connect::run(global, |client| async move {
             print_members(output, &client.admin().cluster_status().await?)
         }),
-        ClusterCommand::Health { output } => crate::health::health(global, output),
+        ClusterCommand::Health(OutputArgs { output }) => crate::health::health(global, output),
         ClusterCommand::Init(args) => cluster_init::run(global, &args),
     }
 }

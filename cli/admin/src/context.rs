@@ -11,7 +11,7 @@ use tidemill_cli_common::{
     error::{CliError, json_reason},
     global::Global,
     output,
-    table::{self, Output, Row},
+    table::{self, Output, OutputArgs, Row},
 };
 use tidemill_types::ErrorCode;
 
@@ -36,11 +36,7 @@ pub enum ContextCommand {
         name: String,
     },
     /// List the contexts, and mark the cluster that commands use.
-    List {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    List(OutputArgs),
     /// Delete a context and the credentials saved in it. On a terminal, this asks for confirmation.
     Delete {
         /// Context name.
@@ -170,7 +166,9 @@ pub fn select(global: &mut Global, name: &str) -> Result<(), CliError> {
 pub fn run(global: &Global, matches: &ArgMatches, command: ContextCommand) -> Result<(), CliError> {
     let mut all = Contexts::load()?;
     let done = match command {
-        ContextCommand::List { output } => return list(&all, global, overridden_by(global, matches), output),
+        ContextCommand::List(OutputArgs { output }) => {
+            return list(&all, global, overridden_by(global, matches), output);
+        }
         ContextCommand::Add { name } => {
             for server in &global.server {
                 tidemill_runtime::net::endpoint(server.strip_prefix("https://").unwrap_or(server))

@@ -7,7 +7,7 @@ use tidemill_cli_common::{
     error::CliError,
     global::Global,
     output,
-    table::{self, Output},
+    table::{self, OutputArgs},
 };
 use tidemill_client::{Client, v1};
 use tidemill_types::{
@@ -21,11 +21,7 @@ use crate::confirm::Sure;
 #[derive(Clone, Copy, Debug, Subcommand)]
 pub enum FeatureLevelCommand {
     /// Show the current level and the highest one that every quorum member supports.
-    Show {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    Show(OutputArgs),
     /// Raise the level to the highest one that every quorum member supports. This cannot be undone: older
     /// versions can no longer join.
     Raise {
@@ -38,7 +34,7 @@ pub enum FeatureLevelCommand {
 pub(super) fn run(global: &Global, command: FeatureLevelCommand) -> Result<(), CliError> {
     let ask = v1::GetFeatureLevelRequest::default;
     match command {
-        FeatureLevelCommand::Show { output: form } => connect::run(global, |client| async move {
+        FeatureLevelCommand::Show(OutputArgs { output: form }) => connect::run(global, |client| async move {
             let now = client.control().get_feature_level(ask()).await?;
             warn_of_wider_grants(&client, now.level).await;
             let value = json!({"level": now.level, "highest": (now.highest > 0).then_some(now.highest)});

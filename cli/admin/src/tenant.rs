@@ -8,7 +8,7 @@ use tidemill_cli_common::{
     global::Global,
     output,
     patterns::Names,
-    table::{self, Output, Row},
+    table::{self, OutputArgs, Row},
 };
 use tidemill_client::{Client, v1};
 use tidemill_types::{
@@ -25,11 +25,7 @@ pub enum TenantCommand {
     /// Create a tenant, or replace its names and limits.
     Set(SetArgs),
     /// List the tenants with their use and limits.
-    List {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    List(OutputArgs),
     /// Delete a tenant's limits. Its topics and queues stay. On a terminal, this asks for confirmation.
     Delete {
         /// Tenant name.
@@ -124,7 +120,7 @@ async fn execute(client: Client, command: TenantCommand) -> Result<(), CliError>
             })?;
             output::print(&format!("tenant {} set\n", args.name))
         }
-        TenantCommand::List { output } => {
+        TenantCommand::List(OutputArgs { output }) => {
             let rows = users.list_tenants().await?.into_iter().map(row).collect();
             table::print(output, &["NAME", "PARTITIONS", "QUEUES", "STORED"], &["TOPICS", "MANAGED"], rows)
         }

@@ -7,7 +7,7 @@ use tidemill_cli_common::{
     error::CliError,
     global::Global,
     output,
-    table::{self, Output, Row},
+    table::{self, OutputArgs, Row},
 };
 use tidemill_client::{Client, PolicyChange, v1};
 use tidemill_types::{policy::QueueType, text::escape};
@@ -32,11 +32,7 @@ pub enum VhostCommand {
         tags: Option<Vec<String>>,
     },
     /// List the stored virtual hosts. Clients can also use others.
-    List {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    List(OutputArgs),
     /// Delete a virtual host's settings and policies. Its queues and exchanges stay. On a terminal, this asks for confirmation.
     Delete {
         /// Virtual host name.
@@ -72,7 +68,7 @@ async fn execute(client: Client, command: VhostCommand) -> Result<(), CliError> 
             exchanges.change_policy(PolicyChange::SetHost(host), false).await?;
             output::print(&format!("virtual host {} set\n", escape(&name)))
         }
-        VhostCommand::List { output } => {
+        VhostCommand::List(OutputArgs { output }) => {
             let heads = ["NAME", "DEFAULT-QUEUE-TYPE", "TAGS", "DESCRIPTION"];
             table::print(output, &heads, &["MANAGED-BY"], stored().await?.iter().map(row).collect())
         }

@@ -20,7 +20,7 @@ use tidemill_cli_common::{
     error::{CliError, Exit},
     global::Global,
     output,
-    table::Output,
+    table::{Output, OutputArgs},
 };
 use tidemill_client::{Client, ClientError, ErrorCode, Mirrors, Subcode, v1};
 
@@ -76,11 +76,7 @@ pub enum ManageCommand {
         output: Output,
     },
     /// List mirrors with their state and lag.
-    List {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    List(OutputArgs),
     /// Show a mirror's problems and groups, and the state and lag of each topic. The wide format adds the partitions.
     Describe {
         /// Mirror name.
@@ -247,7 +243,7 @@ async fn execute(client: Client, command: ManageCommand, quiet: bool) -> Result<
             create(&mirrors, name, config, output).await
         }
         ManageCommand::Alter { name, settings, output } => alter(&mirrors, name, settings, output).await,
-        ManageCommand::List { output } => show::list(output, &mirrors.list().await?),
+        ManageCommand::List(OutputArgs { output }) => show::list(output, &mirrors.list().await?),
         ManageCommand::Describe { name, output } => show::describe(output, &mirrors.describe(&name).await?),
         ManageCommand::Promote(args) => promote::run(&client, args).await,
         ManageCommand::Compare(args) => compare::run(&client, args, quiet).await,

@@ -3,7 +3,13 @@
 mod show;
 
 use clap::Subcommand;
-use tidemill_cli_common::{connect, error::CliError, global::Global, output, table::Output};
+use tidemill_cli_common::{
+    connect,
+    error::CliError,
+    global::Global,
+    output,
+    table::{Output, OutputArgs},
+};
 use tidemill_client::Client;
 use tidemill_types::text::escape;
 
@@ -13,11 +19,7 @@ use crate::confirm::Confirm;
 #[derive(Debug, Subcommand)]
 pub enum TransactionCommand {
     /// List transactional ids and the state of their transactions.
-    List {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    List(OutputArgs),
     /// Show the state of a transactional id, and what its open transaction has written to.
     Describe {
         /// Transactional id.
@@ -40,7 +42,7 @@ pub enum TransactionCommand {
 pub fn run(global: &Global, command: TransactionCommand) -> Result<(), CliError> {
     connect::run(global, |client| async move {
         match command {
-            TransactionCommand::List { output } => show::list(&client, output).await,
+            TransactionCommand::List(OutputArgs { output }) => show::list(&client, output).await,
             TransactionCommand::Describe { id, output } => show::describe(&client, &id, output).await,
             TransactionCommand::Abort { id, confirm } => {
                 confirm

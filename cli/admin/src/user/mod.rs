@@ -7,7 +7,13 @@ mod settings;
 pub(crate) mod show;
 
 use clap::Subcommand;
-use tidemill_cli_common::{connect, error::CliError, global::Global, output, table::Output};
+use tidemill_cli_common::{
+    connect,
+    error::CliError,
+    global::Global,
+    output,
+    table::{Output, OutputArgs},
+};
 use tidemill_client::{Client, ErrorCode, v1};
 use tidemill_types::user::{EVERYONE, Password};
 
@@ -75,11 +81,7 @@ pub enum UserCommand {
         output: SecretOutput,
     },
     /// List the users.
-    List {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    List(OutputArgs),
     /// Show a user's identities, grants and quotas.
     Describe {
         /// User name.
@@ -116,11 +118,7 @@ pub enum UserCommand {
 #[derive(Debug, Subcommand)]
 pub enum AuthCommand {
     /// Show which user the credentials belong to, with its grants and quotas.
-    Whoami {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    Whoami(OutputArgs),
 }
 
 /// Brokers with an `auth-admin-token-file` define a user with this name. They describe it, unless a stored user has the name too,
@@ -147,7 +145,7 @@ pub fn run(global: &Global, command: UserCommand) -> Result<(), CliError> {
 
 /// Runs `tidemill auth`.
 pub fn run_auth(global: &Global, command: &AuthCommand) -> Result<(), CliError> {
-    let AuthCommand::Whoami { output } = *command;
+    let AuthCommand::Whoami(OutputArgs { output }) = *command;
     connect::run(global, |client| async move { show::caller(&client.users().whoami().await?, output) })
 }
 
@@ -252,7 +250,7 @@ async fn execute(
             let applied = apply(user.clone(), v1::CredentialAction::Generate, Some(user)).await?;
             show::with_secrets(applied, output, quiet)
         }
-        UserCommand::List { output } => show::all(&users.list().await?, output),
+        UserCommand::List(OutputArgs { output }) => show::all(&users.list().await?, output),
         UserCommand::Describe { name, output } => show::one(&users.describe(&name).await?, output),
         UserCommand::Routes { name, stopped, unowned, output } => {
             Box::pin(routes::list(&client, name.as_deref(), (stopped, unowned), output)).await
