@@ -4,7 +4,6 @@ use std::{
     fs::File,
     io::BufReader,
     path::{Path, PathBuf},
-    time::SystemTime,
 };
 
 use clap::Subcommand;
@@ -12,6 +11,7 @@ use futures::future::BoxFuture;
 use tidemill_cli_common::{
     connect,
     error::{CliError, unreadable},
+    from::now_ms,
     global::Global,
     output, progress,
     store::{StoreArgs, store_failed},
@@ -235,8 +235,7 @@ pub fn restore<'a>(
         let failed = |e: MetaError| CliError::new(RESTORE, e.to_string(), e.code());
         let cluster =
             state.cluster().ok_or_else(|| CliError::usage(RESTORE, "the backup is of an empty quorum"))?;
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        state.prepare_quorum_restore(i64::try_from(now.as_millis()).unwrap_or(0));
+        state.prepare_quorum_restore(now_ms());
         let bytes = state
             .snapshot()
             .encode()

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
-use tidemill_cli_common::{connect::failed, error::CliError, output, table};
+use tidemill_cli_common::{connect::failed, error::CliError, json::Text, output, table};
 use tidemill_client::{Queues, Settlement, v1};
 use tidemill_types::{ErrorCode, units::parse_duration};
 
@@ -113,19 +112,13 @@ fn table_of(messages: &[v1::QueueMessage]) -> String {
     table::columns(&heads[..columns], messages.iter().map(row).collect())
 }
 
-/// A string if the bytes are UTF-8, otherwise `{"base64": "..."}`, as in `consume -o json`.
-fn text(bytes: &[u8]) -> Value {
-    std::str::from_utf8(bytes)
-        .map_or_else(|_| json!({ "base64": STANDARD.encode(bytes) }), |text| json!(text))
-}
-
 pub(super) fn json_of(m: &v1::QueueMessage) -> Value {
-    let header = |h: &v1::Header| json!({ "key": h.key, "value": h.value.as_deref().map(text) });
+    let header = |h: &v1::Header| json!({ "key": h.key, "value": h.value.as_deref().map(Text) });
     json!({
         "id": m.id,
         "receipt": m.receipt,
-        "key": m.key.as_deref().map(text),
-        "body": text(&m.body),
+        "key": m.key.as_deref().map(Text),
+        "body": Text(&m.body),
         "headers": m.headers.iter().map(header).collect::<Vec<_>>(),
         "deliveries": m.deliveries,
         "priority": m.priority,

@@ -1,12 +1,10 @@
 //! Prints users.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use tidemill_cli_common::{
     error::CliError,
-    output,
+    output, progress,
     table::{self, Output, Row},
 };
 use tidemill_client::v1::{self, user_identity::Kind};
@@ -79,10 +77,8 @@ pub(super) fn caller(me: &v1::WhoAmIResponse, form: Output) -> Result<(), CliErr
         + &field("Grants", &me.grants)
         + &field("Quotas", &quotas(me.quotas));
     // The formatter fails beyond the year 9999.
-    let expires = u64::try_from(me.expires_ms).ok().filter(|ms| (1..253_402_300_800_000).contains(ms));
-    if let Some(ms) = expires {
-        let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms));
-        text += &field("Expires", &[time.to_string()]);
+    if (1..253_402_300_800_000).contains(&me.expires_ms) {
+        text += &field("Expires", &[progress::time(me.expires_ms)]);
     }
     let value = json!({
         "name": me.name,
