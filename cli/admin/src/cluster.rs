@@ -168,7 +168,7 @@ fn repairs_text(s: &v1::ClusterStatusResponse) -> String {
         None => "repairs:                   unknown, the quorum leader is unreachable\n".to_owned(),
         Some(r) if r.ledgers == 0 => "repairs:                   nothing to do\n".to_owned(),
         Some(r) => {
-            let age = age(s.quorum_time_ms, r.oldest_ms);
+            let age = short(s.quorum_time_ms - r.oldest_ms);
             let eta = match r.eta_ms {
                 ms if ms < 0 => "not known yet".to_owned(),
                 ms => short(ms),
@@ -206,10 +206,6 @@ fn repairs_text(s: &v1::ClusterStatusResponse) -> String {
         text.push_str(&format!("  {} ({}) is {state}: {needed}\n", escape(&m.name), m.id));
     }
     text
-}
-
-fn age(now_ms: i64, since_ms: i64) -> String {
-    short((now_ms - since_ms).max(0))
 }
 
 fn short(ms: i64) -> String {

@@ -22,7 +22,7 @@ pub fn run<F>(global: &Global, command: impl FnOnce(Client) -> F) -> Result<(), 
 where
     F: Future<Output = Result<(), CliError>>,
 {
-    run_without_client(global, connected(global, command))
+    run_without_client(global, async { command(open(global).await?).await })
 }
 
 /// As [`run`], for a command that talks to others than brokers.
@@ -127,13 +127,6 @@ fn watch(tokens: Vec<CancellationToken>) -> Result<(), CliError> {
         std::process::exit(i32::from(Exit::Interrupted as u8));
     });
     Ok(())
-}
-
-async fn connected<F>(global: &Global, command: impl FnOnce(Client) -> F) -> Result<(), CliError>
-where
-    F: Future<Output = Result<(), CliError>>,
-{
-    command(open(global).await?).await
 }
 
 /// A client of its own, which has talked to a broker.

@@ -271,8 +271,8 @@ fn manage(global: &Global, command: ManageCommand) -> Result<(), CliError> {
 /// Runs `tidemill mirror`.
 pub fn run(global: &Global, command: MirrorCommand) -> Result<(), CliError> {
     match command {
-        MirrorCommand::Check(args) => check::run(global, &args),
-        MirrorCommand::Import(args) => import::run(global, &args),
+        MirrorCommand::Check(args) => connect::run_without_client(global, check::run(global, &args)),
+        MirrorCommand::Import(args) => connect::run_without_client(global, import::run(global, &args)),
         MirrorCommand::Manage(command) => manage(global, *command),
     }
 }

@@ -76,6 +76,6 @@ pub fn run(global: &Global, command: SchemaCommand) -> Result<(), CliError> {
         SchemaCommand::Config(args) => connect::run(global, |client| settings::run(client, args)),
         SchemaCommand::Delete(args) => connect::run(global, |client| delete::run(client, args)),
         SchemaCommand::Erase(args) => delete::erase(global, &args),
-        SchemaCommand::Import(args) => import::run(global, *args),
+        SchemaCommand::Import(args) => connect::run_without_client(global, import::run(global, *args)),
     }
 }

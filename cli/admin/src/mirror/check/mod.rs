@@ -16,7 +16,6 @@ use std::{
 use clap::Args;
 use serde_json::json;
 use tidemill_cli_common::{
-    connect,
     error::{CliError, Exit},
     global::Global,
     progress::Progress,
@@ -133,7 +132,7 @@ async fn examine(source: SourceConfig, global: &Global, args: &CheckArgs) -> Res
     })
 }
 
-async fn execute(global: &Global, args: &CheckArgs) -> Result<(), CliError> {
+pub(super) async fn run(global: &Global, args: &CheckArgs) -> Result<(), CliError> {
     let Report { cluster, topics, groups, users, schemas, records, findings } =
         examine(args.source.config()?, global, args).await.map_err(|e| unreadable_source(&e))?;
     let (blockers, warnings) = (findings.count(Severity::Blocker), findings.count(Severity::Warning));
@@ -151,8 +150,4 @@ async fn execute(global: &Global, args: &CheckArgs) -> Result<(), CliError> {
     });
     table::object(args.output, &cluster, &lines.join("\n"), &value)?;
     if blockers > 0 || args.strict && warnings > 0 { Err(CliError::quiet(Exit::Conflict)) } else { Ok(()) }
-}
-
-pub(super) fn run(global: &Global, args: &CheckArgs) -> Result<(), CliError> {
-    connect::run_without_client(global, execute(global, args))
 }

@@ -198,7 +198,7 @@ async fn import(
     table::print(args.output, &["USER", "RESULT", "PASSWORD"], &["GRANTS"], rows.collect())
 }
 
-async fn execute(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
+pub(super) async fn run(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
     let (passwords, mut findings) = (read_passwords(args)?, Findings::default());
     let mut verifier = None;
     let (mut users, topics) = if args.file.is_empty() {
@@ -243,8 +243,4 @@ async fn execute(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
         findings.add(Severity::Warning, "TopicSkipped", "", message);
     }
     import(global, args, users, findings).await
-}
-
-pub(super) fn run(global: &Global, args: &ImportArgs) -> Result<(), CliError> {
-    connect::run_without_client(global, execute(global, args))
 }

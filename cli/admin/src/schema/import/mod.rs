@@ -73,7 +73,7 @@ pub(crate) async fn read(login: &RegistryLogin) -> Result<RegistrySnapshot, CliE
     registry.read_all().await.map_err(failed)
 }
 
-async fn execute(global: &Global, args: SchemaImportArgs) -> Result<(), CliError> {
+pub(super) async fn run(global: &Global, args: SchemaImportArgs) -> Result<(), CliError> {
     let login = RegistryLogin {
         url: args.from,
         ca_file: args.from_ca_file,
@@ -115,8 +115,4 @@ async fn execute(global: &Global, args: SchemaImportArgs) -> Result<(), CliError
             .help("fix these problems, or import the rest with --partial"));
     }
     Ok(())
-}
-
-pub(crate) fn run(global: &Global, args: SchemaImportArgs) -> Result<(), CliError> {
-    connect::run_without_client(global, Box::pin(execute(global, args)))
 }
