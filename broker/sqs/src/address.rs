@@ -63,12 +63,17 @@ pub(crate) fn name_in_url(url: &str) -> Result<&str> {
     })
 }
 
-/// The queue that `arn:PARTITION:sqs:REGION:ACCOUNT:NAME` refers to.
-pub(crate) fn name_in_arn(arn: &str) -> Option<&str> {
+/// What follows `arn:PARTITION:SERVICE:REGION:ACCOUNT:`.
+pub(crate) fn resource<'a>(service: &str, arn: &'a str) -> Option<&'a str> {
     match arn.splitn(6, ':').collect::<Vec<_>>()[..] {
-        ["arn", _, "sqs", _, _, name] if !name.is_empty() && arn.len() <= 512 => Some(name),
+        ["arn", _, own, _, _, resource] if own == service => Some(resource),
         _ => None,
     }
+}
+
+/// The queue that `arn:PARTITION:sqs:REGION:ACCOUNT:NAME` refers to.
+pub(crate) fn name_in_arn(arn: &str) -> Option<&str> {
+    resource("sqs", arn).filter(|name| !name.is_empty() && arn.len() <= 512)
 }
 
 /// Checks the name of a new queue.

@@ -4,30 +4,22 @@ use tidemill_broker_core::{api::exchanges::ExchangeName, quoted};
 use tidemill_types::GroupName;
 
 use crate::{
-    address::Endpoint,
+    address::{Endpoint, resource},
     error::{Result, SqsError},
     params::Params,
 };
 
-/// What follows `arn:PARTITION:sns:REGION:ACCOUNT:`.
-fn resource(arn: &str) -> Option<&str> {
-    match arn.splitn(6, ':').collect::<Vec<_>>()[..] {
-        ["arn", _, "sns", _, _, resource] => Some(resource),
-        _ => None,
-    }
-}
-
 /// The topic that the parameter `name` refers to.
 pub(super) fn topic(params: &mut Params, name: &str) -> Result<ExchangeName> {
     let arn = params.required(name)?;
-    let topic = resource(&arn).and_then(|topic| ExchangeName::new(topic).ok());
+    let topic = resource("sns", &arn).and_then(|topic| ExchangeName::new(topic).ok());
     topic.ok_or_else(|| SqsError::invalid(name, quoted(&arn), "Must be arn:aws:sns:REGION:ACCOUNT:TOPIC"))
 }
 
 /// The topic and the queue that the parameter `SubscriptionArn` refers to.
 pub(super) fn subscription(params: &mut Params) -> Result<(ExchangeName, GroupName)> {
     let arn = params.required("SubscriptionArn")?;
-    let ends = resource(&arn)
+    let ends = resource("sns", &arn)
         .and_then(|resource| resource.split_once(':'))
         .and_then(|(topic, queue)| ExchangeName::new(topic).ok().zip(GroupName::new(queue).ok()));
     ends.ok_or_else(|| {

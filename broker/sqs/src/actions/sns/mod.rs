@@ -10,10 +10,8 @@ mod subscriptions;
 mod tags;
 mod topics;
 
-use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use futures::future::BoxFuture;
 use serde_json::Value;
-use tidemill_broker_core::quoted;
 
 use super::Call;
 use crate::{
@@ -44,17 +42,4 @@ pub(super) fn run<'a>(call: &'a Call, action: SnsAction, p: &'a mut Params) -> B
         };
         output.map_err(SqsError::for_sns)
     })
-}
-
-/// The position in the parameter `NextToken`, which is empty for the first page.
-fn read_token(params: &mut Params) -> Result<Vec<u8>> {
-    let token = params.string("NextToken")?.unwrap_or_default();
-    BASE64_URL_SAFE_NO_PAD.decode(&token).map_err(|_| {
-        SqsError::invalid("NextToken", quoted(&token), "Must be the token of an earlier response")
-    })
-}
-
-/// Null after the last page.
-fn token(position: &[u8]) -> Value {
-    if position.is_empty() { Value::Null } else { BASE64_URL_SAFE_NO_PAD.encode(position).into() }
 }

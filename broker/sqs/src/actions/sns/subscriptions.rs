@@ -10,10 +10,14 @@ use tidemill_types::GroupName;
 use super::{
     arn,
     attributes::{self, PROTOCOL},
-    read_token, token, topics,
+    topics,
 };
 use crate::{
-    actions::{Call, object},
+    actions::{
+        Call,
+        list::{read_token, token},
+        object,
+    },
     address::ACCOUNT,
     error::{Kind, Result, SqsError},
     params::Params,

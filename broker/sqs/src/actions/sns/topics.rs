@@ -14,9 +14,13 @@ use tidemill_types::{
     user::{Permission, ResourceKind},
 };
 
-use super::{arn, attributes, read_token, tags, token};
+use super::{arn, attributes, tags};
 use crate::{
-    actions::{Call, object},
+    actions::{
+        Call,
+        list::{read_token, token},
+        object,
+    },
     address::{ACCOUNT, FIFO_SUFFIX},
     error::{Kind, Result, SqsError},
     params::Params,
