@@ -14,12 +14,7 @@ pub(super) fn image(input: &Input<'_>) -> String {
     // The status first: an image that somebody sets on the quorum's set by hand does not speak for the Cluster.
     let noted = input.cluster.status.as_ref().and_then(|status| status.image.clone());
     let running = noted.or_else(|| Some(live?.pointer(IMAGE)?.as_str()?.to_owned()));
-    match (&spec.image, &spec.version, running) {
-        (Some(image), _, _) => image.clone(),
-        (None, Some(version), _) => format!("{}:{version}", input.repository),
-        (None, None, Some(running)) => running,
-        (None, None, None) => input.default_image.to_owned(),
-    }
+    spec.named_image(input.repository).or(running).unwrap_or_else(|| input.default_image.to_owned())
 }
 
 /// The architectures of the operator's image when the Cluster was created. A Cluster without that record gets none, because its

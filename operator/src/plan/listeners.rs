@@ -65,7 +65,7 @@ fn external_problem(spec: &ClusterSpec, listener: &Listener, external: &External
     let shared = external.type_ == ExternalType::ClusterIp;
     let routed = external.gateway.is_some();
     let has_tls =
-        super::security::implies_tls(spec) || spec.tls.as_ref().is_some_and(|tls| tls.internal == Some(true));
+        crate::stage::implies_tls(spec) || spec.tls.as_ref().is_some_and(|tls| tls.internal == Some(true));
     let last_port = external.advertised_port.unwrap_or(listener.port) + spec.brokers.replicas;
     let host_per_broker = external.advertised_host.as_ref().is_some_and(|host| host.contains("{id}"));
     [

@@ -53,14 +53,7 @@ fn is_plain(part: &str) -> bool {
 /// Once brokers have used a bucket, it may hold the only copy of records. Before that, a mistyped one can be removed.
 pub(super) fn check_unchanged(input: &Input<'_>) -> Result<(), String> {
     let used = input.cluster.status.as_ref().and_then(|status| status.offload_url.as_ref());
-    match used {
-        Some(url) if input.cluster.spec.offload.as_ref().is_none_or(|offload| offload.url() != *url) => {
-            Err(format!(
-                "spec.offload: cannot be removed or moved, because offloaded records are stored in {url}"
-            ))
-        }
-        _ => Ok(()),
-    }
+    used.map_or(Ok(()), |url| input.cluster.spec.keeps_bucket(url))
 }
 
 /// The bucket of the spec, if a broker has reached it.

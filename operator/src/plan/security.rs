@@ -5,7 +5,7 @@
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use tidemill_crd::{
     ClusterSpec, ConditionChange, Duration,
-    cluster::{Security, SecurityStatus, Tls},
+    cluster::{Security, SecurityStatus},
 };
 use tidemill_types::user::Grant;
 
@@ -13,7 +13,7 @@ use super::{Draft, Input, kept};
 use crate::{
     names::{Role, TRUST_SUFFIX},
     observe::{CaProblem, CertificatesView, Observed, PublicCertificate, RotationView},
-    stage::{Protection, Stage},
+    stage::{Protection, Stage, implies_tls},
 };
 
 const DAY: u64 = 86_400;
@@ -41,12 +41,6 @@ pub fn certificate_lifetime(spec: &ClusterSpec) -> u64 {
 pub fn rotation_delay(spec: &ClusterSpec) -> u64 {
     let delay = spec.tls.as_ref().and_then(|tls| tls.rotation_delay.as_ref());
     delay.map_or(300, |delay| seconds(delay, &DELAYS).unwrap_or(*DELAYS.end()))
-}
-
-/// Whether the spec has a setting that works only with internal TLS.
-pub(super) fn implies_tls(spec: &ClusterSpec) -> bool {
-    let supplied = |tls: &Tls| tls.ca.is_some() || tls.secret_name.is_some() || tls.issuer_ref.is_some();
-    spec.security.is_some() || spec.tls.as_ref().is_some_and(supplied)
 }
 
 /// Returns the first problem, which starts with its field.
@@ -104,7 +98,7 @@ pub fn needs_certificates(stage: Stage, observed: &Observed) -> bool {
 fn goal(input: &Input<'_>) -> Protection {
     let spec = &input.cluster.spec;
     let status = input.cluster.status.as_ref();
-    let by_default = || match present(input.observed).into_iter().max() {
+    let by_default = match present(input.observed).into_iter().max() {
         Some(highest) => highest == Stage::Required,
         // An existing Cluster has lost all its StatefulSets and pods.
         None if status.is_some_and(|s| s.image.is_some()) => {
@@ -113,13 +107,7 @@ fn goal(input: &Input<'_>) -> Protection {
         // The name of another image does not tell whether it supports TLS. The default image is the operator's own.
         None => kept::image(input) == input.default_image,
     };
-    let on = implies_tls(spec) || spec.tls.as_ref().and_then(|tls| tls.internal).unwrap_or_else(by_default);
-    let auth = match &spec.security {
-        None => Stage::Off,
-        Some(security) if security.open_listeners => Stage::Optional,
-        Some(_) => Stage::Required,
-    };
-    Protection { internal: if on { Stage::Required } else { Stage::Off }, auth }
+    Protection::goal(spec, by_default)
 }
 
 /// The stages of the pod templates: as close to the goal as is safe beside the pods that exist.

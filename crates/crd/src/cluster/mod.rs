@@ -4,6 +4,7 @@
 
 mod backups;
 mod defaults;
+mod lasting;
 mod listener;
 mod mirror_source;
 mod node_replacement;

@@ -176,7 +176,8 @@ fn grants(user: &User, delegation: Option<&Delegation>, problems: &mut Problems)
 
 impl Delegation {
     /// Its grants and denials. An invalid grant covers nothing, and with an invalid denial no grant does.
-    pub(crate) fn parsed_grants(&self) -> Vec<Grant> {
+    #[must_use]
+    pub fn parsed_grants(&self) -> Vec<Grant> {
         let lacks_denial =
             self.grants.iter().any(|text| Grant::resembles_denial(text) && Grant::parse(text).is_err());
         let parsed = self.grants.iter().filter_map(|text| Grant::parse(text).ok()).flatten();
