@@ -11,8 +11,6 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, v1};
 use tidemill_types::text::escape;
 
-use crate::cells::{known, or_dash};
-
 /// Most ledgers that one call returns.
 const PAGE: u32 = 1_000;
 
@@ -125,6 +123,10 @@ async fn all(client: &Client, topic: String, partition: Option<u32>) -> Result<V
     }
 }
 
+fn end(l: &v1::Ledger) -> String {
+    l.last_entry.map_or_else(|| "-".to_owned(), |e| e.to_string())
+}
+
 fn under(l: &v1::Ledger) -> bool {
     l.unchecked || l.fragments.iter().any(|f| !f.under.is_empty())
 }
@@ -137,10 +139,10 @@ fn columns(l: &v1::Ledger) -> Vec<String> {
         l.id.to_string(),
         format!("{}/{}", l.topic, l.partition),
         l.state.clone(),
-        or_dash(known(l.base_offset)),
-        or_dash(l.last_entry),
-        or_dash(l.records),
-        or_dash(l.length),
+        if l.base_offset < 0 { "-".to_owned() } else { l.base_offset.to_string() },
+        end(l),
+        l.records.map_or_else(|| "-".to_owned(), |r| r.to_string()),
+        l.length.map_or_else(|| "-".to_owned(), |r| r.to_string()),
         match copies {
             0 => "0 (offloaded)".to_owned(),
             _ if under(l) => format!("{copies} (to be checked)"),
@@ -202,7 +204,7 @@ fn text(l: &v1::Ledger) -> String {
         l.epoch,
         l.state,
         l.ack_quorum,
-        or_dash(l.last_entry),
+        end(l),
         l.unchecked,
         repair(l),
         l.version,

@@ -5,7 +5,6 @@ mod backup_folder;
 mod backup_stream;
 pub mod bookie_drain;
 pub mod bookie_inspect;
-mod cells;
 pub mod cluster;
 mod cluster_init;
 mod confirm;

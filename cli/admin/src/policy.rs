@@ -19,11 +19,7 @@ use tidemill_types::{
     text::escape,
 };
 
-use crate::{
-    cells::{or_dash, present},
-    confirm::Confirm,
-    newly_stopped::StoppedBefore,
-};
+use crate::{confirm::Confirm, newly_stopped::StoppedBefore};
 
 /// Below `tidemill policy`.
 #[derive(Debug, Subcommand)]
@@ -185,12 +181,16 @@ fn joined(pairs: &HashMap<String, String>) -> String {
     sorted(pairs).iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
 }
 
+pub(crate) fn non_empty(text: &str) -> Option<&str> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
 fn row(policy: &v1::Policy) -> Row {
     let kind = if policy.operator_policy { "operator" } else { "regular" };
     let (priority, definition) = (policy.priority.to_string(), joined(&policy.definition));
     let columns: [&str; 7] =
         [&policy.name, &policy.virtual_host, kind, &policy.pattern, &policy.apply_to, &priority, &definition];
-    let wide = [crate::owner::user(policy.owner.as_ref()), present(&policy.managed_by)];
+    let wide = [crate::owner::user(policy.owner.as_ref()), non_empty(&policy.managed_by)];
     let mut json = json!({
         "name": policy.name,
         "vhost": policy.virtual_host,
@@ -199,13 +199,13 @@ fn row(policy: &v1::Policy) -> Row {
         "applyTo": policy.apply_to,
         "priority": policy.priority,
         "definition": sorted(&policy.definition),
-        "managedBy": present(&policy.managed_by),
+        "managedBy": non_empty(&policy.managed_by),
     });
     crate::owner::add_to(&mut json, policy.owner.as_ref());
     Row {
         name: policy.name.clone(),
         columns: columns.map(str::to_owned).into(),
-        wide: wide.map(or_dash).into(),
+        wide: wide.map(|text| text.unwrap_or("-").to_owned()).into(),
         json,
     }
 }
@@ -213,8 +213,8 @@ fn row(policy: &v1::Policy) -> Row {
 /// Adds the policies of a queue or an exchange to its object, if it has any.
 pub(crate) fn add_to(object: &mut Value, applied: Option<&v1::AppliedPolicies>) {
     let Some(applied) = applied else { return };
-    object["policy"] = json!(present(&applied.policy));
-    object["operatorPolicy"] = json!(present(&applied.operator_policy));
+    object["policy"] = json!(non_empty(&applied.policy));
+    object["operatorPolicy"] = json!(non_empty(&applied.operator_policy));
     object["policyDefinition"] = json!(sorted(&applied.definition));
     object["policySettings"] = json!(sorted(&applied.settings));
 }
@@ -228,5 +228,8 @@ pub(crate) fn lines(applied: Option<&v1::AppliedPolicies>) -> String {
         ("policy definition", &joined(&applied.definition)),
         ("settings from policies", &joined(&applied.settings)),
     ];
-    lines.iter().filter_map(|(label, text)| Some(format!("{label}: {}\n", escape(present(text)?)))).collect()
+    lines
+        .iter()
+        .filter_map(|(label, text)| Some(format!("{label}: {}\n", escape(non_empty(text)?))))
+        .collect()
 }

@@ -12,10 +12,7 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, PolicyChange, v1};
 use tidemill_types::{policy::QueueType, text::escape};
 
-use crate::{
-    cells::{or_dash, present},
-    confirm::Confirm,
-};
+use crate::{confirm::Confirm, policy::non_empty};
 
 /// Below `tidemill vhost`.
 #[derive(Debug, Subcommand)]
@@ -90,7 +87,7 @@ async fn execute(client: Client, command: VhostCommand) -> Result<(), CliError> 
 }
 
 fn row(host: &v1::VirtualHost) -> Row {
-    let cell = |text: &String| or_dash(present(text));
+    let cell = |text: &String| non_empty(text).unwrap_or("-").to_owned();
     Row {
         name: host.name.clone(),
         columns: [&host.name, &host.default_queue_type, &host.tags.join(","), &host.description]
@@ -102,7 +99,7 @@ fn row(host: &v1::VirtualHost) -> Row {
             "defaultQueueType": host.default_queue_type,
             "tags": host.tags,
             "description": host.description,
-            "managedBy": present(&host.managed_by),
+            "managedBy": non_empty(&host.managed_by),
         }),
     }
 }

@@ -13,7 +13,6 @@ use tidemill_crd::exchange::OnRefusal;
 use tidemill_types::{exchange::Binding, text::escape};
 
 use crate::{
-    cells::{fields, or_dash, present},
     declared_name::{self, DeclaredName},
     owner,
 };
@@ -48,6 +47,10 @@ pub(crate) async fn fetch_bindings(
     Ok(all)
 }
 
+fn or_dash(text: &str) -> String {
+    if text.is_empty() { "-" } else { text }.to_owned()
+}
+
 fn declared(exchange: &v1::Exchange) -> Option<DeclaredName> {
     DeclaredName::of(&exchange.name, |key| exchange.config.as_ref()?.settings.get(key))
 }
@@ -67,14 +70,14 @@ fn row(exchange: &v1::Exchange) -> Row {
             exchange.name.clone(),
             config.kind.clone(),
             exchange.bindings.to_string(),
-            or_dash(present(&config.alternate)),
+            or_dash(&config.alternate),
         ],
-        wide: vec![config.internal.to_string(), or_dash(owner.and_then(present))],
+        wide: vec![config.internal.to_string(), or_dash(owner.unwrap_or_default())],
         json: json!({
             "name": exchange.name,
             "type": config.kind,
-            "alternate": present(&config.alternate),
-            "delayHeader": present(&config.delay_header),
+            "alternate": (!config.alternate.is_empty()).then_some(&config.alternate),
+            "delayHeader": (!config.delay_header.is_empty()).then_some(&config.delay_header),
             "internal": config.internal,
             "autoDelete": config.auto_delete,
             "onRefusal": OnRefusal::of(&config).as_str(),
@@ -119,10 +122,10 @@ fn binding_row((binding, claim, owner): &Listed) -> Row {
         columns: vec![
             binding.source.to_string(),
             binding.destination.to_string(),
-            or_dash(present(&binding.key)),
-            or_dash(present(&binding.filter.to_string())),
+            or_dash(&binding.key),
+            or_dash(&binding.filter.to_string()),
         ],
-        wide: vec![or_dash(claim.as_deref().and_then(present))],
+        wide: vec![or_dash(claim.as_deref().unwrap_or_default())],
         json,
     }
 }
@@ -161,17 +164,19 @@ pub(crate) async fn describe(
     exchange: &v1::Exchange,
 ) -> Result<(), CliError> {
     let config = exchange.config.clone().unwrap_or_default();
-    let mut text = fields(&[
+    let lines = [
         ("name", exchange.name.clone()),
         ("type", config.kind.clone()),
-        ("alternate", or_dash(present(&config.alternate))),
-        ("delay header", or_dash(present(&config.delay_header))),
+        ("alternate", or_dash(&config.alternate)),
+        ("delay header", or_dash(&config.delay_header)),
         ("internal", config.internal.to_string()),
         ("auto-delete", config.auto_delete.to_string()),
         ("on refusal", OnRefusal::of(&config).as_str().to_owned()),
-        ("claimed by", or_dash(exchange.claim.as_ref().and_then(|claim| present(&claim.owner)))),
+        ("claimed by", or_dash(exchange.claim.as_ref().map_or("", |claim| claim.owner.as_str()))),
         ("bindings", exchange.bindings.to_string()),
-    ]);
+    ];
+    let mut text: String =
+        lines.iter().map(|(label, value)| format!("{label}: {}\n", escape(value))).collect();
     if let Some(name) = config.settings.get(tidemill_types::exchange::HASH_HEADER) {
         text.push_str(&format!("hash header: {}\n", escape(name)));
     }

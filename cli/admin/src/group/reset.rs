@@ -10,10 +10,7 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, ErrorCode, ResetTo, Start};
 
 use super::retention;
-use crate::{
-    cells::{known, or_dash},
-    confirm::Confirm,
-};
+use crate::confirm::Confirm;
 
 /// Partitions listed before the question.
 const LISTED: usize = 20;
@@ -81,11 +78,12 @@ async fn change(
             _ => failed(&e),
         })
     };
+    let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };
     if execute && confirm.is_needed() {
         let mut lost = reset(false).await?.changes;
         lost.retain(|change| change.from >= 0 && change.from != change.to);
         for c in lost.iter().take(LISTED) {
-            output::note(&format!("{}/{}: {} -> {}", c.topic, c.partition, c.from, or_dash(known(c.to))));
+            output::note(&format!("{}/{}: {} -> {}", c.topic, c.partition, c.from, known(c.to)));
         }
         if !lost.is_empty() {
             let verb = if matches!(to, ResetTo::Remove) { "deletes" } else { "replaces" };
@@ -93,20 +91,16 @@ async fn change(
         }
     }
     let done = reset(execute).await?;
+    let or_null = |n: i64| (n >= 0).then_some(n);
     let rows = done
         .changes
         .iter()
         .map(|c| Row {
             name: format!("{}/{}", c.topic, c.partition),
-            columns: vec![
-                c.topic.clone(),
-                c.partition.to_string(),
-                or_dash(known(c.from)),
-                or_dash(known(c.to)),
-            ],
+            columns: vec![c.topic.clone(), c.partition.to_string(), known(c.from), known(c.to)],
             wide: Vec::new(),
             json: json!({
-                "topic": c.topic, "partition": c.partition, "from": known(c.from), "to": known(c.to),
+                "topic": c.topic, "partition": c.partition, "from": or_null(c.from), "to": or_null(c.to),
                 "executed": done.executed,
             }),
         })

@@ -13,10 +13,7 @@ use tidemill_client::{Client, v1};
 use tidemill_types::text::escape;
 
 use super::retention;
-use crate::{
-    cells::{known, or_dash, present},
-    queue,
-};
+use crate::queue;
 
 /// Queues that `list` describes at once.
 const CONCURRENCY: usize = 16;
@@ -76,6 +73,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
     let config = client.groups().config(name).await?.map(|(config, _)| config);
     let is_queue = config.as_ref().is_some_and(retention::is_queue);
     let retention = retention::shown(config.as_ref(), d.declaration.as_ref());
+    let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };
     let mut lag =
         (!d.offsets.is_empty()).then(|| d.offsets.iter().map(|o| o.lag.max(0).unsigned_abs()).sum());
     if is_queue {
@@ -89,10 +87,10 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
             vec![
                 o.topic.clone(),
                 o.partition.to_string(),
-                or_dash(known(o.committed)),
-                or_dash(known(o.log_end)),
-                or_dash(known(o.lag)),
-                or_dash(present(&o.member)),
+                known(o.committed),
+                known(o.log_end),
+                known(o.lag),
+                if o.member.is_empty() { "-".to_owned() } else { o.member.clone() },
             ]
         })
         .collect();
@@ -102,7 +100,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
         .map(|m| {
             vec![
                 m.id.clone(),
-                or_dash(present(&m.instance)),
+                if m.instance.is_empty() { "-".to_owned() } else { m.instance.clone() },
                 m.epoch.to_string(),
                 m.assigned.len().to_string(),
                 m.revoking.len().to_string(),
@@ -140,6 +138,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
     let parts = |all: &[v1::AssignedPartition]| -> Vec<Value> {
         all.iter().map(|p| json!({"topic": p.topic, "partition": p.partition})).collect()
     };
+    let or_null = |n: i64| (n >= 0).then_some(n);
     let value = json!({
         "name": s.name, "state": s.state, "assignor": s.assignor, "epoch": s.epoch,
         "coordinator": s.coordinator, "lag": total, "offsetsRetentionMs": retention.and_then(|(_, ms)| ms),
@@ -148,8 +147,8 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
             "assigned": parts(&m.assigned), "revoking": parts(&m.revoking), "target": parts(&m.target),
         })).collect::<Vec<_>>(),
         "offsets": d.offsets.iter().map(|o| json!({
-            "topic": o.topic, "partition": o.partition, "committed": known(o.committed),
-            "logStart": known(o.log_start), "logEnd": known(o.log_end), "lag": known(o.lag),
+            "topic": o.topic, "partition": o.partition, "committed": or_null(o.committed),
+            "logStart": or_null(o.log_start), "logEnd": or_null(o.log_end), "lag": or_null(o.lag),
             "member": o.member, "commitTimeMs": o.commit_time_ms, "metadata": o.metadata,
         })).collect::<Vec<_>>(),
     });

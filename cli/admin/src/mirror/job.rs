@@ -8,7 +8,6 @@ use tidemill_cli_common::{connect::failed, error::CliError, output, table};
 use tidemill_client::{ClientError, ErrorCode, MirrorEvents, v1};
 
 use super::show::offsets;
-use crate::cells::{or_dash, present};
 
 /// Everything that a job has reported.
 #[derive(Default)]
@@ -80,14 +79,9 @@ impl Report {
         if self.offsets.is_empty() {
             return String::new();
         }
+        let cell = |offset: Option<i64>| offset.map_or_else(|| "-".to_owned(), |offset| offset.to_string());
         let row = |o: &v1::MirrorToolOffset| {
-            vec![
-                o.group.clone(),
-                o.topic.clone(),
-                o.partition.to_string(),
-                or_dash(o.here),
-                or_dash(o.source),
-            ]
+            vec![o.group.clone(), o.topic.clone(), o.partition.to_string(), cell(o.here), cell(o.source)]
         };
         let heads = ["GROUP", "TOPIC", "PARTITION", "HERE", "SOURCE"];
         format!("\n{}", table::columns(&heads, self.offsets.iter().map(row).collect()))
@@ -95,7 +89,8 @@ impl Report {
 
     pub(super) fn json(&self, topic: fn(&v1::MirrorToolTopic) -> Value) -> Value {
         let finding = |f: &v1::MirrorToolFinding| {
-            let (severity, topic) = (if f.is_error { "error" } else { "warning" }, present(&f.topic));
+            let (severity, topic) =
+                (if f.is_error { "error" } else { "warning" }, Some(&f.topic).filter(|t| !t.is_empty()));
             json!({"severity": severity, "reason": f.reason, "topic": topic, "message": f.message})
         };
         let offset = |o: &v1::MirrorToolOffset| {

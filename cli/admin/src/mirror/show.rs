@@ -11,9 +11,10 @@ use tidemill_cli_common::{
 };
 use tidemill_client::v1;
 use tidemill_crd::plan::mirror_verdict;
-use tidemill_types::units::{format_millis, format_size};
-
-use crate::cells::{fields, or_dash, present};
+use tidemill_types::{
+    text::escape,
+    units::{format_millis, format_size},
+};
 
 pub(crate) const HEADS: [&str; 9] =
     ["NAME", "SOURCE", "READY", "REASON", "MIRRORING", "STOPPED", "PROMOTED", "LAG", "LAG-OFFSETS"];
@@ -21,6 +22,14 @@ pub(crate) const WIDE_HEADS: [&str; 4] = ["PROMOTING", "PROBLEMS", "SOURCE-CLUST
 const TOPIC_HEADS: [&str; 7] = ["TOPIC", "STATE", "PARTITIONS", "LAG", "LAG-OFFSETS", "LOST", "PROMOTION"];
 const GROUP_HEADS: [&str; 5] = ["GROUP", "KIND", "OFFSETS", "ACTIVE-AT-SOURCE", "TOPICS"];
 const PARTITION_HEADS: [&str; 5] = ["TOPIC", "PARTITION", "END", "LAG", "LAG-OFFSETS"];
+
+fn present(text: &str) -> Option<&str> {
+    (!text.is_empty()).then_some(text)
+}
+
+fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
 
 fn lag(ms: u64) -> String {
     span(Duration::from_millis(ms))
@@ -230,7 +239,7 @@ fn header(mirror: &v1::Mirror, status: &v1::MirrorStatus) -> String {
         let side = if status.lag_within_limit { "within" } else { "above" };
         format!("{}, {} ({side} the limit)", lag(status.lag_ms), offsets(status.lag_offsets))
     });
-    fields(&[
+    let lines = [
         ("name", mirror.name.clone()),
         ("ready", format!("{} ({})", status.ready, verdict.message)),
         ("source", config.source),
@@ -243,7 +252,8 @@ fn header(mirror: &v1::Mirror, status: &v1::MirrorStatus) -> String {
         ("max lag", or_dash(config.max_lag_ms.map(format_millis))),
         ("bytes per second", config.bytes_per_second.map_or_else(|| "unlimited".to_owned(), format_size)),
         ("claimed by", or_dash(mirror.claim.as_ref().map(|claim| &claim.owner))),
-    ])
+    ];
+    lines.iter().map(|(label, value)| format!("{label}: {}\n", escape(value))).collect()
 }
 
 /// Prints a mirror with its topics, groups and problems.

@@ -13,10 +13,7 @@ use tidemill_cli_common::{
 use tidemill_client::{ErrorCode, Queues, v1};
 use tidemill_types::{text::escape, units::format_millis};
 
-use crate::{
-    cells::{fields, present},
-    declared_name::{self, DeclaredName},
-};
+use crate::declared_name::{self, DeclaredName};
 
 /// Queues that `list` describes at once.
 const CONCURRENCY: usize = 16;
@@ -88,7 +85,7 @@ fn json_of(queue: &v1::Queue) -> Value {
         "partitions": queue.partitions,
         "leaseMs": queue.lease_ms,
         "maxDeliveries": (queue.max_deliveries > 0).then_some(queue.max_deliveries),
-        "deadLetterTopic": present(&queue.dead_letter_topic),
+        "deadLetterTopic": (!queue.dead_letter_topic.is_empty()).then_some(&queue.dead_letter_topic),
         "deadLetterExchange": dead_letter_exchange(queue),
         "settings": queue.settings.iter().collect::<BTreeMap<_, _>>(),
     });
@@ -181,7 +178,7 @@ pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Resul
         counted => counted?,
     };
     let counts = queue.counts.unwrap_or_default();
-    let mut text = fields(&[
+    let lines = [
         ("name", queue.name.clone()),
         ("type", kind(queue).to_owned()),
         ("state", super::state::of(queue)),
@@ -202,7 +199,9 @@ pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Resul
         ("filtered", counts.filtered.to_string()),
         ("purged", counts.purged.to_string()),
         ("dropped", counts.dropped.to_string()),
-    ]);
+    ];
+    let mut text: String =
+        lines.iter().map(|(label, value)| format!("{label}: {}\n", escape(value))).collect();
     for (_, label, count) in reasons(&counts).into_iter().filter(|(.., count)| *count > 0) {
         text.push_str(&format!("  {label}: {count}\n"));
     }

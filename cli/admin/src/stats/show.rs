@@ -13,10 +13,13 @@ use tidemill_client::v1;
 use tidemill_crd::group::current_queue_state;
 
 use super::PageArgs;
-use crate::{
-    cells::{or_dash, present},
-    declared_name::{self, DeclaredName},
-};
+use crate::declared_name::{self, DeclaredName};
+
+const UNKNOWN: &str = "-";
+
+fn known(value: Option<u64>, format: fn(u64) -> String) -> String {
+    value.map_or_else(|| UNKNOWN.to_owned(), format)
+}
 
 #[expect(
     clippy::cast_possible_truncation,
@@ -70,7 +73,7 @@ fn print(
 /// A size that lacks some partitions is marked as a lower bound.
 fn topic_size(topic: &v1::TopicStatistics, size: u64) -> String {
     match topic.measured_partitions {
-        0 => "-".to_owned(),
+        0 => UNKNOWN.to_owned(),
         measured if measured < topic.partitions => format!(">= {}", bytes(size)),
         _ => bytes(size),
     }
@@ -85,7 +88,7 @@ pub(super) fn topics(page: &PageArgs, list: &v1::ListTopicStatisticsResponse) ->
             topic_size(t, t.local_bytes),
             rate(t.records_per_second),
             bytes(whole(t.bytes_per_second)),
-            or_dash(t.largest_lag.map(count)),
+            known(t.largest_lag, count),
         ];
         let value = json!({
             "name": t.name, "partitions": t.partitions, "measuredPartitions": t.measured_partitions,
@@ -102,12 +105,8 @@ pub(super) fn topics(page: &PageArgs, list: &v1::ListTopicStatisticsResponse) ->
 
 pub(super) fn groups(page: &PageArgs, list: &v1::ListGroupStatisticsResponse) -> Result<(), CliError> {
     let rows = list.groups.iter().map(|g| {
-        let columns = vec![
-            g.name.clone(),
-            g.members.to_string(),
-            or_dash(g.lag.map(count)),
-            rate(g.records_per_second),
-        ];
+        let columns =
+            vec![g.name.clone(), g.members.to_string(), known(g.lag, count), rate(g.records_per_second)];
         let value = json!({
             "name": g.name, "members": g.members, "settled": g.settled, "lag": g.lag,
             "recordsPerSecond": g.records_per_second,
@@ -122,12 +121,12 @@ pub(super) fn queues(page: &PageArgs, list: &v1::ListQueueStatisticsResponse) ->
         let state = if q.state.is_empty() { current_queue_state(q.paused, None) } else { q.state.clone() };
         let columns = vec![
             q.name.clone(),
-            or_dash(q.available.map(count)),
-            or_dash(q.in_flight.map(count)),
-            or_dash(q.delayed.map(count)),
-            or_dash(q.oldest_ms.map(time)),
-            or_dash(q.dead_lettered.map(count)),
-            or_dash(q.stored_bytes.map(bytes)),
+            known(q.available, count),
+            known(q.in_flight, count),
+            known(q.delayed, count),
+            q.oldest_ms.map_or_else(|| UNKNOWN.to_owned(), time),
+            known(q.dead_lettered, count),
+            known(q.stored_bytes, bytes),
             rate(q.written_per_second),
             rate(q.acknowledged_per_second),
             (if q.paused { "yes" } else { "no" }).to_owned(),
@@ -161,7 +160,7 @@ pub(super) fn queues(page: &PageArgs, list: &v1::ListQueueStatisticsResponse) ->
 
 fn connection(c: &v1::ClientConnection) -> Row {
     let mut columns = vec![
-        or_dash(present(&c.user)),
+        if c.user.is_empty() { UNKNOWN.to_owned() } else { c.user.clone() },
         c.protocol.clone(),
         c.address.clone(),
         (if c.tls { "yes" } else { "no" }).to_owned(),
@@ -169,7 +168,7 @@ fn connection(c: &v1::ClientConnection) -> Row {
         elapsed(c.age_ms),
     ];
     columns.extend(c.idle_ms.map(elapsed));
-    columns.push(or_dash(present(&c.name)));
+    columns.push(if c.name.is_empty() { UNKNOWN.to_owned() } else { c.name.clone() });
     let value = json!({
         "user": c.user, "protocol": c.protocol, "address": c.address, "tls": c.tls, "broker": c.broker,
         "ageMs": c.age_ms, "idleMs": c.idle_ms, "name": c.name,
@@ -188,7 +187,7 @@ pub(super) fn workers(page: &PageArgs, list: &v1::ListConnectionsResponse) -> Re
 }
 
 pub(super) fn traffic(form: Output, history: &v1::DescribeTrafficResponse) -> Result<(), CliError> {
-    let latency = |ms: Option<f64>| or_dash(ms.map(|ms| format!("{ms} ms")));
+    let latency = |ms: Option<f64>| ms.map_or_else(|| UNKNOWN.to_owned(), |ms| format!("{ms} ms"));
     let rows = history.points.iter().map(|p| {
         let columns = vec![
             time(p.end_ms),

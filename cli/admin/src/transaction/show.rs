@@ -10,9 +10,7 @@ use tidemill_cli_common::{
     table::{self, Output, Row},
 };
 use tidemill_client::{Client, v1};
-use tidemill_types::units::format_millis;
-
-use crate::cells::fields;
+use tidemill_types::{text::escape, units::format_millis};
 
 pub(super) async fn list(client: &Client, form: Output) -> Result<(), CliError> {
     let all = client.transactions().list().await?;
@@ -44,7 +42,7 @@ pub(super) async fn describe(client: &Client, id: &str, form: Output) -> Result<
     let list = |items: &[String]| if items.is_empty() { "-".to_owned() } else { items.join(", ") };
     let partitions: Vec<String> =
         t.partitions.iter().map(|p| format!("{}/{}", p.topic, p.partition)).collect();
-    let text = fields(&[
+    let fields = [
         ("transactional id", t.transactional_id.clone()),
         ("state", t.state.clone()),
         ("open for", open_for(&t)),
@@ -55,7 +53,8 @@ pub(super) async fn describe(client: &Client, id: &str, form: Output) -> Result<
         ("coordinator", t.coordinator.clone()),
         ("partitions", list(&partitions)),
         ("groups", list(&t.groups)),
-    ]);
+    ];
+    let text: String = fields.iter().map(|(name, value)| format!("{name}: {}\n", escape(value))).collect();
     let mut value = summary(&t);
     value["partitions"] =
         t.partitions.iter().map(|p| json!({"topic": p.topic, "partition": p.partition})).collect();
