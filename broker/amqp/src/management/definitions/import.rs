@@ -70,7 +70,7 @@ fn record(
 ) -> Result<bool> {
     match outcome {
         Ok(imported) => {
-            report.count(kind, vhost, name, imported.is_created);
+            report.count(kind, Some(vhost), name, imported.is_created);
             for reason in &imported.changed {
                 report.change(kind.as_str(), vhost, name, reason);
             }

@@ -13,6 +13,7 @@ pub(super) enum Kind {
     Exchange,
     Queue,
     Binding,
+    User,
 }
 
 impl Kind {
@@ -21,6 +22,7 @@ impl Kind {
             Self::Exchange => "exchange",
             Self::Queue => "queue",
             Self::Binding => "binding",
+            Self::User => "user",
         }
     }
 }
@@ -28,10 +30,8 @@ impl Kind {
 /// The response to an import. The counts are in the order of [`Kind`].
 #[derive(Debug, Default)]
 pub(super) struct Report {
-    created: [u64; 3],
-    existing: [u64; 3],
-    created_users: u64,
-    existing_users: u64,
+    created: [u64; 4],
+    existing: [u64; 4],
     pub(super) vhosts: u64,
     pub(super) policies: u64,
     /// Only a dry run has this list.
@@ -63,20 +63,12 @@ impl Report {
         self.at_risk.push(&skipped_entry("queue", Some(vhost), queue, reason));
     }
 
-    pub(super) fn count(&mut self, kind: Kind, vhost: &VirtualHost, name: &str, is_created: bool) {
+    pub(super) fn count(&mut self, kind: Kind, vhost: Option<&VirtualHost>, name: &str, is_created: bool) {
         if is_created {
-            self.create(kind.as_str(), Some(vhost), name);
+            self.create(kind.as_str(), vhost, name);
         }
         let counts = if is_created { &mut self.created } else { &mut self.existing };
         counts[kind as usize] += 1;
-    }
-
-    pub(super) fn count_user(&mut self, name: &str, is_created: bool) {
-        if is_created {
-            self.create("user", None, name);
-        }
-        let count = if is_created { &mut self.created_users } else { &mut self.existing_users };
-        *count += 1;
     }
 
     pub(super) fn skip(&mut self, kind: &str, vhost: Option<&VirtualHost>, name: &str, reason: &str) {
@@ -94,9 +86,10 @@ impl Report {
     }
 
     pub(super) fn render(self) -> String {
-        let counts = |[exchanges, queues, bindings]: [u64; 3]| json!({ "exchanges": exchanges, "queues": queues, "bindings": bindings });
+        let counts = |[exchanges, queues, bindings, _]: [u64; 4]| json!({ "exchanges": exchanges, "queues": queues, "bindings": bindings });
         let mut head = json!({ "created": counts(self.created), "existing": counts(self.existing) });
-        head["users"] = json!({ "created": self.created_users, "existing": self.existing_users });
+        let users = Kind::User as usize;
+        head["users"] = json!({ "created": self.created[users], "existing": self.existing[users] });
         head["stored"] = json!({ "vhosts": self.vhosts, "policies": self.policies });
         head["dry_run"] = self.would_create.is_some().into();
         let mut lists = vec![("changed", self.changed), ("skipped", self.skipped), ("at_risk", self.at_risk)];

@@ -17,7 +17,7 @@ use super::{
     file::QueueEntry,
     foreign::ForeignTopics,
     import::{Import, stopped},
-    report::Report,
+    report::{Kind, Report},
 };
 use crate::{
     VirtualHost,
@@ -251,7 +251,7 @@ fn is_refusal(code: ErrorCode) -> bool {
 }
 
 fn count(user: &RabbitUser, is_created: bool, report: &mut Report) {
-    report.count_user(user.name.as_str(), is_created);
+    report.count(Kind::User, None, user.name.as_str(), is_created);
     let root = VirtualHost::new("/");
     if user.access.hosts.contains_key(root.prefix()) {
         let reason = "vhost '/' will include the topics, groups and queues that other protocols create later";

@@ -112,15 +112,9 @@ impl Sends {
         self.fix_start(ctx, queue).await?;
         let placed = match window_ms {
             Some(window_ms) => {
-                let append = self.append_once(
-                    ctx,
-                    (topic, None),
-                    window_ms,
-                    records,
-                    FromClient(false),
-                    LengthCheck::Needed,
-                );
-                Box::pin(append).await?
+                let check = LengthCheck::Needed;
+                Box::pin(self.append_once(ctx, (topic, None), window_ms, records, FromClient(false), check))
+                    .await?
             }
             None => {
                 let lost =
