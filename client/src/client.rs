@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use tidemill_proto::v1;
 use tidemill_runtime::{Opaque, retry::Backoff};
-use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
 use crate::{
@@ -62,10 +61,10 @@ impl Client {
 
     fn new(config: ClientConfig, security: Security) -> Result<Self, ClientError> {
         if config.servers.is_empty() || config.servers.len() > 1_000 {
-            return Err(ClientError::new(
-                ErrorCode::InvalidArgument,
-                format!("connect: invalid number of servers {}: expected 1 to 1000", config.servers.len()),
-            ));
+            return Err(ClientError::invalid(format!(
+                "connect: invalid number of servers {}: expected 1 to 1000",
+                config.servers.len()
+            )));
         }
         let pool = Pool::new(config.clone(), security.load(&config.servers)?);
         for server in &config.servers {

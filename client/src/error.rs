@@ -46,6 +46,11 @@ impl ClientError {
         }
     }
 
+    /// A mistake of the caller.
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::new(ErrorCode::InvalidArgument, message)
+    }
+
     /// The deadline passed; `last` is why no earlier try succeeded.
     pub(crate) fn deadline(what: &str, last: Option<&Self>) -> Self {
         let why = last.map_or_else(String::new, |e| format!("; last error: {}", e.apart(what)));

@@ -110,7 +110,7 @@ impl Pool {
 
     fn endpoint(&self, address: &str) -> Result<Endpoint, ClientError> {
         let address = strip_https(address).filter(|_| self.transport.is_encrypted()).unwrap_or(address);
-        net::endpoint(address).map_err(|e| ClientError::new(ErrorCode::InvalidArgument, e.to_string()))
+        net::endpoint(address).map_err(|e| ClientError::invalid(e.to_string()))
     }
 }
 

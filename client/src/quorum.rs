@@ -128,10 +128,7 @@ pub fn bookie_report(address: &str, wait: Duration) -> BoxFuture<'_, Result<Book
 pub fn initialize(cluster: ClusterId, voters: &[String]) -> BoxFuture<'_, Result<(), ClientError>> {
     Box::pin(async move {
         let Some(first) = voters.first() else {
-            return Err(ClientError::new(
-                ErrorCode::InvalidArgument,
-                "initialize: invalid voters: expected 1, 3 or 5 addresses",
-            ));
+            return Err(ClientError::invalid("initialize: invalid voters: expected 1, 3 or 5 addresses"));
         };
         let mut stub = MetaClient::new(channel(Role::Meta, first)?);
         let request = InitializeRequest { cluster: cluster.0.as_bytes().to_vec(), voters: voters.to_vec() };

@@ -192,13 +192,7 @@ impl Driver {
     fn plan_start(&mut self, plan: &mut Plan, source: &TopicPartition, part: &mut Part, from: Start) {
         let known = self.shared.client.inner.topology.route(&source.topic, source.partition);
         part.busy = true;
-        let asked = Asked {
-            source: source.clone(),
-            generation: part.generation,
-            topic_id: part.topic_id,
-            from: 0,
-            epoch: 0,
-        };
+        let asked = Asked::new(source, part, 0, 0);
         let owner = known.and_then(|(route, _)| route.owner).filter(|_| part.attempt == 0);
         if let Some((owner, at)) = owner.zip(start::at_hand(from)) {
             plan.starts.entry(owner).or_default().push((asked, at));
@@ -239,13 +233,7 @@ impl Driver {
         };
         part.topic_id = part.topic_id.max(route.topic_id);
         part.stale = None;
-        let asked = Asked {
-            source: source.clone(),
-            generation: part.generation,
-            topic_id: part.topic_id,
-            from: part.fetch_at,
-            epoch: route.epoch,
-        };
+        let asked = Asked::new(source, part, part.fetch_at, route.epoch);
         plan.fetches.entry(Line::of(owner, source)).or_default().push((part.turn, asked));
     }
 
@@ -388,14 +376,7 @@ impl Driver {
                 }
                 _ => continue,
             };
-            let asked = Asked {
-                source: source.clone(),
-                generation: part.generation,
-                topic_id: part.topic_id,
-                from: part.fetch_at,
-                epoch: 0,
-            };
-            failures.push((asked, error));
+            failures.push((Asked::new(source, part, part.fetch_at, 0), error));
         }
         for (asked, error) in failures {
             self.failed(state, &asked, &error);

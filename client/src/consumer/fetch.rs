@@ -12,7 +12,7 @@ use super::{
     budget::{Budget, Share},
     decode::{Decoded, decode},
     records::MAX_BYTES,
-    state::{LINES, Staged},
+    state::{LINES, Part, Staged},
     tail::Tail,
 };
 use crate::{Client, ClientError, call::flatten};
@@ -36,6 +36,12 @@ pub(super) struct Asked {
     pub(super) topic_id: u64,
     pub(super) from: i64,
     pub(super) epoch: u64,
+}
+
+impl Asked {
+    pub(super) fn new(source: &TopicPartition, part: &Part, from: i64, epoch: u64) -> Self {
+        Self { source: source.clone(), generation: part.generation, topic_id: part.topic_id, from, epoch }
+    }
 }
 
 /// What came for it.

@@ -20,7 +20,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tidemill_types::{ErrorCode, RecordFilter};
+use tidemill_types::RecordFilter;
 use tokio::{
     sync::Notify,
     time::{Instant, timeout_at},
@@ -115,8 +115,7 @@ impl Consumer {
         wanted: impl IntoIterator<Item = (TopicPartition, Start)>,
         followed: Vec<Arc<str>>,
     ) -> Result<(), ClientError> {
-        let refuse =
-            |why: String| Err(ClientError::new(ErrorCode::InvalidArgument, format!("assign: {why}")));
+        let refuse = |why: String| Err(ClientError::invalid(format!("assign: {why}")));
         let mut state = self.shared.state.lock();
         let mut partitions = HashMap::new();
         for (source, start) in wanted {
@@ -201,10 +200,7 @@ impl Consumer {
                     (events, !state.partitions.is_empty())
                 };
                 if !assigned {
-                    return Err(ClientError::new(
-                        ErrorCode::InvalidArgument,
-                        "poll: no partition is assigned",
-                    ));
+                    return Err(ClientError::invalid("poll: no partition is assigned"));
                 }
                 if !events.is_empty() {
                     events.retain_mut(|event| event.keep_matching(&self.filter));
@@ -290,7 +286,7 @@ impl Consumer {
         let mut state = self.shared.state.lock();
         if !state.partitions.contains_key(&source) {
             let message = format!("{what}: partition {source} is not assigned");
-            return Err(ClientError::new(ErrorCode::InvalidArgument, message));
+            return Err(ClientError::invalid(message));
         }
         with(&source, &mut state)?;
         drop(state);
@@ -314,10 +310,9 @@ impl Consumer {
 
 fn check(source: &TopicPartition, start: Start) -> Result<(), ClientError> {
     match start {
-        Start::Offset(offset) if offset < 0 => Err(ClientError::new(
-            ErrorCode::InvalidArgument,
-            format!("invalid offset {offset} for partition {source}: expected 0 or more"),
-        )),
+        Start::Offset(offset) if offset < 0 => Err(ClientError::invalid(format!(
+            "invalid offset {offset} for partition {source}: expected 0 or more"
+        ))),
         _ => Ok(()),
     }
 }

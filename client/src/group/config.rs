@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use tidemill_types::ErrorCode;
-
 use crate::{ClientError, ConsumerConfig, Start};
 
 /// When positions are committed.
@@ -72,10 +70,7 @@ impl GroupConsumerConfig {
 
     pub(crate) fn check(&self) -> Result<(), ClientError> {
         let refuse = |what: &str, why: &str| {
-            Err(ClientError::new(
-                ErrorCode::InvalidArgument,
-                format!("group {}: invalid {what}: expected {why}", self.group),
-            ))
+            Err(ClientError::invalid(format!("group {}: invalid {what}: expected {why}", self.group)))
         };
         if self.topics.is_empty() && self.pattern.is_none() {
             return refuse("topics", "at least one topic or a pattern");

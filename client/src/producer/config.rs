@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tidemill_record::Compression;
 use tidemill_runtime::defaults;
-use tidemill_types::ErrorCode;
 
 use crate::ClientError;
 
@@ -57,7 +56,7 @@ impl ProducerConfig {
     pub(crate) fn check(&self) -> Result<(), ClientError> {
         let refuse = |field: &str, found: String, allowed: &str| {
             let message = format!("producer configuration: invalid {field} {found}: expected {allowed}");
-            Err(ClientError::new(ErrorCode::InvalidArgument, message))
+            Err(ClientError::invalid(message))
         };
         if !(1 << 10..=1 << 20).contains(&self.batch_bytes) {
             return refuse("batch_bytes", self.batch_bytes.to_string(), "1 KiB to 1 MiB");

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use tidemill_types::ErrorCode;
-
 use crate::{ClientError, ProducerConfig};
 
 /// Configuration of a [`TransactionalProducer`](crate::TransactionalProducer) or a [`Pipeline`](crate::Pipeline). Create it with
@@ -53,5 +51,5 @@ impl TransactionConfig {
 
 pub(super) fn invalid(found: &str, allowed: &str) -> ClientError {
     let message = format!("transaction configuration: invalid {found}: expected {allowed}");
-    ClientError::new(ErrorCode::InvalidArgument, message)
+    ClientError::invalid(message)
 }
