@@ -54,11 +54,7 @@ impl Printer {
             let Some(decoder) = self.decoder.as_mut().filter(|_| self.left != Some(0)) else { break };
             let parts = decoder.record(&batch.source, &record).await?;
             self.form.write_decoded(&mut self.out, batch, &record, &parts);
-            self.left = self.left.map(|left| left - 1);
-            self.held += 1;
-            if self.out.len() >= OUT_BYTES {
-                self.write()?;
-            }
+            self.count_record()?;
         }
         Ok(self.left == Some(0))
     }
@@ -82,22 +78,21 @@ impl Printer {
     }
 
     fn batch(&mut self, batch: &ConsumedBatch) -> Result<bool, CliError> {
-        let mut n = 0u64;
         for record in batch.records.iter() {
-            if self.left.is_some_and(|left| n >= left) {
+            if self.left == Some(0) {
                 break;
             }
             self.form.write(&mut self.out, batch, &record);
-            n += 1;
-            self.held += 1;
-            if self.out.len() >= OUT_BYTES {
-                self.write()?;
-            }
-        }
-        if let Some(left) = &mut self.left {
-            *left -= n;
+            self.count_record()?;
         }
         Ok(self.left == Some(0))
+    }
+
+    /// Counts a record that was added to `out`, and writes that if it is full.
+    fn count_record(&mut self) -> Result<(), CliError> {
+        self.left = self.left.map(|left| left - 1);
+        self.held += 1;
+        if self.out.len() >= OUT_BYTES { self.write() } else { Ok(()) }
     }
 
     /// Everything given so far is on standard output.
