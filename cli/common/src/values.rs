@@ -1,5 +1,6 @@
 //! Parsers for the values of flags.
 
+use tidemill_client::v1;
 use tidemill_types::units;
 
 /// The value of a flag that takes a size.
@@ -13,6 +14,14 @@ pub fn key_value(text: &str) -> Result<(String, String), String> {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
         _ => Err("expected KEY=VALUE".to_owned()),
     }
+}
+
+/// The values of `--header` as the headers of a message.
+pub fn headers(pairs: &[(String, String)]) -> Vec<v1::Header> {
+    pairs
+        .iter()
+        .map(|(key, value)| v1::Header { key: key.clone(), value: Some(value.clone().into()) })
+        .collect()
 }
 
 /// A warning for each value of the repeatable `flag` that looks like several `KEY=VALUE` pairs.

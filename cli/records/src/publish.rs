@@ -10,7 +10,7 @@ use tidemill_cli_common::{
     global::Global,
     output,
     stored_name::VirtualHost,
-    values::{joined_pairs, key_value},
+    values::{self, joined_pairs, key_value},
 };
 use tidemill_client::{Exchanges, Routed, v1};
 use tidemill_types::{ErrorCode, units::parse_millis};
@@ -182,14 +182,10 @@ impl Publisher<'_> {
             None => (args.key.as_deref().unwrap_or_default().as_bytes(), text),
         };
         let key = std::str::from_utf8(key).map_err(|_| CliError::usage("routing key", "expected UTF-8"))?;
-        let header = |(key, value): &(String, String)| v1::Header {
-            key: key.clone(),
-            value: Some(value.clone().into()),
-        };
         Ok(v1::RoutedMessage {
             body: Bytes::copy_from_slice(body),
             routing_key: key.to_owned(),
-            headers: args.headers.iter().map(header).collect(),
+            headers: values::headers(&args.headers),
             ttl_ms: args.ttl.unwrap_or(0),
             priority: args.priority.into(),
             ..v1::RoutedMessage::default()

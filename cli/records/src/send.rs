@@ -14,7 +14,7 @@ use tidemill_cli_common::{
     global::Global,
     output,
     stored_name::VirtualHost,
-    values::{joined_pairs, key_value},
+    values::{self, joined_pairs, key_value},
 };
 use tidemill_client::{ClientError, Queues, v1};
 use tidemill_types::{ErrorCode, Subcode, units::parse_millis};
@@ -207,14 +207,10 @@ impl Sender<'_> {
             None => (args.key.as_deref().map(str::as_bytes), text),
             Some(separator) => split_key(text, separator).map(|(key, body)| (Some(key), body))?,
         };
-        let header = |(key, value): &(String, String)| v1::Header {
-            key: key.clone(),
-            value: Some(value.clone().into()),
-        };
         Ok(v1::OutgoingMessage {
             body: Bytes::copy_from_slice(body),
             key: key.map(Bytes::copy_from_slice),
-            headers: args.headers.iter().map(header).collect(),
+            headers: values::headers(&args.headers),
             delay_ms: args.delay,
             ttl_ms: args.ttl.unwrap_or(0),
             priority: args.priority,

@@ -6,7 +6,7 @@ use tidemill_cli_common::{
     error::CliError,
     output,
     table::{self, Output},
-    values::{joined_pairs, key_value},
+    values::{self, joined_pairs, key_value},
 };
 use tidemill_client::{Exchanges, v1};
 use tidemill_types::{exchange::Binding, units::format_millis};
@@ -43,11 +43,10 @@ fn step(step: v1::RouteStep) -> Result<(String, Value), CliError> {
 
 pub(super) async fn run(exchanges: &Exchanges, args: RouteArgs) -> Result<(), CliError> {
     output::warn(joined_pairs("--header", &args.headers));
-    let header = |(key, value): (String, String)| v1::Header { key, value: Some(value.into()) };
     let request = v1::ExplainRouteRequest {
         exchange: args.name,
         routing_key: args.key.unwrap_or_default(),
-        headers: args.headers.into_iter().map(header).collect(),
+        headers: values::headers(&args.headers),
     };
     let explained = exchanges.explain(request).await?;
     let (mut names, mut rows, mut routes) = (String::new(), Vec::new(), Vec::new());
