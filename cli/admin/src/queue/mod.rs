@@ -22,7 +22,7 @@ use tidemill_cli_common::{
     stored_name::VirtualHost,
     table::Output,
 };
-use tidemill_client::{Client, Settlement, v1};
+use tidemill_client::{Client, Queues, Settlement, v1};
 use tidemill_types::units::parse_duration;
 
 pub use self::work::{WorkArgs, run as work};
@@ -245,6 +245,11 @@ async fn execute(client: Client, host: &VirtualHost, mut request: Request) -> Re
     }
 }
 
+/// A queue that a command is about to change.
+async fn look_up(queues: &Queues, name: &str) -> Result<v1::Queue, CliError> {
+    queues.describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:queue"))
+}
+
 async fn warn_of_unused(client: &Client, given: &HashMap<String, String>, queue: &v1::Queue) {
     let (given, all) = (Config::new(given), Config::new(&queue.settings));
     output::warn(no_effect::of_queue(&given, &all));
@@ -262,8 +267,7 @@ async fn confirm_losses(
     if !confirm.is_needed() {
         return Ok(());
     }
-    let queue =
-        client.queues().describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:queue"))?;
+    let queue = look_up(&client.queues(), name).await?;
     match losses::of(&queue, &Config::new(queue.settings.iter().chain(changes))) {
         Some(consequence) => confirm.ask(consequence).await,
         None => Ok(()),
@@ -289,11 +293,7 @@ impl Confirmed {
         if !self.confirm.is_needed() {
             return Ok(());
         }
-        let queue = client
-            .queues()
-            .describe(&self.name)
-            .await
-            .map_err(|e| connect::lookup_failed(&e, "manage:queue"))?;
+        let queue = look_up(&client.queues(), &self.name).await?;
         let messages = total(&queue.counts.unwrap_or_default());
         self.confirm.ask(format!("this {verb} queue {}, which holds {messages} messages", self.name)).await
     }

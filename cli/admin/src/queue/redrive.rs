@@ -1,6 +1,6 @@
 //! `tidemill queue redrive`.
 
-use tidemill_cli_common::{connect::lookup_failed, error::CliError, output};
+use tidemill_cli_common::{error::CliError, output};
 use tidemill_client::{ErrorCode, Queues, v1};
 
 /// The messages that a redrive moves: all that are neither leased nor moving already.
@@ -9,7 +9,7 @@ fn waiting(counts: &v1::QueueCounts) -> u64 {
 }
 
 async fn counts(queues: &Queues, name: &str) -> Result<v1::QueueCounts, CliError> {
-    Ok(queues.describe(name).await.map_err(|e| lookup_failed(&e, "manage:queue"))?.counts.unwrap_or_default())
+    Ok(super::look_up(queues, name).await?.counts.unwrap_or_default())
 }
 
 /// Fails if it leaves messages behind that it was asked to move.
