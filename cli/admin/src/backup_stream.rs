@@ -33,7 +33,7 @@ pub(super) fn check_stdout() -> Result<(), CliError> {
 /// Unlike for other output, a closed pipe is an error, because it leaves an incomplete backup.
 pub(super) fn write(bytes: &[u8]) -> Result<(), CliError> {
     output::try_write(bytes).map_err(|e| {
-        let error = CliError::new(WRITE, format!("{e}; the backup is incomplete"), ErrorCode::Internal);
+        let error = CliError::internal(WRITE, format!("{e}; the backup is incomplete"));
         if e.kind() == io::ErrorKind::Interrupted { error.exit(Exit::Interrupted) } else { error }
     })
 }
@@ -44,6 +44,6 @@ pub(super) async fn read() -> Result<State, CliError> {
             .help("redirect it from a file or a pipe, and run kubectl exec with -i and without -t"));
     }
     let state = own_thread::run(|| State::read_from(io::stdin().lock())).await;
-    let state = state.map_err(|e| CliError::new(READ, e.to_string(), ErrorCode::Internal))?;
+    let state = state.map_err(|e| CliError::internal(READ, e))?;
     state.map_err(|e| CliError::new(READ, e.to_string(), ErrorCode::Corrupt))
 }

@@ -8,6 +8,8 @@ use tidemill_types::{ErrorCode, text::escape};
 
 use crate::own_thread;
 
+const WHAT: &str = "cannot ask for confirmation";
+
 /// Whether someone can see a question and answer it.
 pub(super) fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
@@ -18,7 +20,7 @@ pub(super) fn ask(consequence: &str) -> Result<(), CliError> {
     let mut answer = String::new();
     write!(io::stderr(), "warning: {}\nContinue? [y/N] ", escape(consequence))
         .and_then(|()| io::stdin().read_line(&mut answer))
-        .map_err(|e| failed(&e))?;
+        .map_err(|e| CliError::internal(WHAT, e))?;
     if matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
         Ok(())
     } else {
@@ -28,11 +30,7 @@ pub(super) fn ask(consequence: &str) -> Result<(), CliError> {
 
 /// As [`ask`], inside the runtime.
 pub(super) async fn ask_async(consequence: String) -> Result<(), CliError> {
-    own_thread::run(move || ask(&consequence)).await.map_err(|e| failed(&e))?
-}
-
-fn failed(error: &io::Error) -> CliError {
-    CliError::new("cannot ask for confirmation", error.to_string(), ErrorCode::Internal)
+    own_thread::run(move || ask(&consequence)).await.map_err(|e| CliError::internal(WHAT, e))?
 }
 
 /// `--yes`, for a command that asks on a terminal and runs unasked in a script.

@@ -13,7 +13,6 @@ use tidemill_cli_common::{
     output,
     table::{self, Output, OutputArgs, Row},
 };
-use tidemill_types::ErrorCode;
 
 use crate::confirm::Confirm;
 
@@ -115,9 +114,7 @@ impl Contexts {
             let text = serde_json::to_string_pretty(self)? + "\n";
             tidemill_cli_common::files::replace(&path, text.as_bytes(), tidemill_cli_common::files::PRIVATE)
         };
-        write().map_err(|e| {
-            CliError::new(format!("write {}", path.display()), e.to_string(), ErrorCode::Internal)
-        })
+        write().map_err(|e| CliError::internal(format!("write {}", path.display()), e))
     }
 
     fn get(&self, name: &str) -> Result<&Context, CliError> {

@@ -236,10 +236,7 @@ pub fn restore<'a>(
         let cluster =
             state.cluster().ok_or_else(|| CliError::usage(RESTORE, "the backup is of an empty quorum"))?;
         state.prepare_quorum_restore(now_ms());
-        let bytes = state
-            .snapshot()
-            .encode()
-            .map_err(|e| CliError::new(RESTORE, e.to_string(), ErrorCode::Internal))?;
+        let bytes = state.snapshot().encode().map_err(|e| CliError::internal(RESTORE, e))?;
         quorum.initialize(cluster, addresses).await.map_err(failed)?;
         quorum.import(&bytes, ImportScope::Quorum).await.map_err(failed)?.map_err(|rejection| {
             CliError::new(RESTORE, rejection.to_string(), ErrorCode::Conflict).help(

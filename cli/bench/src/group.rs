@@ -339,8 +339,7 @@ async fn commits(client: &Client, args: &GroupArgs, stop: &CancellationToken) ->
     }
     let (mut calls, mut offsets) = (0, 0);
     for t in tasks {
-        let (c, o) =
-            t.await.map_err(|e| CliError::new("bench group", e.to_string(), ErrorCode::Internal))??;
+        let (c, o) = t.await.map_err(|e| CliError::internal("bench group", e))??;
         calls += c;
         offsets += o;
     }

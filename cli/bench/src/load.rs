@@ -8,9 +8,7 @@ use std::{
 use parking_lot::Mutex;
 use tidemill_cli_common::error::CliError;
 use tidemill_cli_records::pace::Pace;
-use tidemill_client::{
-    Client, Counters, Delivery, ErrorCode, Producer, ProducerError, SendRecord, TopicHandle,
-};
+use tidemill_client::{Client, Counters, Delivery, Producer, ProducerError, SendRecord, TopicHandle};
 use tokio::{
     runtime::Handle,
     sync::{mpsc, oneshot},
@@ -93,17 +91,16 @@ pub(super) async fn run(
         let work = move || {
             let _nobody_waits_any_more = tx.send(sender.run());
         };
-        std::thread::Builder::new().name(format!("sender-{index}")).spawn(work).map_err(|e| {
-            CliError::new("bench", format!("cannot start a producer thread: {e}"), ErrorCode::Internal)
-        })?;
+        std::thread::Builder::new()
+            .name(format!("sender-{index}"))
+            .spawn(work)
+            .map_err(|e| CliError::internal("bench", format!("cannot start a producer thread: {e}")))?;
         senders.push(rx);
     }
     let mut acks = Tally::new(measured)?;
     let mut sum = Counters::default();
     for done in senders {
-        let (tally, c) = done
-            .await
-            .map_err(|_| CliError::new("bench", "a producer stopped early", ErrorCode::Internal))?;
+        let (tally, c) = done.await.map_err(|_| CliError::internal("bench", "a producer stopped early"))?;
         acks.add(tally)?;
         sum.sent += c.sent;
         sum.acked += c.acked;

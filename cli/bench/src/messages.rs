@@ -259,8 +259,7 @@ async fn total_rate(
     callers: Vec<JoinHandle<Result<usize, CliError>>>,
     start: Instant,
 ) -> Result<f64, CliError> {
-    let counts =
-        try_join_all(callers).await.map_err(|e| CliError::new(WHAT, e.to_string(), ErrorCode::Internal))?;
+    let counts = try_join_all(callers).await.map_err(|e| CliError::internal(WHAT, e))?;
     Ok(counts.into_iter().sum::<Result<usize, CliError>>()? as f64 / start.elapsed().as_secs_f64())
 }
 

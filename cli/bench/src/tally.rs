@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 use tidemill_cli_common::error::CliError;
-use tidemill_client::ErrorCode;
 
 /// Digits that a latency is kept with.
 const DIGITS: u8 = 3;
@@ -37,7 +36,7 @@ pub(super) struct Slot {
 impl Tally {
     /// Of a run that begins at `begin`.
     pub(super) fn new(begin: Instant) -> Result<Self, CliError> {
-        let histogram = Histogram::new(DIGITS).map_err(|e| internal(&e.to_string()))?;
+        let histogram = Histogram::new(DIGITS).map_err(|e| CliError::internal("histogram", e))?;
         Ok(Self { histogram, begin, slots: Vec::new(), last: None, first_failure: None })
     }
 
@@ -77,7 +76,7 @@ impl Tally {
     }
 
     pub(super) fn add(&mut self, other: Self) -> Result<(), CliError> {
-        self.histogram.add(&other.histogram).map_err(|e| internal(&e.to_string()))?;
+        self.histogram.add(&other.histogram).map_err(|e| CliError::internal("histogram", e))?;
         self.last = self.last.max(other.last);
         if self.slots.len() < other.slots.len() {
             self.slots.resize(other.slots.len(), Slot::default());
@@ -136,10 +135,6 @@ impl std::fmt::Display for Latency {
             ms(self.max)
         )
     }
-}
-
-fn internal(why: &str) -> CliError {
-    CliError::new("histogram", why, ErrorCode::Internal)
 }
 
 #[cfg(test)]

@@ -110,7 +110,7 @@ pub fn interrupted(what: impl Into<String>, why: impl Into<String>) -> CliError 
 
 /// Each signal cancels the next token; the one behind the last ends the process.
 fn watch(tokens: Vec<CancellationToken>) -> Result<(), CliError> {
-    let fail = |e: std::io::Error| CliError::new("signals", e.to_string(), ErrorCode::Internal);
+    let fail = |e: std::io::Error| CliError::internal("signals", e);
     let mut int = signal(SignalKind::interrupt()).map_err(fail)?;
     let mut term = signal(SignalKind::terminate()).map_err(fail)?;
     tokio::spawn(async move {

@@ -66,6 +66,11 @@ impl CliError {
         Self::new(what, why, ErrorCode::InvalidArgument).exit(Exit::Usage)
     }
 
+    /// A failure that is neither the user's nor the cluster's.
+    pub fn internal(what: impl Into<String>, why: impl fmt::Display) -> Self {
+        Self::new(what, why.to_string(), ErrorCode::Internal)
+    }
+
     /// Adds what to do.
     #[must_use]
     pub fn help(mut self, help: impl Into<String>) -> Self {

@@ -1,7 +1,5 @@
 //! The tokio runtime of a process.
 
-use tidemill_types::ErrorCode;
-
 use crate::error::CliError;
 
 /// A tokio runtime with a thread for each processor.
@@ -17,9 +15,5 @@ pub fn runtime_on(cores_per_worker: usize) -> Result<tokio::runtime::Runtime, Cl
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         builder.worker_threads(cores.div_ceil(cores_per_worker));
     }
-    builder
-        .enable_all()
-        .thread_name("tidemill")
-        .build()
-        .map_err(|e| CliError::new("runtime", e.to_string(), ErrorCode::Internal))
+    builder.enable_all().thread_name("tidemill").build().map_err(|e| CliError::internal("runtime", e))
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{Args, ValueEnum};
 use serde_json::Value;
-use tidemill_types::{ErrorCode, text::escape};
+use tidemill_types::text::escape;
 
 use crate::{error::CliError, output};
 
@@ -59,7 +59,7 @@ pub fn object(form: Output, name: &str, text: &str, value: &Value) -> Result<(),
 
 /// A document for programs, with a line end.
 pub fn json_text(value: &Value) -> Result<String, CliError> {
-    serde_json::to_string_pretty(value).map(|text| text + "\n").map_err(|e| internal(&e.to_string()))
+    serde_json::to_string_pretty(value).map(|text| text + "\n").map_err(|e| CliError::internal("output", e))
 }
 
 fn json(value: &Value) -> Result<(), CliError> {
@@ -67,11 +67,7 @@ fn json(value: &Value) -> Result<(), CliError> {
 }
 
 fn yaml(value: &Value) -> Result<(), CliError> {
-    output::write(serde_saphyr::to_string(value).map_err(|e| internal(&e.to_string()))?.as_bytes())
-}
-
-fn internal(why: &str) -> CliError {
-    CliError::new("output", why, ErrorCode::Internal)
+    output::write(serde_saphyr::to_string(value).map_err(|e| CliError::internal("output", e))?.as_bytes())
 }
 
 /// Left-aligned columns, two spaces apart, with control characters escaped.

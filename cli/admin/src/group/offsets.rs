@@ -55,8 +55,7 @@ pub(super) async fn export(client: &Client, name: &str) -> Result<(), CliError> 
             .help("`tidemill group list` shows the groups"));
     }
     let file = File { kind: KIND.to_owned(), version: VERSION, group: name.to_owned(), offsets };
-    let text = serde_json::to_string_pretty(&file)
-        .map_err(|e| CliError::new("output", e.to_string(), ErrorCode::Internal))?;
+    let text = serde_json::to_string_pretty(&file).map_err(|e| CliError::internal("output", e))?;
     output::write(format!("{text}\n").as_bytes())
 }
 

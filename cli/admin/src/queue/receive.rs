@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 use tidemill_cli_common::{connect::failed, error::CliError, json::Text, output, table};
 use tidemill_client::{Queues, Settlement, v1};
-use tidemill_types::{ErrorCode, units::parse_duration};
+use tidemill_types::units::parse_duration;
 
 use super::numbers::millis;
 
@@ -72,7 +72,7 @@ pub(super) async fn run(queues: &Queues, args: ReceiveArgs) -> Result<(), CliErr
     }
     // Messages that did not reach the reader are not acknowledged, so a closed pipe is an error here.
     output::try_write(&render(args.output, &received.messages))
-        .map_err(|e| CliError::new("print the messages", e.to_string(), ErrorCode::Internal))?;
+        .map_err(|e| CliError::internal("print the messages", e))?;
     if args.ack {
         let receipts = received.messages.into_iter().map(|m| m.receipt).collect();
         let refused = queues.settle_all(&args.name, receipts, Settlement::Acknowledge).await?;

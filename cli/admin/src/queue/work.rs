@@ -19,7 +19,7 @@ use tidemill_cli_common::{
     stored_name::VirtualHost,
 };
 use tidemill_client::{ClientError, Queues, Settlement, v1};
-use tidemill_types::{ErrorCode, text::escape, units::parse_duration};
+use tidemill_types::{text::escape, units::parse_duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     process::{Child, ChildStderr, Command},
@@ -89,7 +89,7 @@ pub fn run(global: &Global, host: &VirtualHost, mut args: WorkArgs) -> Result<()
 }
 
 fn outcome(ended: Result<Result<(), CliError>, tokio::task::JoinError>) -> Result<(), CliError> {
-    ended.map_err(|e| CliError::new("run the command", e.to_string(), ErrorCode::Internal))?
+    ended.map_err(|e| CliError::internal("run the command", e))?
 }
 
 fn warn(text: &str) {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemill_types::{ErrorCode, text::escape};
+use tidemill_types::text::escape;
 
 use self::stream::Stream;
 use crate::error::{CliError, Exit};
@@ -43,7 +43,7 @@ fn write_error(error: &io::Error) -> CliError {
     match error.kind() {
         io::ErrorKind::BrokenPipe => CliError::quiet(Exit::Done),
         io::ErrorKind::Interrupted => CliError::quiet(Exit::Interrupted),
-        _ => CliError::new("standard output", error.to_string(), ErrorCode::Internal),
+        _ => CliError::internal("standard output", error),
     }
 }
 

@@ -3,7 +3,6 @@
 use std::io::{self, Read};
 
 use tidemill_cli_common::error::CliError;
-use tidemill_types::ErrorCode;
 use tokio::sync::mpsc;
 
 /// Longest line, bytes without its end; the topic's own limit is usually lower and checked by the producer. It bounds
@@ -39,7 +38,7 @@ pub(super) fn spawn(
     std::thread::Builder::new()
         .name("tidemill-input".to_owned())
         .spawn(move || read(&|block| tx.blocking_send(block).is_ok()))
-        .map_err(|e| CliError::new("read the input", e.to_string(), ErrorCode::Internal))?;
+        .map_err(|e| CliError::internal("read the input", e))?;
     Ok(rx)
 }
 

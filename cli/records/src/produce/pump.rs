@@ -300,7 +300,7 @@ impl<'a> Pump<'a> {
                 self.print = false;
                 Ok(())
             }
-            Err(e) => Err(CliError::new("standard output", e.to_string(), ErrorCode::Internal)),
+            Err(e) => Err(CliError::internal("standard output", e)),
         }
     }
 }

@@ -21,7 +21,7 @@ use tidemill_cli_common::{
     partitions::{offsets, partitions},
     progress::Progress,
 };
-use tidemill_client::{At, Client, ErrorCode, Isolation};
+use tidemill_client::{At, Client, Isolation};
 use tidemill_history::{History, check, check_transactions};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -150,9 +150,8 @@ async fn work(
     // The high watermarks, so that a transaction that never ends shows as a stalled read.
     let uncommitted = client.with_isolation(Isolation::ReadUncommitted);
     finish.send_replace(Some(offsets(&uncommitted, &all, At::Latest).await?));
-    let live = reading
-        .await
-        .map_err(|e| CliError::new("verify", format!("the consumer failed: {e}"), ErrorCode::Internal))??;
+    let live =
+        reading.await.map_err(|e| CliError::internal("verify", format!("the consumer failed: {e}")))??;
     let last = read::from_the_start(client, all, values, patience).await?;
     drop(progress);
 

@@ -8,7 +8,7 @@ use std::{
 
 use tidemill_cli_common::error::CliError;
 use tidemill_client::{
-    Client, ClientError, Delivery, ErrorCode, SendRecord, TopicHandle, TransactionConfig, TransactionError,
+    Client, ClientError, Delivery, SendRecord, TopicHandle, TransactionConfig, TransactionError,
     TransactionalProducer, v1,
 };
 use tidemill_history::{Id, Outcome, Sent, Transaction, TransactionOutcome};
@@ -77,7 +77,7 @@ pub(super) async fn write(
     let mut written = Written { sent: vec![Vec::new(); plan.producers as usize], first_failure: None };
     let mut transactions = Vec::new();
     while let Some(done) = tasks.join_next().await {
-        let panicked = |e| CliError::new("verify", format!("a producer failed: {e}"), ErrorCode::Internal);
+        let panicked = |e| CliError::internal("verify", format!("a producer failed: {e}"));
         let writer = done.map_err(panicked)??;
         written.sent[writer.index as usize] = writer.sent;
         written.first_failure = written.first_failure.or(writer.first_failure);

@@ -10,8 +10,7 @@ use std::{
 
 use tidemill_cli_common::error::CliError;
 use tidemill_client::{
-    Client, Delivery, ErrorCode, NotDelivered, Producer, ProducerConfig, ProducerError, SendRecord,
-    TopicHandle,
+    Client, Delivery, NotDelivered, Producer, ProducerConfig, ProducerError, SendRecord, TopicHandle,
 };
 use tidemill_history::{Id, Outcome, Sent};
 use tokio::{sync::mpsc, task::JoinSet};
@@ -71,8 +70,8 @@ pub(super) async fn write(
     }
     let mut written = Written { sent: vec![Vec::new(); plan.producers as usize], first_failure: None };
     while let Some(done) = tasks.join_next().await {
-        let (index, sent, failure) = done
-            .map_err(|e| CliError::new("verify", format!("a producer failed: {e}"), ErrorCode::Internal))?;
+        let (index, sent, failure) =
+            done.map_err(|e| CliError::internal("verify", format!("a producer failed: {e}")))?;
         written.sent[index as usize] = sent;
         written.first_failure = written.first_failure.or(failure);
     }
