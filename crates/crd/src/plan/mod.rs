@@ -9,11 +9,13 @@
 //! a refusal of its is turned into a verdict by [`refused`].
 
 mod bindings;
+mod declares;
 mod delegation;
 mod difference;
 mod exchange;
 mod gate;
 mod group;
+mod handover;
 mod limits;
 mod mirror;
 mod policies;
@@ -23,6 +25,7 @@ mod schema_refs;
 mod topic;
 
 pub use bindings::{BindingsPlan, plan_bindings};
+pub use declares::{Declares, allows_namespace};
 pub use delegation::Need;
 pub use exchange::{ExchangePlan, exchange_blocked, exchange_ready, plan_exchange};
 pub use gate::ClusterGate;
@@ -30,6 +33,7 @@ pub use group::{
     GroupAction, GroupObject, GroupObserved, GroupPlan, GroupSeen, GroupWish, QueueSeen, TopicPartition,
     plan_group, shown_assignor, shown_retention, shown_start,
 };
+pub use handover::{HANDOVER, Handover, HandoverObserved, claimant, handover, successor};
 pub use limits::{STORAGE_FULL, WITHIN_LIMITS, limits_condition, storage_condition, tenants};
 pub use mirror::{
     MirrorPlan, is_beside_its_cluster, mirror_blocked, mirror_conditions, mirror_verdict, plan_mirror,

@@ -67,7 +67,9 @@ pub fn refused(r: &Refusal) -> Verdict {
             rejected("InvalidSpec")
         }
         // This operator has lost its lead; the one that has it writes the next verdict.
-        Some(ErrorCode::StaleOperatorEpoch) => Verdict::new(Outcome::Retrying, "StaleOperator", message),
+        Some(ErrorCode::StaleOperatorEpoch) => {
+            Verdict::new(Outcome::Retrying, Reason::StaleOperator, message)
+        }
         Some(ErrorCode::FeatureLevelTooLow) => {
             Verdict::new(Outcome::Working, Reason::WaitingForUpgrade, message)
         }

@@ -9,6 +9,8 @@ pub enum Reason {
     Forbidden,
     /// A field of the spec is invalid.
     InvalidSpec,
+    /// Another operator has a later epoch.
+    StaleOperator,
     /// The cluster or the operator does not support a part of the spec.
     Unsupported,
     /// The Cluster does not exist or is not ready.
@@ -24,6 +26,7 @@ impl AsRef<str> for Reason {
             Self::ClusterUnavailable => "ClusterUnavailable",
             Self::Forbidden => "Forbidden",
             Self::InvalidSpec => "InvalidSpec",
+            Self::StaleOperator => "StaleOperator",
             Self::Unsupported => "Unsupported",
             Self::WaitingForCluster => "WaitingForCluster",
             Self::WaitingForUpgrade => "WaitingForUpgrade",
