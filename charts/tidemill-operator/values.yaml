@@ -50,6 +50,9 @@ rbac:
   create: true
   # Create a ValidatingAdmissionPolicy that lets the operator write only Secrets of its own types.
   secretPolicy: true
+  # With watchNamespace, also allow reading nodes and PersistentVolumes, which a Cluster's nodeReplacement needs.
+  # An operator that watches all namespaces always may.
+  readNodes: false
 
 # Allow incoming traffic only to the operator's HTTP port (probes and metrics).
 networkPolicy:

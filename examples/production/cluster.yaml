@@ -10,6 +10,8 @@ spec:
   placement:
     nodeSpread: Required
     zoneSpread: Required
+  # Drain the bookie of a cordoned node, and replace members whose local volume has gone with its node.
+  nodeReplacement: {}
   meta:
     replicas: 3
     storage:

@@ -65,6 +65,8 @@ pub struct Context {
     pub(crate) new_exchanges: broadcast::Sender<String>,
     /// The name of each subject that this operator has changed or deleted.
     pub(crate) changed_subjects: broadcast::Sender<String>,
+    /// Notified whenever a reconcile finds a volume that is tied to a node.
+    pub(crate) uses_nodes: tokio::sync::Notify,
     supervisor: Supervisor,
     identity: String,
     links: Mutex<HashMap<String, (MetasAndPort, Connection)>>,
@@ -108,6 +110,7 @@ impl Context {
             metrics,
             new_exchanges: broadcast::Sender::new(ANNOUNCED_NAMES),
             changed_subjects: broadcast::Sender::new(ANNOUNCED_NAMES),
+            uses_nodes: tokio::sync::Notify::new(),
             supervisor: supervisor.clone(),
             identity: identity.to_owned(),
             links: Mutex::default(),

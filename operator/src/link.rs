@@ -48,6 +48,8 @@ pub struct Link {
     clean_since: Mutex<Option<Instant>>,
     waiting_since: Mutex<Option<(String, Instant)>>,
     health: Mutex<Option<HealthCheck>>,
+    /// The bookie whose drain was refused since the last observation.
+    pub(crate) refused_drain: Mutex<Option<String>>,
     pub(crate) tenants: tokio::sync::Mutex<Option<crate::controller::limits::Synced>>,
     identity: String,
     epoch: Epoch,
@@ -76,6 +78,7 @@ impl Link {
             clean_since: Mutex::new(None),
             waiting_since: Mutex::new(None),
             health: Mutex::new(None),
+            refused_drain: Mutex::new(None),
             tenants: tokio::sync::Mutex::new(None),
             identity: identity.to_owned(),
         }
@@ -301,6 +304,8 @@ impl Link {
 
     /// Adds what needs memory or a broker: how long all copies have been there, and what still needs a bookie that goes.
     pub async fn complete(self: &Arc<Self>, observed: &mut Observed) {
+        observed.refused_drain = self.refused_drain.lock().take();
+        Box::pin(crate::observe::observe_dependence(self.peers.meta(), observed)).await;
         let clean = matches!(&observed.quorum, Some(Ok(q)) if q.under == Ok(0));
         observed.clean_for_s = {
             let mut since = self.clean_since.lock();

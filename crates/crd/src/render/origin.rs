@@ -64,9 +64,11 @@ fn inputs(spec: &ClusterSpec, names: &Names, wishes: &Wishes, part: &Part<'_>) -
         "zones": part.zones,
         "resources": part.resources,
         "template": part.template,
+        "commonMetadata": spec.common_metadata,
         "architectures": spec.architectures,
         "nodeSpread": is_required(spec.placement.node_spread, part.role).then_some(true),
         "zoneSpread": is_required(spec.placement.zone_spread, part.role).then_some(true),
+        "minZones": spec.placement.min_zones.filter(|_| is_required(spec.placement.zone_spread, part.role)),
     }))
     .unwrap_or_default()
 }

@@ -6,12 +6,14 @@ use super::{Wishes, pod::Part, security::push};
 use crate::{
     ClusterSpec, PodTemplate,
     cluster::Spread,
-    names::{Names, Role},
+    names::{LABEL_SPREAD_EXEMPT, Names, Role},
 };
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
 const ARCHITECTURE: &str = "kubernetes.io/arch";
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+/// With fewer zones, one of them holds a majority of the quorum.
+const DEFAULT_MIN_ZONES: i32 = 3;
 
 /// Whether spreading is a rule for this role. It never is for brokers, which store nothing.
 pub(super) fn is_required(spread: Option<Spread>, role: Role) -> bool {
@@ -35,6 +37,12 @@ pub(super) fn spread(spec: &ClusterSpec, names: &Names, part: &Part<'_>, pod: &m
             constraint["whenUnsatisfiable"] = json!("DoNotSchedule");
             // Otherwise a zone that is down would count as empty, and keep pods from restarting in the others.
             constraint["nodeTaintsPolicy"] = json!("Honor");
+            // The scheduler knows only the zones that have nodes now, and a volume keeps its pod where it first ran.
+            let listed = i32::try_from(part.zones.len()).ok().filter(|zones| *zones > 0);
+            let expected = placement.min_zones.unwrap_or(DEFAULT_MIN_ZONES);
+            constraint["minDomains"] = json!(listed.map_or(expected, |listed| listed.min(expected)));
+            constraint["labelSelector"]["matchExpressions"] =
+                json!([{"key": LABEL_SPREAD_EXEMPT, "operator": "DoesNotExist"}]);
         }
         push(&mut pod["topologySpreadConstraints"], constraint);
     }

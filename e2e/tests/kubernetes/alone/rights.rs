@@ -33,6 +33,8 @@ fn rule_18_the_operator_may_do_what_it_does_and_no_more() -> Result<()> {
         ("patch", "topics.tidemill.dev/status"),
         ("create", "statefulsets.apps"),
         ("delete", "persistentvolumeclaims"),
+        ("watch", "nodes"),
+        ("get", "persistentvolumes"),
     ];
     for (verb, what) in everywhere {
         ensure!(may(verb, what, "default")?, "it may not {verb} {what}");

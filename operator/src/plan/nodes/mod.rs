@@ -1,0 +1,181 @@
+//! Replaces members whose volume is tied to a node that is removed (rule 25).
+//!
+//! ```text
+//! cordoned, pod running   drain the bookie -> retire it --------------------> delete its claim and pod
+//! gone, or pod evicted    wait -> declare the bookie lost -> check replicas -> delete its claim and pod
+//! ```
+//!
+//! The StatefulSet then creates an empty member. `volumes` retires the old bookie after the repair, and `bootstrap` swaps the voter.
+
+mod drain;
+mod stranded;
+
+use std::collections::BTreeSet;
+
+use tidemill_crd::ConditionChange;
+
+use super::{Action, Draft, Input, Quorum, unschedulable};
+use crate::{
+    names::{Names, Role},
+    observe::{ClaimView, NodeState, NodesView, PodView, VoterView},
+    render::claim_of,
+};
+
+const CONDITION: &str = "NodesAvailable";
+
+/// A volume that is tied to a node.
+struct Local<'a> {
+    claim: &'a ClaimView,
+    pod: Option<&'a PodView>,
+    node: &'a str,
+    state: NodeState,
+}
+
+impl Local<'_> {
+    /// Whether its pod cannot run any more.
+    fn is_stranded(&self) -> bool {
+        let is_evicted = self.pod.is_none_or(|pod| !pod.scheduled);
+        self.state == NodeState::Gone || (self.state == NodeState::Cordoned && is_evicted)
+    }
+
+    fn is(&self, role: Role) -> bool {
+        self.claim.role == Some(role)
+    }
+
+    /// Deletes the claim, and the pod so that the StatefulSet creates both anew.
+    fn give_up(&self, draft: &mut Draft) {
+        let claim = self.claim;
+        if !claim.deleting {
+            draft.step("DeleteVolume", &claim.name, None);
+            draft.actions.push(Action::DeleteClaim {
+                name: claim.name.clone(),
+                uid: claim.uid.clone(),
+                version: claim.version.clone(),
+                uuid: claim.uuid.clone().unwrap_or_else(|| "no member".to_owned()),
+            });
+        }
+        if let Some(pod) = self.pod.filter(|pod| !pod.deleting) {
+            draft.actions.push(Action::DeletePod {
+                name: pod.name.clone(),
+                uid: pod.uid.clone(),
+                version: pod.version.clone(),
+                why: format!("its volume is tied to node {}", self.node),
+                announce: None,
+            });
+        }
+    }
+}
+
+/// Plans the next step, and returns the roles whose budget must allow no eviction.
+pub(super) fn plan(input: &Input<'_>, quorum: &Quorum, draft: &mut Draft) -> Vec<Role> {
+    let (Some(settings), Some(nodes)) = (&input.cluster.spec.node_replacement, &input.observed.nodes) else {
+        draft.conditions.push(ConditionChange::absent(CONDITION));
+        return Vec::new();
+    };
+    let nodes = match nodes {
+        Ok(nodes) => nodes,
+        Err(why) => {
+            let message = format!(
+                "spec.nodeReplacement has no effect until the operator may read nodes and PersistentVolumes; set the chart's rbac.readNodes: {why}"
+            );
+            draft.conditions.push(ConditionChange::new(CONDITION, false, "NodesForbidden", message));
+            return Vec::new();
+        }
+    };
+    let voters: &[VoterView] = match quorum {
+        Quorum::Running { voters, .. } => voters,
+        _ => &[],
+    };
+    let all = local_volumes(input, nodes);
+    let has = |role: Role| all.iter().any(|volume| volume.is(role));
+    let lacks = |role: Role| all.iter().any(|volume| volume.is(role) && volume.is_stranded());
+    let mut must_drain = settings.drains_first();
+    let mut report = None;
+    if let Some(nodes) = too_many(input, &all) {
+        let message = format!(
+            "the volumes on nodes {nodes} became unavailable together, so none is replaced automatically: see docs/ops/kubernetes/replace-a-disk.md"
+        );
+        report = Some(("TooManyNodesGone", message));
+    } else {
+        if !lacks(Role::Bookie) {
+            let draining = drain::plan(input, &all, must_drain, nodes.movable_is_cordoned, draft);
+            must_drain &= !draining.may_evict;
+            report = draining.message.map(|message| ("NodeCordoned", message));
+        }
+        report = match settings.after_s() {
+            Ok(after_s) => stranded::plan(input, &all, voters, after_s, draft).or(report),
+            Err(e) => Some(("InvalidSpec", format!("spec.nodeReplacement.after: {e}"))),
+        };
+    }
+    match report {
+        Some((reason, message)) => draft.say(CONDITION, false, reason, message),
+        None => draft.say(CONDITION, true, "NodesPresent", "no volume has to move"),
+    }
+
+    let mut closed = Vec::new();
+    if has(Role::Bookie) && (must_drain || lacks(Role::Bookie) || being_repaired(input).is_some()) {
+        closed.push(Role::Bookie);
+    }
+    // A new member is ready before it votes, so the budget alone would let the next one go too early.
+    if has(Role::Meta) && (lacks(Role::Meta) || joining(input, &all, voters).is_some()) {
+        closed.push(Role::Meta);
+    }
+    closed
+}
+
+/// A claim that a smaller StatefulSet has left behind needs no replacement.
+fn local_volumes<'a>(input: &Input<'a>, nodes: &'a NodesView) -> Vec<Local<'a>> {
+    let observed = input.observed;
+    let mut all = Vec::new();
+    for (name, volume) in &nodes.local {
+        let Some(claim) = observed.claims.get(name) else { continue };
+        let Some(role) = claim.role else { continue };
+        let set = observed.sets.get(&input.names.set(role, claim.pool.as_deref()));
+        if set.is_some_and(|set| claim.ordinal < set.replicas) {
+            let pod = observed.pods.get(claim.pod());
+            all.push(Local { claim, pod, node: &volume.node, state: volume.state });
+        }
+    }
+    all
+}
+
+/// Names the nodes if a role has lost more of them than its budget would have allowed. That looks like an outage or a mistake, after
+/// which the nodes may return with their disks.
+fn too_many(input: &Input<'_>, all: &[Local<'_>]) -> Option<String> {
+    let metas = usize::try_from((input.cluster.spec.meta.replicas - 1) / 2).unwrap_or(0).max(1);
+    [(Role::Bookie, 1), (Role::Meta, metas)].into_iter().find_map(|(role, most)| {
+        let stranded = all.iter().filter(|v| v.is(role) && v.is_stranded() && v.claim.uuid.is_some());
+        let nodes: BTreeSet<&str> = stranded.map(|volume| volume.node).collect();
+        (nodes.len() > most).then(|| Vec::from_iter(nodes).join(", "))
+    })
+}
+
+/// The pods that the StatefulSets of a role should have, without those whose volume is stranded.
+fn expected_pods(input: &Input<'_>, all: &[Local<'_>], role: Role) -> Vec<String> {
+    let sets = input.observed.sets.values().filter(|set| set.role == Some(role));
+    let pods = sets.flat_map(|set| (0..set.replicas).map(|ordinal| Names::pod(&set.name, ordinal)));
+    pods.filter(|pod| !all.iter().any(|volume| volume.is_stranded() && volume.claim.pod() == pod)).collect()
+}
+
+/// Whether a member has run on the pod's current claim.
+fn has_started(input: &Input<'_>, pod: &str) -> bool {
+    input.observed.claims.get(&claim_of(pod)).is_some_and(|claim| claim.uuid.is_some() && !claim.deleting)
+}
+
+/// A pod of the quorum that has yet to become a voter.
+fn joining(input: &Input<'_>, all: &[Local<'_>], voters: &[VoterView]) -> Option<String> {
+    expected_pods(input, all, Role::Meta).into_iter().find(|pod| match input.observed.metas.get(pod) {
+        Some(Ok(member)) => voters.iter().all(|voter| voter.node != member.node),
+        _ => !has_started(input, pod) && !unschedulable::is_idle(input, pod),
+    })
+}
+
+/// A pod whose lost bookie still has ledgers.
+fn being_repaired<'a>(input: &Input<'a>) -> Option<&'a str> {
+    let observed = input.observed;
+    let quorum = observed.quorum.as_ref()?.as_ref().ok()?;
+    let mut lost = quorum.members.iter().filter(|member| member.state == "lost");
+    let found = lost
+        .find(|member| observed.pods.contains_key(&member.name) && !unschedulable::is_unused(input, member));
+    found.map(|member| member.name.as_str())
+}
