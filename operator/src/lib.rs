@@ -23,10 +23,12 @@ pub mod link;
 mod memory;
 pub mod metrics;
 pub mod observe;
+pub mod overdue_backups;
 pub mod plan;
 pub mod platform;
 pub mod queue;
 mod run;
+mod schedule;
 pub mod secrets;
 
 pub use run::run;

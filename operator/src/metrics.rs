@@ -8,7 +8,7 @@ use prometheus_client::{
 };
 use tidemill_runtime::Metrics;
 
-use crate::queue::Queues;
+use crate::{overdue_backups::OverdueBackups, queue::Queues};
 
 /// A kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -43,6 +43,8 @@ pub struct OperatorMetrics {
     pub running: Family<KindLabel, Gauge>,
     /// Objects that wait for an answer.
     pub queues: Queues,
+    /// Clusters whose backup is overdue.
+    pub overdue_backups: OverdueBackups,
     /// 1 while this process leads.
     pub leader: Gauge<i64, std::sync::atomic::AtomicI64>,
     /// Installed definitions that lack fields.
@@ -72,6 +74,7 @@ impl OperatorMetrics {
             time_to_ready: Family::new_with_constructor(wait as fn() -> Histogram),
             running: Family::default(),
             queues: Queues::default(),
+            overdue_backups: OverdueBackups::default(),
             leader: Gauge::default(),
             old_definitions: Gauge::default(),
             forbidden: Counter::default(),
@@ -90,6 +93,7 @@ impl OperatorMetrics {
             );
             r.register("running_reconciles", "Reconciles in progress", m.running);
             r.register_collector(Box::new(m.queues));
+            r.register_collector(Box::new(m.overdue_backups));
             r.register("leader", "1 while this process is the leader", m.leader);
             r.register(
                 "old_definitions",

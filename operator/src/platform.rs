@@ -12,6 +12,8 @@ pub struct Platform {
     pub architectures: Vec<String>,
     /// Whether Services accept `trafficDistribution: PreferSameZone`.
     pub has_same_zone: bool,
+    /// The namespace of the operator's pod.
+    pub operator_namespace: String,
 }
 
 impl Platform {
@@ -21,6 +23,7 @@ impl Platform {
         let version =
             version.inspect_err(|error| tracing::warn!(%error, "cannot read the Kubernetes version"));
         Self {
+            operator_namespace: client.default_namespace().to_owned(),
             architectures: match architectures {
                 [] => vec![own_architecture().to_owned()],
                 given => given.to_vec(),

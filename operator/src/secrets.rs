@@ -11,6 +11,7 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
 use kube::{Api, Client, api::PostParams};
+use tidemill_crd::CommonMetadata;
 
 pub use crate::names::{CA_KEY, ca_config_map};
 
@@ -27,6 +28,8 @@ pub struct OwnedSecret<K = &'static str> {
     pub owner: OwnerReference,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
+    /// Further labels and annotations from its owner's spec.
+    pub common: CommonMetadata,
 }
 
 impl<K> fmt::Debug for OwnedSecret<K> {
@@ -81,11 +84,14 @@ impl<K: AsRef<str>> OwnedSecret<K> {
     }
 
     fn object(&self, data: BTreeMap<String, String>) -> Secret {
+        let mut labels = self.common.labels.clone();
+        labels.extend(self.labels.clone());
         Secret {
             metadata: ObjectMeta {
                 name: Some(self.name.clone()),
                 namespace: Some(self.namespace.clone()),
-                labels: Some(self.labels.clone()),
+                labels: Some(labels),
+                annotations: Some(self.common.annotations.clone()),
                 owner_references: Some(vec![self.owner.clone()]),
                 ..ObjectMeta::default()
             },

@@ -55,6 +55,10 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["get", "list", "watch", "patch", "delete"]
+  - apiGroups: [""]
+    resources: ["events"]
+    # Only the Events of a StatefulSet or a Job say why its pod is refused.
+    verbs: ["list"]
   - apiGroups: ["events.k8s.io"]
     resources: ["events"]
     verbs: ["create", "patch"]
@@ -169,6 +173,38 @@ subjects:
   - kind: ServiceAccount
     name: {{ include "tidemill-operator.account" . }}
     namespace: {{ .Release.Namespace }}
+{{- if or (not $scoped) .Values.rbac.readNodes }}
+---
+# For Clusters with nodeReplacement: which volumes are tied to a node, and whether that node is cordoned or gone.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-nodes
+  labels:
+    {{- include "tidemill-operator.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [""]
+    resources: ["nodes"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: [""]
+    resources: ["persistentvolumes"]
+    verbs: ["get"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}-nodes
+  labels:
+    {{- include "tidemill-operator.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name }}-nodes
+subjects:
+  - kind: ServiceAccount
+    name: {{ include "tidemill-operator.account" . }}
+    namespace: {{ .Release.Namespace }}
+{{- end }}
 ---
 # For people: what may be done with the kinds, added to the built-in roles of namespaces.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -59,6 +59,11 @@ fn rule_24_a_lost_quorum_is_restored_from_a_scheduled_backup() -> Result<()> {
     namespace.add_topic("orders", 2)?;
     produce_numbers(ns, CLUSTER, "orders", 1..=1000, LIMIT)?;
     change(ns, &json!({ "backups": { "schedule": "* * * * *", "claimName": "backups" } }))?;
+    until("a first backup that does not wait for the schedule", LIMIT, || {
+        Ok(list(ns, "jobs", "")?
+            .into_iter()
+            .find(|job| job["metadata"]["name"].to_string().contains("first-backup")))
+    })?;
     if full() {
         until("the missing claim to be named", LIMIT, || {
             Ok(namespace
@@ -74,7 +79,13 @@ fn rule_24_a_lost_quorum_is_restored_from_a_scheduled_backup() -> Result<()> {
         "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
     });
     apply(ns, &claim.to_string())?;
-    let status = next_backup(&namespace)?;
+    let status = until("a scheduled backup", LIMIT, || {
+        let schedule = get(ns, "cronjob", &format!("{CLUSTER}-backup"))?.context("no CronJob")?;
+        let status = get(ns, "tmc", CLUSTER)?.context("the Cluster is gone")?["status"]["backups"].take();
+        let has_run = schedule["status"]["lastSuccessfulTime"].is_string();
+        Ok((has_run && status["lastBackup"].is_string()).then_some(status))
+    })
+    .map_err(|error| namespace.explain(&error))?;
     // The backup lacks this one.
     namespace.add_topic("later", 1)?;
     lose_quorum(&namespace)?;

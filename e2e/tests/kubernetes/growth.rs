@@ -11,6 +11,7 @@ use tidemill_e2e::kube::{
 
 use crate::kills::STALL;
 use crate::merge::merged;
+use crate::refusals;
 
 const LIMIT: Duration = Duration::from_secs(300);
 
@@ -100,6 +101,8 @@ fn the_quorum_grows_from_one_to_three_to_five_under_load() -> Result<()> {
 fn an_autoscaler_owns_the_number_of_brokers() -> Result<()> {
     // A manifest that does not name brokers at all (rule 22).
     let unnamed = merged(&cluster(Size::SMALL), &json!({ "spec": { "brokers": null } }));
+    let unnamed =
+        merged(&unnamed, &json!({ "spec": { "commonMetadata": { "labels": { "team": "data" } } } }));
     let namespace = Namespace::with("autoscaler", &unnamed)?;
     let ns = namespace.name();
     ensure!(namespace.pods("broker")?.len() == 3, "the default is 3 brokers");
@@ -119,6 +122,9 @@ fn an_autoscaler_owns_the_number_of_brokers() -> Result<()> {
     let object = namespace.wait_ready("cluster", CLUSTER, LIMIT)?;
     ensure!(object["spec"]["brokers"]["replicas"] == 4, "{}", object["spec"]);
     ensure!(object["status"]["replicas"] == 4, "{}", object["status"]);
+    refusals::have_team(ns, &["pods", "persistentvolumeclaims", "secrets", "configmaps"], "data")?;
+    refusals::a_mistyped_size_is_taken_back(&namespace)?;
+    refusals::an_eviction_starts_no_update(&namespace)?;
     seen(
         "a Cluster without `brokers` in its manifest: 3 by default, 2 and 4 by a HorizontalPodAutoscaler over /scale, 4 after applying the manifest again",
     )

@@ -34,6 +34,7 @@ mod offload;
 mod placement;
 mod platforms;
 mod quorum;
+mod refusals;
 mod roles;
 mod rolling;
 mod rules;

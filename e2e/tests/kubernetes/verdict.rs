@@ -93,9 +93,17 @@ fn every_row_of_the_verdict_table_is_judged_alike() -> Result<()> {
         "spec": { "hard": { "pods": "0" } },
     });
     apply(ns, &quota.to_string())?;
+    until("the quota to take effect", LIMIT, || {
+        Ok(get(ns, "resourcequota", "no-pods")?.filter(|quota| quota["status"]["used"].is_object()))
+    })?;
     let meta = namespace.pods("meta")?.pop().context("no quorum")?;
     kubectl(&["delete", "pod", &meta, "-n", ns, "--grace-period=0", "--force"])?.ok()?;
     judge(ns, "cluster", CLUSTER, "its quorum is away", &RETRYING)?;
+    until("the status to name the quota", LIMIT, || {
+        let object = get(ns, "cluster", CLUSTER)?.unwrap_or_default();
+        Ok(condition(&object, "MetaReady")
+            .filter(|(.., message)| message.contains("exceeded quota: no-pods")))
+    })?;
     kubectl(&["delete", "resourcequota", "no-pods", "-n", ns])?.ok()?;
     namespace.wait_ready("cluster", CLUSTER, LIMIT)?;
 

@@ -4,6 +4,7 @@ mod child;
 mod difference;
 mod expansion;
 mod growth;
+mod nodes;
 
 use std::sync::Arc;
 
@@ -34,7 +35,7 @@ pub const MANAGER_CHILDREN: &str = "tidemill-operator";
 /// Field manager of notes on volume claims.
 const MANAGER_NOTES: &str = "tidemill-operator-notes";
 /// Field manager of the size of volume claims.
-const MANAGER_SIZE: &str = "tidemill-operator-size";
+pub(crate) const MANAGER_SIZE: &str = "tidemill-operator-size";
 /// Field manager of the wish to drain, noted on claims.
 const MANAGER_DRAIN: &str = "tidemill-operator-drain";
 
@@ -86,6 +87,7 @@ impl ApplyError {
         match e {
             // Answered like a missing right.
             kube::Error::Api(s) if namespace_ends(s) => Self::NamespaceEnds,
+            kube::Error::Api(s) if is_admission_refusal(s) => Self::Invalid { what, why: s.message.clone() },
             kube::Error::Api(s) if s.code == 403 => Self::Forbidden { what, why: s.message.clone() },
             kube::Error::Api(s) if s.code == 422 => Self::Invalid { what, why: s.message.clone() },
             kube::Error::Api(s) => Self::Transient { what, why: s.message.clone() },
@@ -229,6 +231,11 @@ impl Site<'_> {
                 self.patch_claim(&claim, MANAGER_SIZE, json!({"spec": spec}), format!("{claim} to {size}"))
                     .await
             }
+            Action::LabelClaim { claim, patch } => {
+                let patch = Patch::Merge(json!({"metadata": patch}));
+                let patched = self.claims().patch(&claim, &PatchParams::default(), &patch).await;
+                gone(patched, format!("PersistentVolumeClaim {claim}"))
+            }
             Action::Initialize { cluster, voters } => self.initialize(&cluster, &voters).await,
             Action::AddVoter { address } => {
                 self.members(tidemill_meta_client::MemberChange::Add(address.clone()), address).await
@@ -258,6 +265,11 @@ impl Site<'_> {
                 self.patch_claim(&claim, MANAGER_DRAIN, json!({"metadata": {}}), claim.clone()).await?;
                 Ok(Some(what))
             }
+            Action::DrainForNode { uuid, pod, undo } => {
+                Box::pin(self.drain_for_node(&uuid, &pod, undo)).await
+            }
+            Action::MarkLost { uuid, pod } => Box::pin(self.mark_lost(&uuid, &pod)).await,
+            Action::ExemptPod { name, for_pod } => Box::pin(self.exempt_pod(&name, for_pod.as_deref())).await,
             Action::Retire { uuid, pod } => {
                 let what = format!("{pod} ({uuid})");
                 let admin = self.link.admin().await.map_err(|why| transient(&what, &why))?;
@@ -355,6 +367,14 @@ fn namespace_ends(status: &kube::core::Status) -> bool {
     causes.iter().any(|cause| cause.reason == "NamespaceTerminating")
 }
 
+/// Whether a quota, a LimitRange or an admission policy refused the object. They can return 403 like a missing permission, and only the
+/// message tells them apart.
+pub(crate) fn is_admission_refusal(status: &kube::core::Status) -> bool {
+    let signs =
+        ["exceeded quota", "failed quota", " usage per ", "admission webhook", "ValidatingAdmissionPolicy"];
+    [400, 403].contains(&status.code) && signs.into_iter().any(|sign| status.message.contains(sign))
+}
+
 fn transient(what: &str, why: &dyn std::fmt::Display) -> ApplyError {
     ApplyError::Transient { what: what.to_owned(), why: why.to_string() }
 }
@@ -399,5 +419,13 @@ mod tests {
             json!([{"reason": "NamespaceTerminating", "message": "namespace gone is being terminated"}]);
         assert!(matches!(refused(ends), ApplyError::NamespaceEnds));
         assert!(matches!(refused(json!([])), ApplyError::Forbidden { .. }));
+    }
+
+    #[test]
+    fn a_quota_is_no_missing_permission() {
+        let message = "services \"tide\" is forbidden: exceeded quota: few, requested: services=1".to_owned();
+        let status = kube::core::Status { code: 403, message, ..Default::default() };
+        let error = ApplyError::kube("Service tide".to_owned(), &kube::Error::Api(Box::new(status)));
+        assert!(error.to_string().starts_with("Service tide: rejected by the API server"), "{error}");
     }
 }

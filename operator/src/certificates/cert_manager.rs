@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::{
     apply::{ApplyError, MANAGER_CHILDREN, would_change},
     names::LABEL_CLUSTER,
+    render::ANNOTATION_COMMON_METADATA,
 };
 
 /// The most characters of cert-manager's message that are copied into a status.
@@ -42,7 +43,7 @@ impl Certificate<'_> {
                 let why = "an object with this name already exists and does not belong to this Cluster";
                 return Err(ApplyError::Invalid { what: self.describe(), why: why.to_owned() });
             }
-            Some(live) if !would_change(&desired["spec"], &live.data["spec"]) => Ok(live),
+            Some(live) if is_current(&live, desired) => Ok(live),
             _ => {
                 let params = PatchParams::apply(MANAGER_CHILDREN).force();
                 self.api().patch(self.name, &params, &Patch::Apply(desired)).await
@@ -83,6 +84,12 @@ impl Certificate<'_> {
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("cert-manager.io", "v1", "Certificate"));
         Api::namespaced_with(self.client.clone(), self.namespace, &resource)
     }
+}
+
+fn is_current(live: &DynamicObject, desired: &Value) -> bool {
+    let record = live.annotations().get(ANNOTATION_COMMON_METADATA).map(String::as_str);
+    !would_change(&desired["spec"], &live.data["spec"])
+        && desired["metadata"]["annotations"][ANNOTATION_COMMON_METADATA].as_str() == record
 }
 
 fn progress(what: &str, live: &DynamicObject) -> Progress {

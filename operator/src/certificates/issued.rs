@@ -21,6 +21,9 @@ pub(super) struct Issued {
     /// The end of the published bundle, which only clients trust.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(super) roots: String,
+    /// Digest of the `commonMetadata` of the Secrets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) metadata: Option<String>,
 }
 
 /// A role's certificate.

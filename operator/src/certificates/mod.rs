@@ -80,6 +80,7 @@ impl Upkeep<'_> {
         }
         let storing = |e| ApplyError::kube("the Secret with the Cluster's CA".to_owned(), &e);
         let mut stored = Stored::read(context, names, &uid).await.map_err(storing)?;
+        stored.label(&self.cluster.spec.common_metadata.without_invalid().only_labels());
         let request = self.cluster.annotations().get(ANNOTATION_ROTATE_CA).map(String::as_str);
         let supplied = self.supplied(request.or(stored.state.as_ref().and_then(State::request)), now).await?;
         let desired = match &supplied {
@@ -166,6 +167,7 @@ impl Upkeep<'_> {
             kind: "role-tls",
             owner: self.cluster.owner_ref(&()).unwrap_or_default(),
             labels: self.names.labels(None, None),
+            common: self.cluster.spec.common_metadata.without_invalid(),
         }
     }
 
@@ -187,7 +189,10 @@ impl Upkeep<'_> {
         let spec = &self.cluster.spec;
         let (secret, bundle) = (self.secret(self.names.trust_secret()), state.bundle());
         let trust = digest::short(&json!(bundle));
-        if issued.trust != trust || !self.exists(&secret).await? {
+        // A Secret's labels change only with its contents. While some pods would reject a new certificate, that has to wait.
+        let metadata = secret.common.record().map(|record| digest::short(&json!(record)));
+        let relabel = issued.metadata != metadata && state.issuer(now).is_some();
+        if relabel || issued.trust != trust || !self.exists(&secret).await? {
             self.put(&secret, BTreeMap::from([(CA_KEY.to_owned(), bundle)])).await?;
             issued.trust = trust;
         }
@@ -195,7 +200,7 @@ impl Upkeep<'_> {
             let secret = self.secret(self.names.role_secret(role));
             let hosts = render::certificate_hosts(spec, self.names, role);
             let exists = self.exists(&secret).await?;
-            let current = issued.roles.get(role.name()).filter(|_| exists);
+            let current = issued.roles.get(role.name()).filter(|_| exists && !relabel);
             let Some((leaf, ca)) = issued::due(state, current, &hosts, plan::certificate_lifetime(spec), now)
             else {
                 continue;
@@ -204,6 +209,9 @@ impl Upkeep<'_> {
             let data = [("tls.crt".to_owned(), new.certificate), ("tls.key".to_owned(), new.key.0)];
             self.put(&secret, data.into()).await?;
             issued.roles.insert(role.name().to_owned(), leaf);
+        }
+        if relabel {
+            issued.metadata = metadata;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use kube::{
     Api, ResourceExt,
     api::{DeleteParams, ListParams, PostParams},
 };
-use tidemill_crd::Cluster;
+use tidemill_crd::{Cluster, CommonMetadata};
 use tokio_util::sync::CancellationToken;
 
 use super::{State, supplied};
@@ -19,6 +19,7 @@ use crate::{
     apply::ApplyError,
     context::Context,
     names::{LABEL_CLUSTER, Names},
+    render::{ANNOTATION_COMMON_METADATA, MetadataPatch},
     secrets::secret_type,
 };
 
@@ -54,6 +55,8 @@ fn parse(secret: &Secret) -> Option<State> {
 /// One Cluster's Secret as it was last read or written.
 pub(super) struct Stored {
     metadata: ObjectMeta,
+    /// The metadata has changes that are not written yet.
+    is_relabeled: bool,
     pub(super) state: Option<State>,
 }
 
@@ -61,15 +64,24 @@ impl Stored {
     pub(super) async fn read(context: &Context, names: &Names, uid: &str) -> Result<Self, kube::Error> {
         let name = format!("{PREFIX}{uid}");
         if let Some(secret) = api(context).get_opt(&name).await? {
-            return Ok(Self { state: parse(&secret), metadata: secret.metadata });
+            return Ok(Self { state: parse(&secret), metadata: secret.metadata, is_relabeled: false });
         }
         let metadata = ObjectMeta { name: Some(name), labels: Some(labels(names)), ..ObjectMeta::default() };
-        Ok(Self { metadata, state: None })
+        Ok(Self { metadata, is_relabeled: false, state: None })
+    }
+
+    /// Sets the labels that the Secret gets with the next write.
+    pub(super) fn label(&mut self, common: &CommonMetadata) {
+        let record = self.metadata.annotations.as_ref().and_then(|all| all.get(ANNOTATION_COMMON_METADATA));
+        let Some(patch) = MetadataPatch::new(record.map(String::as_str), common) else { return };
+        patch_keys(&mut self.metadata.labels, patch.labels);
+        patch_keys(&mut self.metadata.annotations, patch.annotations);
+        self.is_relabeled = true;
     }
 
     /// Writes `state` if it differs. It fails if another operator has written since the read.
     pub(super) async fn write(&mut self, context: &Context, state: &State) -> Result<(), kube::Error> {
-        if self.state.as_ref() == Some(state) {
+        if self.state.as_ref() == Some(state) && !self.is_relabeled {
             return Ok(());
         }
         let text = serde_json::to_vec(state).map_err(kube::Error::SerdeError)?;
@@ -84,9 +96,15 @@ impl Stored {
             Some(_) => api.replace(&secret.name_any(), &params, &secret).await?,
             None => api.create(&params, &secret).await?,
         };
-        *self = Self { metadata: written.metadata, state: Some(state.clone()) };
+        *self = Self { metadata: written.metadata, is_relabeled: false, state: Some(state.clone()) };
         Ok(())
     }
+}
+
+fn patch_keys(entries: &mut Option<BTreeMap<String, String>>, changes: BTreeMap<String, Option<String>>) {
+    let entries = entries.get_or_insert_default();
+    entries.retain(|key, _| !changes.contains_key(key));
+    entries.extend(changes.into_iter().filter_map(|(key, value)| Some((key, value?))));
 }
 
 /// The Secrets of one kind of the Clusters that this operator watches, with the Cluster's uid, which follows `prefix` in their names.

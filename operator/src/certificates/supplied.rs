@@ -88,7 +88,9 @@ impl Upkeep<'_> {
         issued: Option<Secret>,
         request: Option<&str>,
     ) -> Result<Result<Secret, String>, ApplyError> {
-        let labels = store::labels(self.names);
+        let common = self.cluster.spec.common_metadata.without_invalid().only_labels();
+        let mut labels = common.labels.clone();
+        labels.extend(store::labels(self.names));
         if issued.is_none() {
             // cert-manager keeps the type of an existing Secret, and the operator may delete only its own types.
             let metadata = ObjectMeta {
@@ -100,7 +102,8 @@ impl Upkeep<'_> {
             let created = store::api(self.context).create(&PostParams::default(), &empty).await;
             created.map_err(|e| ApplyError::kube(format!("Secret {name}"), &e))?;
         }
-        let desired = ca_certificate(issuer, name, &labels, request);
+        let mut desired = ca_certificate(issuer, name, &labels, request);
+        render::add_to_certificate(&common, &mut desired);
         Ok(match certificate(self.context, name, &self.names.cluster).apply(&desired).await? {
             Progress::NotInstalled => Err("the API cert-manager.io/v1 is not installed".to_owned()),
             Progress::Pending(why) => Err(why),

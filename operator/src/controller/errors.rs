@@ -35,8 +35,39 @@ impl PassError {
     #[must_use]
     pub fn denied(&self) -> Option<Verdict> {
         let Self::Kube { what, source: kube::Error::Api(s) } = self else { return None };
+        if s.code == 403 && crate::apply::is_admission_refusal(s) {
+            let why = format!("{what}: rejected by the API server: {}", s.message);
+            return Some(Verdict::new(Outcome::Rejected, "RefusedByServer", why));
+        }
         let why = format!("{what}: the operator does not have permission: {}", s.message);
         (s.code == 403).then(|| Verdict::new(Outcome::Rejected, Reason::Forbidden, why))
+    }
+}
+
+/// Why a step of a reconcile did not finish.
+pub(crate) enum Failure {
+    /// The status reports it.
+    Condition(Verdict),
+    /// A request to the API server failed.
+    Api(PassError),
+}
+
+impl Failure {
+    /// Turns the verdict of an unfinished deletion into a failure.
+    pub(super) fn unless_done(verdict: Verdict) -> Result<(), Self> {
+        if verdict.outcome == Outcome::Done { Ok(()) } else { Err(Self::Condition(verdict)) }
+    }
+}
+
+impl From<Verdict> for Failure {
+    fn from(verdict: Verdict) -> Self {
+        Self::Condition(verdict)
+    }
+}
+
+impl From<PassError> for Failure {
+    fn from(error: PassError) -> Self {
+        error.denied().map_or(Self::Api(error), Self::Condition)
     }
 }
 

@@ -215,6 +215,10 @@ fn pod(p: &Pod) -> PodView {
         revision: labels.get("controller-revision-hash").cloned(),
         labels: labels.clone(),
         scheduled: p.spec.as_ref().is_some_and(|s| s.node_name.is_some()),
+        node: p.spec.as_ref().and_then(|s| s.node_name.clone()),
+        unschedulable_since_s: condition("PodScheduled")
+            .filter(|c| c.status == "False" && c.reason.as_deref() == Some("Unschedulable"))
+            .and_then(|c| Some(c.last_transition_time.as_ref()?.0.as_second())),
         trouble,
         foreign,
     }
@@ -246,8 +250,12 @@ fn claim(c: &PersistentVolumeClaim) -> ClaimView {
             .and_then(|s| s.resources.as_ref()?.requests.as_ref()?.get("storage").map(|q| q.0.clone())),
         class: c.spec.as_ref().and_then(|s| s.storage_class_name.clone()),
         capacity: status.and_then(|s| s.capacity.as_ref()?.get("storage").map(|q| q.0.clone())),
+        sizing: super::Sizing::of(c),
+        common_metadata: c.annotations().get(crate::render::ANNOTATION_COMMON_METADATA).cloned(),
         uuid: c.annotations().get(ANNOTATION_UUID).cloned(),
         draining: c.annotations().contains_key(ANNOTATION_DRAINING),
+        replacing: c.annotations().contains_key(crate::names::ANNOTATION_REPLACING),
+        volume: c.spec.as_ref().and_then(|s| s.volume_name.clone()),
         growth: c.annotations().get(ANNOTATION_GROWTH).and_then(|text| {
             serde_json::from_str(text)
                 .inspect_err(

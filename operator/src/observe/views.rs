@@ -5,8 +5,12 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{
+    dependence::Dependence,
     growth::{DiskView, Growth},
     jobs::ContainerExit,
+    nodes::NodesView,
+    refusals::Refusals,
+    sizing::Sizing,
 };
 use crate::{
     names::Role,
@@ -39,6 +43,12 @@ pub struct Observed {
     pub quorum: Option<Known<QuorumView>>,
     /// What still needs a bookie that is to go, by uuid.
     pub needs: BTreeMap<String, String>,
+    /// The nodes of the volumes; `None` without `spec.nodeReplacement`, and an error without the permission to read them.
+    pub nodes: Option<Known<NodesView>>,
+    /// What depends on the bookies whose volumes may have to be given up, by UUID.
+    pub dependence: BTreeMap<String, Known<Dependence>>,
+    /// The bookie that the previous reconcile could not drain off its node, because too few would have remained.
+    pub refused_drain: Option<String>,
     /// What speaks against restarting a member, by uuid; only members that were asked for.
     pub consents: BTreeMap<String, Known<Vec<String>>>,
     /// For how long every fragment has had its copies, s; 0 while one has not, or while nobody knows.
@@ -59,6 +69,8 @@ pub struct Observed {
     pub exits: Vec<ContainerExit>,
     /// Why the pod of such a Job cannot start, by Job.
     pub stuck_jobs: BTreeMap<String, String>,
+    /// The pods, Jobs and volumes that are not created, and why.
+    pub refusals: Refusals,
     /// TLSRoutes were requested, and the API server does not have that kind.
     pub lacks_routes: bool,
     /// The operator's image and the Kubernetes version.
@@ -230,6 +242,10 @@ pub struct PodView {
     pub labels: BTreeMap<String, String>,
     /// On a node.
     pub scheduled: bool,
+    /// The name of that node.
+    pub node: Option<String>,
+    /// Since when the scheduler has found no node for it, in seconds since 1970.
+    pub unschedulable_since_s: Option<i64>,
     /// What its containers wait for, such as ImagePullBackOff.
     pub trouble: Option<String>,
     /// Not ready, and its process ended because its volume belongs to another cluster: it never gets to say so itself.
@@ -261,10 +277,18 @@ pub struct ClaimView {
     pub class: Option<String>,
     /// Size that it has.
     pub capacity: Option<String>,
+    /// The state of its request for space.
+    pub sizing: Sizing,
+    /// The record of the `commonMetadata` that it has.
+    pub common_metadata: Option<String>,
     /// uuid that its volume carries, as noted by the operator.
     pub uuid: Option<String>,
     /// This operator wished that its bookie be drained.
     pub draining: bool,
+    /// This operator drains its bookie because its node is cordoned.
+    pub replacing: bool,
+    /// The name of its PersistentVolume.
+    pub volume: Option<String>,
     /// How far its pool has grown beyond the spec.
     pub growth: Option<Growth>,
     /// It lacks the annotation that keeps Argo CD from pruning it.

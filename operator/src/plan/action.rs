@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::observe::Growth;
+use crate::{observe::Growth, render::MetadataPatch};
 
 /// One change. Deletions carry uid and resourceVersion as preconditions (rule 15).
 #[derive(Clone, Debug, PartialEq)]
@@ -68,7 +68,7 @@ pub enum Action {
         /// Its name: its pod's.
         name: String,
     },
-    /// Deletes a volume claim whose uuid is retired (rule 10).
+    /// Deletes a volume claim whose uuid is retired (rule 10), or whose node is removed (rule 25).
     DeleteClaim {
         /// Name.
         name: String,
@@ -76,7 +76,7 @@ pub enum Action {
         uid: String,
         /// resourceVersion.
         version: String,
-        /// The retired uuid.
+        /// The uuid that it carries.
         uuid: String,
     },
     /// Notes the uuid that a volume carries on its claim.
@@ -94,6 +94,13 @@ pub enum Action {
         growth: Growth,
         /// The new step and, after a colon, its cause. `None` if the pool does not grow.
         step: Option<String>,
+    },
+    /// Changes the labels and annotations of a claim.
+    LabelClaim {
+        /// The claim.
+        claim: String,
+        /// The change.
+        patch: MetadataPatch,
     },
     /// Asks for a larger volume.
     GrowClaim {
@@ -143,6 +150,29 @@ pub enum Action {
         /// Its volume claim.
         claim: String,
     },
+    /// Drains a bookie because its node is cordoned, or cancels that.
+    DrainForNode {
+        /// The bookie.
+        uuid: String,
+        /// Its pod.
+        pod: String,
+        /// Cancels the drain.
+        undo: bool,
+    },
+    /// Declares a bookie lost, which starts the repair of its ledgers.
+    MarkLost {
+        /// The bookie.
+        uuid: String,
+        /// Its pod.
+        pod: String,
+    },
+    /// Leaves a pod out of required spreading, or includes it again.
+    ExemptPod {
+        /// Name.
+        name: String,
+        /// The pod that it keeps from its volume; `None` ends the exemption.
+        for_pod: Option<String>,
+    },
     /// Asks the quorum to retire a drained bookie.
     Retire {
         /// uuid.
@@ -179,14 +209,18 @@ impl Action {
             Self::NoteUuid { .. } => "NoteUuid",
             Self::NoteGrowth { step: Some(_), .. } => "GrowPool",
             Self::NoteGrowth { step: None, .. } => "NoteGrowth",
+            Self::LabelClaim { .. } => "LabelClaim",
             Self::GrowClaim { .. } => "GrowClaim",
             Self::OrphanSet { .. } => "OrphanSet",
             Self::HoldSet { .. } => "HoldSet",
             Self::ScaleSet { .. } => "ScaleSet",
             Self::DeleteSet { .. } => "DeleteSet",
-            Self::Drain { .. } => "Drain",
+            Self::Drain { .. } | Self::DrainForNode { undo: false, .. } => "Drain",
+            Self::MarkLost { .. } => "MarkLost",
+            Self::ExemptPod { for_pod: Some(_), .. } => "RelaxSpread",
+            Self::ExemptPod { for_pod: None, .. } => "RestoreSpread",
             Self::Retire { .. } => "Retire",
-            Self::Undrain { .. } => "Undrain",
+            Self::Undrain { .. } | Self::DrainForNode { undo: true, .. } => "Undrain",
         }
     }
 }

@@ -4,8 +4,9 @@ use serde_json::Value;
 use tidemill_crd::{ClusterSpec, ConditionChange, cluster::BackupStatus};
 
 use super::{
-    Draft, Input, jobs,
+    Draft, Input, first_backup, jobs,
     optional::{live, old_condition},
+    overdue,
 };
 use crate::{
     names::{BACKUP, VERIFY},
@@ -23,24 +24,25 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the CronJob.
+/// Returns the CronJob, and the Job of the first backup.
 pub(super) fn plan(
     input: &Input<'_>,
     render: Jobs<'_>,
     draft: &mut Draft,
-) -> Result<Option<Value>, RenderError> {
+) -> Result<Vec<Value>, RenderError> {
     record(&input.observed.exits, &mut draft.backups);
     let Some(backups) = &input.cluster.spec.backups else {
         if live(input, CRON_JOB).next().is_none() {
             draft.conditions.push(ConditionChange::absent(CONDITION));
         }
-        return Ok(None);
+        return Ok(Vec::new());
     };
     let runs = jobs::of(input, BACKUP);
     draft.polls |= runs.iter().any(|run| !run.is_finished());
-    let stuck = runs.iter().find_map(|run| input.observed.stuck_jobs.get(run.name));
+    let stuck = runs.iter().find_map(|run| run.obstacle(input));
     let last = runs.iter().find(|run| run.is_finished()).map(|run| run.failure(input));
-    draft.conditions.push(match (stuck, last, old_condition(input.cluster, CONDITION)) {
+    let old = old_condition(input.cluster, CONDITION).filter(|old| old.reason != overdue::REASON);
+    let mut condition = match (stuck, last, old) {
         (Some(why), ..) => ConditionChange::new(CONDITION, false, "BackupPending", why),
         (_, Some(Some(failure)), _) if failure.is_of_bucket => {
             ConditionChange::new(CONDITION, false, "VerifyFailed", failure.message)
@@ -53,9 +55,22 @@ pub(super) fn plan(
             ConditionChange::new(CONDITION, old.status == "True", &old.reason, &old.message)
         }
         (_, None, None) => ConditionChange::new(CONDITION, false, "BackupPending", "no run has finished yet"),
-    });
+    };
     let is_initialized = input.cluster.status.as_ref().is_some_and(|status| status.cluster_id.is_some());
-    render.schedule(backups, draft.restore.is_some() || !is_initialized).map(Some)
+    if let Some(mut message) = overdue::describe(input, backups, &draft.backups).filter(|_| is_initialized) {
+        let refusal =
+            live(input, CRON_JOB).find_map(|(name, _)| input.observed.refusals.of(CRON_JOB.kind, name));
+        if let Some(why) = refusal {
+            message += &format!("; the CronJob cannot create a Job: {why}");
+        } else if condition.status == Some(false) {
+            message += &format!("; {}", condition.message);
+        }
+        condition = ConditionChange::new(CONDITION, false, overdue::REASON, message);
+    }
+    draft.conditions.push(condition);
+    let mut children = vec![render.schedule(backups, draft.restore.is_some() || !is_initialized)?];
+    children.extend(first_backup::plan(input, backups, render, draft)?);
+    Ok(children)
 }
 
 /// The status keeps a result after its pod is deleted.

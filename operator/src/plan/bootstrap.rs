@@ -20,8 +20,8 @@ pub enum Quorum {
     },
     /// What was found does not fit together: a person has to look.
     Stalled {
-        /// One word.
-        reason: &'static str,
+        /// What does not fit.
+        cause: Stall,
         /// A sentence.
         why: String,
     },
@@ -36,6 +36,29 @@ pub enum Quorum {
         /// The pod that leads.
         leader: Option<String>,
     },
+}
+
+/// Why the quorum needs manual intervention.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stall {
+    /// A volume belongs to another cluster.
+    ForeignVolume,
+    /// The quorum's volumes are empty, although the cluster has existed.
+    QuorumLost,
+    /// A restore is requested, and all volumes are empty.
+    NothingToRestore,
+}
+
+impl Stall {
+    /// The reason of the conditions.
+    #[must_use]
+    pub fn reason(self) -> &'static str {
+        match self {
+            Self::ForeignVolume => "ForeignVolume",
+            Self::QuorumLost => "QuorumLost",
+            Self::NothingToRestore => "NothingToRestore",
+        }
+    }
 }
 
 /// The next change of the voters, if any is needed and possible.
@@ -55,32 +78,32 @@ pub(super) fn decide(input: &Input<'_>) -> Quorum {
         .iter()
         .filter_map(|(pod, b)| Some((pod.as_str(), b.as_ref().ok()?.cluster.as_deref()?)))
         .collect();
-    let stalled = |reason, why: String| Quorum::Stalled { reason, why };
+    let stalled = |cause, why: String| Quorum::Stalled { cause, why };
     if named.len() > 1 {
         let each: Vec<String> =
             metas().filter_map(|(pod, m)| Some(format!("{pod}: {}", m.cluster.as_ref()?))).collect();
         return stalled(
-            "ForeignVolume",
+            Stall::ForeignVolume,
             format!("the quorum's volumes belong to different clusters ({})", each.join(", ")),
         );
     }
     let Some(id) = named.first().copied() else { return not_made(input, recorded.as_deref(), &cookies) };
     if let Some(recorded) = recorded.as_deref().filter(|r| *r != id) {
         return stalled(
-            "ForeignVolume",
+            Stall::ForeignVolume,
             format!("the quorum's volumes belong to cluster {id}, but this Cluster's ID is {recorded}"),
         );
     }
     if let Some((pod, other)) = cookies.iter().find(|(_, c)| *c != id) {
         return stalled(
-            "ForeignVolume",
+            Stall::ForeignVolume,
             format!("the volume of {pod} belongs to cluster {other}, but this Cluster's ID is {id}"),
         );
     }
     // One that the quorum refuses ends before anybody can ask it.
     if let Some(pod) = observed.pods.values().find(|p| p.role == Some(Role::Bookie) && p.foreign) {
         return stalled(
-            "ForeignVolume",
+            Stall::ForeignVolume,
             format!(
                 "the volume of {} does not belong to this cluster ({id}): restore the correct volume, see docs/ops/kubernetes/replace-a-disk.md",
                 pod.name
@@ -101,7 +124,7 @@ pub(super) fn decide(input: &Input<'_>) -> Quorum {
 fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str, &str)>) -> Quorum {
     let observed = input.observed;
     let spec = &input.cluster.spec;
-    let stalled = |reason, why: String| Quorum::Stalled { reason, why };
+    let stalled = |cause, why: String| Quorum::Stalled { cause, why };
     let waiting = |reason, why: String| Quorum::Waiting { reason, why };
     let set = input.names.set(Role::Meta, None);
     for ordinal in 0..spec.meta.replicas {
@@ -114,7 +137,7 @@ fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str,
     }
     if let Some(recorded) = recorded {
         return stalled(
-            "QuorumLost",
+            Stall::QuorumLost,
             format!(
                 "all quorum members have empty volumes, but this Cluster was already initialized as {recorded}: restore a backup of the quorum, see docs/ops/kubernetes/lost-quorum.md"
             ),
@@ -122,7 +145,7 @@ fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str,
     }
     if let Some((pod, cluster)) = cookies.first() {
         return stalled(
-            "QuorumLost",
+            Stall::QuorumLost,
             format!(
                 "all quorum members have empty volumes, but the volume of {pod} belongs to cluster {cluster}: initializing a new quorum would lose its data"
             ),
@@ -130,7 +153,7 @@ fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str,
     }
     if let Some(claim) = observed.claims.values().find(|c| c.role == Some(Role::Bookie) && c.uuid.is_some()) {
         return stalled(
-            "QuorumLost",
+            Stall::QuorumLost,
             format!(
                 "all quorum members have empty volumes, but PersistentVolumeClaim {} contains data of an earlier cluster",
                 claim.name
@@ -152,6 +175,12 @@ fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str,
     if let Some((pod, Err(why))) = observed.bookies.iter().find(|(_, b)| b.is_err()) {
         return waiting("WaitingForBookies", format!("{pod}: {why}"));
     }
+    // A new, empty cluster would become Ready and look like a successful restore.
+    if spec.restore_metadata.is_some() && spec.restore_from.is_none() {
+        let why = "spec.restoreMetadata needs the records on the bookies' volumes, but all volumes are empty: bind the old \
+                   volumes, create the Cluster with spec.restoreFrom, or remove spec.restoreMetadata to start empty";
+        return stalled(Stall::NothingToRestore, why.to_owned());
+    }
     Quorum::Make
 }
 
@@ -160,7 +189,7 @@ impl Quorum {
     pub(super) fn add(&self, input: &Input<'_>, draft: &mut Draft) {
         match self {
             Self::Waiting { reason, why } => draft.say("QuorumReady", false, reason, why.clone()),
-            Self::Stalled { reason, why } => draft.say("QuorumReady", false, reason, why.clone()),
+            Self::Stalled { cause, why } => draft.say("QuorumReady", false, cause.reason(), why.clone()),
             Self::Make => {
                 let voters = input.names.meta_addresses(input.cluster.spec.meta.replicas);
                 draft.step("InitializeQuorum", &input.names.set(Role::Meta, None), None);

@@ -34,6 +34,9 @@ impl Consent {
         if !spec.architectures.is_empty() {
             goal["architectures"] = json!(spec.architectures);
         }
+        if !spec.common_metadata.is_empty() {
+            goal["commonMetadata"] = json!(spec.common_metadata);
+        }
         let hash = digest::short(&goal);
         let updates = &spec.updates;
         let approved = updates.approved_plan.as_deref() == Some(hash.as_str());

@@ -114,8 +114,14 @@ impl<'a> Pool<'a> {
             .collect();
         let records = claims.iter().filter_map(|claim| claim.growth.as_ref());
         let stored = records.max_by_key(|growth| growth.revision).cloned().unwrap_or_default();
+        // Lowering `maxSize` takes back an expansion that the storage system has not carried out.
+        let max = spec.auto_grow.as_ref().and_then(|limits| limits.max_size.as_ref());
+        let max =
+            max.filter(|max| claims.iter().any(|claim| claim.bound && capacity(claim) <= bytes(&max.0)));
+        let size =
+            stored.size.as_ref().map(|size| max.filter(|max| bytes(&max.0) < bytes(&size.0)).unwrap_or(size));
         let growth = Growth {
-            size: stored.size.clone().filter(|size| bytes(&size.0) > bytes(&spec.storage.size.0)),
+            size: size.cloned().filter(|size| bytes(&size.0) > bytes(&spec.storage.size.0)),
             replicas: stored.replicas.filter(|replicas| *replicas > spec.replicas),
             ..stored
         };

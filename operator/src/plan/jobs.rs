@@ -39,6 +39,17 @@ impl<'a> Job<'a> {
         condition_of(&self.object["status"], type_).filter(|condition| condition["status"] == "True")
     }
 
+    pub(super) fn spec(self) -> &'a Value {
+        &self.object["spec"]
+    }
+
+    /// Why it has no running pod.
+    pub(super) fn obstacle(self, input: &Input<'_>) -> Option<String> {
+        let refusal = input.observed.refusals.of(JOB.kind, self.name);
+        let refusal = refusal.map(|why| format!("Job {} cannot create its pod: {why}", self.name));
+        input.observed.stuck_jobs.get(self.name).cloned().or(refusal)
+    }
+
     pub(super) fn is_finished(self) -> bool {
         self.condition("Complete").or_else(|| self.condition("Failed")).is_some()
     }

@@ -7,28 +7,37 @@
 //! Independent parts go on when one of them waits (rule 11): each adds its actions, its steps and its condition.
 
 mod action;
+mod addresses;
 mod backups;
 mod bootstrap;
+mod claim_metadata;
 mod consent;
 mod delete;
+mod first_backup;
 mod growth;
 mod health;
+mod held;
 mod jobs;
 mod kept;
 mod listeners;
 mod mirror_sources;
+mod nodes;
 mod offload;
 mod optional;
+mod overdue;
 mod permission;
 mod pools;
+mod refusals;
 mod refuse;
 mod restore;
 mod rolling;
 mod routes;
 mod security;
+mod sizes;
 mod status;
 #[cfg(test)]
 mod tests;
+mod unschedulable;
 mod volumes;
 mod zones;
 
@@ -47,9 +56,10 @@ use crate::{
 };
 
 pub use action::Action;
-pub use bootstrap::Quorum;
+pub use bootstrap::{Quorum, Stall};
 pub use delete::{Deletion, deletion};
 pub use optional::optional_kinds;
+pub(crate) use overdue::is_backup_overdue;
 pub(crate) use restore::has_lost_metadata;
 pub(crate) use security::date;
 pub use security::{certificate_lifetime, needs_certificates, protection, rotation_delay};
@@ -122,6 +132,8 @@ struct Draft {
     not_expandable: Option<String>,
     /// StatefulSets that are applied with the volume size that they have, and that size.
     kept_sizes: Vec<(String, String)>,
+    /// StatefulSets that keep their pod template until their update may begin.
+    held_sets: Vec<String>,
     backups: BackupStatus,
     /// The state of an unfinished restore, which replaces every other verdict.
     restore: Option<Verdict>,
@@ -178,18 +190,24 @@ pub fn plan(input: &Input<'_>) -> Plan {
         protection: security::protection(input),
         default_architectures: kept::architectures(input),
         has_same_zone: input.observed.platform.has_same_zone,
+        operator_namespace: input.observed.platform.operator_namespace.clone(),
     };
     let consent = consent::Consent::of(input, &wishes);
     let grown = growth::plan(input, &mut draft);
     let input = &Input { cluster: &grown, ..*input };
     volumes::plan(input, &mut draft);
+    let closed_budgets = nodes::plan(input, &quorum, &mut draft);
+    unschedulable::relax_spreading(input, &mut draft);
     pools::plan(input, &consent, &mut wishes, &mut draft);
     let mut children = match children(input, &quorum, &wishes, &mut draft) {
         Ok(children) => children,
         Err(e) => return Plan::only(Verdict::new(Outcome::Rejected, "InvalidSpec", e.to_string())),
     };
     volumes::keep_sizes(&draft, &mut children);
+    unschedulable::adjust_budgets(input, &closed_budgets, &mut children);
     let kept = kept::forms(input, &mut children);
+    held::plan(input, &consent, &mut children, &mut draft);
+    claim_metadata::plan(input, &children, &mut draft);
     apply(input, children, wishes.protection.internal, &mut draft);
     quorum.add(input, &mut draft);
     ready(input, &wishes, &mut draft);
@@ -198,6 +216,7 @@ pub fn plan(input: &Input<'_>) -> Plan {
     draft.conditions.extend(health::spread(input));
     offload::report(input, &mut draft);
     rolling::plan(input, &consent, &quorum, &kept, &mut draft);
+    refusals::report(input, &mut draft);
     security::report(input, wishes.protection, &mut draft);
     finish(input, &wishes, &consent, &quorum, draft)
 }
@@ -210,6 +229,7 @@ fn children(
 ) -> Result<Vec<Value>, render::RenderError> {
     let mut children = render::children(input.cluster, input.names, wishes)?;
     routes::plan(input, &mut children, draft);
+    addresses::plan(input, &mut children, draft);
     let jobs = render::Jobs { cluster: input.cluster, names: input.names, wishes };
     children.extend(restore::plan(input, quorum, jobs, draft)?);
     children.extend(backups::plan(input, jobs, draft)?);
@@ -305,6 +325,9 @@ fn ready(input: &Input<'_>, wishes: &Wishes, draft: &mut Draft) {
         if let Some(p) = pods().find(|p| !p.ready && p.trouble.is_some()) {
             message.push_str(&format!("; {}: {}", p.name, p.trouble.as_deref().unwrap_or_default()));
         }
+        if let Some(why) = refusals::explain(input, role) {
+            message.push_str(&format!("; {why}"));
+        }
         if let Some((pod, state)) = limbo(input, role) {
             message.push_str(&format!("; {pod} is in {state}"));
         }
@@ -340,7 +363,7 @@ fn finish(
     // An expansion can take hours, and must not hide a failure.
     let first = draft.open.iter().min_by_key(|(reason, _)| reason == "Growing");
     let verdict = match (quorum, first) {
-        (Quorum::Stalled { reason, why }, _) => Verdict::new(Outcome::Rejected, reason, why.clone()),
+        (Quorum::Stalled { cause, why }, _) => Verdict::new(Outcome::Rejected, cause.reason(), why.clone()),
         (_, None) => match draft.not_expandable {
             Some(why) => Verdict::new(Outcome::Rejected, "VolumeNotExpandable", why),
             None => Verdict::new(Outcome::Done, "Ready", "the Cluster matches its spec"),

@@ -6,25 +6,48 @@
 use serde_json::Value;
 use tidemill_crd::{Cluster, ClusterSpec, ConditionChange, Outcome, Verdict};
 
-use super::{Action, Draft, Input, Quorum, jobs, optional::old_condition};
+use super::{Action, Draft, Input, Quorum, Stall, jobs, optional::old_condition};
 use crate::{
     names::{LABEL_ROLE, RESTORE, Role},
     render::{FROM_BUCKET, Jobs, RenderError},
 };
 
 pub(super) const CONDITION: &str = "MetadataRestored";
-/// The reasons of the condition while bookies and brokers are stopped.
-const UNFINISHED: [&str; 2] = ["Restoring", "RestoreFailed"];
+
+/// The states in which bookies and brokers are stopped. The condition stores them between reconciles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Unfinished {
+    Restoring,
+    Failed,
+}
+
+impl Unfinished {
+    /// The state that the status records.
+    fn of(cluster: &Cluster) -> Option<Self> {
+        let old = old_condition(cluster, CONDITION)?;
+        [Self::Restoring, Self::Failed].into_iter().find(|state| state.reason() == old.reason)
+    }
+
+    fn reason(self) -> &'static str {
+        match self {
+            Self::Restoring => "Restoring",
+            Self::Failed => "RestoreFailed",
+        }
+    }
+
+    fn outcome(self) -> Outcome {
+        match self {
+            Self::Restoring => Outcome::Working,
+            Self::Failed => Outcome::Rejected,
+        }
+    }
+}
 
 /// Whether the status reports a lost quorum or an unfinished restore. None of the Cluster's objects is Ready then, so each is
 /// reconciled afterwards, and is created again if the backup lacks it.
 pub(crate) fn has_lost_metadata(cluster: &Cluster) -> bool {
-    is_unfinished(cluster)
-        || old_condition(cluster, "QuorumReady").is_some_and(|old| old.reason == "QuorumLost")
-}
-
-fn is_unfinished(cluster: &Cluster) -> bool {
-    old_condition(cluster, CONDITION).is_some_and(|old| UNFINISHED.contains(&old.reason.as_str()))
+    Unfinished::of(cluster).is_some()
+        || old_condition(cluster, "QuorumReady").is_some_and(|old| old.reason == Stall::QuorumLost.reason())
 }
 
 /// Returns the first problem, which starts with its field.
@@ -51,9 +74,9 @@ pub(super) fn plan(
     let (spec, observed) = (&input.cluster.spec, input.observed);
     let request = spec.restore_metadata.as_ref().filter(|r| draft.backups.restore_id.as_ref() != Some(&r.id));
     let runs = jobs::of(input, RESTORE);
-    let has_begun = is_unfinished(input.cluster);
+    let has_begun = Unfinished::of(input.cluster).is_some();
     let has_members = observed.quorum.iter().flatten().map(|view| !view.members.is_empty()).next();
-    let is_lost = matches!(quorum, Quorum::Stalled { reason: "QuorumLost", .. });
+    let is_lost = matches!(quorum, Quorum::Stalled { cause: Stall::QuorumLost, .. });
     // The Cluster's status is gone if it was deleted in the middle of a restore.
     let is_half_done = has_members == Some(false)
         && observed.claims.values().any(|claim| claim.role == Some(Role::Bookie) && claim.uuid.is_some());
@@ -78,7 +101,7 @@ pub(super) fn plan(
             stop_servers(input, draft);
             report(
                 draft,
-                "RestoreFailed",
+                Unfinished::Failed,
                 "a restore is unfinished: set spec.restoreMetadata with a new id".to_owned(),
             );
         } else if is_lost && spec.restore_metadata.is_some() {
@@ -90,6 +113,10 @@ pub(super) fn plan(
         return Ok(None);
     };
     if !(has_begun || is_lost || is_half_done) {
+        if let Quorum::Stalled { cause: cause @ Stall::NothingToRestore, why } = quorum {
+            draft.conditions.push(ConditionChange::new(CONDITION, false, cause.reason(), why));
+            return Ok(None);
+        }
         let why = "the restore begins when all quorum members run with empty volumes";
         draft.conditions.push(ConditionChange::new(CONDITION, false, "QuorumNotLost", why));
         return Ok(None);
@@ -103,28 +130,23 @@ pub(super) fn plan(
     if let Some(failure) = run.and_then(|run| run.failure(input)) {
         report(
             draft,
-            "RestoreFailed",
+            Unfinished::Failed,
             format!("{}; change spec.restoreMetadata to try again", failure.message),
         );
     } else {
         let message = match run {
-            Some(run) => observed
-                .stuck_jobs
-                .get(run.name)
-                .cloned()
-                .unwrap_or_else(|| format!("waiting for Job {}", run.name)),
+            Some(run) => run.obstacle(input).unwrap_or_else(|| format!("waiting for Job {}", run.name)),
             None if are_stopped => "waiting to start the Job, which needs all quorum members".to_owned(),
             None => "stopping the bookies and brokers".to_owned(),
         };
-        report(draft, "Restoring", message);
+        report(draft, Unfinished::Restoring, message);
     }
     Ok((run.is_some() || may_start).then_some(job))
 }
 
-fn report(draft: &mut Draft, reason: &str, message: String) {
-    let outcome = if reason == "Restoring" { Outcome::Working } else { Outcome::Rejected };
-    draft.restore = Some(Verdict::new(outcome, reason, message.clone()));
-    draft.conditions.push(ConditionChange::new(CONDITION, false, reason, message));
+fn report(draft: &mut Draft, state: Unfinished, message: String) {
+    draft.restore = Some(Verdict::new(state.outcome(), state.reason(), message.clone()));
+    draft.conditions.push(ConditionChange::new(CONDITION, false, state.reason(), message));
 }
 
 /// Scales all bookies and brokers to zero, and returns whether their pods are gone.

@@ -9,7 +9,9 @@ use serde_json::Value;
 use super::{
     Action, Draft, Input, Quorum,
     consent::Consent,
+    held::is_held,
     permission::{self, Permission},
+    unschedulable::is_idle,
     volumes,
 };
 use crate::{
@@ -34,12 +36,16 @@ pub(super) fn plan(
     let mut open = 0;
     let mut all = Vec::new();
     for role in Role::ALL {
-        let old = outdated(input, role);
-        open += old.len();
+        let mut old = outdated(input, role);
         all.extend(old.iter().copied());
+        // These match their set's template, which is itself waiting to be replaced.
+        let pods = input.observed.pods.values().filter(|p| p.role == Some(role) && !p.deleting);
+        let queued: Vec<&PodView> = pods.filter(|p| is_held(draft, p) && !old.contains(p)).collect();
+        old.extend(&queued);
+        open += old.len();
         let (held, old): (Vec<&PodView>, Vec<&PodView>) =
             old.into_iter().partition(|p| holds_volume(input, p));
-        let before = busy;
+        let before = busy || old.iter().any(|p| is_held(draft, p));
         busy |= !held.is_empty();
         for pod in held {
             draft.step(
@@ -48,7 +54,8 @@ pub(super) fn plan(
                 Some("manual intervention: its PersistentVolumeClaim was deleted".to_owned()),
             );
         }
-        let (never, rest): (Vec<&PodView>, Vec<&PodView>) = old.into_iter().partition(|p| !p.was_ready);
+        let (never, rest): (Vec<&PodView>, Vec<&PodView>) =
+            old.into_iter().partition(|p| !p.was_ready && !queued.contains(p));
         for pod in never {
             draft.step("ReplacePod", &pod.name, None);
             replace(pod, "it never became ready, and a newer revision is available", None, draft);
@@ -146,7 +153,9 @@ fn changing_set<'a>(input: &Input<'_>, draft: &Draft, pods: &[&'a PodView]) -> O
 /// A pod of the quorum that is being replaced. If its new template does not work, that of the next role may not either.
 fn starting_voter(input: &Input<'_>) -> Option<String> {
     let mut voters = input.observed.pods.values().filter(|pod| pod.role == Some(Role::Meta));
-    let starting = voters.find(|pod| pod.deleting || !pod.was_ready).map(|pod| pod.name.clone());
+    let starting = voters
+        .find(|pod| (pod.deleting || !pod.was_ready) && !is_idle(input, &pod.name))
+        .map(|pod| pod.name.clone());
     starting.or_else(|| missing_pod(input, Role::Meta))
 }
 
@@ -200,9 +209,15 @@ fn order<'a>(quorum: &Quorum, role: Role, mut pods: Vec<&'a PodView>) -> Vec<&'a
     pods
 }
 
+/// The pods of a role that are not ready, although the cluster counts on them (rule 26).
+fn away<'a>(input: &Input<'a>, role: Role) -> Vec<&'a PodView> {
+    let pods = input.observed.pods.values();
+    pods.filter(|p| p.role == Some(role) && !p.ready && !is_idle(input, &p.name)).collect()
+}
+
 /// How many of the `old` brokers may be away now. Those of them that are so already come first, and do not wait for themselves.
 fn broker_room(input: &Input<'_>, old: &[&PodView]) -> usize {
-    let away = input.observed.pods.values().filter(|p| p.role == Some(Role::Broker) && !p.ready).count();
+    let away = away(input, Role::Broker).len();
     let most = usize::try_from(input.cluster.spec.updates.max_concurrent).unwrap_or(1).max(1);
     (most + old.iter().filter(|p| !p.ready).count()).saturating_sub(away)
 }
@@ -210,7 +225,7 @@ fn broker_room(input: &Input<'_>, old: &[&PodView]) -> usize {
 /// What has to be waited for before a pod of this tier may go; `None` = nothing.
 fn safe(input: &Input<'_>, quorum: &Quorum, role: Role, old: &[&PodView]) -> Option<String> {
     let observed = input.observed;
-    let away: Vec<&PodView> = observed.pods.values().filter(|p| p.role == Some(role) && !p.ready).collect();
+    let away = away(input, role);
     if role != Role::Broker {
         // One that is away already is replaced first; with two away nothing more is taken.
         let only_old = away.len() == 1 && old.iter().any(|o| away.iter().any(|a| a.name == o.name));

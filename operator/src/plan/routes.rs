@@ -40,7 +40,8 @@ pub(super) fn plan(input: &Input<'_>, children: &mut Vec<Value>, draft: &mut Dra
     });
 }
 
-fn problem(input: &Input<'_>, name: &str) -> Option<String> {
+/// Why the Gateway does not serve the route of this name.
+pub(super) fn problem(input: &Input<'_>, name: &str) -> Option<String> {
     let route =
         input.observed.children.get(&(TLS_ROUTE.kind.to_owned(), name.to_owned())).unwrap_or(&Value::Null);
     let parents = route["status"]["parents"].as_array().into_iter().flatten();

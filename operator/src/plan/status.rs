@@ -5,7 +5,7 @@ use tidemill_crd::{
     cluster::{BackupStatus, Endpoint, MemberStatus, PlanStatus, PoolStatus, SecurityStatus},
 };
 
-use super::{Input, Quorum};
+use super::{Input, Quorum, sizes};
 use crate::{
     names::Role,
     render::{self, Wishes},
@@ -72,10 +72,10 @@ pub(super) fn fields(input: &Input<'_>, wishes: &Wishes, quorum: &Quorum) -> Sta
                     pods(Role::Bookie).filter(|p| p.ready && p.pool.as_ref() == Some(&pool.name)).count(),
                 ),
                 draining: draining(input, &pool.name),
-                volume_size: volume_size(input, Role::Bookie, Some(&pool.name)),
+                volume_size: sizes::floor(input, Role::Bookie, Some(&pool.name)),
             })
             .collect(),
-        meta_volume_size: volume_size(input, Role::Meta, None),
+        meta_volume_size: sizes::floor(input, Role::Meta, None),
         offload_url: super::offload::url_in_use(input),
         security: super::security::status(input, wishes.protection),
         endpoints: endpoints(input),
@@ -84,12 +84,6 @@ pub(super) fn fields(input: &Input<'_>, wishes: &Wishes, quorum: &Quorum) -> Sta
         replicas: count(pods(Role::Broker).filter(|p| !p.deleting).count()),
         selector: selector.iter().map(|(k, v)| format!("{k}={v}")).collect::<Vec<_>>().join(","),
     }
-}
-
-/// The size that the spec may go back to: that of the set's claim template, which changes after all claims have grown.
-fn volume_size(input: &Input<'_>, role: Role, pool: Option<&str>) -> Option<Quantity> {
-    let template = input.observed.sets.get(&input.names.set(role, pool))?.storage.as_deref()?;
-    Some(Quantity::new(template))
 }
 
 fn members(input: &Input<'_>, quorum: &Quorum) -> Option<Vec<MemberStatus>> {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use tidemill_crd::{ConditionChange, Quantity, cluster::Storage};
 
-use super::{Action, Draft, Input};
+use super::{Action, Draft, Input, sizes};
 use crate::{names::Role, observe::ClaimView, render::claim_name};
 
 pub(super) fn plan(input: &Input<'_>, draft: &mut Draft) {
@@ -182,15 +182,8 @@ fn grow(
 ) {
     let Ok(wished) = storage.size.bytes() else { return };
     let bytes = |text: &Option<String>| text.as_ref().and_then(|t| Quantity::new(t).bytes().ok());
-    let claims = || {
-        input
-            .observed
-            .claims
-            .values()
-            .filter(move |c| c.role == Some(role) && c.pool.as_deref() == pool && !c.deleting)
-            // What a pod that never started has left behind cannot grow before another pod uses it.
-            .filter(|c| c.uuid.is_some() || input.observed.pods.contains_key(c.pod()))
-    };
+    let claims = || sizes::claims(input, role, pool);
+    let field = pool.map_or_else(|| "spec.meta".to_owned(), |pool| format!("spec.bookiePools[{pool}]"));
     let mut refusal = None;
     for claim in claims() {
         let is_small = bytes(&claim.requested).is_some_and(|have| have < wished);
@@ -200,16 +193,28 @@ fn grow(
             draft.step("GrowVolume", &claim.name, None);
             draft.actions.push(Action::GrowClaim { claim: claim.name.clone(), size: storage.size.0.clone() });
             growing.push(format!("expanding {} to {}", claim.name, storage.size));
-        } else if claim.bound
-            && bytes(&claim.capacity).is_some_and(|have| have < bytes(&claim.requested).unwrap_or(0))
-        {
-            growing.push(format!("{}: waiting for the storage system to expand the volume", claim.name));
+        } else if let Some(correction) = sizes::correct(input, claim, &storage.size, draft) {
+            growing.push(correction);
+        } else if claim.bound && bytes(&claim.capacity).is_some_and(|have| have < wished) {
+            let waiting = format!("{}: waiting for the storage system to expand the volume", claim.name);
+            match &claim.sizing.error {
+                Some(error) if error.is_final => {
+                    draft.not_expandable.get_or_insert(format!(
+                        "{field}.storage.size: the storage system refuses to expand {} to {}: {}; choose a smaller size, of at least {}",
+                        claim.name,
+                        storage.size,
+                        error.message,
+                        claim.capacity.as_deref().unwrap_or_default()
+                    ));
+                }
+                Some(error) => growing.push(format!("{waiting}; its last attempt failed: {}", error.message)),
+                None => growing.push(waiting),
+            }
         }
     }
     let name = input.names.set(role, pool);
     let set = input.observed.sets.get(&name).filter(|s| !s.deleting);
     if let Some((claim, why)) = refusal {
-        let field = pool.map_or_else(|| "spec.meta".to_owned(), |pool| format!("spec.bookiePools[{pool}]"));
         let class = claim.class.as_deref().unwrap_or("(none)");
         let old = claim.requested.as_deref().unwrap_or_default();
         draft.not_expandable.get_or_insert(format!(
@@ -224,7 +229,8 @@ fn grow(
     let unnamed = *class != storage.class;
     let have_it = storage.class.is_some() && claims().all(|c| c.class == storage.class);
     // The definition refuses a change of these; a pool that is put back while it still drains was new to it.
-    let changed = if have > wished {
+    let floor = sizes::floor(input, role, pool).and_then(|floor| floor.bytes().ok());
+    let changed = if have > wished && floor.is_some_and(|floor| floor > wished) {
         Some(format!("{name}: spec.storage.size was {size} and cannot shrink"))
     } else if unnamed && !have_it {
         let named = |class: &Option<String>| class.clone().unwrap_or_else(|| "the default class".to_owned());
@@ -236,7 +242,8 @@ fn grow(
         trouble.push(("ImmutableField", why));
         // The API server would refuse it again and again (rule 9).
         draft.actions.push(Action::HoldSet { name });
-    } else if (have < wished || unnamed) && claims().all(|c| bytes(&c.requested).is_some_and(|r| r >= wished))
+    } else if have > wished
+        || ((have < wished || unnamed) && claims().all(|c| bytes(&c.requested).is_some_and(|r| r >= wished)))
     {
         // The claim template is immutable: the set is made anew, its pods stay (rule 9).
         draft.step("RecreateSet", &name, None);

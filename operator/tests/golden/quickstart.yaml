@@ -80,7 +80,9 @@ spec:
     - podSelector:
         matchLabels:
           tidemill.dev/cluster: demo
-    - namespaceSelector: {}
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: tidemill-system
       podSelector:
         matchLabels:
           app.kubernetes.io/name: tidemill-operator
@@ -177,7 +179,9 @@ spec:
     - podSelector:
         matchLabels:
           tidemill.dev/cluster: demo
-    - namespaceSelector: {}
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: tidemill-system
       podSelector:
         matchLabels:
           app.kubernetes.io/name: tidemill-operator

@@ -33,6 +33,7 @@ fn children_with(config: &[(&str, &str)]) -> Vec<Value> {
         protection: Protection::default(),
         default_architectures: Vec::new(),
         has_same_zone: false,
+        operator_namespace: "tidemill-system".to_owned(),
     };
     render::children(&cluster, &Names::new("default", "demo", "cluster.local"), &wishes).unwrap()
 }

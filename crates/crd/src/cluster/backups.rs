@@ -23,7 +23,7 @@ pub struct Backups {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 10_000)))]
     pub keep: Option<i32>,
-    /// CPU and memory of the containers that back up, verify and restore.
+    /// CPU and memory of the containers that back up, verify and restore. Defaults to the limits of `spec.meta.resources`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
     /// Additions to their pods.

@@ -37,7 +37,7 @@ pub struct ClusterStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 256)))]
     pub pools: Vec<PoolStatus>,
-    /// Size with which the quorum's volumes are provisioned. `spec.meta.storage.size` cannot be decreased below it.
+    /// Size that all of the quorum's volumes have reached, or 0 before one exists. `spec.meta.storage.size` cannot be decreased below it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meta_volume_size: Option<Quantity>,
     /// URL of the bucket and prefix, once brokers have used them.
@@ -97,7 +97,7 @@ pub struct PoolStatus {
     /// Bookies that are being drained.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub draining: Vec<String>,
-    /// Size with which the pool's volumes are provisioned. Its `storage.size` cannot be decreased below it.
+    /// Size that all of the pool's volumes have reached, or 0 before one exists. Its `storage.size` cannot be decreased below it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_size: Option<Quantity>,
 }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
+    CommonMetadata,
     cluster::Storage,
     names::{ANNOTATION_ARGO_SYNC, ANNOTATION_UUID, Names, Role},
 };
@@ -34,7 +35,13 @@ pub fn claim_annotations(uuid: &str) -> Value {
 }
 
 /// The claim template of a set.
-pub(super) fn template(names: &Names, role: Role, pool: Option<&str>, storage: &Storage) -> Value {
+pub(super) fn template(
+    names: &Names,
+    role: Role,
+    pool: Option<&str>,
+    storage: &Storage,
+    common: &CommonMetadata,
+) -> Value {
     let mut spec = json!({
         "accessModes": ["ReadWriteOnce"],
         "volumeMode": "Filesystem",
@@ -43,10 +50,12 @@ pub(super) fn template(names: &Names, role: Role, pool: Option<&str>, storage: &
     if let (Some(class), Some(spec)) = (&storage.class, spec.as_object_mut()) {
         spec.insert("storageClassName".to_owned(), json!(class));
     }
+    let mut metadata = json!({"name": CLAIM, "labels": names.labels(Some(role), pool)});
+    common.with_record().add_to(&mut metadata);
     json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": CLAIM, "labels": names.labels(Some(role), pool)},
+        "metadata": metadata,
         "spec": spec,
     })
 }

@@ -7,7 +7,7 @@ use super::{
     security::{Additions, child, push},
 };
 use crate::{
-    Cluster, ClusterSpec, PodTemplate,
+    Cluster, ClusterSpec, PodTemplate, Resources,
     cluster::{Backups, RestoreMetadata},
     digest,
     names::{BACKUP, LABEL_ROLE, Names, RESTORE, Role, VERIFY},
@@ -43,18 +43,10 @@ impl Jobs<'_> {
     /// # Errors
     /// The template is invalid.
     pub fn schedule(&self, backups: &Backups, suspend: bool) -> Result<Value, RenderError> {
-        let mut commands = Vec::new();
-        if backups.claim_name.is_some() {
-            let mut args =
-                self.metadata_command(&["backup", &self.folder(), "--name-file=/dev/termination-log"]);
-            args.extend(backups.keep.map(|keep| format!("--keep={keep}")));
-            commands.push((BACKUP, args));
-        }
-        if let Some(bucket) = bucket_args(&self.cluster.spec) {
-            commands.push((VERIFY, [vec!["offload".to_owned(), "verify".to_owned()], bucket].concat()));
-        }
         let metadata = self.metadata(&format!("{}-{BACKUP}", self.names.cluster), BACKUP);
-        let job = self.job_spec(BACKUP, commands, backups.claim_name.as_deref())?;
+        let mut template =
+            json!({"metadata": {"labels": metadata["labels"]}, "spec": self.backup_spec(backups)?});
+        self.cluster.spec.common_metadata.add_to(&mut template["metadata"]);
         Ok(json!({
             "apiVersion": "batch/v1",
             "kind": "CronJob",
@@ -66,9 +58,45 @@ impl Jobs<'_> {
                 "concurrencyPolicy": "Forbid",
                 "successfulJobsHistoryLimit": 1,
                 "failedJobsHistoryLimit": 1,
-                "jobTemplate": {"metadata": {"labels": metadata["labels"]}, "spec": job},
+                "jobTemplate": template,
             },
         }))
+    }
+
+    /// A run of the CronJob outside its schedule. A Job cannot be changed, so its name depends on its contents.
+    ///
+    /// # Errors
+    /// The template is invalid.
+    pub fn first_backup(&self, backups: &Backups) -> Result<Value, RenderError> {
+        let job = self.backup_spec(backups)?;
+        let name = format!("{}{}", self.first_backup_prefix(), digest::short(&job));
+        Ok(
+            json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": self.metadata(&name, BACKUP), "spec": job}),
+        )
+    }
+
+    /// Whether a Job of this name comes from [`Self::first_backup`], for this spec or an earlier one.
+    #[must_use]
+    pub fn is_first_backup(&self, name: &str) -> bool {
+        name.starts_with(&self.first_backup_prefix())
+    }
+
+    fn first_backup_prefix(&self) -> String {
+        format!("{}-first-{BACKUP}-", self.names.cluster)
+    }
+
+    fn backup_spec(&self, backups: &Backups) -> Result<Value, RenderError> {
+        let mut commands = Vec::new();
+        if backups.claim_name.is_some() {
+            let mut args =
+                self.metadata_command(&["backup", &self.folder(), "--name-file=/dev/termination-log"]);
+            args.extend(backups.keep.map(|keep| format!("--keep={keep}")));
+            commands.push((BACKUP, args));
+        }
+        if let Some(bucket) = bucket_args(&self.cluster.spec) {
+            commands.push((VERIFY, [vec!["offload".to_owned(), "verify".to_owned()], bucket].concat()));
+        }
+        self.job_spec(BACKUP, commands, backups.claim_name.as_deref())
     }
 
     /// The Job for a request. A Job cannot be changed, so its name depends on its contents.
@@ -127,7 +155,11 @@ impl Jobs<'_> {
 
         let mut pod = pod::base(spec, &names.headless(Role::Broker), more);
         pod["restartPolicy"] = json!("Never");
-        let resources = pod::resources(Role::Meta, backups.and_then(|backups| backups.resources.as_ref()));
+        // A quota on limits refuses a pod without them, and a quorum member holds the same data in memory.
+        let limits = spec.meta.resources.as_ref().map(|meta| meta.limits.clone()).unwrap_or_default();
+        let default = Resources { limits, ..Resources::default() };
+        let given = backups.and_then(|backups| backups.resources.as_ref());
+        let resources = pod::resources(Role::Meta, Some(given.unwrap_or(&default)));
         pod["containers"] = json!([{"env": [], "resources": resources}]);
         pod::complete_container(spec, wishes, &mut pod["containers"][0]);
         offload::add_credentials(spec, &mut pod);
@@ -142,6 +174,7 @@ impl Jobs<'_> {
         let mut template =
             json!({"metadata": {"labels": labels, "annotations": more.annotations}, "spec": pod});
         Additions::certificate(names, wishes.protection, Role::Broker).add_to(&mut template);
+        spec.common_metadata.add_to(&mut template["metadata"]);
 
         let pod = &mut template["spec"];
         let common = pod["containers"].take()[0].take();

@@ -84,7 +84,9 @@ pub(super) fn first(spec: &ClusterSpec, protocol: Protocol) -> Option<&Listener>
     spec.listeners.iter().find(|l| l.protocol() == protocol)
 }
 
-fn external_kafka(spec: &ClusterSpec) -> Option<(&Listener, &External)> {
+/// The Kafka listener that is exposed outside the Kubernetes cluster.
+#[must_use]
+pub fn external_kafka(spec: &ClusterSpec) -> Option<(&Listener, &External)> {
     spec.listeners
         .iter()
         .filter(|l| l.protocol() == Protocol::Kafka)
@@ -200,7 +202,9 @@ pub(super) fn routes(spec: &ClusterSpec, names: &Names) -> Vec<Value> {
     [None].into_iter().chain((0..spec.brokers.replicas).map(Some)).map(route).collect()
 }
 
-fn service_name(names: &Names, listener: &Listener, broker: Option<i32>) -> String {
+/// The name of an external listener's Service and route, for one broker or for any.
+#[must_use]
+pub fn service_name(names: &Names, listener: &Listener, broker: Option<i32>) -> String {
     let suffix = broker.map(|id| format!("-{id}")).unwrap_or_default();
     format!("{}-{}{suffix}", names.cluster, listener.name)
 }

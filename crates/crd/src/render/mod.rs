@@ -7,6 +7,7 @@ mod budget;
 mod claims;
 mod jobs;
 mod listeners;
+mod metadata;
 mod mirror_sources;
 mod offload;
 mod origin;
@@ -31,12 +32,13 @@ use crate::{
 
 pub use claims::{CLAIM, claim_annotations, claim_name, claim_of};
 pub use jobs::{FROM_BUCKET, Jobs};
-pub use listeners::{ServicePort, listeners, service_ports};
+pub use listeners::{ServicePort, external_kafka, listeners, service_name, service_ports};
+pub use metadata::{ANNOTATION_COMMON_METADATA, MetadataPatch, add_to_certificate};
 pub use mirror_sources::{ROLE_ANNOTATION, source_port};
 pub use security::{ca_config, certificate_hosts, public_certificate, public_secret};
 
 /// What decides the children besides the spec.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wishes {
     /// Image of all pods.
     pub image: String,
@@ -52,6 +54,8 @@ pub struct Wishes {
     pub default_architectures: Vec<String>,
     /// Whether Services accept `PreferSameZone`.
     pub has_same_zone: bool,
+    /// The namespace in which the operator runs.
+    pub operator_namespace: String,
 }
 
 /// Why a Cluster cannot be rendered: the field and what is allowed. Checked by the CRD too (rule 13).
@@ -74,7 +78,7 @@ pub fn children(cluster: &Cluster, names: &Names, wishes: &Wishes) -> Result<Vec
     for role in Role::ALL {
         out.push(account(spec, names, role));
         out.push(service::headless(names, role));
-        out.push(policy::network(spec, names, role));
+        out.push(policy::network(spec, names, wishes, role));
     }
     out.push(service::client(spec, names, wishes));
     out.extend(listeners::external_services(spec, names, wishes));
@@ -91,6 +95,7 @@ pub fn children(cluster: &Cluster, names: &Names, wishes: &Wishes) -> Result<Vec
     out.extend(budget::budgets(spec, names, wishes));
     let owner = owner(cluster);
     for child in &mut out {
+        spec.common_metadata.add_to(&mut child["metadata"]);
         if let Some(metadata) = child.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.insert("namespace".to_owned(), json!(names.namespace));
             metadata.insert("ownerReferences".to_owned(), json!([owner]));

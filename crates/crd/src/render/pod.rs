@@ -100,6 +100,7 @@ pub(super) fn template(
         "spec": pod,
     });
     Additions::of(spec, names, wishes.protection, part.role).add_to(&mut template);
+    spec.common_metadata.add_to(&mut template["metadata"]);
     let field = match (part.role, part.pool) {
         (_, Some(pool)) => format!("spec.bookiePools[{pool}].template"),
         (Role::Meta, None) => "spec.meta.template".to_owned(),

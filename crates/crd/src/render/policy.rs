@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{listeners, mirror_sources, offload, security};
+use super::{Wishes, listeners, mirror_sources, offload, security};
 use crate::{
     ClusterSpec,
     names::{LABEL_CLUSTER, Names, PORT_GRPC, PORT_HTTP, Role},
@@ -14,7 +14,7 @@ const PORT_HBONE: i32 = 15_008;
 const DNS_PORTS: [i32; 2] = [53, 5_353];
 
 /// Quorum and bookies: the cluster's own pods and the operator. Brokers: everybody. The HTTP port is open to scrapers.
-pub(super) fn network(spec: &ClusterSpec, names: &Names, role: Role) -> Value {
+pub(super) fn network(spec: &ClusterSpec, names: &Names, wishes: &Wishes, role: Role) -> Value {
     let mut ingress = vec![json!({"ports": [{"port": PORT_HTTP, "protocol": "TCP"}]})];
     let grpc = json!([{"port": PORT_GRPC, "protocol": "TCP"}, {"port": PORT_HBONE, "protocol": "TCP"}]);
     ingress.push(match role {
@@ -24,7 +24,8 @@ pub(super) fn network(spec: &ClusterSpec, names: &Names, role: Role) -> Value {
             "from": [
                 {"podSelector": {"matchLabels": {LABEL_CLUSTER: names.cluster}}},
                 {
-                    "namespaceSelector": {},
+                    // Anybody can give a pod this label, but only the API server sets that of the namespace.
+                    "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": wishes.operator_namespace}},
                     "podSelector": {"matchLabels": {"app.kubernetes.io/name": "tidemill-operator"}},
                 },
             ],

@@ -196,12 +196,14 @@ pub fn certificate_hosts(spec: &ClusterSpec, names: &Names, role: Role) -> Vec<S
 }
 
 pub(super) fn child(cluster: &Cluster, names: &Names, name: &str) -> Value {
-    json!({
+    let mut metadata = json!({
         "name": name,
         "namespace": names.namespace,
         "labels": names.labels(None, None),
         "ownerReferences": [super::owner(cluster)],
-    })
+    });
+    cluster.spec.common_metadata.without_invalid().add_to(&mut metadata);
+    metadata
 }
 
 /// The ConfigMap with the CA bundle.
@@ -245,6 +247,7 @@ pub fn public_certificate(cluster: &Cluster, names: &Names) -> Option<Value> {
     if let Some(name) = common_name {
         certificate["spec"]["commonName"] = json!(name);
     }
+    super::add_to_certificate(&cluster.spec.common_metadata.without_invalid(), &mut certificate);
     Some(certificate)
 }
 

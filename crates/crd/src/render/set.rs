@@ -79,10 +79,11 @@ fn set(
             "template": template,
         },
     });
+    let common = &spec.common_metadata;
     if let (Some(storage), Some(spec)) = (storage, set.get_mut("spec").and_then(Value::as_object_mut)) {
         spec.insert(
             "volumeClaimTemplates".to_owned(),
-            json!([claims::template(names, part.role, part.pool, storage)]),
+            json!([claims::template(names, part.role, part.pool, storage, common)]),
         );
         // A volume goes only when the quorum says so (rule 10), never with a number.
         spec.insert(

@@ -3,6 +3,7 @@
 mod condition;
 mod duration;
 mod metadata;
+mod metadata_rules;
 mod pod;
 mod quantity;
 mod reason;

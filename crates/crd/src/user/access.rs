@@ -69,6 +69,7 @@ pub fn decide(user: &User, security: Option<&Security>) -> Access {
     if user.spec.password.is_some() && user.password().is_none() {
         problems.invalid.push("spec.password cannot be combined with spec.secretName: remove one".to_owned());
     }
+    problems.invalid.extend(user.spec.common_metadata.check().err());
     let mut identities = identities(user, &mut problems);
     let mut grants = grants(user, delegation, &mut problems);
     let mut quotas = quotas(user, delegation, &mut problems).unwrap_or_else(|why| {

@@ -446,6 +446,10 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["get", "list", "watch", "patch", "delete"]
+  - apiGroups: [""]
+    resources: ["events"]
+    # Only the Events of a StatefulSet or a Job say why its pod is refused.
+    verbs: ["list"]
   - apiGroups: ["events.k8s.io"]
     resources: ["events"]
     verbs: ["create", "patch"]
@@ -738,6 +742,14 @@ spec:
           annotations:
             summary: The API server denies requests of the operator. Compare its RBAC roles with those of the chart.
             runbook_url: docs/ops/alerts.md#tidemilloperatorlacksrights
+        - alert: TidemillBackupOverdue
+          expr: max by (cluster_namespace, cluster_name) (tidemill_operator_backup_overdue) > 0
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: A scheduled backup of a Cluster's metadata has not succeeded. Its condition BackedUp has the cause.
+            runbook_url: docs/ops/alerts.md#tidemillbackupoverdue
         - alert: TidemillDefinitionsAreOld
           expr: max(tidemill_operator_old_definitions) > 0
           for: 15m

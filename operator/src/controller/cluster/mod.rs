@@ -1,6 +1,7 @@
 //! The controller of Clusters.
 
 mod finalize;
+mod nodes;
 mod pass;
 mod say;
 
@@ -42,6 +43,8 @@ pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
     let controller = Controller::new(clusters, watcher::Config::default());
     let judged = |c: &Cluster| c.status.as_ref()?.observed_generation;
     context.metrics.queues.watch(pass::KIND, controller.store(), judged);
+    context.metrics.overdue_backups.watch(controller.store());
+    let cordons = nodes::cordons(context.clone(), controller.store());
     controller
         .with_config(Config::default().concurrency(CONCURRENCY).debounce(DEBOUNCE))
         .owns(scoped::<StatefulSet>(&context), mine.clone())
@@ -52,6 +55,7 @@ pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
         .owns(scoped::<NetworkPolicy>(&context), mine.clone())
         .watches(scoped::<Pod>(&context), mine.clone(), |o| labelled(&o))
         .watches(scoped::<PersistentVolumeClaim>(&context), mine, |o| labelled(&o))
+        .reconcile_on(cordons)
         .graceful_shutdown_on(async move { token.cancelled().await })
         .run(pass::reconcile, failed, context)
         .for_each(|result| {

@@ -8,7 +8,7 @@ use std::{
 use kube::{ResourceExt, runtime::controller::Action};
 use tidemill_crd::{Cluster, Outcome, Reason, Verdict};
 
-use super::{finalize, say};
+use super::{finalize, nodes, say};
 use crate::{
     apply::{ApplyError, Site, refused_expansions},
     certificates::Upkeep,
@@ -16,7 +16,7 @@ use crate::{
     controller::{DENIED, PassError, jittered, limits, policies},
     metrics::KindLabel,
     names::{Names, Role},
-    observe::{CertificatesView, HealthView, Observed, observe_kubernetes, observe_quorum},
+    observe::{CertificatesView, HealthView, Observed, observe_kubernetes, observe_quorum, observe_refusals},
     plan::{self, Input, Plan},
 };
 
@@ -61,6 +61,8 @@ async fn pass(cluster: &Cluster, context: &Arc<Context>) -> Result<Action, PassE
         .map_err(PassError::kube("reading the Cluster's child objects"))?;
     observed.platform = context.settings.platform.clone();
     observed.now_s = k8s_openapi::jiff::Timestamp::now().as_second();
+    Box::pin(observe_refusals(&context.client, &names.namespace, &mut observed)).await;
+    Box::pin(nodes::observe(context, cluster, &mut observed)).await?;
     let certified = certify(cluster, context, &names, &mut observed).await;
     let link = context.connection(cluster).link;
     let mut plan = decide(cluster, context, &names, &link, &mut observed).await;

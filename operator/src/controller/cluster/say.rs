@@ -20,7 +20,7 @@ use crate::{
 /// Field manager of status.
 const MANAGER: &str = "tidemill-operator-status";
 /// Reasons that get an Event although the Cluster stays Ready.
-const WARNINGS: [&str; 3] = ["BackupFailed", "VerifyFailed", "GrowthLimitReached"];
+const WARNINGS: [&str; 4] = ["BackupFailed", "BackupOverdue", "VerifyFailed", "GrowthLimitReached"];
 
 /// Writes the status, when it changed (rule 3). observedGeneration is set for failures too (rule 4).
 pub(super) async fn status(
@@ -88,7 +88,7 @@ fn first_ready(context: &Context, cluster: &Cluster) {
 
 /// An Event for an action that changed something a person may ask about; applied children are too many.
 pub(super) async fn event(context: &Context, cluster: &Cluster, action: &str, what: &str) {
-    if ["Apply", "NoteUuid", "NoteGrowth"].contains(&action) {
+    if ["Apply", "LabelClaim", "NoteUuid", "NoteGrowth"].contains(&action) {
         return;
     }
     // The recorder merges Events with the same reason and action, and each step of a pool's growth needs its own.

@@ -39,6 +39,7 @@ pub(super) async fn converge(
         kind: format!("user.{}", user.name_any()),
         owner,
         labels: BTreeMap::from([(LABEL_CHILD.to_owned(), "credential".to_owned())]),
+        common: user.spec.common_metadata.without_invalid(),
     };
     // Both are dry runs. They prove that the Secret can be written before the old credential is revoked.
     let exists = secret.exists(&context.client).await.map_err(PassError::kube("checking the Secret"))?;

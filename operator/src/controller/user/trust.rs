@@ -7,12 +7,14 @@ use kube::{
     Api, Resource, ResourceExt,
     api::{Patch, PatchParams, PostParams},
 };
+use serde_json::json;
 use tidemill_crd::{Outcome, User, Verdict};
 
 use super::{Failure, LABEL_CHILD};
 use crate::{
     context::Context,
     controller::PassError,
+    render::{ANNOTATION_COMMON_METADATA, MetadataPatch},
     secrets::{CA_KEY, ca_bundle},
 };
 
@@ -28,10 +30,14 @@ pub(super) async fn converge(
     };
     let name = user.ca_config_map_name();
     let api = Api::<ConfigMap>::namespaced(context.client.clone(), user.own_namespace());
+    let common = user.spec.common_metadata.without_invalid();
+    let mut labels = common.labels.clone();
+    labels.insert(LABEL_CHILD.to_owned(), "ca".to_owned());
     let mut wanted = ConfigMap {
         metadata: ObjectMeta {
             name: Some(name.clone()),
-            labels: Some(BTreeMap::from([(LABEL_CHILD.to_owned(), "ca".to_owned())])),
+            labels: Some(labels),
+            annotations: Some(common.with_record().annotations),
             owner_references: user.controller_owner_ref(&()).map(|mut owner| {
                 // It would need the right to update the finalizers of Users.
                 owner.block_owner_deletion = None;
@@ -53,7 +59,13 @@ pub(super) async fn converge(
         Some(live) if is_current(&live, &wanted) => Ok(live),
         Some(live) => {
             wanted.metadata.resource_version = live.resource_version();
-            api.patch(&name, &PatchParams::default(), &Patch::Merge(&wanted)).await
+            let mut patch = json!(wanted);
+            if let Some(mut changes) = MetadataPatch::new(record(&live), &common) {
+                changes.labels.insert(LABEL_CHILD.to_owned(), Some("ca".to_owned()));
+                patch["metadata"]["labels"] = json!(changes.labels);
+                patch["metadata"]["annotations"] = json!(changes.annotations);
+            }
+            api.patch(&name, &PatchParams::default(), &Patch::Merge(&patch)).await
         }
     };
     written.map_err(PassError::kube("writing the CA ConfigMap"))?;
@@ -67,9 +79,14 @@ fn belongs_to(map: &ConfigMap, user: &User) -> bool {
         || map.owner_references().iter().any(|owner| Some(&owner.uid) == user.metadata.uid.as_ref())
 }
 
+fn record(map: &ConfigMap) -> Option<&str> {
+    map.annotations().get(ANNOTATION_COMMON_METADATA).map(String::as_str)
+}
+
 fn is_current(live: &ConfigMap, wanted: &ConfigMap) -> bool {
     let bundle = |map: &ConfigMap| map.data.as_ref().and_then(|data| data.get(CA_KEY)).cloned();
     bundle(live) == bundle(wanted)
+        && record(live) == record(wanted)
         && live.labels().contains_key(LABEL_CHILD)
         && live.owner_references() == wanted.owner_references()
 }
