@@ -108,23 +108,24 @@ async fn work(client: Client, args: &Args, metrics: OperatorMetrics, sup: &Super
     certificates::load(&context).await;
     sup.spawn("CA keys", certificates::sweep(context.clone(), sup.token().clone()));
     sup.spawn("clusters", controller::cluster::run(context.clone(), sup.clone()));
-    sup.spawn("topics", controller::topic::run(context.clone(), sup.clone()));
-    sup.spawn("consumer groups", controller::group::run(context.clone(), sup.clone()));
+    let Some(parents) = controller::Parents::watch(&context, sup).await else { return };
+    sup.spawn("topics", controller::topic::run(context.clone(), parents.clone(), sup.clone()));
+    sup.spawn("consumer groups", controller::group::run(context.clone(), parents.clone(), sup.clone()));
     let users = async {
         wait_for_definition::<User>(&context.client, args).await;
-        sup.spawn("users", controller::user::run(context.clone(), sup.clone()));
+        sup.spawn("users", controller::user::run(context.clone(), parents.clone(), sup.clone()));
     };
     let exchanges = async {
         wait_for_definition::<Exchange>(&context.client, args).await;
-        sup.spawn("exchanges", controller::exchange::run(context.clone(), sup.clone()));
+        sup.spawn("exchanges", controller::exchange::run(context.clone(), parents.clone(), sup.clone()));
     };
     let mirrors = async {
         wait_for_definition::<Mirror>(&context.client, args).await;
-        sup.spawn("mirrors", controller::mirror::run(context.clone(), sup.clone()));
+        sup.spawn("mirrors", controller::mirror::run(context.clone(), parents.clone(), sup.clone()));
     };
     let schemas = async {
         wait_for_definition::<Schema>(&context.client, args).await;
-        sup.spawn("schemas", controller::schema::run(context.clone(), sup.clone()));
+        sup.spawn("schemas", controller::schema::run(context.clone(), parents.clone(), sup.clone()));
     };
     Box::pin(futures::future::join4(users, exchanges, mirrors, schemas)).await;
     sup.token().cancelled().await;

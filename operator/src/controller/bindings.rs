@@ -3,13 +3,10 @@
 //! `status.bindings` is written before the first binding is applied, and removed after the last one is. An object that has neither
 //! field therefore has no bindings to remove, and costs no request (rule 17).
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt, future::BoxFuture, stream};
-use kube::{
-    Resource,
-    runtime::reflector::{ObjectRef, Store},
-};
+use kube::runtime::reflector::ObjectRef;
 use tidemill_client::{ErrorCode, Exchanges, v1};
 use tidemill_crd::{
     Cluster, Outcome, Verdict,
@@ -17,7 +14,11 @@ use tidemill_crd::{
     plan::{Claim, plan_bindings},
 };
 
-use super::group::verdict_of;
+use super::{
+    announced,
+    driver::{Kind, Shared},
+    group::verdict_of,
+};
 use crate::{context::Context, metrics::ActionLabel};
 
 /// How often an object with bindings is reconciled. They end with their exchange, which a client may delete and declare again.
@@ -25,12 +26,18 @@ pub(super) const RESYNC: Duration = Duration::from_secs(60);
 
 /// An object whose queue, topic or exchange matches its spec.
 pub(super) struct Owner {
-    pub(super) desired: Option<DesiredBindings>,
-    pub(super) claim: Claim,
+    desired: Option<DesiredBindings>,
+    claim: Claim,
     /// Its `status.bindings`.
-    pub(super) recorded: Option<i32>,
+    recorded: Option<i32>,
     /// Whether it is Ready in this generation.
-    pub(super) was_ready: bool,
+    was_ready: bool,
+}
+
+impl Owner {
+    pub(super) fn new(object: &impl Kind, desired: Option<DesiredBindings>, recorded: Option<i32>) -> Self {
+        Self { desired, claim: object.own_claim(), recorded, was_ready: object.is_settled() }
+    }
 }
 
 /// Applies the bindings and returns their number, or else the object's verdict.
@@ -85,24 +92,14 @@ pub(super) fn status(recorded: Option<i32>, specs: &[BindingSpec], applied: Opti
 }
 
 /// Yields the objects with a binding from an exchange whenever this operator has created that exchange.
-pub(super) fn of_new_exchanges<K>(
-    context: &Context,
-    objects: Store<K>,
+pub(super) fn of_new_exchanges<K: Kind>(
+    shared: Arc<Shared<K>>,
     specs: fn(&K) -> &[BindingSpec],
-) -> impl Stream<Item = ObjectRef<K>> + Send + use<K>
-where
-    K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
-{
-    super::announced::names(&context.new_exchanges).flat_map(move |name: Option<String>| {
+) -> impl Stream<Item = ObjectRef<K>> + Send + use<K> {
+    announced::each(&shared.context.new_exchanges).flat_map(move |name: Option<String>| {
         // After missed names, any exchange may be new.
         let is_bound = |spec: &BindingSpec| name.as_ref().is_none_or(|name| spec.exchange == *name);
-        let mut bound = Vec::new();
-        for object in objects.state() {
-            if specs(&object).iter().any(is_bound) {
-                bound.push(ObjectRef::from_obj(&*object));
-            }
-        }
-        stream::iter(bound)
+        stream::iter(shared.select(&|object| specs(object).iter().any(is_bound)))
     })
 }
 

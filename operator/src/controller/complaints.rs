@@ -37,6 +37,11 @@ impl Complaints {
         let controller::Error::QueueError(watch) = &error else {
             return tracing::debug!(objects = self.of, error = %error, "reconcile skipped");
         };
+        self.watch_failed(watch);
+    }
+
+    /// Logs the failure of a watch, unless it was logged recently.
+    pub(super) fn watch_failed(&mut self, watch: &watcher::Error) {
         let why = chain(watch);
         if !outdated(watch) && self.news(&why, Instant::now()) {
             tracing::warn!(objects = self.of, error = why, "watch failed; restarting it");

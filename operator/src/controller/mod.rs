@@ -4,27 +4,29 @@ mod announced;
 mod bindings;
 pub mod cluster;
 mod complaints;
-mod echo;
+mod driver;
 mod errors;
 pub(crate) mod events;
-pub mod exchange;
+pub(crate) mod exchange;
 mod finalizer;
 pub mod group;
 pub(crate) mod limits;
-pub mod mirror;
+pub(crate) mod mirror;
 mod parent;
 mod periodic;
 mod policies;
-pub mod schema;
+pub(crate) mod schema;
 mod status;
 pub mod topic;
-pub mod user;
+pub(crate) mod user;
 
 use std::time::Duration;
 
 use rand::RngExt;
 
+use errors::Failure;
 pub use errors::PassError;
+pub(crate) use parent::Parents;
 
 /// Between two tries of what the API server denied: rights change by a person.
 const DENIED: Duration = Duration::from_secs(60);

@@ -1,34 +1,99 @@
-//! The Cluster of an object, as a gate of its plan.
+//! The watch of Clusters, and the Cluster of an object as a gate of its plan.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use futures::FutureExt;
+use futures::StreamExt;
 use kube::{
-    Api, ResourceExt,
-    runtime::reflector::{ObjectRef, Store},
+    Api,
+    runtime::{
+        WatchStreamExt, reflector,
+        reflector::{ObjectRef, Store},
+        watcher,
+    },
 };
-use tidemill_crd::{Cluster, ClusterRef, plan::ClusterGate};
+use tidemill_crd::{
+    Cluster, ClusterRef, Outcome, Reason, Verdict,
+    plan::{ClusterGate, Declares, Need, allows_namespace},
+};
+use tidemill_runtime::Supervisor;
+use tokio::sync::broadcast;
 
-use super::PassError;
+use super::{PassError, cluster::scoped, complaints::Complaints};
 use crate::{context::Context, plan::has_lost_metadata};
 
+/// Changes of Clusters that wait for a controller.
+const CHANGES: usize = 1_024;
 /// How often a deletion that waits for a Cluster's answer looks whether the Cluster is still there.
 const GLANCE: Duration = Duration::from_millis(200);
 
-/// The Clusters as last seen.
+/// The one watch of Clusters that the controllers of all other kinds share.
 #[derive(Clone)]
-pub(super) struct Parents(pub(super) Store<Cluster>);
+pub(crate) struct Parents {
+    /// The Clusters as last seen.
+    pub(super) store: Store<Cluster>,
+    /// Each change, once `store` has it.
+    pub(super) changes: broadcast::Sender<ClusterChange>,
+}
+
+/// A Cluster that was created, changed or deleted.
+#[derive(Clone, Debug)]
+pub(crate) struct ClusterChange {
+    pub(super) cluster: Arc<Cluster>,
+    /// Whether more than its status and metadata has changed.
+    pub(super) is_new_spec: bool,
+}
 
 impl Parents {
-    /// Whether they were listed: before, every object looks as if its Cluster were gone.
-    pub(super) fn known(&self) -> bool {
-        self.0.wait_until_ready().now_or_never().is_some_and(|known| known.is_ok())
+    /// Starts the watch, and waits for its first list. Before that, every object would look as if its Cluster were gone. Returns `None`
+    /// if `supervisor` stops first.
+    pub(crate) async fn watch(context: &Context, supervisor: &Supervisor) -> Option<Self> {
+        let (store, writer) = reflector::store::<Cluster>();
+        let parents = Self { store, changes: broadcast::Sender::new(CHANGES) };
+        let events = watcher(scoped::<Cluster>(context), watcher::Config::default()).default_backoff();
+        let mut events = reflector(writer, events).boxed();
+        let announcer = parents.clone();
+        supervisor.spawn_until_stop("cluster watch", async move {
+            let mut complaints = Complaints::new("clusters");
+            let mut known = Vec::new();
+            while let Some(event) = events.next().await {
+                if let Err(error) = event {
+                    complaints.watch_failed(&error);
+                }
+                let current = announcer.store.state();
+                for change in changes(&known, &current) {
+                    // It fails only while no controller runs.
+                    let _receivers = announcer.changes.send(change);
+                }
+                known = current;
+            }
+        });
+        parents.store.wait_until_ready().await.ok()?;
+        Some(parents)
+    }
+
+    /// The Clusters that have a quorum and are not being deleted.
+    pub(super) fn serving(&self) -> Vec<Arc<Cluster>> {
+        self.store.state_filter(is_serving)
+    }
+
+    /// The Cluster of an object that has these `needs`, and whether it can be worked on.
+    pub(super) fn lookup(
+        &self,
+        object: &impl Declares,
+        needs: &[Need<'_>],
+    ) -> (Option<Arc<Cluster>>, ClusterGate) {
+        let reference = object.cluster_ref();
+        let (namespace, _) = object.object_key();
+        let cluster = self.get(reference, namespace);
+        let found = gate(reference, namespace, cluster.as_deref());
+        let found = found.within_delegation(cluster.as_deref(), namespace, needs);
+        (cluster, found)
     }
 
     /// The Cluster that an object of this namespace names.
     pub(super) fn get(&self, reference: &ClusterRef, namespace: &str) -> Option<Arc<Cluster>> {
         let of = reference.namespace.as_deref().unwrap_or(namespace);
-        self.0.get(&ObjectRef::new(&reference.name).within(of))
+        self.store.get(&ObjectRef::new(&reference.name).within(of))
     }
 
     /// For a deletion: a Cluster that is gone, that goes, or that never had a quorum has nothing to tell anything to. "Not
@@ -51,10 +116,7 @@ impl Parents {
                 }
             }
         };
-        Ok(cluster.filter(|c| {
-            c.metadata.deletion_timestamp.is_none()
-                && c.status.as_ref().is_some_and(|s| s.cluster_id.is_some())
-        }))
+        Ok(cluster.filter(is_serving))
     }
 
     /// Does what a deletion has to tell the Cluster, and begins anew when the Cluster goes meanwhile: it may never answer, and
@@ -89,7 +151,7 @@ impl Parents {
 pub(super) fn gate(reference: &ClusterRef, namespace: &str, cluster: Option<&Cluster>) -> ClusterGate {
     let name = &reference.name;
     let Some(cluster) = cluster else { return ClusterGate::Missing { cluster: name.clone() } };
-    if !allowed(namespace, cluster) {
+    if !allows_namespace(cluster, namespace) {
         return ClusterGate::Forbidden { cluster: name.clone(), namespace: namespace.to_owned() };
     }
     if cluster.metadata.deletion_timestamp.is_some() {
@@ -104,12 +166,62 @@ pub(super) fn gate(reference: &ClusterRef, namespace: &str, cluster: Option<&Clu
     ClusterGate::Open
 }
 
-/// The Cluster's own namespace always may; others by its list.
-fn allowed(namespace: &str, cluster: &Cluster) -> bool {
-    cluster.namespace().as_deref() == Some(namespace)
-        || cluster
-            .spec
-            .access
-            .as_ref()
-            .is_some_and(|a| a.topic_namespaces.iter().any(|n| n == "*" || n == namespace))
+/// The verdict of an object without a Cluster.
+pub(super) fn missing() -> Verdict {
+    Verdict::new(Outcome::Working, Reason::WaitingForCluster, "the Cluster does not exist")
+}
+
+fn is_serving(cluster: &Cluster) -> bool {
+    cluster.metadata.deletion_timestamp.is_none()
+        && cluster.status.as_ref().is_some_and(|status| status.cluster_id.is_some())
+}
+
+/// Compares two states of the cache, because a watch that lists again has no events for what it missed.
+fn changes(old: &[Arc<Cluster>], new: &[Arc<Cluster>]) -> Vec<ClusterChange> {
+    let mut before: HashMap<_, _> = old.iter().map(|cluster| (&cluster.metadata.uid, cluster)).collect();
+    let mut changes = Vec::new();
+    for cluster in new {
+        let known = before.remove(&cluster.metadata.uid).map(|known| &known.metadata);
+        if known.is_none_or(|known| known.resource_version != cluster.metadata.resource_version) {
+            let is_new_spec = known.is_none_or(|known| known.generation != cluster.metadata.generation);
+            changes.push(ClusterChange { cluster: cluster.clone(), is_new_spec });
+        }
+    }
+    changes
+        .extend(before.into_values().map(|gone| ClusterChange { cluster: gone.clone(), is_new_spec: true }));
+    changes
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn cluster(uid: &str, version: &str, generation: i64) -> Arc<Cluster> {
+        let spec = json!({
+            "meta": {"replicas": 1, "storage": {"size": "1Gi"}},
+            "bookiePools": [{"name": "main", "replicas": 1, "storage": {"size": "1Gi"}}],
+        });
+        let mut cluster = Cluster::new(uid, serde_json::from_value(spec).unwrap());
+        cluster.metadata.uid = Some(uid.to_owned());
+        cluster.metadata.resource_version = Some(version.to_owned());
+        cluster.metadata.generation = Some(generation);
+        Arc::new(cluster)
+    }
+
+    #[test]
+    fn every_difference_between_two_lists_is_a_change() {
+        let old = ["same", "status", "spec", "gone"].map(|uid| cluster(uid, "1", 1));
+        let new = [
+            cluster("same", "1", 1),
+            cluster("status", "2", 1),
+            cluster("spec", "3", 2),
+            cluster("new", "4", 1),
+        ];
+        let all = changes(&old, &new);
+        let found: Vec<_> =
+            all.iter().map(|c| (c.cluster.metadata.name.as_deref().unwrap(), c.is_new_spec)).collect();
+        assert_eq!(found, [("status", false), ("spec", true), ("new", true), ("gone", true)]);
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use k8s_openapi::{NamespaceResourceScope, jiff::Timestamp};
+use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{
     Api, Resource, ResourceExt,
     api::{Patch, PatchParams},
@@ -10,7 +10,7 @@ use kube::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
-use tidemill_crd::{Condition, Outcome, Verdict, find, is_true};
+use tidemill_crd::{Condition, ConditionChange, Outcome, Verdict, apply_conditions, find, is_true};
 
 use super::{PassError, events};
 use crate::{context::Context, metrics::KindLabel};
@@ -53,6 +53,19 @@ pub(super) fn never_judged(conditions: &mut Vec<Condition>, verdict: &Verdict) {
     if verdict.outcome != Outcome::Paused {
         conditions.retain(|c| c.reason != "NotReconciled");
     }
+}
+
+/// Applies the conditions of a verdict, and then the `others`.
+pub(super) fn set_conditions(
+    conditions: &mut Vec<Condition>,
+    verdict: &Verdict,
+    others: &[ConditionChange],
+    generation: i64,
+    now: &Time,
+) {
+    never_judged(conditions, verdict);
+    apply_conditions(conditions, &verdict.conditions(), generation, now);
+    apply_conditions(conditions, others, generation, now);
 }
 
 /// What follows a status that was written: the time to the first Ready, and an Event for a rejection that is news.

@@ -1,7 +1,7 @@
 //! The controller of Exchanges.
 //!
 //! ```text
-//! reconcile   the order of the steps, the finalizer and the status
+//! reconcile   the order of the steps
 //! stored      the exchange in the Cluster
 //! sweep       claims on exchanges and bindings whose object is gone
 //! ```
@@ -10,87 +10,59 @@ mod reconcile;
 mod stored;
 mod sweep;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use futures::StreamExt;
-use kube::{
-    ResourceExt,
-    runtime::{
-        Controller, WatchStreamExt,
-        controller::{Action, Config},
-        reflector,
-        reflector::{ObjectRef, Store},
-        watcher,
-    },
-};
-use tidemill_crd::{Cluster, Exchange, is_true};
+use futures::future::BoxFuture;
+use tidemill_crd::{Cluster, Exchange, ExchangeStatus, Verdict, exchange::ExchangeDeletionPolicy};
 use tidemill_runtime::Supervisor;
 
 use super::{
-    DENIED, PassError, bindings, cluster::scoped, complaints::Complaints, echo::Echoes, parent::Parents,
+    Failure, Parents, bindings,
+    driver::{self, Kind, Report},
 };
 use crate::context::Context;
 
-const KIND: &str = "exchange";
-/// Reconciles at once.
-const CONCURRENCY: u16 = 32;
-
-/// What a reconcile needs.
-struct Shared {
-    context: Arc<Context>,
-    parents: Parents,
-    own_writes: Echoes,
-}
+type Shared = driver::Shared<Exchange>;
 
 /// Runs until `supervisor` stops.
-pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
-    // A change of a Cluster must be in this store before its Exchanges are reconciled.
-    let (clusters, writer) = reflector::store::<Cluster>();
-    let changed = reflector(writer, watcher(scoped::<Cluster>(&context), watcher::Config::default()))
-        .default_backoff()
-        .touched_objects();
-    let controller = Controller::new(scoped::<Exchange>(&context), watcher::Config::default());
-    let exchanges = controller.store();
-    context.metrics.queues.watch(KIND, exchanges.clone(), |x| x.status.as_ref()?.observed_generation);
-    let bound = bindings::of_new_exchanges(&context, exchanges.clone(), |x: &Exchange| &x.spec.bindings[..]);
-    supervisor.spawn_until_stop("routing claims", sweep::run(context.clone(), clusters.clone()));
-    let shared = Arc::new(Shared { context, parents: Parents(clusters), own_writes: Echoes::default() });
-    let token = supervisor.token().clone();
-    let mut complaints = Complaints::new("exchanges");
-    controller
-        .with_config(Config::default().concurrency(CONCURRENCY))
-        .watches_stream(changed, move |cluster| waiting(&exchanges, &cluster))
-        .reconcile_on(bound)
-        .graceful_shutdown_on(async move { token.cancelled().await })
-        .run(reconcile::reconcile, failed, shared)
-        .for_each(|result| {
-            complaints.hear(result);
-            std::future::ready(())
-        })
-        .await;
+pub(crate) async fn run(context: Arc<Context>, parents: Parents, supervisor: Supervisor) {
+    let (shared, controller) = driver::new::<Exchange>(context, parents);
+    supervisor.spawn_until_stop("routing claims", sweep::run(shared.clone()));
+    let bound = bindings::of_new_exchanges(shared.clone(), |x: &Exchange| &x.spec.bindings[..]);
+    Box::pin(driver::run(shared, controller.reconcile_on(bound), supervisor)).await;
 }
 
-/// The Exchanges of this Cluster that are not Ready, or are being deleted.
-fn waiting(exchanges: &Store<Exchange>, cluster: &Cluster) -> Vec<ObjectRef<Exchange>> {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace());
-    let belongs = |x: &Exchange| {
-        x.spec.cluster_ref.name == name
-            && x.spec.cluster_ref.namespace.clone().or_else(|| x.namespace()) == namespace
-    };
-    let waits = |x: &Exchange| {
-        x.metadata.deletion_timestamp.is_some()
-            || crate::plan::has_lost_metadata(cluster)
-            || !x.status.as_ref().is_some_and(|s| is_true(&s.conditions, "Ready"))
-    };
-    exchanges.state().iter().filter(|x| belongs(x) && waits(x)).map(|x| ObjectRef::from_obj(&**x)).collect()
-}
+impl Kind for Exchange {
+    type State = ();
 
-#[expect(clippy::needless_pass_by_value, reason = "the controller's signature")]
-fn failed(exchange: Arc<Exchange>, error: &PassError, shared: Arc<Shared>) -> Action {
-    tracing::warn!(exchange = exchange.name_any(), namespace = exchange.namespace(), error = %error, "reconcile failed");
-    if error.forbidden() {
-        shared.context.metrics.forbidden.inc();
-        return Action::requeue(DENIED);
+    const LABEL: &'static str = "exchange";
+    const FINALIZER: &'static str = "tidemill.dev/exchange";
+    const CONCURRENCY: u16 = 32;
+
+    fn needs_finalizer(&self) -> Option<bool> {
+        (!self.spec.paused).then_some(self.spec.deletion_policy == ExchangeDeletionPolicy::Delete)
     }
-    Action::requeue(Duration::from_secs(5))
+
+    fn apply<'a>(
+        &'a self,
+        shared: &'a Shared,
+        report: &'a mut Report<ExchangeStatus>,
+    ) -> BoxFuture<'a, Result<Verdict, Failure>> {
+        Box::pin(reconcile::apply(self, shared, report))
+    }
+
+    fn delete<'a>(&'a self, shared: &'a Shared, cluster: &'a Cluster) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            // A paused object keeps its finalizer after its policy has changed.
+            if self.spec.deletion_policy == ExchangeDeletionPolicy::Delete {
+                Box::pin(stored::delete(&shared.context, cluster, self)).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn complete_status(&self, status: &mut ExchangeStatus) {
+        status.exchange_name = Some(self.exchange_name().to_owned());
+        status.bindings = bindings::status(status.bindings, &self.spec.bindings, None);
+    }
 }

@@ -1,23 +1,15 @@
 //! Releases the claims on exchanges and bindings whose object is gone. An object with `Retain` has no finalizer, and a claim that
 //! stayed would keep everybody from changing what it holds (rule 8). Routing does not change.
 
-use std::{
-    collections::{BTreeSet, HashSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
-use kube::{
-    Api, ResourceExt,
-    api::{ApiResource, DynamicObject, ListParams},
-    runtime::reflector::Store,
-};
+use kube::ResourceExt;
 use tidemill_client::{ErrorCode, v1};
 use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Topic, plan::is_manifest_uid};
 
-use crate::{context::Context, controller::periodic};
+use super::Shared;
+use crate::controller::periodic;
 
-/// Objects in one response of the API server.
-const OBJECTS: u32 = 1_000;
 /// Bindings that a broker examines for one response.
 const BINDINGS: u32 = 10_000;
 
@@ -29,12 +21,14 @@ enum Held {
 }
 
 /// Runs until it is dropped.
-pub(super) async fn run(context: Arc<Context>, clusters: Store<Cluster>) {
+pub(super) async fn run(shared: Arc<Shared>) {
     let failure = "cannot check for claims whose object is gone";
-    periodic::run(context, clusters, failure, |context, cluster| Box::pin(sweep(context, cluster))).await;
+    periodic::run(shared, periodic::INTERVAL, failure, |shared, cluster| Box::pin(sweep(shared, cluster)))
+        .await;
 }
 
-async fn sweep(context: &Context, cluster: &Cluster) -> Result<(), String> {
+async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
+    let context = &*shared.context;
     let link = context.connection(cluster).link;
     let exchanges = link.exchanges().await?;
     let all = match exchanges.list().await {
@@ -61,7 +55,9 @@ async fn sweep(context: &Context, cluster: &Cluster) -> Result<(), String> {
         return Ok(());
     }
     // An object is older than its claim, so one that this later listing lacks was deleted.
-    let present = uids(context).await.map_err(|e| e.to_string())?;
+    let mut present = periodic::uids::<Exchange>(context).await?;
+    present.extend(periodic::uids::<Topic>(context).await?);
+    present.extend(periodic::uids::<ConsumerGroup>(context).await?);
     for held in held {
         let (name, released) = match held {
             Held::Exchange { uid, .. } | Held::Bindings { uid, .. } if present.contains(&uid) => continue,
@@ -93,32 +89,6 @@ fn is_watched(claim: &v1::RoutingClaim, watched: Option<&str>) -> bool {
     ["Exchange", "Topic", "ConsumerGroup"].contains(&kind)
         && !is_manifest_uid(&claim.uid)
         && watched.is_none_or(|watched| watched == namespace)
-}
-
-/// The UIDs of all objects that can hold such claims.
-async fn uids(context: &Context) -> Result<HashSet<String>, kube::Error> {
-    let kinds = [
-        ApiResource::erase::<Exchange>(&()),
-        ApiResource::erase::<Topic>(&()),
-        ApiResource::erase::<ConsumerGroup>(&()),
-    ];
-    let mut uids = HashSet::new();
-    for kind in &kinds {
-        let api: Api<DynamicObject> = match &context.settings.namespace {
-            Some(namespace) => Api::namespaced_with(context.client.clone(), namespace, kind),
-            None => Api::all_with(context.client.clone(), kind),
-        };
-        let mut params = ListParams::default().limit(OBJECTS);
-        loop {
-            let page = api.list_metadata(&params).await?;
-            uids.extend(page.items.into_iter().filter_map(|object| object.metadata.uid));
-            match page.metadata.continue_.filter(|token| !token.is_empty()) {
-                Some(token) => params = params.continue_token(&token),
-                None => break,
-            }
-        }
-    }
-    Ok(uids)
 }
 
 #[cfg(test)]

@@ -7,28 +7,25 @@ mod calls;
 mod finalize;
 mod observe;
 mod pass;
-mod say;
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
-
-use futures::StreamExt;
-use kube::{
-    ResourceExt,
-    runtime::{
-        Controller, WatchStreamExt,
-        controller::{Action, Config},
-        reflector,
-        reflector::{ObjectRef, Store},
-        watcher,
-    },
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
 };
+
+use futures::future::BoxFuture;
+use kube::ResourceExt;
 use parking_lot::Mutex;
-use tidemill_crd::{Cluster, ConsumerGroup, group::GroupMemory};
+use tidemill_crd::{
+    Cluster, ConsumerGroup, ConsumerGroupStatus, Verdict,
+    group::{GroupDeletionPolicy, GroupMemory},
+};
 use tidemill_runtime::Supervisor;
 use tokio::time::Instant;
 
 use super::{
-    DENIED, PassError, bindings, cluster::scoped, complaints::Complaints, echo::Echoes, parent::Parents,
+    Failure, Parents, bindings,
+    driver::{self, Kind, Report},
 };
 use crate::context::Context;
 
@@ -36,85 +33,67 @@ pub(super) use calls::Failed;
 pub use calls::GroupCalls;
 pub(super) use pass::verdict_of;
 
-const KIND: &str = "consumergroup";
-/// Passes at once.
-const CONCURRENCY: u16 = 128;
+/// Objects that may be gone and still be remembered.
+const SLACK: usize = 64;
 
-/// What a pass needs.
-struct Shared {
-    context: Arc<Context>,
-    parents: Parents,
-    /// All objects that are watched.
-    groups: Store<ConsumerGroup>,
-    echoes: Echoes,
-    /// By uid.
-    memories: Mutex<HashMap<String, Memory>>,
+type Shared = driver::Shared<ConsumerGroup>;
+
+/// What is remembered of the groups between two reconciles.
+pub(crate) struct Memories {
+    by_uid: Mutex<HashMap<String, GroupMemory>>,
     began: Instant,
 }
 
-/// What is remembered of an object between two passes.
-struct Memory {
-    group: GroupMemory,
-    /// Since when its Cluster did not answer.
-    silent: Option<Instant>,
+impl Default for Memories {
+    fn default() -> Self {
+        Self { by_uid: Mutex::default(), began: Instant::now() }
+    }
+}
+
+/// Calls `update` with the memory of a group and the milliseconds since the controller began.
+fn remember<T>(shared: &Shared, group: &ConsumerGroup, update: impl FnOnce(&mut GroupMemory, u64) -> T) -> T {
+    let mut memories = shared.state.by_uid.lock();
+    if memories.len() > 2 * shared.objects.len() + SLACK {
+        let present: HashSet<String> = shared.objects.state().iter().filter_map(|g| g.uid()).collect();
+        memories.retain(|uid, _| present.contains(uid));
+    }
+    let new = || GroupMemory::new(&group.status.clone().unwrap_or_default());
+    let now_ms = u64::try_from(shared.state.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+    update(memories.entry(group.uid().unwrap_or_default()).or_insert_with(new), now_ms)
 }
 
 /// Runs until `supervisor` stops.
-pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
-    // A store of its own, as for Topics: a Cluster's change must be in it before its groups get a pass.
-    let (clusters, writer) = reflector::store::<Cluster>();
-    let changed = reflector(writer, watcher(scoped::<Cluster>(&context), watcher::Config::default()))
-        .default_backoff()
-        .touched_objects();
-    let controller = Controller::new(scoped::<ConsumerGroup>(&context), watcher::Config::default());
-    let groups = controller.store();
-    context.metrics.queues.watch(KIND, groups.clone(), |g| g.status.as_ref()?.observed_generation);
-    let bound =
-        bindings::of_new_exchanges(&context, groups.clone(), |g: &ConsumerGroup| &g.spec.bindings[..]);
-    let shared = Arc::new(Shared {
-        context,
-        parents: Parents(clusters),
-        groups: groups.clone(),
-        echoes: Echoes::default(),
-        memories: Mutex::default(),
-        began: Instant::now(),
-    });
-    let token = supervisor.token().clone();
-    let mut complaints = Complaints::new("consumer groups");
-    controller
-        .with_config(Config::default().concurrency(CONCURRENCY))
-        .watches_stream(changed, move |cluster| waiting(&groups, &cluster))
-        .reconcile_on(bound)
-        .graceful_shutdown_on(async move { token.cancelled().await })
-        .run(pass::reconcile, failed, shared)
-        .for_each(|result| {
-            complaints.hear(result);
-            std::future::ready(())
-        })
-        .await;
+pub(crate) async fn run(context: Arc<Context>, parents: Parents, supervisor: Supervisor) {
+    let (shared, controller) = driver::new::<ConsumerGroup>(context, parents);
+    let bound = bindings::of_new_exchanges(shared.clone(), |g: &ConsumerGroup| &g.spec.bindings[..]);
+    Box::pin(driver::run(shared, controller.reconcile_on(bound), supervisor)).await;
 }
 
-/// Groups of this Cluster that are not as they should be, or that go: the others have nothing to gain.
-fn waiting(groups: &Store<ConsumerGroup>, cluster: &Cluster) -> Vec<ObjectRef<ConsumerGroup>> {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace());
-    let of = |g: &ConsumerGroup| {
-        g.spec.cluster_ref.name == name
-            && g.spec.cluster_ref.namespace.clone().or_else(|| g.namespace()) == namespace
-    };
-    let open = |g: &ConsumerGroup| {
-        g.metadata.deletion_timestamp.is_some()
-            || crate::plan::has_lost_metadata(cluster)
-            || !g.status.as_ref().is_some_and(|s| tidemill_crd::is_true(&s.conditions, "Ready"))
-    };
-    groups.state().iter().filter(|g| of(g) && open(g)).map(|g| ObjectRef::from_obj(&**g)).collect()
-}
+impl Kind for ConsumerGroup {
+    type State = Memories;
 
-#[expect(clippy::needless_pass_by_value, reason = "the controller's signature")]
-fn failed(group: Arc<ConsumerGroup>, error: &PassError, shared: Arc<Shared>) -> Action {
-    tracing::warn!(group = group.name_any(), namespace = group.namespace(), error = %error, "reconcile failed");
-    if error.forbidden() {
-        shared.context.metrics.forbidden.inc();
-        return Action::requeue(DENIED);
+    const LABEL: &'static str = "consumergroup";
+    const FINALIZER: &'static str = "tidemill.dev/consumergroup";
+    const CONCURRENCY: u16 = 128;
+
+    fn needs_finalizer(&self) -> Option<bool> {
+        (!self.spec.paused).then_some(self.spec.deletion_policy == GroupDeletionPolicy::Delete)
     }
-    Action::requeue(Duration::from_secs(5))
+
+    fn apply<'a>(
+        &'a self,
+        shared: &'a Shared,
+        report: &'a mut Report<ConsumerGroupStatus>,
+    ) -> BoxFuture<'a, Result<Verdict, Failure>> {
+        Box::pin(pass::apply(self, shared, report))
+    }
+
+    fn delete<'a>(&'a self, shared: &'a Shared, cluster: &'a Cluster) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move { Failure::unless_done(finalize::delete(self, shared, cluster).await) })
+    }
+
+    fn complete_status(&self, status: &mut ConsumerGroupStatus) {
+        status.group_name = Some(self.group_name().to_owned());
+        status.bindings = bindings::status(status.bindings, &self.spec.bindings, None);
+    }
 }

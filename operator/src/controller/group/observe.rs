@@ -29,7 +29,8 @@ pub(super) async fn holder_gone(
         return Ok(false);
     };
     let watched = shared.context.settings.namespace.as_deref().is_none_or(|n| n == namespace);
-    if !watched || shared.groups.get(&ObjectRef::new(name).within(namespace)).is_some_and(|h| same(&h, group))
+    if !watched
+        || shared.objects.get(&ObjectRef::new(name).within(namespace)).is_some_and(|h| same(&h, group))
     {
         return Ok(false);
     }

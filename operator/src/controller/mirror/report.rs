@@ -2,19 +2,14 @@
 
 use std::time::Duration;
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::{Resource, runtime::events::EventType};
+use kube::runtime::events::EventType;
 use tidemill_client::v1;
 use tidemill_crd::{
-    Mirror, MirrorStatus, Outcome, Reason, Verdict, apply_conditions,
+    MirrorStatus, Outcome, Verdict,
     plan::{mirror_conditions, mirror_verdict, problem_text},
 };
 
-use super::KIND;
-use crate::{
-    context::Context,
-    controller::{PassError, events, status},
-};
+use crate::controller::driver::{Note, Report};
 
 /// For this long, a partition that moves or a broker that restarts leaves the status as it was.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -43,7 +38,7 @@ impl Observed {
     }
 
     pub(super) fn is_incomplete(&self) -> bool {
-        self.verdict.is(Reason::ClusterUnavailable) || self.seen.as_ref().is_some_and(|seen| !seen.complete)
+        self.seen.as_ref().is_some_and(|seen| !seen.complete)
     }
 
     /// What to report, or `None` to keep the last status. `is_reported` says whether that describes this generation.
@@ -57,22 +52,18 @@ impl Observed {
             _ => Some(self.clone()),
         }
     }
-}
 
-fn next_status(old: &MirrorStatus, generation: i64, observed: &Observed, now: &Time) -> MirrorStatus {
-    let mut new = old.clone();
-    status::never_judged(&mut new.conditions, &observed.verdict);
-    apply_conditions(&mut new.conditions, &observed.verdict.conditions(), generation, now);
-    new.observed_generation = Some(generation);
-    if let Some(seen) = &observed.seen {
-        apply_conditions(&mut new.conditions, &mirror_conditions(seen), generation, now);
-        new.observe(seen);
+    /// Adds the mirror's figures, conditions and Events to `report`.
+    pub(super) fn record(&self, report: &mut Report<MirrorStatus>) {
+        let Some(seen) = &self.seen else { return };
+        report.events = news(&report.status, self);
+        report.conditions.extend(mirror_conditions(seen));
+        report.status.observe(seen);
     }
-    new
 }
 
 /// The Events for what has changed since `old`, each with its reason and its note.
-fn news(old: &MirrorStatus, observed: &Observed) -> Vec<(EventType, String, String)> {
+fn news(old: &MirrorStatus, observed: &Observed) -> Vec<Note> {
     let Some(seen) = &observed.seen else { return Vec::new() };
     let mut all = Vec::new();
     for problem in &seen.problems {
@@ -105,34 +96,20 @@ fn news(old: &MirrorStatus, observed: &Observed) -> Vec<(EventType, String, Stri
     all
 }
 
-/// Writes the status if it changed, and returns the resourceVersion of that write.
-pub(super) async fn write(
-    context: &Context,
-    mirror: &Mirror,
-    observed: &Observed,
-) -> Result<Option<String>, PassError> {
-    let old = mirror.status.clone().unwrap_or_default();
-    let new = next_status(&old, mirror.metadata.generation.unwrap_or(0), observed, &Time(Timestamp::now()));
-    if new == old {
-        return Ok(None);
-    }
-    let written = status::write(context, KIND, mirror, &new).await?;
-    if written.is_some() {
-        status::tell(context, KIND, mirror, (&old.conditions[..], &new.conditions[..]), &observed.verdict)
-            .await;
-        let about = mirror.object_ref(&());
-        for (type_, reason, note) in news(&old, observed) {
-            events::publish(context, &about, type_, &reason, "Reconcile", &note).await;
-        }
-    }
-    Ok(written)
-}
-
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
     use tidemill_crd::is_true;
 
     use super::*;
+    use crate::controller::status::set_conditions;
+
+    fn next_status(old: &MirrorStatus, generation: i64, observed: &Observed, now: &Time) -> MirrorStatus {
+        let mut report = Report::new(old.clone());
+        observed.record(&mut report);
+        set_conditions(&mut report.status.conditions, &observed.verdict, &report.conditions, generation, now);
+        report.status
+    }
 
     fn at(second: i64) -> Time {
         Time(Timestamp::from_second(second).unwrap())

@@ -3,19 +3,22 @@
 
 use std::sync::Arc;
 
-use kube::{Api, ResourceExt, api::ListParams, runtime::reflector::Store};
+use kube::{Api, ResourceExt, api::ListParams};
 use tidemill_client::{ErrorCode, v1};
 use tidemill_crd::{Cluster, Mirror, plan::is_manifest_uid};
 
-use crate::{context::Context, controller::periodic};
+use super::Shared;
+use crate::controller::periodic;
 
 /// Runs until it is dropped.
-pub(super) async fn run(context: Arc<Context>, clusters: Store<Cluster>) {
+pub(super) async fn run(shared: Arc<Shared>) {
     let failure = "cannot check for mirrors whose Mirror is gone";
-    periodic::run(context, clusters, failure, |context, cluster| Box::pin(sweep(context, cluster))).await;
+    periodic::run(shared, periodic::INTERVAL, failure, |shared, cluster| Box::pin(sweep(shared, cluster)))
+        .await;
 }
 
-async fn sweep(context: &Context, cluster: &Cluster) -> Result<(), String> {
+async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
+    let context = &*shared.context;
     let (link, namespace) = (context.connection(cluster).link, cluster.namespace().unwrap_or_default());
     let mirrors = link.mirrors().await?;
     let all = match mirrors.list().await {

@@ -5,7 +5,7 @@ use kube::{Resource, ResourceExt, runtime::events::EventType};
 use tidemill_client::{Client, ClientError, Schemas, Subcode, v1};
 use tidemill_crd::{
     Cluster, Outcome, Reason, Schema, Verdict,
-    plan::{self, Claim, ResolvedReferences},
+    plan::{self, Declares, ResolvedReferences},
 };
 use tidemill_types::schema::SCHEMAS_LEVEL;
 
@@ -84,8 +84,7 @@ pub(super) async fn apply(
         let why = format!("Schemas need feature level {SCHEMAS_LEVEL}: finish the upgrade of the Cluster");
         return Err(Verdict::new(Outcome::Working, Reason::WaitingForUpgrade, why));
     }
-    let owner = plan::owner("Schema", &schema.namespace().unwrap_or_default(), &schema.name_any());
-    let claim = Claim { uid: schema.uid().unwrap_or_default(), owner };
+    let claim = schema.own_claim();
     let plan = plan::plan_schema(schema, &claim, references.clone(), &describe(&connection, schema).await?)?;
     for target in &targets {
         plan::confirm_reference(target, &describe(&connection, target).await?)

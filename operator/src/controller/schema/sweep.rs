@@ -1,27 +1,26 @@
 //! Releases the claims on subjects whose object is gone. A Schema with `Retain` has no finalizer (rule 8).
 
-use std::{collections::HashSet, sync::Arc};
+use std::sync::Arc;
 
-use kube::{Api, ResourceExt, api::ListParams, runtime::reflector::Store};
+use kube::{Api, ResourceExt};
 use tidemill_client::v1;
-use tidemill_crd::{Cluster, Schema, plan::is_manifest_uid};
-
-use super::{belongs_to, stored::has_registry};
-use crate::{
-    context::Context,
-    controller::{cluster::scoped, periodic},
+use tidemill_crd::{
+    Cluster, Schema,
+    plan::{Declares, is_manifest_uid},
 };
 
-/// Objects in one response of the API server.
-const PAGE: u32 = 500;
+use super::{Shared, stored::has_registry};
+use crate::controller::periodic;
 
 /// Runs until it is dropped.
-pub(super) async fn run(context: Arc<Context>, clusters: Store<Cluster>) {
+pub(super) async fn run(shared: Arc<Shared>) {
     let failure = "cannot check for subjects whose Schema is gone";
-    periodic::run(context, clusters, failure, |context, cluster| Box::pin(sweep(context, cluster))).await;
+    periodic::run(shared, periodic::INTERVAL, failure, |shared, cluster| Box::pin(sweep(shared, cluster)))
+        .await;
 }
 
-async fn sweep(context: &Context, cluster: &Cluster) -> Result<(), String> {
+async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
+    let context = &*shared.context;
     let connection = context.connection(cluster);
     if !has_registry(&connection).await.map_err(|verdict| verdict.message)? {
         return Ok(());
@@ -35,14 +34,14 @@ async fn sweep(context: &Context, cluster: &Cluster) -> Result<(), String> {
         return Ok(());
     }
     // An object is older than its claim, so one that this later listing lacks was deleted.
-    let present = uids(context).await.map_err(|e| e.to_string())?;
+    let present = periodic::uids::<Schema>(context).await?;
     for (subject, claim) in claims {
         let object = watched_object(&claim, context.settings.namespace.as_deref());
         let Some((namespace, name)) = object.filter(|_| !present.contains(&claim.uid)) else { continue };
         // A recreated object takes the claim over once its definition is accepted.
         let api = Api::<Schema>::namespaced(context.client.clone(), namespace);
         let successor = api.get_opt(name).await.map_err(|e| e.to_string())?;
-        if !successor.is_some_and(|schema| schema.subject() == subject && belongs_to(&schema, cluster)) {
+        if !successor.is_some_and(|schema| schema.subject() == subject && schema.belongs_to(cluster)) {
             registry.release(&subject, &claim.uid).await.map_err(|e| link.unanswered(&e))?;
             tracing::info!(cluster = cluster.name_any(), subject, "released the claim of a deleted Schema");
         }
@@ -60,19 +59,6 @@ fn watched_object<'a>(claim: &'a v1::SubjectClaim, watched: Option<&str>) -> Opt
     };
     let is_watched = !is_manifest_uid(&claim.uid) && watched.is_none_or(|watched| watched == namespace);
     (is_watched && is_name(namespace) && is_name(name)).then_some((namespace, name))
-}
-
-async fn uids(context: &Context) -> Result<HashSet<String>, kube::Error> {
-    let (api, mut uids) = (scoped::<Schema>(context), HashSet::new());
-    let mut params = ListParams::default().limit(PAGE);
-    loop {
-        let page = api.list_metadata(&params).await?;
-        uids.extend(page.items.into_iter().filter_map(|object| object.metadata.uid));
-        match page.metadata.continue_.filter(|token| !token.is_empty()) {
-            Some(token) => params = params.continue_token(&token),
-            None => return Ok(uids),
-        }
-    }
 }
 
 #[cfg(test)]

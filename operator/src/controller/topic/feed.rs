@@ -2,38 +2,26 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use futures::channel::mpsc::Sender;
-use kube::{
-    ResourceExt,
-    runtime::reflector::{ObjectRef, Store},
-};
+use kube::{ResourceExt, runtime::reflector::ObjectRef};
 use tidemill_client::{
     Control,
     v1::{self, topic_event::Event},
 };
-use tidemill_crd::{Cluster, Topic};
+use tidemill_crd::{Cluster, plan::Declares};
 use tokio::task::JoinHandle;
 
-use super::{Shared, heirs, owners};
+use super::{Shared, owners};
+use crate::controller::driver::Kind;
 
 /// Between two looks for Clusters without a feed.
 const LOOK: Duration = Duration::from_secs(5);
 
 /// One feed per Cluster that serves.
-pub(super) async fn run(shared: Arc<Shared>, topics: Store<Topic>, notices: Sender<ObjectRef<Topic>>) {
+pub(super) async fn run(shared: Arc<Shared>) {
     let mut feeds: HashMap<String, JoinHandle<()>> = HashMap::new();
     loop {
-        let serving: HashMap<String, Arc<Cluster>> = shared
-            .parents
-            .0
-            .state()
-            .into_iter()
-            .filter(|c| {
-                c.metadata.deletion_timestamp.is_none()
-                    && c.status.as_ref().is_some_and(|s| s.cluster_id.is_some())
-            })
-            .filter_map(|c| Some((c.uid()?, c)))
-            .collect();
+        let serving: HashMap<String, Arc<Cluster>> =
+            shared.parents.serving().into_iter().filter_map(|c| Some((c.uid()?, c))).collect();
         feeds.retain(|uid, feed| {
             let keep = serving.contains_key(uid) && !feed.is_finished();
             if !keep {
@@ -43,7 +31,7 @@ pub(super) async fn run(shared: Arc<Shared>, topics: Store<Topic>, notices: Send
         });
         for (uid, cluster) in &serving {
             if !feeds.contains_key(uid) {
-                let follow = follow(shared.clone(), topics.clone(), cluster.clone(), notices.clone());
+                let follow = follow(shared.clone(), cluster.clone());
                 feeds.insert(uid.clone(), tokio::spawn(follow));
             }
         }
@@ -52,17 +40,12 @@ pub(super) async fn run(shared: Arc<Shared>, topics: Store<Topic>, notices: Send
 }
 
 /// Follows until it breaks.
-async fn follow(
-    shared: Arc<Shared>,
-    topics: Store<Topic>,
-    cluster: Arc<Cluster>,
-    notices: Sender<ObjectRef<Topic>>,
-) {
+async fn follow(shared: Arc<Shared>, cluster: Arc<Cluster>) {
     let Ok(control) = shared.context.connection(&cluster).link.control().await else { return };
     let key = ObjectRef::new(&cluster.name_any()).within(&cluster.namespace().unwrap_or_default());
     tokio::select! {
-        () = watch(&shared, &topics, &cluster, &control, notices.clone()) => {}
-        polled = owners::poll(&shared, &topics, key, &control, notices) => {
+        () = watch(&shared, &cluster, &control) => {}
+        polled = owners::poll(&shared, key, &control) => {
             if let Err(e) = polled {
                 tracing::debug!(error = %e, "cannot list the owners of the Cluster's partitions");
             }
@@ -70,13 +53,7 @@ async fn follow(
     }
 }
 
-async fn watch(
-    shared: &Shared,
-    topics: &Store<Topic>,
-    cluster: &Cluster,
-    control: &Control,
-    mut notices: Sender<ObjectRef<Topic>>,
-) {
+async fn watch(shared: &Shared, cluster: &Cluster, control: &Control) {
     let mut events = match control.watch_topics(0).await {
         Ok(events) => events,
         Err(e) => {
@@ -91,22 +68,16 @@ async fn watch(
             Some(Event::Reload(_)) => synced = false,
             Some(Event::Synced(_)) => synced = true,
             Some(Event::Changed(state)) if synced => {
-                let mut told = Vec::new();
                 if state.claim.is_none() {
-                    told = heirs(topics, cluster, &state.name);
+                    // The topic may be theirs now (rule 8).
+                    shared.wake_all(&|t| {
+                        t.topic_name() == state.name && t.belongs_to(cluster) && !t.is_ready()
+                    });
                 }
                 // A tombstone's former owner may want it back.
-                let former = state.tombstone.and_then(|t| t.former);
-                if let Some((namespace, name)) = state.claim.or(former).as_ref().and_then(object) {
-                    told.push(ObjectRef::new(name).within(namespace));
-                }
-                for topic in told {
-                    shared.echoes.news(topic.namespace.as_deref().unwrap_or_default(), &topic.name);
-                    if notices.try_send(topic).is_err() {
-                        tracing::debug!(
-                            "dropped a topic change notification; the next resync will detect the change"
-                        );
-                    }
+                let former = state.tombstone.as_ref().and_then(|t| t.former.as_ref());
+                if let Some(key) = state.claim.as_ref().or(former).and_then(object) {
+                    shared.wake(key);
                 }
             }
             _ => {}

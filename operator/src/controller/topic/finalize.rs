@@ -1,47 +1,71 @@
-//! Finalizer and deletion of a Topic.
+//! The deletion of a Topic.
 
-use std::time::Duration;
-
-use kube::{Api, ResourceExt, api::ListParams, runtime::controller::Action};
-use tidemill_crd::{ConsumerGroup, Outcome, Topic, topic::DeletionPolicy};
-
-use super::{
-    Shared,
-    pass::{Judged, deletion},
-    say,
+use kube::{Api, ResourceExt, api::ListParams};
+use tidemill_client::v1;
+use tidemill_crd::{
+    Cluster, ConsumerGroup, Outcome, Reason, Topic, Verdict,
+    plan::{self, ClusterGate, Declares, TopicObject, TopicObserved, plan_topic},
+    wire::{self, topic::Request},
 };
-use crate::controller::{PassError, finalizer, jittered};
 
-/// Finalizer of a Topic whose records go with it.
-const FINALIZER: &str = "tidemill.dev/topic";
+use super::Shared;
+use crate::controller::PassError;
 
-/// There only when something is to be done at the deletion (rule 1). True when it was changed: that comes back as an event.
-pub(super) async fn align(topic: &Topic, shared: &Shared) -> Result<bool, PassError> {
-    let wished = topic.spec.deletion_policy != DeletionPolicy::Retain;
-    if wished == finalizer::has(topic, FINALIZER) {
-        return Ok(false);
+/// The verdict is `Done` once the finalizer can be removed.
+pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) -> Result<Verdict, PassError> {
+    let claim = topic.own_claim();
+    let object = TopicObject {
+        topic,
+        uid: &claim.uid,
+        owner: &claim.owner,
+        deleted: true,
+        was_ready: false,
+        defaults: None,
+    };
+    let none =
+        |gate| TopicObserved { gate, ..wire::topic::observed(None, &v1::ListTopicsResponse::default()) };
+    // A spec that was never accepted made nothing, and its name may be one that nobody may ask for.
+    if tidemill_types::TopicName::new(topic.topic_name()).is_err() {
+        return Ok(Verdict::new(Outcome::Done, "Deleted", "the topic was never created"));
     }
-    finalizer::set(&shared.context, topic, FINALIZER, wished).await?;
-    Ok(true)
-}
-
-/// The delete branch: before any question about the Cluster's health.
-pub(super) async fn delete(topic: &Topic, shared: &Shared) -> Result<Action, PassError> {
-    if !finalizer::has(topic, FINALIZER) {
-        return Ok(Action::await_change());
+    let batches = shared.context.connection(cluster).batches;
+    let look = match batches.look(topic.topic_name().to_owned()).await {
+        Ok(look) => look,
+        Err(e) => {
+            let gate = ClusterGate::NotReady { why: e.to_string() };
+            return Ok(plan_topic(object, &none(gate)).verdict);
+        }
+    };
+    let planned = plan_topic(object, &wire::topic::observed(look.topic.as_ref(), &look.page));
+    let done = |why: &str| Verdict::new(Outcome::Done, "Deleted", why);
+    match planned.actions.into_iter().next().map(wire::topic::request) {
+        Some(Request::Delete(deletion)) => {
+            let mut response = batches.delete(deletion.clone()).await;
+            if response.as_ref().is_ok_and(wire::topic::is_kept_for_queue)
+                && !has_queue_object(topic, shared).await?
+            {
+                // A deleted ConsumerGroup leaves its claim behind, which tells its queue from one that was never declared.
+                response = batches.delete(v1::TopicDeletion { protect_queue: None, ..deletion }).await;
+            }
+            Ok(match response {
+                Ok(result) => match wire::topic::deleted(&result) {
+                    Ok(()) => done("the topic was released"),
+                    Err(refusal) => plan::refused(&refusal),
+                },
+                Err(e) => {
+                    let why = format!("retrying the deletion: {e}");
+                    Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why)
+                }
+            })
+        }
+        // Its claim is freed by the sweep (rule 8): nothing waits for that.
+        Some(Request::Release(_)) => Ok(done("the topic is kept (deletionPolicy Retain)")),
+        Some(Request::Apply(_)) | None => Ok(planned.verdict),
     }
-    let (reference, namespace) = (&topic.spec.cluster_ref, topic.namespace().unwrap_or_default());
-    let verdict = shared.parents.telling(reference, &namespace, || deletion(topic, shared)).await?;
-    if verdict.outcome == Outcome::Done {
-        finalizer::set(&shared.context, topic, FINALIZER, false).await?;
-        return Ok(Action::await_change());
-    }
-    say::status(&shared.context, topic, None, Judged::only(verdict)).await?;
-    Ok(Action::requeue(jittered(Duration::from_secs(5))))
 }
 
 /// Whether the Topic's namespace has a ConsumerGroup for the queue of the same name, and that object is not being deleted.
-pub(super) async fn has_queue_object(topic: &Topic, shared: &Shared) -> Result<bool, PassError> {
+async fn has_queue_object(topic: &Topic, shared: &Shared) -> Result<bool, PassError> {
     let api: Api<ConsumerGroup> =
         Api::namespaced(shared.context.client.clone(), &topic.namespace().unwrap_or_default());
     let groups = api.list(&ListParams::default()).await.map_err(PassError::kube("list ConsumerGroups"))?;

@@ -3,18 +3,15 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use futures::channel::mpsc::Sender;
-use kube::{
-    ResourceExt,
-    runtime::reflector::{ObjectRef, Store},
-};
+use kube::{ResourceExt, runtime::reflector::ObjectRef};
 use tidemill_client::{ClientError, Control, v1};
 use tidemill_crd::{
     Cluster, ConditionChange, Topic, find, is_true,
     topic::{BrokerAssignment, assignments, placement_condition},
 };
 
-use super::{Shared, feed::object, is_ready};
+use super::{Shared, feed::object};
+use crate::controller::driver::Kind;
 
 /// Time between two polls of a small Cluster.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -56,16 +53,14 @@ pub(super) fn is_steady(cluster: &Cluster) -> bool {
 /// Polls one Cluster until a request fails.
 pub(super) async fn poll(
     shared: &Shared,
-    topics: &Store<Topic>,
     cluster: ObjectRef<Cluster>,
     control: &Control,
-    mut notices: Sender<ObjectRef<Topic>>,
 ) -> Result<(), ClientError> {
     let mut previous: HashMap<ObjectRef<Topic>, Owners> = HashMap::new();
     let mut count = 0u32;
     loop {
         tokio::time::sleep(INTERVAL + PER_TOPIC * count).await;
-        let Some(cluster) = shared.parents.0.get(&cluster) else { return Ok(()) };
+        let Some(cluster) = shared.parents.store.get(&cluster) else { return Ok(()) };
         let mut outdated = HashMap::new();
         let mut request = v1::ListTopicsRequest { claimed_only: true, limit: PAGE, ..Default::default() };
         count = 0;
@@ -78,9 +73,11 @@ pub(super) async fn poll(
                 else {
                     continue;
                 };
-                let (Some(topic), Some(owners)) = (topics.get(&key), Owners::of(state)) else { continue };
+                let (Some(topic), Some(owners)) = (shared.objects.get(&key), Owners::of(state)) else {
+                    continue;
+                };
                 let active =
-                    topic.uid().as_ref() == Some(&claim.uid) && is_ready(&topic) && !topic.spec.paused;
+                    topic.uid().as_ref() == Some(&claim.uid) && topic.is_ready() && !topic.spec.paused;
                 if active && owners.differ_from(&topic, &cluster) {
                     outdated.insert(key, owners);
                 }
@@ -91,10 +88,7 @@ pub(super) async fn poll(
             request.after = page.next_after;
         }
         for (key, _) in outdated.iter().filter(|(key, owners)| previous.get(*key) == Some(*owners)) {
-            shared.echoes.news(key.namespace.as_deref().unwrap_or_default(), &key.name);
-            if notices.try_send(key.clone()).is_err() {
-                tracing::debug!("dropped a change of owners; the next poll will detect it again");
-            }
+            shared.wake((key.namespace.as_deref().unwrap_or_default(), key.name.as_str()));
         }
         previous = outdated;
     }

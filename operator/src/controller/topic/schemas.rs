@@ -3,10 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt, stream};
-use kube::{
-    ResourceExt,
-    runtime::reflector::{ObjectRef, Store},
-};
+use kube::runtime::reflector::ObjectRef;
 use tidemill_client::Client;
 use tidemill_crd::{
     ConditionChange, Outcome, Topic, Verdict,
@@ -61,18 +58,10 @@ pub(super) fn is_missing(judged: &Judged) -> bool {
 }
 
 /// Yields the Topics that use a subject whenever this operator has changed or deleted it.
-pub(super) fn of_changed_subjects(
-    shared: Arc<Shared>,
-    topics: Store<Topic>,
-) -> impl Stream<Item = ObjectRef<Topic>> + Send {
-    announced::names(&shared.context.changed_subjects).flat_map(move |subject| {
-        let mut affected = Vec::new();
-        for topic in topics.state() {
-            if subject.as_ref().map_or(topic.spec.schema.is_some(), |subject| topic.uses_subject(subject)) {
-                shared.echoes.news(&topic.namespace().unwrap_or_default(), &topic.name_any());
-                affected.push(ObjectRef::from_obj(&*topic));
-            }
-        }
-        stream::iter(affected)
+pub(super) fn of_changed_subjects(shared: Arc<Shared>) -> impl Stream<Item = ObjectRef<Topic>> + Send {
+    announced::each(&shared.context.changed_subjects).flat_map(move |subject: Option<String>| {
+        stream::iter(shared.select(&|topic| {
+            subject.as_ref().map_or(topic.spec.schema.is_some(), |subject| topic.uses_subject(subject))
+        }))
     })
 }

@@ -3,56 +3,37 @@
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
-    time::Duration,
 };
 
-use kube::{ResourceExt, api::ListParams, runtime::reflector::Store};
+use kube::ResourceExt;
 use tidemill_client::v1;
 use tidemill_crd::{Cluster, Topic};
 
+use super::Shared;
 use crate::{
     context::Context,
-    controller::{cluster::scoped, jittered},
+    controller::{jittered, periodic},
 };
 
-/// Between two passes; a claim is freed when its uid was absent in two.
-const PASS: Duration = Duration::from_secs(120);
-/// Objects and topics read at once.
+/// Topics read at once.
 const PAGE: u32 = 1_000;
 
-/// Passes for ever.
-pub(super) async fn run(context: Arc<Context>, clusters: Store<Cluster>) {
+/// Runs until it is dropped. A claim is freed when its uid was absent in two sweeps.
+pub(super) async fn run(shared: Arc<Shared>) {
+    let context = &*shared.context;
     let mut missing: HashMap<String, HashSet<String>> = HashMap::new();
     loop {
-        tokio::time::sleep(jittered(PASS)).await;
-        let Some(present) = uids(&context).await else { continue };
-        for cluster in clusters.state() {
-            let (Some(uid), Some(status)) = (cluster.uid(), &cluster.status) else { continue };
-            if status.cluster_id.is_none() || cluster.metadata.deletion_timestamp.is_some() {
-                missing.remove(&uid);
-                continue;
-            }
-            let before = missing.remove(&uid).unwrap_or_default();
-            let Some(orphans) = orphans(&context, &cluster, &present).await else { continue };
+        tokio::time::sleep(jittered(periodic::INTERVAL)).await;
+        let Ok(present) = periodic::uids::<Topic>(context).await else { continue };
+        let mut earlier = std::mem::take(&mut missing);
+        for cluster in shared.parents.serving() {
+            let uid = cluster.uid().unwrap_or_default();
+            let before = earlier.remove(&uid).unwrap_or_default();
+            let Some(orphans) = orphans(context, &cluster, &present).await else { continue };
             let (again, first): (Vec<_>, Vec<_>) =
                 orphans.into_iter().partition(|c| before.contains(&c.claim_uid));
             missing.insert(uid, first.iter().map(|c| c.claim_uid.clone()).collect());
-            release(&context, &cluster, again).await;
-        }
-    }
-}
-
-/// uids of all Topics that are watched, from a complete list; `None` when it was not complete.
-async fn uids(context: &Context) -> Option<HashSet<String>> {
-    let api = scoped::<Topic>(context);
-    let mut out = HashSet::new();
-    let mut params = ListParams::default().limit(PAGE);
-    loop {
-        let page = api.list_metadata(&params).await.ok()?;
-        out.extend(page.items.iter().filter_map(ResourceExt::uid));
-        match page.metadata.continue_.filter(|c| !c.is_empty()) {
-            Some(next) => params = params.continue_token(&next),
-            None => return Some(out),
+            release(context, &cluster, again).await;
         }
     }
 }

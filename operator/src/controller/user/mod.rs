@@ -1,7 +1,7 @@
 //! The controller of Users.
 //!
 //! ```text
-//! reconcile   the order of the steps, the finalizer and the status
+//! reconcile   the order of the steps
 //! stored      the user in the Cluster
 //! credential  the generated credential and its Secret
 //! password    the chosen password and its Secret
@@ -17,138 +17,88 @@ mod stored;
 mod sweep;
 mod trust;
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use futures::StreamExt;
+use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{
     ResourceExt,
-    runtime::{
-        Controller, WatchStreamExt,
-        controller::{Action, Config},
-        reflector,
-        reflector::{ObjectRef, Store},
-        watcher,
-    },
+    runtime::{reflector::ObjectRef, watcher},
 };
-use parking_lot::Mutex;
-use tidemill_crd::{Cluster, User, Verdict, is_true};
+use tidemill_crd::{Cluster, User, UserStatus, Verdict, plan::Declares};
 use tidemill_runtime::Supervisor;
-use tokio::time::Instant;
 
-use super::{DENIED, PassError, cluster::scoped, complaints::Complaints, parent::Parents};
+use self::stored::StoredUser;
+use super::{
+    Failure, Parents,
+    cluster::scoped,
+    driver::{self, Kind, Report},
+    parent::ClusterChange,
+};
 use crate::{context::Context, names::LABEL_CLUSTER, secrets};
 
-const KIND: &str = "user";
-/// Reconciles at once.
-const CONCURRENCY: u16 = 64;
 /// Label of the Secrets and ConfigMaps that belong to a User.
 const LABEL_CHILD: &str = "tidemill.dev/user-child";
 
-/// What a reconcile needs.
-struct Shared {
-    context: Arc<Context>,
-    parents: Parents,
-    users: Store<User>,
-    /// Since when the Cluster of a User has not responded, by the User's uid.
-    unavailable_since: Mutex<HashMap<String, Instant>>,
-}
-
-/// Why a step did not finish.
-enum Failure {
-    /// The status reports it.
-    Condition(Verdict),
-    /// A request to the API server failed.
-    Api(PassError),
-}
-
-impl From<Verdict> for Failure {
-    fn from(verdict: Verdict) -> Self {
-        Self::Condition(verdict)
-    }
-}
-
-impl From<PassError> for Failure {
-    fn from(error: PassError) -> Self {
-        error.denied().map_or(Self::Api(error), Self::Condition)
-    }
-}
+type Shared = driver::Shared<User>;
 
 /// Runs until `supervisor` stops.
-pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
-    // A change of a Cluster must be in this store before its Users are reconciled.
-    let (clusters, writer) = reflector::store::<Cluster>();
-    let changed = reflector(writer, watcher(scoped::<Cluster>(&context), watcher::Config::default()))
-        .default_backoff()
-        .touched_objects();
-    let controller = Controller::new(scoped::<User>(&context), watcher::Config::default());
-    let (users, ca_users) = (controller.store(), controller.store());
-    context.metrics.queues.watch(KIND, users.clone(), |u| u.status.as_ref()?.observed_generation);
+pub(crate) async fn run(context: Arc<Context>, parents: Parents, supervisor: Supervisor) {
     let config_maps = scoped::<ConfigMap>(&context);
-    let shared = Arc::new(Shared {
-        context,
-        parents: Parents(clusters),
-        users: users.clone(),
-        unavailable_since: Mutex::default(),
-    });
-    let token = supervisor.token().clone();
-    let mut complaints = Complaints::new("users");
-    let generations = Mutex::new(Generations::new());
-    let sweeping = sweep::run(shared.clone());
-    let reconciling = controller
-        .with_config(Config::default().concurrency(CONCURRENCY))
-        .watches_stream(changed, move |cluster| affected(&users, &cluster, &mut generations.lock()))
-        .owns(config_maps.clone(), watcher::Config::default().labels(LABEL_CHILD))
-        .watches(config_maps, watcher::Config::default().labels(LABEL_CLUSTER), move |map| {
-            let cluster =
-                map.labels().get(LABEL_CLUSTER).filter(|c| secrets::ca_config_map(c) == map.name_any());
-            let namespace = map.namespace().unwrap_or_default();
-            cluster.map(|name| users_of(&ca_users, &namespace, name, |_| true)).unwrap_or_default()
-        })
-        .graceful_shutdown_on(async move { token.cancelled().await })
-        .run(reconcile::reconcile, failed, shared)
-        .for_each(|result| {
-            complaints.hear(result);
-            std::future::ready(())
-        });
-    tokio::select! {
-        () = Box::pin(reconciling) => {}
-        () = Box::pin(sweeping) => {}
+    let (shared, mut controller) = driver::new::<User>(context, parents);
+    supervisor.spawn_until_stop("user claims", sweep::run(shared.clone()));
+    for label in [LABEL_CHILD, LABEL_CLUSTER] {
+        let shared = shared.clone();
+        let config = watcher::Config::default().labels(label);
+        controller = controller.watches(config_maps.clone(), config, move |map| users_of(&shared, &map));
+    }
+    Box::pin(driver::run(shared, controller, supervisor)).await;
+}
+
+/// The User that owns a ConfigMap, or all Users of the Cluster whose CA certificates it has.
+fn users_of(shared: &Shared, map: &ConfigMap) -> Vec<ObjectRef<User>> {
+    let namespace = map.namespace().unwrap_or_default();
+    if let Some(owner) = map.owner_references().iter().find(|owner| owner.kind == User::KIND) {
+        shared.wake((namespace.as_str(), owner.name.as_str()));
+    }
+    match map.labels().get(LABEL_CLUSTER).filter(|cluster| secrets::ca_config_map(cluster) == map.name_any())
+    {
+        Some(cluster) => shared.select(&|user| user.cluster_key() == (namespace.as_str(), cluster.as_str())),
+        None => Vec::new(),
     }
 }
 
-/// The uid and the generation of each Cluster at its last event, by namespace and name.
-type Generations = HashMap<(String, String), (Option<String>, Option<i64>)>;
+impl Kind for User {
+    type State = ();
 
-/// A new spec can change the access of all Users of a Cluster. A new status matters only to those that are waiting.
-fn affected(users: &Store<User>, cluster: &Cluster, generations: &mut Generations) -> Vec<ObjectRef<User>> {
-    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-    let current = (cluster.uid(), cluster.metadata.generation);
-    let is_new = generations.insert((namespace.clone(), name.clone()), current.clone()) != Some(current);
-    users_of(users, &namespace, &name, |user| {
-        is_new
-            || user.metadata.deletion_timestamp.is_some()
-            || !user.status.as_ref().is_some_and(|s| is_true(&s.conditions, "Ready"))
-    })
-}
+    const LABEL: &'static str = "user";
+    const FINALIZER: &'static str = "tidemill.dev/user";
+    const CONCURRENCY: u16 = 64;
+    /// An outdated credential ID would cause a needless rotation.
+    const BYPASSES_CACHE: bool = true;
 
-fn users_of(
-    users: &Store<User>,
-    namespace: &str,
-    cluster: &str,
-    filter: impl Fn(&User) -> bool,
-) -> Vec<ObjectRef<User>> {
-    let belongs =
-        |user: &User| user.spec.cluster_ref.name == cluster && user.cluster_namespace() == namespace;
-    users.state().iter().filter(|u| belongs(u) && filter(u)).map(|u| ObjectRef::from_obj(&**u)).collect()
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the controller's signature")]
-fn failed(user: Arc<User>, error: &PassError, shared: Arc<Shared>) -> Action {
-    tracing::warn!(user = user.name_any(), namespace = user.namespace(), error = %error, "reconcile failed");
-    if error.forbidden() {
-        shared.context.metrics.forbidden.inc();
-        return Action::requeue(DENIED);
+    fn needs_finalizer(&self) -> Option<bool> {
+        Some(true)
     }
-    Action::requeue(Duration::from_secs(5))
+
+    fn apply<'a>(
+        &'a self,
+        shared: &'a Shared,
+        report: &'a mut Report<UserStatus>,
+    ) -> BoxFuture<'a, Result<Verdict, Failure>> {
+        Box::pin(async move { Ok(reconcile::apply(self, shared, report).await) })
+    }
+
+    fn delete<'a>(&'a self, shared: &'a Shared, cluster: &'a Cluster) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move { Ok(StoredUser::new(&shared.context, cluster, self).delete().await?) })
+    }
+
+    fn complete_status(&self, status: &mut UserStatus) {
+        status.username = Some(self.username());
+    }
+
+    /// A new spec can change the access of all Users of a Cluster.
+    fn depends_on_cluster(&self, change: &ClusterChange) -> bool {
+        change.is_new_spec
+    }
 }

@@ -10,29 +10,20 @@ use tidemill_client::v1;
 use tidemill_crd::{Cluster, User};
 
 use super::Shared;
-use crate::controller::jittered;
+use crate::controller::periodic;
 
 const INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs until it is dropped.
 pub(super) async fn run(shared: Arc<Shared>) {
-    loop {
-        tokio::time::sleep(jittered(INTERVAL)).await;
-        for cluster in shared.parents.0.state() {
-            let has_quorum = cluster.status.as_ref().is_some_and(|s| s.cluster_id.is_some());
-            if has_quorum
-                && cluster.metadata.deletion_timestamp.is_none()
-                && cluster.spec.security.is_some()
-                && let Err(error) = Box::pin(sweep(&shared, &cluster)).await
-            {
-                let (namespace, cluster) = (cluster.namespace(), cluster.name_any());
-                tracing::warn!(cluster, namespace, error, "cannot check for users whose User is gone");
-            }
-        }
-    }
+    let failure = "cannot check for users whose User is gone";
+    periodic::run(shared, INTERVAL, failure, |shared, cluster| Box::pin(sweep(shared, cluster))).await;
 }
 
 async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
+    if cluster.spec.security.is_none() {
+        return Ok(());
+    }
     let link = shared.context.connection(cluster).link;
     let users = link.users().await?;
     for stored in users.list().await.map_err(|e| link.unanswered(&e))? {
@@ -43,7 +34,7 @@ async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
                 && user.username() == stored.name
         };
         let is_watched = shared.context.settings.namespace.as_deref().is_none_or(|n| n == namespace);
-        let cached = shared.users.get(&ObjectRef::new(name).within(namespace));
+        let cached = shared.objects.get(&ObjectRef::new(name).within(namespace));
         if !is_watched || cached.is_some_and(|user| is_its_user(&user)) {
             continue;
         }
