@@ -47,6 +47,7 @@ pub(crate) fn run(mut cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
         },
         Command::Broker(flags) => roles::run::<roles::broker::Broker>(&cli.global, flags, matches),
         Command::Client(command) => client(&cli.global, command),
+        Command::Plan(args) => manifest::plan::plan(&args),
         Command::Context(command) => context::run(&cli.global, matches, command),
         Command::Completion(args) => completion::run(&cli.global, &args),
     }

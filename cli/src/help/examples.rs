@@ -9,6 +9,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("bookie drain", "bookie-2"),
     ("bookie describe", "bookie-2"),
     ("broker", "--name broker-0 --meta meta-0:7450 --memory-bytes 2GiB"),
+    ("plan", "-f manifests/ --base ../main/manifests/ -o markdown"),
     ("apply", "-f topics.yaml"),
     ("get", "topic orders -o yaml"),
     ("delete", "-f topics.yaml"),

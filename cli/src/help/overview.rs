@@ -7,7 +7,7 @@ pub(super) const TASKS: [(&str, &[&str]); 8] = [
     ("Get started", &["up", "context", "completion", "version"]),
     ("Topics", &["topic", "produce", "consume", "group", "schema", "copy", "transaction"]),
     ("Queues", &["queue", "exchange", "policy", "vhost"]),
-    ("Manifests", &["apply", "diff", "get", "delete"]),
+    ("Manifests", &["plan", "apply", "diff", "get", "delete"]),
     ("Users and limits", &["user", "tenant", "auth"]),
     ("Monitor", &["cluster", "top", "stats"]),
     ("Operate", &["mirror", "offload", "admin"]),

@@ -17,6 +17,7 @@ mod input;
 mod mirror_commands;
 mod offload;
 mod orders;
+mod plan;
 mod queues;
 mod repair;
 #[cfg(test)]

@@ -51,7 +51,9 @@ fn json_values(text: &str) -> Option<Vec<&str>> {
 
 /// `tidemill get` prints an array, and `kubectl get` prints a List.
 fn flatten(at: String, mut value: Value, found: &mut Vec<Found>) {
-    let is_list = value["kind"].as_str().is_some_and(|kind| kind.ends_with("List"));
+    // Some kinds of other projects end in List too, such as an allow list.
+    let is_resource = value.get("spec").is_some() && value.get("items").is_none();
+    let is_list = value["kind"].as_str().is_some_and(|kind| kind.ends_with("List")) && !is_resource;
     if let Some(list) = value.as_object_mut().filter(|_| is_list) {
         let items = list.remove("items").filter(Value::is_array);
         let unknown = list.keys().find(|key| !["apiVersion", "kind", "metadata"].contains(&key.as_str()));

@@ -7,7 +7,7 @@ use std::{
 
 use tidemill_cli_common::error::{CliError, unreadable};
 
-const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+pub(super) const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// Folders of one run.
 const MAX_FOLDERS: usize = 10_000;
 

@@ -18,6 +18,7 @@ mod kind;
 mod mirrors;
 mod normalise;
 mod observe;
+pub mod plan;
 mod policies;
 mod read;
 mod read_only;

@@ -42,7 +42,11 @@ fn deletes_queue(before: &Config<'_>, after: &Config<'_>) -> Option<&'static str
     }
 }
 
-fn removes_messages(topics: &[String], before: &Config<'_>, after: &Config<'_>) -> Option<&'static str> {
+pub(crate) fn removes_messages(
+    topics: &[String],
+    before: &Config<'_>,
+    after: &Config<'_>,
+) -> Option<&'static str> {
     let is_lowered = |key: &str| limit(after, key) < limit(before, key);
     let filter = after.with_prefix("queue.filter.");
     let reads_less = after

@@ -1,0 +1,99 @@
+//! Finds who loses or gains access.
+
+use tidemill_crd::{
+    Cluster, ClusterSpec,
+    cluster::{Delegation, Security},
+    render,
+    stage::{Protection, Stage},
+};
+use tidemill_types::user::Grant;
+
+use super::{
+    finding::{Effect, Findings},
+    objects::Item,
+};
+
+/// What `old` allows and `new` may not. With the sides swapped, this is what is gained.
+pub(super) fn lost_grants(old: &[Grant], new: &[Grant]) -> Vec<String> {
+    let is_withdrawn = |grant: &&Grant| !grant.is_denial() && !new.iter().any(|kept| kept.covers(grant));
+    let denied = new.iter().filter(|grant| grant.is_denial() && !old.contains(grant));
+    let denied = denied.map(|denial| format!("what {denial} denies"));
+    old.iter().filter(is_withdrawn).map(ToString::to_string).chain(denied).collect()
+}
+
+/// Reports the clients that a Cluster shuts out, including those that no manifest here declares.
+pub(super) fn of_cluster(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mut Findings) {
+    let before = &old.object.spec;
+    let after = &new.object.spec;
+    let mut lost = closed_ports(before, after);
+    let requires_login = |spec: &ClusterSpec| Protection::goal(spec, true).auth == Stage::Required;
+    match (requires_login(before), requires_login(after)) {
+        (false, true) => lost.push("clients without TLS and credentials".to_owned()),
+        (true, false) => {
+            let message = "everybody who can reach a listener gets full access";
+            findings.add(&new.origin, Effect::Advice, message.to_owned());
+        }
+        (false, false) | (true, true) => {}
+    }
+    if let (Some(before), Some(after)) = (&before.security, &after.security) {
+        let id = &new.origin.id;
+        let audience = before.audience_of(&id.name, &id.namespace);
+        if audience != after.audience_of(&id.name, &id.namespace) {
+            lost.push(format!("clients with tokens for the audience {audience}"));
+        }
+        lost.extend(closed_logins(before, after));
+        lost.extend(before.delegations.iter().filter_map(|delegation| narrowed(delegation, after)));
+    }
+    if !lost.is_empty() {
+        findings.add(&new.origin, Effect::AccessLost, "these clients lose access".to_owned()).detail(lost);
+    }
+    for namespace in before.access.iter().flat_map(|access| &access.topic_namespaces) {
+        if !tidemill_crd::plan::allows_namespace(&new.object, namespace) {
+            let message = format!("the objects of namespace {namespace} are no longer reconciled");
+            findings.add(&new.origin, Effect::Advice, message);
+        }
+    }
+}
+
+fn closed_ports(before: &ClusterSpec, after: &ClusterSpec) -> Vec<String> {
+    let open = render::service_ports(after);
+    let mut lost = Vec::new();
+    for port in render::service_ports(before) {
+        if !open.iter().any(|kept| kept.port == port.port && kept.target == port.target) {
+            lost.push(format!("clients of the listener {} on port {}", port.name, port.port));
+        }
+    }
+    for listener in before.listeners.iter().filter(|listener| listener.external.is_some()) {
+        if !after.listeners.iter().any(|kept| kept.name == listener.name && kept.external.is_some()) {
+            lost.push(format!("clients of the listener {} outside Kubernetes", listener.name));
+        }
+    }
+    lost
+}
+
+fn closed_logins(before: &Security, after: &Security) -> Vec<String> {
+    let mut lost = Vec::new();
+    for issuer in before.oidc.iter().flat_map(|oidc| &oidc.issuers) {
+        if !after.oidc.iter().any(|oidc| oidc.issuers.contains(issuer)) {
+            lost.push(format!("clients with tokens of the issuer {issuer}"));
+        }
+    }
+    if before.client_ca.is_some() && after.client_ca.is_none() {
+        lost.push("clients that log in with a certificate".to_owned());
+    }
+    for listener in &before.passwords_without_tls {
+        if !after.passwords_without_tls.contains(listener) {
+            lost.push(format!("clients that send a password without TLS to the listener {listener:?}"));
+        }
+    }
+    lost
+}
+
+fn narrowed(before: &Delegation, after: &Security) -> Option<String> {
+    let users = format!("the Users of namespace {}", before.namespace);
+    let Some(kept) = after.delegations.iter().find(|kept| kept.namespace == before.namespace) else {
+        return Some(users);
+    };
+    let lost = lost_grants(&before.parsed_grants(), &kept.parsed_grants());
+    (!lost.is_empty()).then(|| format!("{users}, as far as they rely on {}", lost.join(", ")))
+}

@@ -1,0 +1,94 @@
+//! The effects of a change on Clusters, and what they mean for the objects that refer to them.
+
+use tidemill_crd::{
+    Cluster,
+    cluster::WhenDeleted,
+    plan::{ClusterGate, Declares, Need, allows_namespace},
+};
+
+use super::{
+    access, fields,
+    finding::{Effect, Findings, ObjectId},
+    objects::{Change, Item},
+    pods, policies, topics,
+};
+
+/// The Clusters among the manifests. An object may also refer to one that is managed elsewhere.
+pub(super) struct Clusters(pub(super) Change<Cluster>);
+
+fn id_of(object: &impl Declares) -> ObjectId {
+    let (namespace, name) = object.cluster_key();
+    ObjectId { kind: "Cluster".to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
+}
+
+impl Clusters {
+    /// The Cluster of an object in the base.
+    pub(super) fn before(&self, object: &impl Declares) -> Option<&Cluster> {
+        self.0.old.get(&id_of(object)).map(|item| &item.object)
+    }
+
+    /// The Cluster of an object in the new manifests.
+    pub(super) fn after(&self, object: &impl Declares) -> Option<&Cluster> {
+        self.0.new.get(&id_of(object)).map(|item| &item.object)
+    }
+
+    /// The gate of an object whose Cluster the change removes.
+    pub(super) fn removed(&self, object: &impl Declares) -> Option<ClusterGate> {
+        let is_removed = self.before(object).is_some() && self.after(object).is_none();
+        is_removed.then(|| ClusterGate::Missing { cluster: object.cluster_ref().name.clone() })
+    }
+
+    /// Whether a new object may use its Cluster. One that is not among the manifests allows everything.
+    pub(super) fn gate<K: Declares>(&self, item: &Item<K>, needs: &[Need<'_>]) -> ClusterGate {
+        let namespace = &item.origin.id.namespace;
+        match self.after(&item.object) {
+            None => self.removed(&item.object).unwrap_or(ClusterGate::Open),
+            Some(cluster) if allows_namespace(cluster, namespace) => {
+                ClusterGate::Open.within_delegation(Some(cluster), namespace, needs)
+            }
+            Some(_) => ClusterGate::Forbidden {
+                cluster: item.object.cluster_ref().name.clone(),
+                namespace: namespace.clone(),
+            },
+        }
+    }
+}
+
+pub(super) fn plan(Clusters(change): &Clusters, findings: &mut Findings) {
+    for (id, new) in &change.new {
+        let old = change.old.get(id);
+        if old.is_none() {
+            findings.add(&new.origin, Effect::Created, "the cluster is created".to_owned());
+        }
+        fields::report(old, new, findings);
+        pods::plan(old, new, findings);
+        policies::plan(old, new, findings);
+        if let Some(old) = old {
+            update(old, new, findings);
+        }
+    }
+    for (_, old) in change.old.iter().filter(|(id, _)| !change.new.contains_key(id)) {
+        let message = match old.object.spec.storage_policy.when_deleted {
+            WhenDeleted::Delete => "the cluster is deleted with its volumes and all records on them",
+            WhenDeleted::Retain => "all pods stop, so every client loses access; the volumes are kept",
+        };
+        findings.add(&old.origin, Effect::ClusterDeleted, message.to_owned()).pods = pods::all(old);
+    }
+}
+
+fn update(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mut Findings) {
+    if let Some(offload) = &old.object.spec.offload
+        && let Err(why) = new.object.spec.keeps_bucket(&offload.url())
+    {
+        let exception = "The operator allows it only if no broker has ever reached that bucket.";
+        findings
+            .add(&new.origin, Effect::Rejected, format!("ImmutableField: {why}"))
+            .detail([exception.to_owned()]);
+    }
+    if topics::default_retention_ms(Some(&new.object)) < topics::default_retention_ms(Some(&old.object)) {
+        let message = "a lower broker.retention-ms permanently deletes the older records of every topic without a \
+                       retention of its own, including topics that no manifest declares";
+        findings.add(&new.origin, Effect::RecordsDeleted, message.to_owned());
+    }
+    access::of_cluster(old, new, findings);
+}

@@ -1,0 +1,205 @@
+//! What a plan consists of.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use tidemill_crd::{Outcome, Reason, Verdict};
+
+/// Lines of detail of one finding.
+const MAX_DETAILS: usize = 50;
+/// Characters of a message or of a line of detail.
+const MAX_CHARS: usize = 4_000;
+
+/// How much attention a finding needs, the most first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Level {
+    Refused,
+    Destructive,
+    Warning,
+    Safe,
+}
+
+/// What happens. The names are part of the JSON output, so they never change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(super) enum Effect {
+    Invalid,
+    Rejected,
+    SchemaIncompatible,
+    ClusterDeleted,
+    TopicDeleted,
+    RecordsDeleted,
+    GroupDeleted,
+    OffsetsReset,
+    ExchangeDeleted,
+    SubjectDeleted,
+    AccessLost,
+    UnknownDeletion,
+    PodsRestart,
+    PodsRemoved,
+    KeysMove,
+    BindingsRemoved,
+    SchemaBreaksReaders,
+    TopicsPromoted,
+    MirrorStopped,
+    Waits,
+    NotChecked,
+    Advice,
+    Created,
+    Updated,
+    HandedOver,
+    Retained,
+    PodsAdded,
+    AccessGained,
+}
+
+impl Effect {
+    fn level(self) -> Level {
+        match self {
+            Self::Invalid | Self::Rejected | Self::SchemaIncompatible => Level::Refused,
+            Self::ClusterDeleted
+            | Self::TopicDeleted
+            | Self::RecordsDeleted
+            | Self::GroupDeleted
+            | Self::OffsetsReset
+            | Self::ExchangeDeleted
+            | Self::SubjectDeleted
+            | Self::AccessLost
+            | Self::UnknownDeletion => Level::Destructive,
+            Self::PodsRestart
+            | Self::PodsRemoved
+            | Self::KeysMove
+            | Self::BindingsRemoved
+            | Self::SchemaBreaksReaders
+            | Self::TopicsPromoted
+            | Self::MirrorStopped
+            | Self::Waits
+            | Self::NotChecked
+            | Self::Advice => Level::Warning,
+            Self::Created
+            | Self::Updated
+            | Self::HandedOver
+            | Self::Retained
+            | Self::PodsAdded
+            | Self::AccessGained => Level::Safe,
+        }
+    }
+}
+
+/// The identity of a Kubernetes object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(super) struct ObjectId {
+    pub(super) kind: String,
+    pub(super) namespace: String,
+    pub(super) name: String,
+}
+
+impl std::fmt::Display for ObjectId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
+    }
+}
+
+/// One effect of the change.
+#[derive(Debug, Serialize)]
+pub(super) struct Finding {
+    pub(super) level: Level,
+    pub(super) effect: Effect,
+    /// `None` for a document that cannot be read.
+    pub(super) object: Option<ObjectId>,
+    /// The file and document.
+    pub(super) source: String,
+    pub(super) message: String,
+    pub(super) details: Vec<String>,
+    /// The pods that restart, or are added or removed.
+    pub(super) pods: Vec<String>,
+}
+
+impl Finding {
+    pub(super) fn detail(&mut self, lines: impl IntoIterator<Item = String>) {
+        self.details.extend(lines);
+    }
+}
+
+/// The object that a finding is about, and where it was read.
+#[derive(Clone, Debug)]
+pub(super) struct Origin {
+    pub(super) id: ObjectId,
+    pub(super) at: String,
+}
+
+/// All effects of the change.
+#[derive(Debug)]
+pub(super) struct Findings {
+    /// The number of Tidemill objects in the new manifests.
+    pub(super) objects: usize,
+    /// The number of their other documents.
+    pub(super) skipped: usize,
+    pub(super) all: Vec<Finding>,
+}
+
+impl Findings {
+    pub(super) fn new(objects: usize, skipped: usize) -> Self {
+        Self { objects, skipped, all: Vec::new() }
+    }
+
+    pub(super) fn add(&mut self, origin: &Origin, effect: Effect, message: String) -> &mut Finding {
+        let finding = self.add_for_file(&origin.at, effect, message);
+        finding.object = Some(origin.id.clone());
+        finding
+    }
+
+    pub(super) fn add_for_file(&mut self, at: &str, effect: Effect, message: String) -> &mut Finding {
+        let index = self.all.len();
+        self.all.push(Finding {
+            level: effect.level(),
+            effect,
+            object: None,
+            source: at.to_owned(),
+            message,
+            details: Vec::new(),
+            pods: Vec::new(),
+        });
+        &mut self.all[index]
+    }
+
+    /// Reports a verdict with which the operator would not apply an object, and returns whether it is one.
+    pub(super) fn add_if_blocked(&mut self, origin: &Origin, verdict: &Verdict) -> bool {
+        let effect = match verdict.outcome {
+            Outcome::Rejected => Effect::Rejected,
+            _ if verdict.is(Reason::WaitingForCluster) => Effect::Waits,
+            _ => return false,
+        };
+        self.add(origin, effect, format!("{}: {}", verdict.reason, verdict.message));
+        true
+    }
+
+    /// Sorts the findings by level and limits their size. The safe changes of a refused object do not happen.
+    pub(super) fn finish(&mut self) {
+        let refused = self.all.iter().filter(|finding| finding.level == Level::Refused);
+        let refused: BTreeSet<Option<ObjectId>> = refused.map(|finding| finding.object.clone()).collect();
+        self.all.retain(|finding| finding.level != Level::Safe || !refused.contains(&finding.object));
+        self.all.sort_by_key(|finding| finding.level);
+        for finding in &mut self.all {
+            if finding.details.len() > MAX_DETAILS {
+                let more = finding.details.split_off(MAX_DETAILS).len();
+                finding.details.push(format!("and {more} more"));
+            }
+            for text in finding.details.iter_mut().chain([&mut finding.message]) {
+                shorten(text, MAX_CHARS);
+            }
+        }
+    }
+
+    pub(super) fn worst(&self) -> Level {
+        self.all.iter().map(|finding| finding.level).min().unwrap_or(Level::Safe)
+    }
+}
+
+/// Cuts `text` after `chars` characters, and marks the cut.
+pub(super) fn shorten(text: &mut String, chars: usize) {
+    if let Some((end, _)) = text.char_indices().nth(chars) {
+        text.truncate(end);
+        text.push_str("...");
+    }
+}

@@ -1,0 +1,133 @@
+//! The effects of a change on consumer groups and queues.
+
+use tidemill_crd::{
+    ConsumerGroup,
+    group::GroupMode,
+    plan::{
+        ClusterGate, GroupAction, GroupObject, GroupObserved, GroupPlan, GroupSeen, GroupWish, plan_group,
+    },
+};
+
+use super::{
+    clusters::Clusters,
+    exchanges::report_bindings,
+    finding::{Effect, Findings},
+    objects::{Change, Item},
+    readers::topics_of,
+    steps::{self, Step},
+};
+use crate::{no_effect::Config, queue::losses};
+
+pub(super) fn plan(change: &Change<ConsumerGroup>, clusters: &Clusters, findings: &mut Findings) {
+    for step in steps::of(change, "group", clusters, findings) {
+        match step {
+            Step::Apply { old, new } => apply(old, new, clusters, findings),
+            Step::Remove(old) => remove(old, findings),
+        }
+    }
+}
+
+/// Runs the operator's planner against the group `stored`.
+fn run(group: &ConsumerGroup, gate: ClusterGate, stored: Option<GroupSeen>, deleted: bool) -> GroupPlan {
+    let claim = steps::claim();
+    let object = GroupObject { group, uid: &claim.uid, owner: &claim.owner, deleted };
+    plan_group(object, &GroupObserved { gate, group: stored, behind: None })
+}
+
+/// The group that exists once the object is applied.
+fn applied(group: &ConsumerGroup) -> GroupSeen {
+    let mut seen = GroupSeen { claim: Some(steps::claim()), ..GroupSeen::default() };
+    for action in run(group, ClusterGate::Open, None, false).actions {
+        match action {
+            GroupAction::Declare { wish, .. } => seen.config = Some(wish),
+            GroupAction::Reset { id, shown, .. } => seen.resets.push((id, shown)),
+            GroupAction::Release { .. } | GroupAction::Remove { .. } => {}
+        }
+    }
+    seen
+}
+
+fn apply(
+    old: Option<&Item<ConsumerGroup>>,
+    new: &Item<ConsumerGroup>,
+    clusters: &Clusters,
+    findings: &mut Findings,
+) {
+    let name = new.object.group_name();
+    let before = old.map(|old| applied(&old.object));
+    let plan = run(&new.object, clusters.gate(new, &new.object.needs()), before.clone(), false);
+    if findings.add_if_blocked(&new.origin, &plan.verdict) {
+        return;
+    }
+    let stored = before.and_then(|before| before.config);
+    for action in &plan.actions {
+        match (action, old) {
+            (GroupAction::Declare { wish, .. }, Some(old)) => {
+                if let Some(stored) = &stored {
+                    report_losses(old, new, stored, wish, findings);
+                }
+            }
+            (GroupAction::Reset { shown, .. }, Some(_)) => {
+                let message = format!(
+                    "the committed offsets of group {name} are replaced: it continues at {shown}, and so skips \
+                     or repeats records"
+                );
+                findings.add(&new.origin, Effect::OffsetsReset, message);
+            }
+            (GroupAction::Reset { shown, .. }, None) => {
+                let message =
+                    format!("if clients already use group {name}, its offsets are reset to {shown}");
+                findings.add(&new.origin, Effect::Advice, message);
+            }
+            _ => {}
+        }
+    }
+    if let Some(old) = old {
+        report_bindings(old, new, ConsumerGroup::desired_bindings, findings);
+    }
+}
+
+fn report_losses(
+    old: &Item<ConsumerGroup>,
+    new: &Item<ConsumerGroup>,
+    before: &GroupWish,
+    after: &GroupWish,
+    findings: &mut Findings,
+) {
+    let name = &after.name;
+    let settings_before = Config::new(&before.settings);
+    let settings_after = Config::new(&after.settings);
+    if before.mode != after.mode {
+        let message = format!("group {name} has the mode {:?}, which cannot change", before.mode);
+        findings.add(&new.origin, Effect::Rejected, message);
+    } else if let Some(cause) =
+        losses::removes_messages(&topics_of(&old.object), &settings_before, &settings_after)
+    {
+        findings.add(
+            &new.origin,
+            Effect::RecordsDeleted,
+            format!("{cause} can remove messages of queue {name}"),
+        );
+    } else if after.offsets_retention_ms.unwrap_or(u64::MAX) < before.offsets_retention_ms.unwrap_or(u64::MAX)
+    {
+        let message = format!("group {name} loses its offsets sooner while it has no members");
+        findings.add(&new.origin, Effect::Advice, message);
+    }
+}
+
+fn remove(old: &Item<ConsumerGroup>, findings: &mut Findings) {
+    let name = old.object.group_name();
+    let plan = run(&old.object, ClusterGate::Open, Some(applied(&old.object)), true);
+    let (effect, message) = match plan.actions.first() {
+        Some(GroupAction::Remove { .. }) if old.object.spec.mode == GroupMode::Stream => (
+            Effect::GroupDeleted,
+            format!("group {name} is deleted with its offsets, once it has no members"),
+        ),
+        Some(GroupAction::Remove { .. }) => (
+            Effect::GroupDeleted,
+            format!("queue {name} is deleted, and its waiting messages are not delivered"),
+        ),
+        _ => (Effect::Retained, format!("group {name} is kept with its progress, and no longer managed")),
+    };
+    findings.add(&old.origin, effect, message);
+}

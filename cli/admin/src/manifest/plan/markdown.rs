@@ -1,0 +1,92 @@
+//! A plan as Markdown. The manifests may come from anybody, so their text must not become markup, links or mentions.
+
+use tidemill_types::text::escape;
+
+use super::{
+    finding::{Finding, Findings},
+    report::{heading, lines_below, subject, totals, verdict},
+};
+
+/// A comment on GitHub has at most 65,536 characters.
+const MAX_BYTES: usize = 60_000;
+
+pub(super) fn document(findings: &Findings) -> String {
+    let mut text = format!("### Tidemill plan\n\n**{}** {}\n", verdict(findings), totals(findings));
+    let mut level = None;
+    for (index, finding) in findings.all.iter().enumerate() {
+        let item = item(finding);
+        if text.len() + item.len() > MAX_BYTES {
+            let more = findings.all.len() - index;
+            return text
+                + &format!(
+                    "\n{more} more findings do not fit here. `tidemill plan` without `-o` lists all.\n"
+                );
+        }
+        if level.replace(finding.level) != Some(finding.level) {
+            text += &format!("\n#### {}\n\n", heading(finding.level));
+        }
+        text += &item;
+    }
+    text
+}
+
+fn item(finding: &Finding) -> String {
+    let mut item = format!("- {}: {}\n", code(&escape(&subject(finding))), inline(&finding.message));
+    item.extend(lines_below(finding).iter().map(|line| format!("  - {}\n", inline(line))));
+    item
+}
+
+/// Puts every word that could have a meaning in Markdown into a code span. A backslash would not stop mentions and links.
+fn inline(text: &str) -> String {
+    let word = |(index, word): (usize, &str)| {
+        let stem = word.trim_end_matches([',', ';', ':', '.']);
+        // A number at the start of a line can begin a list.
+        let starts_list = index == 0 && word.starts_with(|c: char| c.is_ascii_digit());
+        if is_plain(stem) && !starts_list {
+            word.to_owned()
+        } else if stem.is_empty() {
+            code(word)
+        } else {
+            code(stem) + &word[stem.len()..]
+        }
+    };
+    escape(text).split_whitespace().enumerate().map(word).collect::<Vec<_>>().join(" ")
+}
+
+fn is_plain(word: &str) -> bool {
+    let starts_well = word.starts_with(|c: char| c.is_alphanumeric() || "(\"'".contains(c));
+    word == "->" || starts_well && word.chars().all(|c| c.is_alphanumeric() || "()\"'%-".contains(c))
+}
+
+fn code(text: &str) -> String {
+    let longest_run = text.split(|c: char| c != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest_run + 1);
+    let padding = if longest_run > 0 { " " } else { "" };
+    format!("{fence}{padding}{text}{padding}{fence}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::inline;
+
+    #[test]
+    fn only_harmless_words_stay_outside_code_spans() {
+        for (text, expected) in [
+            (
+                "topic shop-orders (old) grows by 50%, then stops.",
+                "topic shop-orders (old) grows by 50%, then stops.",
+            ),
+            ("spec.retention.time: 7d -> 1d", "`spec.retention.time`: 7d -> 1d"),
+            ("@team #1 :tada: www.example.com", "`@team` `#1` `:tada`: `www.example.com`"),
+            (
+                "[a](http://b) <img src=x> **c** a|b &lt;",
+                "`[a](http://b)` `<img` `src=x>` `**c**` `a|b` `&lt`;",
+            ),
+            ("a` ``b", "`` a` `` ``` ``b ```"),
+            ("a\n# b\u{1b}[2J", "`a\\n#` `b\\u{1b}[2J`"),
+            ("1. --- ...", "`1`. `---` `...`"),
+        ] {
+            assert_eq!(inline(text), expected);
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! `tidemill plan`: what replacing one set of manifests with another would do on Kubernetes. It needs no cluster.
+//!
+//! ```text
+//! tree       reads the Tidemill objects of files, folders and streams
+//! objects    validates them as the API server does, and gives them their types
+//! steps      pairs the old and new objects that declare the same thing
+//! clusters, topics, groups, ...   run the operator's planners on each pair, and describe the result
+//! report     prints the findings
+//! ```
+//!
+//! The base stands in for the cluster: it is assumed to be fully applied, and removed objects to be pruned.
+
+mod access;
+mod clusters;
+mod exchanges;
+mod fields;
+mod finding;
+mod groups;
+mod kustomize;
+mod markdown;
+mod mirrors;
+mod objects;
+mod pods;
+mod policies;
+mod readers;
+mod report;
+mod schemas;
+mod steps;
+#[cfg(test)]
+mod tests;
+mod topics;
+mod tree;
+mod users;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use tidemill_cli_common::{
+    error::{CliError, Exit},
+    output,
+};
+
+use self::{
+    clusters::Clusters,
+    finding::{Findings, Level},
+    objects::Objects,
+    report::Format,
+    tree::Tree,
+};
+
+/// `tidemill plan`.
+#[derive(Debug, Args)]
+pub struct PlanArgs {
+    /// The new manifests: a file, a directory with its subdirectories, or - for standard input. Comma-separated or repeated.
+    #[arg(short = 'f', long = "filename", required = true, value_name = "FILE|DIR|-")]
+    files: Vec<PathBuf>,
+    /// The manifests that are applied now, in the same forms. [default: none, so every object is new]
+    #[arg(long, value_name = "FILE|DIR|-")]
+    base: Vec<PathBuf>,
+    /// Accepted as in `apply`. Subdirectories are always read.
+    #[arg(short = 'R', long = "recursive", hide = true)]
+    _recursive: bool,
+    /// Namespace for manifests that do not set one.
+    #[arg(short = 'n', long, default_value = "default")]
+    namespace: String,
+    /// Output format.
+    #[arg(long, short, value_enum, default_value = "text")]
+    output: Format,
+}
+
+/// `tidemill plan`.
+pub fn plan(args: &PlanArgs) -> Result<(), CliError> {
+    // A pipeline must not take a failure for a verdict, so every failure has the code of invalid input.
+    let findings = read_and_compare(args).map_err(|error| error.exit(Exit::Usage))?;
+    if let Err(error) = report::print(&findings, args.output)
+        && error.exit != Exit::Done
+    {
+        return Err(error.exit(Exit::Usage));
+    }
+    match findings.worst() {
+        Level::Refused => Err(CliError::quiet(Exit::Usage)),
+        Level::Destructive => Err(CliError::quiet(Exit::Failed)),
+        Level::Warning | Level::Safe => Ok(()),
+    }
+}
+
+fn read_and_compare(args: &PlanArgs) -> Result<Findings, CliError> {
+    if args.files.iter().chain(&args.base).filter(|path| *path == Path::new("-")).count() > 1 {
+        return Err(CliError::usage("plan", "standard input can be read only once")
+            .help("save the other manifests in a file"));
+    }
+    let new = Tree::read(&args.files)?;
+    let base = Tree::read(&args.base)?;
+    if new.documents.is_empty() && new.unreadable.is_empty() {
+        output::note("note: the new manifests contain no Tidemill objects");
+    }
+    Ok(compare(base, new, &args.namespace))
+}
+
+fn compare(base: Tree, new: Tree, namespace: &str) -> Findings {
+    let mut findings = Findings::new(new.documents.len(), new.skipped);
+    let objects = Objects::validate(base, new, namespace, &mut findings);
+    let clusters = Clusters(objects.of_kind("Cluster", &mut findings));
+    let groups = objects.of_kind("ConsumerGroup", &mut findings);
+    clusters::plan(&clusters, &mut findings);
+    topics::plan(&objects.of_kind("Topic", &mut findings), &groups, &clusters, &mut findings);
+    groups::plan(&groups, &clusters, &mut findings);
+    exchanges::plan(&objects.of_kind("Exchange", &mut findings), &clusters, &mut findings);
+    mirrors::plan(&objects.of_kind("Mirror", &mut findings), &clusters, &mut findings);
+    schemas::plan(&objects.of_kind("Schema", &mut findings), &clusters, &mut findings);
+    users::plan(&objects.of_kind("User", &mut findings), &clusters, &mut findings);
+    findings.finish();
+    findings
+}

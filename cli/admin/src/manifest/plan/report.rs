@@ -1,0 +1,95 @@
+//! Prints a plan.
+
+use clap::ValueEnum;
+use serde_json::{Value, json};
+use tidemill_cli_common::{error::CliError, output, table};
+use tidemill_types::text::escape;
+
+use super::{
+    finding::{Finding, Findings, Level},
+    markdown,
+};
+
+/// Pods that a line for people names.
+const MAX_PODS: usize = 40;
+
+/// `-o`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Format {
+    /// Plain text.
+    Text,
+    /// Markdown for a comment on a pull request.
+    #[value(alias = "md")]
+    Markdown,
+    /// One JSON document.
+    Json,
+}
+
+pub(super) fn print(findings: &Findings, format: Format) -> Result<(), CliError> {
+    let document = match format {
+        Format::Text => text(findings),
+        Format::Markdown => markdown::document(findings),
+        Format::Json => table::json_text(&json(findings))?,
+    };
+    output::write(document.as_bytes())
+}
+
+pub(super) fn json(findings: &Findings) -> Value {
+    // Warnings do not change the exit code.
+    let result = if findings.worst() == Level::Warning { Level::Safe } else { findings.worst() };
+    json!({"result": result, "objects": findings.objects, "skipped": findings.skipped, "findings": findings.all})
+}
+
+pub(super) fn text(findings: &Findings) -> String {
+    let mut text = String::new();
+    for section in findings.all.chunk_by(|a, b| a.level == b.level) {
+        text += &format!("{}:\n", heading(section[0].level));
+        for finding in section {
+            text += &format!("  - {}: {}\n", escape(&subject(finding)), escape(&finding.message));
+            text.extend(lines_below(finding).iter().map(|line| format!("      - {}\n", escape(line))));
+        }
+        text.push('\n');
+    }
+    format!("{text}{} {}\n", verdict(findings), totals(findings))
+}
+
+pub(super) fn heading(level: Level) -> &'static str {
+    match level {
+        Level::Refused => "Invalid or refused",
+        Level::Destructive => "Destructive",
+        Level::Warning => "Warnings",
+        Level::Safe => "Safe changes",
+    }
+}
+
+pub(super) fn verdict(findings: &Findings) -> &'static str {
+    match findings.worst() {
+        Level::Refused => "The change is invalid or would be refused.",
+        Level::Destructive => "The change destroys data or access.",
+        Level::Warning => "The change destroys nothing, but has warnings.",
+        Level::Safe if findings.all.is_empty() => "Nothing changes.",
+        Level::Safe => "The change is safe.",
+    }
+}
+
+pub(super) fn totals(findings: &Findings) -> String {
+    format!("Tidemill objects: {}. Other documents: {}.", findings.objects, findings.skipped)
+}
+
+/// The object of a finding. What has to be fixed is named with its file.
+pub(super) fn subject(finding: &Finding) -> String {
+    match &finding.object {
+        Some(object) if finding.level == Level::Refused => format!("{object} ({})", finding.source),
+        Some(object) => object.to_string(),
+        None => finding.source.clone(),
+    }
+}
+
+/// The pods and the details of a finding.
+pub(super) fn lines_below(finding: &Finding) -> Vec<String> {
+    let pods = match finding.pods.split_at_checked(MAX_PODS) {
+        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => finding.pods.join(", "),
+    };
+    (!pods.is_empty()).then_some(pods).into_iter().chain(finding.details.iter().cloned()).collect()
+}

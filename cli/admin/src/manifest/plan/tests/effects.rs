@@ -1,0 +1,307 @@
+//! What each kind of change is predicted to do.
+
+use serde_json::{Value, json};
+
+use super::{cluster, effects, find, object, plan, topic};
+use crate::manifest::plan::{
+    finding::{Effect, Effect::*},
+    markdown, report,
+};
+
+#[track_caller]
+fn check(base: &[Value], new: &[Value], expected: &[Effect]) {
+    let findings = plan(base, new);
+    assert_eq!(effects(&findings), expected, "{}", report::text(&findings));
+}
+
+/// Checks edits of one object, each given as the old spec, the new spec and the effects.
+#[track_caller]
+fn check_edits(make: impl Fn(Value) -> Value, edits: Vec<(Value, Value, Vec<Effect>)>) {
+    for (old, new, expected) in edits {
+        check(&[make(old)], &[make(new)], &expected);
+    }
+}
+
+#[test]
+fn another_spelling_of_the_same_objects_changes_nothing() {
+    let base = [cluster(json!({})), topic("data/a", json!({}))];
+    let new = [
+        topic("data/a", json!({"partitions": 1, "retention": null})),
+        cluster(json!({"brokers": {"replicas": 3}})),
+    ];
+    assert_eq!(
+        report::text(&plan(&base, &new)),
+        "Nothing changes. Tidemill objects: 2. Other documents: 0.\n"
+    );
+}
+
+#[test]
+fn only_the_pods_whose_template_changes_restart() {
+    let pods =
+        |set: &str, count: i32| -> Vec<String> { (0..count).map(|i| format!("main-{set}-{i}")).collect() };
+    let others = [pods("bookie-hot", 3), pods("broker", 3)].concat();
+    let all = [pods("meta", 3), others.clone()].concat();
+    let listeners = json!([{"name": "kafka", "port": 9092, "protocol": "Kafka"}]);
+    for (spec, expected) in [
+        (json!({"config": {"broker.roll-bytes": "2MiB"}}), pods("broker", 3)),
+        (json!({"config": {"bookie.gc-pass-ms": "1000"}}), pods("bookie-hot", 3)),
+        (json!({"listeners": listeners, "brokers": {"replicas": 2}}), pods("broker", 2)),
+        (json!({"meta": {"replicas": 5}}), others),
+        (json!({"version": "9.9.9"}), all.clone()),
+        (json!({"tls": {"internal": false}}), all),
+        (json!({"brokers": {"replicas": 5}, "topicDefaults": {"copies": 3}}), Vec::new()),
+        (json!({"bookiePools": [{"name": "hot", "replicas": 4, "storage": {"size": "9Gi"}}]}), Vec::new()),
+    ] {
+        let findings = plan(&[cluster(json!({}))], &[cluster(spec)]);
+        let restarts = findings.all.iter().filter(|finding| finding.effect == PodsRestart);
+        let restarted: Vec<String> = restarts.flat_map(|finding| finding.pods.clone()).collect();
+        assert_eq!(restarted, expected, "{}", report::text(&findings));
+        assert_eq!(report::json(&findings)["result"], "safe", "{}", report::text(&findings));
+    }
+}
+
+#[test]
+fn edits_of_a_cluster() {
+    let pool = |name: &str, size: &str| json!({"bookiePools": [{"name": name, "storage": {"size": size}}]});
+    let bucket =
+        |name: &str| json!({"offload": {"bucket": name, "credentials": {"secretRef": {"name": "s3"}}}});
+    let ttl = |ms: u32| {
+        let policy = json!({"name": "p", "pattern": "^jobs", "definition": {"message-ttl": ms}});
+        json!({"virtualHosts": [{"name": "shop", "policies": [policy]}]})
+    };
+    let delegate =
+        |grant: &str| json!({"security": {"delegations": [{"namespace": "shop", "grants": [grant]}]}});
+    let kafka = json!({"listeners": [{"name": "kafka", "port": 9092, "protocol": "Kafka"}]});
+    check_edits(
+        cluster,
+        vec![
+            (json!({"version": "9.9.9"}), json!({}), vec![]),
+            (pool("a", "5Gi"), pool("b", "5Gi"), vec![PodsRemoved, PodsAdded]),
+            (pool("a", "5Gi"), pool("a", "1Gi"), vec![Invalid]),
+            (json!({}), json!({"config": {"broker.roll-byte": "1"}}), vec![Invalid]),
+            (json!({}), json!({"config": {"broker.retention-ms": "1h"}}), vec![RecordsDeleted, PodsRestart]),
+            (json!({}), json!({"security": {}}), vec![AccessLost, PodsRestart]),
+            (kafka, json!({}), vec![AccessLost, PodsRestart]),
+            (delegate("read:topic:a*"), delegate("read:topic:a"), vec![AccessLost]),
+            (delegate("read:topic:a"), delegate("all:topic:a*"), vec![]),
+            (ttl(5_000), ttl(1_000), vec![RecordsDeleted]),
+            (ttl(1_000), ttl(5_000), vec![]),
+        ],
+    );
+    assert_eq!(
+        report::json(&plan(&[cluster(bucket("one"))], &[cluster(bucket("two"))]))["result"],
+        "refused"
+    );
+    check(
+        &[cluster(json!({})), topic("data/a", json!({}))],
+        &[topic("data/a", json!({}))],
+        &[ClusterDeleted, Waits],
+    );
+}
+
+#[test]
+fn edits_of_a_topic() {
+    let keep = |time: &str| json!({"retention": {"time": time}});
+    check_edits(
+        |spec| topic("data/a", spec),
+        vec![
+            (keep("7d"), keep("1d"), vec![RecordsDeleted]),
+            (keep("Unlimited"), keep("52w"), vec![RecordsDeleted]),
+            (keep("1d"), keep("Unlimited"), vec![]),
+            (keep("7d"), keep("168h"), vec![]),
+            (keep("30d"), json!({}), vec![RecordsDeleted, NotChecked]),
+            (json!({}), json!({"cleanupPolicy": "Compact"}), vec![RecordsDeleted]),
+            (json!({"cleanupPolicy": "Compact"}), json!({}), vec![RecordsDeleted]),
+            (json!({}), json!({"deleteOnAck": true}), vec![RecordsDeleted]),
+            (keep("7d"), json!({"retention": {"time": "1d"}, "paused": true}), vec![RecordsDeleted, Waits]),
+            (json!({"partitions": 4}), json!({"partitions": 6}), vec![KeysMove]),
+            (json!({"partitions": 4}), json!({"partitions": 2}), vec![Invalid]),
+            (json!({}), json!({"topicName": "b"}), vec![Invalid]),
+            (json!({"partitions": "many"}), json!({}), vec![NotChecked, Created]),
+        ],
+    );
+    for config in [json!({"roll.byte": "1"}), json!({"roll.bytes": "1"})] {
+        let wrong = [topic("data/a", json!({"config": config}))];
+        assert_eq!(report::json(&plan(&wrong, &wrong))["result"], "refused", "{config}");
+    }
+    let findings = plan(&[], &[topic("data/a", keep("7 days"))]);
+    assert!(find(&findings, Invalid).message.ends_with("(for kubectl, write \"7d\")"), "{findings:?}");
+}
+
+#[test]
+fn a_clusters_default_reaches_the_topics_without_a_retention() {
+    let all = |time: &str| {
+        let own = topic("data/own", json!({"retention": {"time": "30d"}}));
+        [cluster(json!({"topicDefaults": {"retentionTime": time}})), own, topic("data/plain", json!({}))]
+    };
+    let findings = plan(&all("30d"), &all("2d"));
+    assert_eq!(effects(&findings), [RecordsDeleted]);
+    let deletion = find(&findings, RecordsDeleted);
+    assert_eq!(deletion.object.as_ref().unwrap().name, "plain");
+    assert_eq!(deletion.details, ["retention.ms: 30d -> 2d"]);
+}
+
+#[test]
+fn moved_keys_name_their_share_and_their_readers() {
+    let all = |partitions: u32| {
+        [
+            topic("data/a", json!({"partitions": partitions})),
+            object("ConsumerGroup", "data/g", json!({"topics": ["a"]})),
+        ]
+    };
+    let findings = plan(&all(8), &all(10));
+    let moved = find(&findings, KeysMove);
+    assert!(moved.message.contains("about 80% of its keys"), "{moved:?}");
+    assert_eq!(moved.details, ["ConsumerGroup data/g reads it."]);
+}
+
+#[test]
+fn a_removal_follows_the_deletion_policy() {
+    let schema = json!({"type": "Avro", "definition": "\"int\"", "deletionPolicy": "Delete"});
+    for (kind, spec, expected) in [
+        ("Topic", json!({}), TopicDeleted),
+        ("Topic", json!({"paused": true}), TopicDeleted),
+        ("Topic", json!({"deletionPolicy": "Retain"}), Retained),
+        ("Topic", json!({"partitions": "many"}), UnknownDeletion),
+        ("ConsumerGroup", json!({"topics": ["t"]}), Retained),
+        ("ConsumerGroup", json!({"topics": ["t"], "deletionPolicy": "Delete"}), GroupDeleted),
+        ("Exchange", json!({}), ExchangeDeleted),
+        ("Schema", schema, SubjectDeleted),
+        ("Mirror", json!({"source": "old"}), MirrorStopped),
+        ("User", json!({}), AccessLost),
+    ] {
+        check(&[object(kind, "data/a", spec)], &[], &[expected]);
+    }
+}
+
+#[test]
+fn a_move_deletes_nothing_if_the_new_namespace_is_admitted() {
+    let open = cluster(json!({"access": {"topicNamespaces": ["shop"]}}));
+    let base = [open.clone(), topic("data/a", json!({"partitions": 2}))];
+    let moved = |id: &str, spec: Value| [open.clone(), topic(id, spec)];
+    check(&base, &moved("shop/a", json!({"partitions": 2})), &[HandedOver]);
+    check(&base, &moved("data/b", json!({"partitions": 2, "topicName": "a"})), &[HandedOver]);
+    check(&base, &moved("data/b", json!({"partitions": 2})), &[TopicDeleted, Created]);
+    check(&base, &moved("other/a", json!({"partitions": 2})), &[Rejected, TopicDeleted]);
+    check(&base, &moved("shop/a", json!({"partitions": 1})), &[Rejected]);
+    let shorter = json!({"partitions": 2, "retention": {"time": "1h"}});
+    check(&base, &moved("shop/a", shorter), &[RecordsDeleted, HandedOver]);
+
+    let both = [open.clone(), base[1].clone(), topic("shop/a", json!({"partitions": 2}))];
+    check(&base, &both, &[Rejected]);
+    check(&both, &moved("shop/a", json!({"partitions": 2})), &[HandedOver]);
+}
+
+#[test]
+fn edits_of_groups_and_mirrors() {
+    let reset = |id: &str| json!({"topics": ["t"], "reset": {"id": id, "to": "latest"}});
+    let ttl = |time: &str| json!({"mode": "Queue", "delivery": {"ttl": time}});
+    check_edits(
+        |spec| object("ConsumerGroup", "data/g", spec),
+        vec![
+            (reset("1"), reset("1"), vec![]),
+            (reset("1"), reset("2"), vec![OffsetsReset]),
+            (ttl("1h"), ttl("1m"), vec![RecordsDeleted]),
+            (ttl("1m"), ttl("1h"), vec![]),
+            (
+                json!({"mode": "Queue", "bindings": [{"exchange": "x"}]}),
+                json!({"mode": "Queue"}),
+                vec![BindingsRemoved],
+            ),
+        ],
+    );
+    let resync = |id: &str| json!({"source": "old", "resync": {"id": id, "topics": ["t"]}});
+    check_edits(
+        |spec| object("Mirror", "data/m", spec),
+        vec![
+            (resync("1"), resync("1"), vec![]),
+            (resync("1"), resync("2"), vec![RecordsDeleted]),
+            (
+                json!({"source": "old"}),
+                json!({"source": "old", "promote": {"topics": ["t"]}}),
+                vec![TopicsPromoted],
+            ),
+        ],
+    );
+}
+
+#[test]
+fn edits_of_a_user() {
+    let grants = |all: &[&str]| json!({"grants": all});
+    check_edits(
+        |spec| object("User", "shop/app", spec),
+        vec![
+            (grants(&["read:topic:a", "write:topic:a"]), grants(&["read:topic:a"]), vec![AccessLost]),
+            (grants(&["read:topic:a"]), grants(&["read:topic:a*"]), vec![AccessGained]),
+            (grants(&["read:topic:a*"]), grants(&["read:topic:a*", "deny:read:topic:ab"]), vec![AccessLost]),
+            (json!({"serviceAccountName": "a"}), json!({"serviceAccountName": "b"}), vec![AccessLost]),
+            (json!({}), json!({"serviceAccountName": "a"}), vec![AccessLost]),
+        ],
+    );
+}
+
+#[test]
+fn a_moved_user_keeps_its_access_only_with_its_name() {
+    let secure = cluster(json!({"security": {"delegations": [
+        {"namespace": "shop", "grants": ["read:topic:a"]},
+        {"namespace": "billing", "grants": ["read:topic:a"], "usernames": ["shop.app"]},
+    ]}}));
+    let with = |id: &str, spec: Value| [secure.clone(), object("User", id, spec)];
+    let base = with("shop/app", json!({"grants": ["read:topic:a"]}));
+    check(
+        &base,
+        &with("billing/app", json!({"grants": ["read:topic:a"], "username": "shop.app"})),
+        &[HandedOver],
+    );
+    check(
+        &base,
+        &with("billing/app", json!({"grants": ["read:topic:a"]})),
+        &[AccessLost, Created, AccessGained],
+    );
+    check(&base, &with("shop/app", json!({"grants": ["read:topic:a", "read:topic:b"]})), &[Rejected]);
+}
+
+#[test]
+fn schemas_are_compared_with_their_references() {
+    let all = |cents: &str, level: &str| {
+        let money = format!("syntax = \"proto3\"; message Money {{ {cents} cents = 1; }}");
+        let payment = "syntax = \"proto3\"; import \"money.proto\"; message Payment { Money amount = 1; }";
+        let references = json!([{"name": "money.proto", "schemaRef": "money"}]);
+        [
+            object(
+                "Schema",
+                "data/money",
+                json!({"type": "Protobuf", "definition": money, "compatibility": level}),
+            ),
+            object(
+                "Schema",
+                "data/payment",
+                json!({"type": "Protobuf", "definition": payment, "references": references}),
+            ),
+        ]
+    };
+    let base = all("int32", "Backward");
+    check(&base, &base, &[]);
+    check(&base, &all("string", "Backward"), &[SchemaIncompatible, SchemaIncompatible]);
+    check(&base, &all("string", "None"), &[SchemaIncompatible, SchemaBreaksReaders]);
+    check(&base, &all("=", "Backward"), &[Rejected, Rejected]);
+    check(&base, &base[1..], &[NotChecked, Retained]);
+}
+
+#[test]
+fn the_text_of_manifests_stays_text() {
+    let hostile = "x\u{1b}[2J\n# @all <img src=x>";
+    let findings = plan(&[], &[topic("data/a", json!({hostile: 1}))]);
+    assert!(find(&findings, Invalid).message.contains(hostile), "{findings:?}");
+    assert!(report::text(&findings).contains("x\\u{1b}[2J\\n# @all"));
+    assert!(markdown::document(&findings).contains("x\\u{1b}[2J\\n#` `@all` `<img` `src=x>`"));
+}
+
+#[test]
+fn a_long_plan_fits_into_a_comment_and_keeps_the_worst() {
+    let new: Vec<Value> =
+        (0..150).map(|i| topic(&format!("data/{}-{i}", "n".repeat(240)), json!({}))).collect();
+    let document = markdown::document(&plan(&[topic("data/z", json!({}))], &new));
+    assert!(document.len() < 65_536 && document.contains("more findings do not fit"));
+    assert!(document.contains("topic z is deleted"));
+}

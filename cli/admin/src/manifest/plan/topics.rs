@@ -1,0 +1,217 @@
+//! The effects of a change on topics.
+
+use std::collections::{BTreeSet, HashMap};
+
+use tidemill_client::v1;
+use tidemill_crd::{
+    Cluster, ConsumerGroup, Topic,
+    plan::{ClusterGate, TopicAction, TopicObject, TopicPlan, plan_topic},
+    wire,
+};
+use tidemill_types::{
+    TopicConfig,
+    units::{Unit, format_millis},
+};
+
+use super::{
+    clusters::Clusters,
+    finding::{Effect, Findings},
+    objects::{Change, Item},
+    readers::Readers,
+    steps::{self, Step},
+};
+use crate::{manifest::topics::planned_spec, topic::changes};
+
+pub(super) fn plan(
+    change: &Change<Topic>,
+    groups: &Change<ConsumerGroup>,
+    clusters: &Clusters,
+    findings: &mut Findings,
+) {
+    let readers = Readers::new(groups);
+    for step in steps::of(change, "topic", clusters, findings) {
+        match step {
+            Step::Apply { old, new } => apply(old, new, &readers, clusters, findings),
+            Step::Remove(old) => remove(old, &readers, findings),
+        }
+    }
+}
+
+/// How long the brokers of a Cluster keep the records of a topic that has no retention of its own.
+pub(super) fn default_retention_ms(cluster: Option<&Cluster>) -> u128 {
+    let given = cluster.and_then(|cluster| cluster.spec.config.get("broker.retention-ms"));
+    let given = given.and_then(|text| Unit::Millis.parse(text).ok());
+    given.map_or(tidemill_runtime::defaults::RETENTION.as_millis(), u128::from)
+}
+
+/// Runs the operator's planner against the topic `stored`.
+fn run(
+    topic: &Topic,
+    cluster: Option<&Cluster>,
+    gate: ClusterGate,
+    stored: Option<&v1::TopicState>,
+    deleted: bool,
+) -> TopicPlan {
+    let claim = steps::claim();
+    let defaults = cluster.and_then(|cluster| cluster.spec.topic_defaults.as_ref());
+    let object =
+        TopicObject { topic, uid: &claim.uid, owner: &claim.owner, deleted, was_ready: true, defaults };
+    let mut seen = wire::topic::observed(stored, &v1::ListTopicsResponse::default());
+    seen.gate = gate;
+    plan_topic(object, &seen)
+}
+
+fn claimed() -> v1::TopicState {
+    let claim = steps::claim();
+    v1::TopicState {
+        claim: Some(v1::TopicClaim { uid: claim.uid, owner: claim.owner }),
+        ..Default::default()
+    }
+}
+
+/// The topic that exists once the object is applied. `None` if the object is invalid.
+fn applied(topic: &Topic, cluster: Option<&Cluster>) -> Option<v1::TopicState> {
+    let spec = planned_spec(&run(topic, cluster, ClusterGate::Open, None, false))?;
+    let mut config = HashMap::from([
+        ("cleanup.policy".to_owned(), "delete".to_owned()),
+        ("retention.ms".to_owned(), default_retention_ms(cluster).to_string()),
+    ]);
+    config.extend(spec.config);
+    Some(v1::TopicState { name: spec.name, partitions: spec.partitions, config, ..claimed() })
+}
+
+fn apply(
+    old: Option<&Item<Topic>>,
+    new: &Item<Topic>,
+    readers: &Readers<'_>,
+    clusters: &Clusters,
+    findings: &mut Findings,
+) {
+    let cluster = clusters.after(&new.object);
+    let before = old.and_then(|old| applied(&old.object, clusters.before(&old.object)));
+    let plan = run(&new.object, cluster, clusters.gate(new, &new.object.needs()), before.as_ref(), false);
+    if findings.add_if_blocked(&new.origin, &plan.verdict) {
+        return;
+    }
+    let Some(after) = applied(&new.object, cluster) else { return };
+    let invalid = tidemill_topic_config::apply(TopicConfig::default(), &after.config).err();
+    let refusal =
+        invalid.map(|error| error.message).or_else(|| readers.refusal(&new.object, before.as_ref(), &after));
+    if let Some(why) = refusal {
+        findings.add(&new.origin, Effect::Rejected, format!("InvalidSpec: {why}"));
+        return;
+    }
+    if before.as_ref() != Some(&after) {
+        for warning in plan.warnings {
+            findings.add(&new.origin, Effect::Advice, warning);
+        }
+    }
+    let Some(old) = old else { return };
+    let Some(before) = before else {
+        let message = "it is invalid in the base, so the change may delete records";
+        findings.add(&new.origin, Effect::NotChecked, message.to_owned());
+        return;
+    };
+    let settings = differences(&before.config, &after.config);
+    if let Some(message) = deleted_records(&before, &after) {
+        findings.add(&new.origin, Effect::RecordsDeleted, message).detail(settings);
+    } else if old.spec == new.spec && !settings.is_empty() {
+        let message = format!("the Cluster's defaults change topic {}", after.name);
+        findings.add(&new.origin, Effect::Updated, message).detail(settings);
+    }
+    let is_given = |item: &Item<Topic>, field: &str| !item.spec["retention"][field].is_null();
+    if cluster.is_none() && ["time", "bytes"].iter().any(|field| is_given(old, field) != is_given(new, field))
+    {
+        let message =
+            "its Cluster is not among the manifests, and may have another default retention than Tidemill";
+        findings.add(&new.origin, Effect::NotChecked, message.to_owned());
+    }
+    if after.partitions > before.partitions {
+        report_moved_keys(new, before.partitions, &after, readers, findings);
+    }
+    super::exchanges::report_bindings(old, new, Topic::desired_bindings, findings);
+}
+
+/// Says how a change of the settings deletes records, if it does.
+pub(super) fn deleted_records(before: &v1::TopicState, after: &v1::TopicState) -> Option<String> {
+    // A key that the new spec omits is reset.
+    let resets = before.config.keys().map(|key| (key.clone(), String::new()));
+    let requested: Vec<(String, String)> = resets.chain(after.config.clone()).collect();
+    let has =
+        |topic: &v1::TopicState, key: &str, value: &str| topic.config.get(key).is_some_and(|v| v == value);
+    let name = &after.name;
+    changes::consequence(name, &before.config, false, &requested).or_else(|| {
+        if has(after, "delete.on.ack", "true") && !has(before, "delete.on.ack", "true") {
+            return Some(format!(
+                "topic {name} permanently deletes the records that its queues have settled"
+            ));
+        }
+        let has_limit = after.config.contains_key("retention.bytes") && !has(after, "retention.bytes", "-1");
+        let drops =
+            has(before, "retention.overflow", "reject") && !has(after, "retention.overflow", "reject");
+        (has_limit && drops)
+            .then(|| format!("topic {name} deletes its oldest records instead of refusing new ones"))
+    })
+}
+
+/// One line for each setting that differs, with durations and sizes in their units.
+fn differences(before: &HashMap<String, String>, after: &HashMap<String, String>) -> Vec<String> {
+    let shown = |key: &str, value: Option<&String>| match (value, Unit::of_key(key)) {
+        (None, _) => "(default)".to_owned(),
+        (Some(value), Some(_)) if value == "-1" => "unlimited".to_owned(),
+        (Some(value), Some(unit)) => {
+            value.parse().map_or_else(|_| value.clone(), |number| unit.format(number))
+        }
+        (Some(value), None) => value.clone(),
+    };
+    let keys: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    let changed = keys.into_iter().filter(|key| before.get(*key) != after.get(*key));
+    changed
+        .map(|key| format!("{key}: {} -> {}", shown(key, before.get(key)), shown(key, after.get(key))))
+        .collect()
+}
+
+/// The share of keys whose hash has another remainder after a topic has grown, in percent.
+fn moved_percent(before: u32, after: u32) -> u32 {
+    fn gcd(a: u32, b: u32) -> u32 {
+        if b == 0 { a } else { gcd(b, a % b) }
+    }
+    100 - 100 * gcd(after, before) / after
+}
+
+fn report_moved_keys(
+    new: &Item<Topic>,
+    before: u32,
+    after: &v1::TopicState,
+    readers: &Readers<'_>,
+    findings: &mut Findings,
+) {
+    let message = format!(
+        "topic {} grows from {before} to {} partitions, which cannot be undone; about {}% of its keys move to \
+         another partition, so consumers can see a key's new records before its older ones",
+        after.name,
+        after.partitions,
+        moved_percent(before, after.partitions)
+    );
+    let finding = findings.add(&new.origin, Effect::KeysMove, message);
+    if after.config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")) {
+        finding.detail(["Compaction keeps the old value of a moved key in its old partition.".to_owned()]);
+    }
+    finding.detail(readers.of(&new.object).map(|group| format!("{} reads it.", group.origin.id)));
+}
+
+fn remove(old: &Item<Topic>, readers: &Readers<'_>, findings: &mut Findings) {
+    let name = old.object.topic_name();
+    let plan = run(&old.object, None, ClusterGate::Open, Some(&claimed()), true);
+    let Some(TopicAction::Delete { purge_after_ms, if_empty, .. }) = plan.actions.first() else {
+        findings.add(&old.origin, Effect::Retained, format!("topic {name} is kept, and no longer managed"));
+        return;
+    };
+    let message = match purge_after_ms.unsigned_abs() {
+        _ if *if_empty => format!("topic {name} is deleted as soon as it has no records"),
+        0 => format!("topic {name} is deleted, and its records are purged at once"),
+        ms => format!("topic {name} is deleted, and its records are purged after {}", format_millis(ms)),
+    };
+    let remaining = readers.of(&old.object).map(|group| format!("{} still reads it.", group.origin.id));
+    findings.add(&old.origin, Effect::TopicDeleted, message).detail(remaining);
+}
