@@ -98,6 +98,15 @@ impl Flux {
 
     /// Tells the controllers to reconcile a folder of the bucket.
     pub(crate) fn point(&self, ns: &str, path: &str) -> Result<()> {
+        self.create_sync(ns, path, Some(ns))
+    }
+
+    /// Like [`Self::point`], for manifests that name their own namespaces.
+    pub(crate) fn point_across_namespaces(&self, ns: &str, path: &str) -> Result<()> {
+        self.create_sync(ns, path, None)
+    }
+
+    fn create_sync(&self, ns: &str, path: &str, target_namespace: Option<&str>) -> Result<()> {
         let objects = json!({
             "apiVersion": "v1",
             "kind": "List",
@@ -132,7 +141,7 @@ impl Flux {
                         "prune": true,
                         "wait": true,
                         "path": path,
-                        "targetNamespace": ns,
+                        "targetNamespace": target_namespace,
                         "sourceRef": { "kind": "Bucket", "name": BUCKET },
                     },
                 },

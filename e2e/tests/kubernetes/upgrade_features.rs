@@ -106,6 +106,16 @@ pub(crate) fn connect<'a>(namespace: &'a Namespace, image: &str) -> Result<Clien
     Ok(Clients { ns })
 }
 
+/// Starts the clients' pod on a node, with the token of the existing Secret `app`.
+pub(crate) fn connect_from<'a>(ns: &'a str, node: &str) -> Result<Clients<'a>> {
+    let mut pod = pod(&image()?, &json!(format!("{CLUSTER}-ca")));
+    pod["spec"]["nodeSelector"] = json!({ "kubernetes.io/hostname": node });
+    // There is no reader.
+    pod["spec"]["volumes"][0]["projected"]["sources"][1]["secret"]["optional"] = json!(true);
+    Job::run_pod(ns, POD, &pod)?;
+    Ok(Clients { ns })
+}
+
 /// A pod with the CA certificates and each User's token in `/in`.
 fn pod(image: &str, ca_config_map: &Value) -> Value {
     let token =

@@ -64,6 +64,11 @@ impl Args {
     fn compiles(&self) -> bool {
         !self.prebuilt && self.test_binary.is_none()
     }
+
+    /// A selection of long tests does not wait for Flux to be built.
+    fn runs_flux(&self) -> bool {
+        self.gitops || (self.full && self.filters.is_empty())
+    }
 }
 
 /// Most time for the core set and for the full one.
@@ -185,7 +190,7 @@ fn build(workspace: &Workspace, args: &Args, report: &mut Report) -> anyhow::Res
     if args.full {
         report.step("build cert-manager", || build_cert_manager(workspace))?;
     }
-    if args.gitops {
+    if args.runs_flux() {
         let tools = Tools::new(workspace)?;
         report.step("build the GitOps controllers", || tools.build_gitops(workspace))?;
     }
@@ -245,7 +250,7 @@ fn command(workspace: &Workspace, args: &Args, cluster: &Cluster, lines: &Path) 
     }
     if args.gitops && !args.full {
         command.arg("gitops::");
-    } else if !args.gitops {
+    } else if !args.runs_flux() {
         command.args(["--skip", "gitops::"]);
     }
     if cluster.older_image.is_none() && args.filters.is_empty() {
@@ -282,7 +287,7 @@ fn command(workspace: &Workspace, args: &Args, cluster: &Cluster, lines: &Path) 
     if let Some(socket) = &cluster.proxy {
         command.env("TIDEMILL_E2E_PROXY", socket);
     }
-    if args.gitops {
+    if args.runs_flux() {
         command.env("TIDEMILL_E2E_GITOPS", tools.dir());
     }
     if cluster.own {

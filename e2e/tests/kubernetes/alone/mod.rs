@@ -5,10 +5,12 @@
 
 mod definitions;
 mod examples;
+mod gitops;
 mod groups;
 mod nodes;
 mod operators;
 mod production;
 mod quickstart;
 mod rights;
+mod spreading;
 mod thousand;

@@ -119,6 +119,26 @@ rules:
     verbs: ["get"]
 ---
 # Source: tidemill-operator/templates/rbac.yaml
+# For Clusters with nodeReplacement: which volumes are tied to a node, and whether that node is cordoned or gone.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: tidemill-operator-nodes
+  labels:
+    app.kubernetes.io/name: tidemill-operator
+    app.kubernetes.io/instance: tidemill-operator
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: tidemill-operator-0.3.0
+rules:
+  - apiGroups: [""]
+    resources: ["nodes"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: [""]
+    resources: ["persistentvolumes"]
+    verbs: ["get"]
+---
+# Source: tidemill-operator/templates/rbac.yaml
 # For people: what may be done with the kinds, added to the built-in roles of namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -189,6 +209,26 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: tidemill-operator-definitions
+subjects:
+  - kind: ServiceAccount
+    name: tidemill-operator
+    namespace: tidemill-system
+---
+# Source: tidemill-operator/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: tidemill-operator-nodes
+  labels:
+    app.kubernetes.io/name: tidemill-operator
+    app.kubernetes.io/instance: tidemill-operator
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: tidemill-operator-0.3.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: tidemill-operator-nodes
 subjects:
   - kind: ServiceAccount
     name: tidemill-operator
