@@ -23,6 +23,10 @@ pub const ANNOTATION_ARGO_SYNC: &str = "argocd.argoproj.io/sync-options";
 pub const ANNOTATION_UUID: &str = "tidemill.dev/uuid";
 /// Annotation of a volume claim whose bookie is drained by wish of the operator, so that it can be taken back.
 pub const ANNOTATION_DRAINING: &str = "tidemill.dev/draining";
+/// Annotation of a volume claim whose bookie the operator drains because its node is cordoned.
+pub const ANNOTATION_REPLACING: &str = "tidemill.dev/replacing";
+/// Label of a pod that required spreading leaves out, so that the pod in its value can return to its volume.
+pub const LABEL_SPREAD_EXEMPT: &str = "tidemill.dev/spread-exempt";
 /// Annotation of a StatefulSet: digest of what its pod template was made from (rule 16).
 pub const ANNOTATION_INPUTS: &str = "tidemill.dev/template-inputs";
 /// Annotation of a StatefulSet: digest of its pod template as an operator wrote it (rule 16).

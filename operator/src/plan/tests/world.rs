@@ -168,6 +168,8 @@ impl World {
                     revision: Some("r1".to_owned()),
                     labels: [("topology.kubernetes.io/zone".to_owned(), "a".to_owned())].into(),
                     scheduled: true,
+                    node: None,
+                    unschedulable_since_s: None,
                     trouble: None,
                     foreign: false,
                     protection: Default::default(),
@@ -318,6 +320,25 @@ impl World {
             _ => None,
         });
         found.unwrap_or_else(|| panic!("no {kind} {name}: {:?}", self.plan().verdict))
+    }
+
+    /// Leaves a pod without a node, as it has been for so many seconds.
+    pub(super) fn unschedule(&mut self, name: &str, seconds: i64) {
+        let since = self.observed.now_s - seconds;
+        let pod = self.pod(name);
+        pod.ready = false;
+        pod.was_ready = false;
+        pod.scheduled = false;
+        pod.unschedulable_since_s = Some(since);
+        self.observed.metas.remove(name);
+        self.observed.bookies.remove(name);
+        self.quorum().members.iter_mut().filter(|m| m.name == name).for_each(|m| m.live = false);
+    }
+
+    /// The `maxUnavailable` of a role's budget.
+    pub(super) fn max_unavailable(&self, role: Role) -> usize {
+        let mut budget = self.child("PodDisruptionBudget", &self.names.headless(role));
+        serde_json::from_value(budget["spec"]["maxUnavailable"].take()).unwrap()
     }
 
     /// The brokers' container.
