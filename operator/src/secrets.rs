@@ -15,6 +15,9 @@ use tidemill_crd::CommonMetadata;
 
 pub use crate::names::{CA_KEY, ca_config_map};
 
+/// Label of a Secret in the operator's namespace, with the namespace of its Cluster.
+pub(crate) const LABEL_NAMESPACE: &str = "tidemill.dev/cluster-namespace";
+
 /// A Secret of the operator, without its contents.
 #[derive(Clone)]
 pub struct OwnedSecret<K = &'static str> {

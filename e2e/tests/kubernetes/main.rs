@@ -18,6 +18,7 @@ mod gitops;
 mod golden;
 mod groups;
 mod growth;
+mod handover;
 mod helm;
 mod image;
 mod java_client;

@@ -60,6 +60,7 @@ fn pods_reach_only_their_own_topics_while_certificates_rotate() -> Result<()> {
         own.check_access(other.topic)?;
         other.check_access(own.topic)?;
         check_generated_secret(&home, &own)?;
+        check_handover(&home, &tenant, &own)?;
         check_password(&home)?;
         let load = rotate_under_load(home.name(), &other)?;
         check_limits(home.name(), &other)?;
@@ -278,6 +279,37 @@ fn check_generated_secret(home: &Namespace, app: &App<'_>) -> Result<()> {
 
     delete(ns, "tmu", "reports", LIMIT)?;
     until("the deleted User to be refused", LIMIT, || refused(&read(&third)?, "UNAUTHENTICATED").map(Some))
+}
+
+/// A User keeps its credential when it moves to another namespace, and when it is renamed there.
+fn check_handover(home: &Namespace, tenant: &Namespace, app: &App<'_>) -> Result<()> {
+    let spec = json!({
+        "username": format!("{}.mover", tenant.name()), "secretName": "mover", "grants": ["read:topic:shop-cart"],
+    });
+    let declare = |namespace: &Namespace, name: &str| {
+        apply(namespace.name(), &user(namespace.name(), name, home.name(), &spec).to_string())
+    };
+    let token = |namespace: &Namespace, name: &str| -> Result<Value> {
+        namespace.wait_ready("tmu", name, LIMIT)?;
+        Ok(get(namespace.name(), "secret", "mover")?.context("no Secret")?["data"]["token"].take())
+    };
+    declare(home, "mover")?;
+    let first = token(home, "mover")?;
+    for (from, name) in [(home, "mover"), (tenant, "renamed")] {
+        declare(tenant, name)?;
+        delete(from.name(), "tmu", "mover", LIMIT)?;
+        ensure!(token(tenant, name)? == first, "the User {name} has another credential");
+    }
+    let token = String::from_utf8(BASE64_STANDARD.decode(first.as_str().context("no token")?)?)?;
+    let read = || {
+        app.cli(
+            &["consume", "shop-cart", "--from=earliest", "--until-end", "--token-file=/dev/stdin"],
+            &token,
+        )
+    };
+    read()?.ok()?;
+    delete(tenant.name(), "tmu", "renamed", LIMIT)?;
+    until("the deleted User to be refused", LIMIT, || refused(&read()?, "UNAUTHENTICATED").map(Some))
 }
 
 /// The operator reads a password only with a Role, follows its Secret, and revokes it when the User no longer names it.

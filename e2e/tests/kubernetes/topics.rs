@@ -171,7 +171,10 @@ fn purged(place: &Place) -> Result<()> {
 #[test]
 fn of_all_who_want_a_topic_one_has_it() -> Result<()> {
     let place = Place::new("claims")?;
-    let all = two_objects(&place).and_then(|()| adopted(&place));
+    let all = two_objects(&place)
+        .and_then(|()| pruned_first(&place))
+        .and_then(|()| adopted(&place))
+        .and_then(|()| crate::handover::move_every_kind(&place.namespace, |commit| commit()));
     all.map_err(|error| place.namespace.explain(&error))
 }
 
@@ -189,10 +192,24 @@ fn two_objects(place: &Place) -> Result<()> {
     delete(ns, "topic", "first", LIMIT)?;
     place.ready("second")?;
     ensure!(place.id("second")? == id, "another topic was made");
+    seen(format!("two Topics for one topic: the second says {says:?}, and has it when the first is gone"))
+}
+
+/// The next object arrives after the prune, and with a mistake. Its topic is restored all the same.
+fn pruned_first(place: &Place) -> Result<()> {
+    let ns = place.ns();
+    let id = place.id("second")?;
+    delete(ns, "topic", "second", LIMIT)?;
+    tombstone(&place.server, "first")?;
+    apply(ns, &merged(&topic("third", 1), &json!({ "spec": { "topicName": "first" } })).to_string())?;
+    place.says("third", "PartitionsShrink")?;
+    let listed = tidemill(&["topic", "list", "--output=name", &place.server], b"", LIMIT)?.ok()?.stdout;
+    ensure!(listed.lines().any(|line| line == "first"), "a declared topic is about to be purged: {listed}");
+    patch(ns, "topic", "third", &json!({ "spec": { "partitions": 2 } }))?;
+    place.ready("third")?;
+    ensure!(place.id("third")? == id, "another topic was made");
     place.records("first", 1..=200)?;
-    seen(format!(
-        "two Topics for one topic: the second says {says:?}, and has it with its 200 records when the first is gone"
-    ))
+    seen("a Topic that was applied after the prune restored the topic with its 200 records")
 }
 
 /// A topic that was made by hand.
@@ -233,13 +250,17 @@ fn a_topic_that_is_retained_stays_and_its_claim_is_freed() -> Result<()> {
     produce_numbers(ns, CLUSTER, "kept", 1..=100, LIMIT)?;
     delete(ns, "topic", "kept", LIMIT)?;
     ensure!(place.partitions("kept")? == 2, "it went with its object");
-    let heir = json!({ "spec": { "topicName": "kept", "adoption": "IfMatches" } });
-    apply(ns, &merged(&topic("heir", 2), &heir).to_string())?;
-    let says = place.says("heir", "Conflict")?;
-    // Two complete lists without the former owner.
-    place.namespace.wait_ready("topic", "heir", LIMIT * 5)?;
+    until("the sweep to release the claim", LIMIT * 5, || {
+        let shown =
+            tidemill(&["get", "topic", "kept", "--output=json", &place.server], b"", LIMIT)?.ok()?.stdout;
+        Ok((!shown.contains(&format!("{ns}/kept"))).then_some(()))
+    })?;
+    apply(ns, &merged(&topic("heir", 2), &json!({ "spec": { "topicName": "kept" } })).to_string())?;
+    let says = place.says("heir", "Exists")?;
+    patch(ns, "topic", "heir", &json!({ "spec": { "adoption": "IfMatches" } }))?;
+    place.ready("heir")?;
     place.records("kept", 1..=100)?;
     seen(format!(
-        "Retain: no finalizer, the topic stays; the next owner waits ({says}) and has it when the claim is freed"
+        "Retain: no finalizer, the topic stays, and its claim is freed: the next Topic says {says:?}"
     ))
 }

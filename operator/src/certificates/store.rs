@@ -20,15 +20,13 @@ use crate::{
     context::Context,
     names::{LABEL_CLUSTER, Names},
     render::{ANNOTATION_COMMON_METADATA, MetadataPatch},
-    secrets::secret_type,
+    secrets::{LABEL_NAMESPACE, secret_type},
 };
 
 const KIND: &str = "ca";
 const KEY: &str = "state.json";
 /// The Secret's name is this and the Cluster's uid.
 const PREFIX: &str = "tidemill-ca-";
-/// Label with the Cluster's namespace.
-const LABEL_NAMESPACE: &str = "tidemill.dev/cluster-namespace";
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) fn api(context: &Context) -> Api<Secret> {

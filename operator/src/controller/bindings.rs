@@ -11,7 +11,7 @@ use tidemill_client::{ErrorCode, Exchanges, v1};
 use tidemill_crd::{
     Cluster, Outcome, Verdict,
     binding::{BindingSpec, DesiredBindings},
-    plan::{Claim, plan_bindings},
+    plan::{Claim, inherit_bindings, plan_bindings},
 };
 
 use super::{
@@ -32,11 +32,19 @@ pub(super) struct Owner {
     recorded: Option<i32>,
     /// Whether it is Ready in this generation.
     was_ready: bool,
+    /// Whether the bindings of the object that it replaces may remain.
+    is_taking_over: bool,
 }
 
 impl Owner {
     pub(super) fn new(object: &impl Kind, desired: Option<DesiredBindings>, recorded: Option<i32>) -> Self {
-        Self { desired, claim: object.own_claim(), recorded, was_ready: object.is_settled() }
+        Self {
+            desired,
+            claim: object.own_claim(),
+            recorded,
+            was_ready: object.is_settled(),
+            is_taking_over: object.is_taking_over(),
+        }
     }
 }
 
@@ -50,11 +58,11 @@ pub(super) fn reconcile<'a>(
         let Some(desired) = owner.desired else { return Ok(0) };
         let count = desired.bindings.len();
         match (owner.recorded, count) {
-            (None, 0) => return Ok(0),
-            (None, _) => {
+            (None, 0) if !owner.is_taking_over => return Ok(0),
+            (None, 1..) => {
                 return Err(Verdict::new(Outcome::Working, "Binding", "the bindings are being created"));
             }
-            (Some(_), _) => {}
+            _ => {}
         }
         let connection = context.connection(cluster);
         let (calls, link) = (&connection.groups, &connection.link);
@@ -73,7 +81,8 @@ pub(super) fn reconcile<'a>(
             Err(verdict) if verdict.outcome == Outcome::Retrying && owner.was_ready => return Ok(count),
             Err(verdict) => return Err(verdict),
         };
-        if let Some(plan) = plan_bindings(&desired, &owner.claim, &stored) {
+        let inherited = inherit_bindings(&desired, &owner.claim, &stored);
+        for plan in [inherited, plan_bindings(&desired, &owner.claim, &stored)].into_iter().flatten() {
             let apply = |exchanges: Exchanges| async move { exchanges.apply_bindings(plan.request).await };
             calls.run_with(link.exchanges(), apply).await.map_err(verdict_of)?;
             context.metrics.writes.get_or_create(&ActionLabel { action: "ApplyBindings" }).inc();

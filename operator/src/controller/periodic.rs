@@ -31,6 +31,7 @@ pub(super) async fn run<K: Kind>(
     failure: &'static str,
     sweep: Sweep<K>,
 ) {
+    shared.listed().await;
     loop {
         tokio::time::sleep(jittered(interval)).await;
         for cluster in shared.parents.serving() {

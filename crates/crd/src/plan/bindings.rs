@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tidemill_proto::{exchanges, v1};
 
-use super::Claim;
+use super::{Claim, claimant};
 use crate::binding::DesiredBindings;
 
 /// A change to the bindings of one object.
@@ -46,4 +46,23 @@ pub fn plan_bindings(
         dry_run: false,
     };
     Some(BindingsPlan { request, differences: added.chain(removed).collect() })
+}
+
+/// The step before [`plan_bindings`] for an object that has received its destination from another object of its kind. It applies
+/// `desired` in that object's name, which replaces that object's bindings and their UID in one change.
+#[must_use]
+pub fn inherit_bindings(
+    desired: &DesiredBindings,
+    claim: &Claim,
+    stored: &[v1::ListedBinding],
+) -> Option<BindingsPlan> {
+    let (kind, _) = claim.owner.split_once(' ')?;
+    let mut holders = stored
+        .iter()
+        .filter_map(|listed| listed.claim.as_ref())
+        .map(|held| Claim { uid: held.uid.clone(), owner: held.owner.clone() });
+    let former = holders.find(|held| {
+        held.uid != claim.uid && held.owner != claim.owner && claimant(kind, held, None).is_some()
+    })?;
+    plan_bindings(desired, &Claim { uid: claim.uid.clone(), owner: former.owner }, stored)
 }

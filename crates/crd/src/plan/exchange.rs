@@ -115,7 +115,7 @@ pub fn plan_exchange(exchange: &Exchange, claim: &Claim, stored: Option<&v1::Exc
         }
         (Some(holder), _) if holder.uid == claim.uid => working("Changing", "updated"),
         (Some(holder), _) if is_former(&holder, &claim.uid, &claim.owner) => {
-            let mut plan = working("Adopting", "taken over from an earlier object with the same name");
+            let mut plan = working("Adopting", "taken over from an earlier object");
             plan.release = Some(v1::ReleaseExchangeRequest { name: name.to_owned(), claim_uid: holder.uid });
             // The release changes the version.
             plan.apply = plan.apply.map(|apply| v1::ApplyExchangeRequest { version: None, ..apply });

@@ -24,7 +24,7 @@ mod schema;
 mod schema_refs;
 mod topic;
 
-pub use bindings::{BindingsPlan, plan_bindings};
+pub use bindings::{BindingsPlan, inherit_bindings, plan_bindings};
 pub use declares::{Declares, allows_namespace};
 pub use delegation::Need;
 pub use exchange::{ExchangePlan, exchange_blocked, exchange_ready, plan_exchange};
@@ -42,7 +42,8 @@ pub use mirror::{
 pub use policies::plan_policies;
 pub use refusal::{Refusal, refused};
 pub use schema::{
-    SchemaPlan, latest_condition, plan_schema, schema_blocked, schema_refused, schema_request, schema_verdict,
+    SchemaPlan, latest_condition, plan_schema, plan_schema_handover, schema_blocked, schema_refused,
+    schema_request, schema_verdict,
 };
 pub use schema_refs::{FindSchema, ResolvedReferences, confirm_reference, resolve_references};
 pub use topic::{

@@ -57,7 +57,7 @@ pub fn schema_request(
 pub struct SchemaPlan {
     /// Registers the definition.
     pub apply: v1::ApplySchemaRequest,
-    /// The UID of an earlier object with the same name, whose claim `apply` uses. It is released only once the status has a version,
+    /// The UID of an earlier object, whose claim `apply` uses. It is released only once the status has a version,
     /// so that neither an incompatible definition nor a crash leaves the subject unclaimed for good.
     pub former: Option<String>,
 }
@@ -90,6 +90,22 @@ pub fn plan_schema(
     }
     apply.claim.clone_from(&stored.claim);
     Ok(SchemaPlan { apply, former: Some(holder.uid) })
+}
+
+/// The plan of a Schema that receives the subject `stored` in a [handover](super::handover()).
+#[must_use]
+pub fn plan_schema_handover(
+    schema: &Schema,
+    claim: &Claim,
+    references: Vec<v1::SchemaReference>,
+    stored: &v1::Subject,
+) -> SchemaPlan {
+    let mut apply = schema_request(schema, claim, references);
+    apply.set_adoption(v1::Adoption::Take);
+    if stored.claim.is_some() {
+        apply.claim.clone_from(&stored.claim);
+    }
+    SchemaPlan { apply, former: stored.claim.as_ref().map(|holder| holder.uid.clone()) }
 }
 
 /// Whether the definition was accepted.

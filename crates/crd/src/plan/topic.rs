@@ -47,6 +47,12 @@ pub struct TopicSeen {
 }
 
 impl TopicSeen {
+    /// Its claim, or the last one before it was deleted.
+    #[must_use]
+    pub fn last_claim(&self) -> Option<&Claim> {
+        self.claim.as_ref().or_else(|| self.tombstone.as_ref()?.former.as_ref())
+    }
+
     /// Whether a mirror copies it and has not promoted it.
     fn is_mirror_topic(&self) -> bool {
         self.tombstone.is_none() && self.config.get(MIRROR_STATE).is_some_and(|state| !state.is_empty())
@@ -259,8 +265,7 @@ fn of_existing(
                 if shrinks {
                     return shrink(wish, topic);
                 }
-                let why =
-                    format!("topic {name} is being taken over from an earlier object with the same name");
+                let why = format!("topic {name} is being taken over from an earlier object");
                 let mut plan = apply(object, wish, "Adopting", why);
                 if let Some(TopicAction::Apply { adoption, .. }) = plan.actions.first_mut() {
                     *adoption = Adoption::Take;

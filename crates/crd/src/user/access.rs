@@ -65,6 +65,14 @@ pub fn decide(user: &User, security: Option<&Security>) -> Access {
             return denied("NotDelegated", why);
         }
     };
+    let username = user.username();
+    let has_own_prefix = username.strip_prefix(namespace).is_some_and(|rest| rest.starts_with('.'));
+    if !has_own_prefix && delegation.is_some_and(|delegation| !delegation.usernames.contains(&username)) {
+        let why = format!(
+            "{cluster} does not delegate the username {username} to namespace {namespace}: add it to the delegation's usernames, or start it with \"{namespace}.\""
+        );
+        return denied("NotDelegated", why);
+    }
     let mut problems = Problems::default();
     if user.spec.password.is_some() && user.password().is_none() {
         problems.invalid.push("spec.password cannot be combined with spec.secretName: remove one".to_owned());
@@ -94,9 +102,9 @@ pub fn decide(user: &User, security: Option<&Security>) -> Access {
 /// # Errors
 /// The field, and what is wrong with it.
 pub fn check_name(user: &User) -> Result<(), String> {
-    let field = match user.spec.username {
-        Some(_) if user.needs_delegation() => {
-            return Err("spec.username is allowed only in the Cluster's namespace".to_owned());
+    let field = match user.spec.username.as_deref() {
+        Some(EVERYONE) if user.needs_delegation() => {
+            return Err("spec.username: * is allowed only in the Cluster's namespace".to_owned());
         }
         Some(_) => "spec.username",
         None => "metadata.name",

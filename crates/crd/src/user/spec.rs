@@ -50,8 +50,8 @@ pub struct UserSpec {
     /// The Cluster that the user belongs to. Immutable.
     #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new User instead")))]
     pub cluster_ref: ClusterRef,
-    /// The name in the Cluster, if it is not that of this object. The grants of `*` apply to all users. Allowed only in the
-    /// Cluster's namespace. Immutable.
+    /// The name in the Cluster, which a renamed or moved User sets to keep its user. Outside the Cluster's namespace, it must start
+    /// with `NAMESPACE.` or be in the delegation's `usernames`. The grants of `*` apply to all users. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("username is immutable: create a new User instead")))]
@@ -142,10 +142,10 @@ impl User {
     #[must_use]
     pub fn username(&self) -> String {
         let name = self.object_name();
-        if self.needs_delegation() {
-            format!("{}.{name}", self.own_namespace())
-        } else {
-            self.spec.username.as_deref().unwrap_or(name).to_owned()
+        match self.spec.username.as_deref() {
+            chosen if !self.needs_delegation() => chosen.unwrap_or(name).to_owned(),
+            Some(chosen) if chosen != tidemill_types::user::EVERYONE => chosen.to_owned(),
+            _ => format!("{}.{name}", self.own_namespace()),
         }
     }
 

@@ -169,3 +169,20 @@ fn only_the_namespace_of_the_cluster_can_speak_for_all_users() {
     assert_eq!(tenant.username(), "shop.app");
     assert!(matches!(decide(&tenant, Some(&security(&[], &Value::Null))), Access::Denied(_)));
 }
+
+#[test]
+fn a_tenant_chooses_only_its_own_and_its_delegated_usernames() {
+    let mut security = security(&[], &Value::Null);
+    security.delegations[0].usernames = vec!["billing.app".to_owned(), "*".to_owned()];
+    for (username, is_allowed) in [
+        ("shop.old", true),
+        ("billing.app", true),
+        ("billing.other", false),
+        ("shopping.app", false),
+        ("shop", false),
+        ("*", false),
+    ] {
+        let access = decide(&user("shop", json!({"username": username})), Some(&security));
+        assert_eq!(matches!(access, Access::Allowed(_)), is_allowed, "{username}: {access:?}");
+    }
+}

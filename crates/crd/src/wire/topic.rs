@@ -1,7 +1,9 @@
 //! Topics.
 
+use std::collections::BTreeMap;
+
 use tidemill_proto::v1::{self, topic_result::Outcome as Answer};
-use tidemill_types::Subcode;
+use tidemill_types::{Subcode, mirror::MIRROR_KEYS};
 
 use crate::{
     plan::{Claim, ClusterGate, Refusal, Tombstone, TopicAction, TopicObserved, TopicSeen},
@@ -80,6 +82,25 @@ pub fn request(action: TopicAction) -> Request {
     }
 }
 
+/// The request that undeletes a topic under `claim`, and keeps its partitions and settings.
+#[must_use]
+pub fn undelete(
+    name: &str,
+    topic: &TopicSeen,
+    defaults: &BTreeMap<String, String>,
+    claim: Claim,
+) -> v1::TopicWish {
+    let mut config = topic.config.clone();
+    config.retain(|key, value| defaults.get(key) != Some(&*value) && !MIRROR_KEYS.contains(&key.as_str()));
+    v1::TopicWish {
+        name: name.to_owned(),
+        partitions: topic.partitions,
+        config: config.into_iter().collect(),
+        claim: Some(v1::TopicClaim { uid: claim.uid, owner: claim.owner }),
+        adoption: v1::Adoption::Take.into(),
+    }
+}
+
 fn refusal(e: &v1::Error) -> Refusal {
     let (code, message) = (e.code.clone(), e.message.clone());
     Refusal { code, subcode: e.subcode.clone(), message, retryable: e.retryable, ..Refusal::default() }
@@ -145,6 +166,20 @@ mod tests {
 
     fn of(outcome: Answer) -> v1::TopicResult {
         v1::TopicResult { outcome: Some(outcome), ..v1::TopicResult::default() }
+    }
+
+    #[test]
+    fn an_undeleted_topic_keeps_its_own_settings() {
+        let pairs = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
+            pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+        };
+        let defaults = pairs(&[("copies", "3"), ("retention.ms", "1000")]);
+        let config = pairs(&[("copies", "3"), ("retention.ms", "-1"), (MIRROR_KEYS[0], "mirroring")]);
+        let topic = TopicSeen { config, partitions: 4, ..seen(&v1::TopicState::default()) };
+        let request =
+            undelete("orders", &topic, &defaults, Claim { uid: "u".into(), owner: "Topic a/b".into() });
+        assert_eq!((request.partitions, request.adoption()), (4, v1::Adoption::Take));
+        assert_eq!(request.config.into_iter().collect::<BTreeMap<_, _>>(), pairs(&[("retention.ms", "-1")]));
     }
 
     #[test]

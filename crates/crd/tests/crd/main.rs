@@ -5,6 +5,7 @@ mod definitions;
 mod examples;
 mod exchanges;
 mod groups;
+mod handover;
 mod invalid;
 mod mirrors;
 mod plan;

@@ -9,7 +9,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use tidemill_crd::{
     Cluster, Condition, ConditionChange, ConsumerGroup, ConsumerGroupStatus, Exchange, ExchangeStatus,
     Mirror, MirrorStatus, Schema, SchemaStatus, Topic, TopicStatus, User, UserStatus, Verdict, is_true,
-    plan::Declares,
+    plan::{Declares, HANDOVER},
 };
 
 use super::Shared;
@@ -100,6 +100,11 @@ pub(crate) trait Kind:
 
     fn is_ready(&self) -> bool {
         is_true(self.conditions(), "Ready")
+    }
+
+    /// Whether it has begun to take over the claim of another object, and has not been Ready since.
+    fn is_taking_over(&self) -> bool {
+        is_true(self.conditions(), HANDOVER)
     }
 
     /// Whether its status describes its current generation.

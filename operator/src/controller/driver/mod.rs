@@ -4,9 +4,11 @@
 //! kind        what a kind supplies
 //! shared      the caches, and how to request a reconcile
 //! reconcile   the order of the steps, the finalizer, the status and the requeue times
+//! handover    the claim of a renamed or moved object
 //! history     what is remembered of an object between two reconciles
 //! ```
 
+mod handover;
 mod history;
 mod kind;
 mod reconcile;

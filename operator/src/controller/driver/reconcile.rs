@@ -9,7 +9,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{Api, ResourceExt, runtime::controller::Action};
 use tidemill_crd::{Outcome, Reason, Verdict};
 
-use super::{Kind, Report, Shared};
+use super::{Kind, Report, Shared, handover};
 use crate::{
     context::Context,
     controller::{DENIED, Failure, PassError, events, finalizer, jittered, status},
@@ -68,6 +68,7 @@ async fn steps<K: Kind>(cached: Arc<K>, shared: &Shared<K>) -> Result<Action, Pa
         Ok(Some(verdict)) | Err(Failure::Condition(verdict)) => verdict,
         Err(Failure::Api(error)) => return Err(error),
     };
+    handover::finish(object, &verdict, &mut report);
     // A denied request is a condition, not a loop (rule 18).
     if verdict.is(Reason::Forbidden) {
         context.metrics.forbidden.inc();
@@ -130,6 +131,16 @@ async fn delete<K: Kind>(object: &K, shared: &Shared<K>) -> Result<(), Failure> 
     let cluster =
         shared.parents.to_tell(&shared.context, object.cluster_ref(), object.object_key().0).await?;
     let Some(cluster) = cluster else { return Ok(()) };
+    if Box::pin(shared.has_successor(object, &cluster)).await? {
+        let (namespace, name) = object.object_key();
+        tracing::info!(
+            kind = K::LABEL,
+            namespace,
+            name,
+            "deleted nothing, because another object declares the same"
+        );
+        return Ok(());
+    }
     K::delete(object, shared, &cluster).await
 }
 

@@ -6,9 +6,9 @@ use kube::runtime::{
     reflector::{ObjectRef, Store},
     watcher::Event,
 };
-use tokio::sync::mpsc::Sender;
+use tokio::sync::{mpsc::Sender, watch};
 
-use super::{Kind, history::History};
+use super::{Kind, handover::Departures, history::History};
 use crate::{context::Context, controller::parent::Parents};
 
 /// The caches and the state of one kind's controller.
@@ -19,6 +19,8 @@ pub(crate) struct Shared<K: Kind> {
     pub(crate) objects: Store<K>,
     pub(crate) state: K::State,
     pub(super) history: History,
+    pub(super) departures: Departures,
+    is_listed: watch::Sender<bool>,
     wake_ups: Sender<ObjectRef<K>>,
 }
 
@@ -29,7 +31,23 @@ impl<K: Kind> Shared<K> {
         objects: Store<K>,
         wake_ups: Sender<ObjectRef<K>>,
     ) -> Self {
-        Self { context, parents, objects, state: K::State::default(), history: History::default(), wake_ups }
+        Self {
+            context,
+            parents,
+            objects,
+            state: K::State::default(),
+            history: History::default(),
+            departures: Departures::default(),
+            is_listed: watch::Sender::new(false),
+            wake_ups,
+        }
+    }
+
+    /// Waits until `objects` is complete. The store itself can wake only one task, which is the controller.
+    pub(crate) async fn listed(&self) {
+        let mut is_listed = self.is_listed.subscribe();
+        // The sender is part of `self`, so this cannot fail.
+        let _is_closed = is_listed.wait_for(|is_listed| *is_listed).await.is_err();
     }
 
     /// The objects for a trigger to yield. Their next reconcile is not mistaken for the echo of a status write.
@@ -57,18 +75,32 @@ impl<K: Kind> Shared<K> {
         }
     }
 
+    fn wake_successors(&self, former: &K) {
+        self.wake_all(&|other| other.declares_same(former) && !other.is_deleted());
+    }
+
     /// Handles an event that the cache already has.
     pub(super) fn observe(&self, event: &Event<K>) {
         match event {
-            Event::Apply(object) => object.changed(self),
-            Event::Delete(object) => {
-                self.history.forget(object.object_key());
+            Event::Apply(object) => {
+                if object.is_deleted() {
+                    self.wake_successors(object);
+                }
                 object.changed(self);
             }
-            // A watch that lists again has no events for the objects that were deleted meanwhile.
-            Event::InitDone => self.history.retain(&|(namespace, name)| {
-                self.objects.get(&ObjectRef::new(name).within(namespace)).is_some()
-            }),
+            Event::Delete(object) => {
+                self.history.forget(object.object_key());
+                self.departures.record(object.meta().uid.clone().unwrap_or_default());
+                self.wake_successors(object);
+                object.changed(self);
+            }
+            Event::InitDone => {
+                // A watch that lists again has no events for the objects that were deleted meanwhile.
+                self.history.retain(&|(namespace, name)| {
+                    self.objects.get(&ObjectRef::new(name).within(namespace)).is_some()
+                });
+                self.is_listed.send_replace(true);
+            }
             Event::Init | Event::InitApply(_) => {}
         }
     }

@@ -2,7 +2,7 @@
 
 use tidemill_crd::{
     Exchange, ExchangeStatus, Verdict,
-    plan::{Declares, exchange_blocked, exchange_ready},
+    plan::{exchange_blocked, exchange_ready},
 };
 
 use super::{Shared, stored};
@@ -18,7 +18,7 @@ pub(super) async fn apply(
         return Ok(verdict);
     }
     let cluster = cluster.ok_or_else(parent::missing)?;
-    Box::pin(stored::apply(&shared.context, &cluster, exchange, &exchange.own_claim())).await?;
+    Box::pin(stored::apply(shared, &cluster, exchange, report)).await?;
     let recorded = report.status.bindings;
     let owner = bindings::Owner::new(exchange, exchange.desired_bindings(), recorded);
     let count = bindings::reconcile(&shared.context, &cluster, owner).await?;

@@ -3,13 +3,15 @@
 use kube::ResourceExt;
 use tidemill_client::{ErrorCode, Exchanges, Subcode, v1};
 use tidemill_crd::{
-    Cluster, Exchange, Outcome, Verdict,
-    plan::{Claim, plan_exchange},
+    Cluster, Exchange, ExchangeStatus, Outcome, Verdict,
+    plan::{Claim, Declares, Handover, plan_exchange},
+    topic::Adoption,
 };
 
+use super::Shared;
 use crate::{
     context::{Connection, Context},
-    controller::group::verdict_of,
+    controller::{driver::Report, group::verdict_of},
     metrics::ActionLabel,
 };
 
@@ -28,14 +30,26 @@ async fn observe(connection: &Connection, name: &str) -> Result<Option<v1::Excha
 
 /// Makes the exchange match its spec, apart from the bindings.
 pub(super) async fn apply(
-    context: &Context,
+    shared: &Shared,
     cluster: &Cluster,
     exchange: &Exchange,
-    claim: &Claim,
+    report: &mut Report<ExchangeStatus>,
 ) -> Result<(), Verdict> {
+    let context = &*shared.context;
     let connection = context.connection(cluster);
-    let stored = observe(&connection, exchange.exchange_name()).await?;
-    let plan = plan_exchange(exchange, claim, stored.as_ref());
+    let mut stored = observe(&connection, exchange.exchange_name()).await?;
+    let held = stored.as_mut().and_then(|stored| stored.claim.as_mut());
+    let holder = held.as_ref().map(|held| Claim { uid: held.uid.clone(), owner: held.owner.clone() });
+    let claim = exchange.own_claim();
+    let mut planned = exchange.clone();
+    if shared.receive(exchange, cluster, holder.as_ref(), report)? == Handover::Take {
+        // The claim is planned like that of an earlier object with the same name.
+        if let Some(held) = held {
+            held.owner.clone_from(&claim.owner);
+        }
+        planned.spec.adoption = Adoption::Take;
+    }
+    let plan = plan_exchange(&planned, &claim, stored.as_ref());
     let Some(request) = plan.apply else {
         return if plan.verdict.outcome == Outcome::Done { Ok(()) } else { Err(plan.verdict) };
     };

@@ -61,6 +61,7 @@ async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
     for held in held {
         let (name, released) = match held {
             Held::Exchange { uid, .. } | Held::Bindings { uid, .. } if present.contains(&uid) => continue,
+            Held::Exchange { name, uid } if shared.is_reserved(cluster, &name, &uid) => continue,
             Held::Exchange { name, uid } => {
                 let request = v1::ReleaseExchangeRequest { name: name.clone(), claim_uid: uid };
                 (format!("exchange {name}"), exchanges.release(request).await)

@@ -7,8 +7,8 @@ use tidemill_client::{ClientError, Groups, ResetTo};
 use tidemill_crd::{
     Cluster, ConsumerGroup, ConsumerGroupStatus, Outcome, Reason, Verdict,
     plan::{
-        ClusterGate, Declares, GroupAction, GroupObject, GroupObserved, GroupPlan, GroupSeen, plan_group,
-        refused,
+        ClusterGate, Declares, GroupAction, GroupObject, GroupObserved, GroupPlan, GroupSeen, Handover,
+        plan_group, refused,
     },
     wire,
 };
@@ -17,7 +17,7 @@ use tidemill_types::StartAt;
 use super::{
     Shared,
     calls::{Failed, GroupCalls},
-    observe::{holder_gone, observe},
+    observe::observe,
     remember,
 };
 use crate::{
@@ -48,7 +48,7 @@ pub(super) async fn apply(
         return Ok(plan_group(object, &GroupObserved { gate, group: None, behind: None }).verdict);
     };
     let condition = Box::pin(storage(group, shared, &cluster)).await?;
-    let Looked { plan, seen } = Box::pin(work(object, shared, &cluster)).await?;
+    let Looked { plan, seen } = Box::pin(work(object, shared, &cluster, report)).await?;
     report.conditions.extend(plan.conditions);
     report.conditions.extend(condition);
     let Some(seen) = seen else { return Ok(plan.verdict) };
@@ -94,7 +94,12 @@ struct Looked {
 }
 
 /// Looks, acts and looks again until nothing is left to do.
-async fn work(object: GroupObject<'_>, shared: &Shared, cluster: &Cluster) -> Result<Looked, Failure> {
+async fn work(
+    object: GroupObject<'_>,
+    shared: &Shared,
+    cluster: &Cluster,
+    report: &mut Report<ConsumerGroupStatus>,
+) -> Result<Looked, Verdict> {
     let observed = |group, behind| GroupObserved { gate: ClusterGate::Open, group, behind };
     // Nobody is asked for what cannot be.
     let blind = plan_group(object, &observed(None, None));
@@ -106,11 +111,9 @@ async fn work(object: GroupObject<'_>, shared: &Shared, cluster: &Cluster) -> Re
     for _ in 0..ROUNDS {
         let name = object.group.group_name().to_owned();
         let mut seen = calls.run(|groups| observe(groups, name)).await.map_err(verdict_of)?;
-        if let Some(seen) = &mut seen
-            && let Some(holder) =
-                seen.claim.as_ref().filter(|c| c.uid != object.uid && c.owner != object.owner)
-        {
-            seen.holder_gone = holder_gone(shared, object.group, &holder.owner).await?;
+        if let Some(seen) = &mut seen {
+            seen.holder_gone =
+                shared.receive(object.group, cluster, seen.claim.as_ref(), report)? == Handover::Take;
         }
         if let Some(queue) = seen.as_mut().filter(|seen| seen.is_queue) {
             let counts = Box::pin(calls.queue_counts(object.group.group_name())).await;

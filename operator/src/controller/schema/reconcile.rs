@@ -26,7 +26,7 @@ pub(super) async fn apply(
     shared: &Shared,
     report: &mut Report<SchemaStatus>,
 ) -> Result<Verdict, Failure> {
-    let Accepted { verdict, version, references, is_latest } = match register(schema, shared).await {
+    let Accepted { verdict, version, references, is_latest } = match register(schema, shared, report).await {
         Ok(accepted) => accepted,
         Err(verdict) => {
             if verdict.outcome == Outcome::Working && !verdict.is(Reason::WaitingForCluster) {
@@ -48,7 +48,11 @@ pub(super) async fn apply(
     Ok(verdict)
 }
 
-async fn register(schema: &Schema, shared: &Shared) -> Result<Accepted, Verdict> {
+async fn register(
+    schema: &Schema,
+    shared: &Shared,
+    report: &mut Report<SchemaStatus>,
+) -> Result<Accepted, Verdict> {
     let (cluster, gate) = shared.parents.lookup(schema, &schema.needs());
     if let Some(verdict) = schema_blocked(schema, &gate) {
         return Err(verdict);
@@ -57,5 +61,5 @@ async fn register(schema: &Schema, shared: &Shared) -> Result<Accepted, Verdict>
     let (namespace, _) = schema.object_key();
     let resolved =
         resolve_references(schema, &|name| shared.objects.get(&ObjectRef::new(name).within(namespace)))?;
-    Box::pin(stored::apply(&shared.context, &cluster, schema, resolved)).await
+    Box::pin(stored::apply(shared, &cluster, schema, resolved, report)).await
 }

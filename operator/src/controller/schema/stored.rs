@@ -4,14 +4,16 @@ use futures::future::BoxFuture;
 use kube::{Resource, ResourceExt, runtime::events::EventType};
 use tidemill_client::{Client, ClientError, Schemas, Subcode, v1};
 use tidemill_crd::{
-    Cluster, Outcome, Reason, Schema, Verdict,
-    plan::{self, Declares, ResolvedReferences},
+    Cluster, Outcome, Reason, Schema, SchemaStatus, Verdict,
+    plan::{self, Claim, Declares, Handover, ResolvedReferences},
 };
 use tidemill_types::schema::SCHEMAS_LEVEL;
 
+use super::Shared;
 use crate::{
     context::{Connection, Context},
     controller::{
+        driver::Report,
         events,
         group::{Failed, verdict_of},
     },
@@ -73,19 +75,26 @@ async fn require_version(connection: &Connection, subject: &str, version: u32) -
 
 /// Makes the subject match the spec. The Cluster writes nothing if it already does.
 pub(super) async fn apply(
-    context: &Context,
+    shared: &Shared,
     cluster: &Cluster,
     schema: &Schema,
     resolved: ResolvedReferences,
+    report: &mut Report<SchemaStatus>,
 ) -> Result<Accepted, Verdict> {
+    let context = &*shared.context;
     let ResolvedReferences { references, targets, pending } = resolved;
     let connection = context.connection(cluster);
     if !has_registry(&connection).await? {
         let why = format!("Schemas need feature level {SCHEMAS_LEVEL}: finish the upgrade of the Cluster");
         return Err(Verdict::new(Outcome::Working, Reason::WaitingForUpgrade, why));
     }
-    let claim = schema.own_claim();
-    let plan = plan::plan_schema(schema, &claim, references.clone(), &describe(&connection, schema).await?)?;
+    let stored = describe(&connection, schema).await?;
+    let holder = stored.claim.as_ref().map(|held| Claim { uid: held.uid.clone(), owner: held.owner.clone() });
+    let plan = if shared.receive(schema, cluster, holder.as_ref(), report)? == Handover::Take {
+        plan::plan_schema_handover(schema, &schema.own_claim(), references.clone(), &stored)
+    } else {
+        plan::plan_schema(schema, &schema.own_claim(), references.clone(), &stored)?
+    };
     for target in &targets {
         plan::confirm_reference(target, &describe(&connection, target).await?)
             .map_err(|verdict| pending.clone().unwrap_or(verdict))?;
@@ -126,10 +135,7 @@ pub(super) async fn apply(
         if schema.version().is_some() {
             call(&connection, |schemas| schemas.release(schema.subject(), &uid)).await?;
         }
-        let why = format!(
-            "subject {} is being taken over from an earlier object with the same name",
-            version.subject
-        );
+        let why = format!("subject {} is being taken over from an earlier object", version.subject);
         verdict = Verdict::new(Outcome::Working, "Adopting", why);
     }
     Ok(Accepted { verdict, version, references, is_latest: response.latest })

@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use tidemill_client::v1;
-use tidemill_crd::{
-    Cluster, Schema,
-    plan::{Declares, is_manifest_uid},
-};
+use tidemill_crd::{Cluster, Schema, plan::is_manifest_uid};
 
 use super::{Shared, stored::has_registry};
 use crate::controller::periodic;
@@ -37,11 +34,10 @@ async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
     let present = periodic::uids::<Schema>(context).await?;
     for (subject, claim) in claims {
         let object = watched_object(&claim, context.settings.namespace.as_deref());
-        let Some((namespace, name)) = object.filter(|_| !present.contains(&claim.uid)) else { continue };
-        // A recreated object takes the claim over once its definition is accepted.
-        let api = Api::<Schema>::namespaced(context.client.clone(), namespace);
-        let successor = api.get_opt(name).await.map_err(|e| e.to_string())?;
-        if !successor.is_some_and(|schema| schema.subject() == subject && schema.belongs_to(cluster)) {
+        if object.is_some()
+            && !present.contains(&claim.uid)
+            && !shared.is_reserved(cluster, &subject, &claim.uid)
+        {
             registry.release(&subject, &claim.uid).await.map_err(|e| link.unanswered(&e))?;
             tracing::info!(cluster = cluster.name_any(), subject, "released the claim of a deleted Schema");
         }
@@ -52,7 +48,7 @@ async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
 /// The namespace and name of the claim's object, if it is a Schema that this operator would see.
 fn watched_object<'a>(claim: &'a v1::SubjectClaim, watched: Option<&str>) -> Option<(&'a str, &'a str)> {
     let (namespace, name) = claim.owner.strip_prefix("Schema ")?.split_once('/')?;
-    // Clients choose the owners of their own claims, and these names become part of a URL.
+    // Clients choose the owners of their own claims.
     let is_name = |text: &str| {
         text.starts_with(|c: char| c.is_ascii_alphanumeric())
             && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-.".contains(&b))

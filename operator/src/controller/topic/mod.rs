@@ -6,6 +6,7 @@ mod finalize;
 mod owners;
 mod pass;
 mod read_only;
+mod restore;
 mod say;
 mod schemas;
 mod sweep;

@@ -5,23 +5,24 @@ use std::time::Duration;
 use tidemill_client::v1;
 use tidemill_crd::{
     Cluster, ConditionChange, Outcome, Reason, Topic, TopicStatus, Verdict,
-    plan::{self, ClusterGate, Declares, TopicObject, TopicObserved, TopicPlan, plan_topic},
+    plan::{
+        self, ClusterGate, Declares, Handover, TopicObject, TopicObserved, TopicPlan, TopicSeen, plan_topic,
+    },
+    topic::Adoption,
     wire::{self, topic::Request},
 };
 
-use super::{Shared, read_only, say, schemas};
-use crate::{
-    context::Connection,
-    controller::{
-        bindings,
-        driver::{Kind, Report},
-        limits,
-    },
+use super::{Shared, read_only, restore, say, schemas};
+use crate::controller::{
+    bindings,
+    driver::{Kind, Report},
+    limits,
 };
 
 /// Further tries of a wish whose topic was freed for it, and the time between two.
 const TRIES: usize = 20;
 const AGAIN: Duration = Duration::from_secs(1);
+const RESTORE_RETRY: Duration = Duration::from_secs(30);
 
 /// A verdict, further conditions, and what the data plane has.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,7 +47,19 @@ impl Judged {
 pub(super) async fn apply(topic: &Topic, shared: &Shared, report: &mut Report<TopicStatus>) -> Verdict {
     let (cluster, gate) = shared.parents.lookup(topic, &topic.needs());
     let cluster = cluster.as_deref();
-    let judged = Box::pin(decide(topic, shared, cluster, gate)).await;
+    let judged = Box::pin(decide(topic, shared, cluster, gate, report)).await;
+    if let Some(cluster) = cluster
+        && restore::is_blocked(&judged.verdict)
+        && judged.state.as_ref().is_none_or(|state| state.tombstone.is_some())
+        && let Err(error) = Box::pin(restore::unchanged(topic, shared, cluster)).await
+    {
+        tracing::warn!(
+            topic = topic.topic_name(),
+            error,
+            "cannot make sure that a declared topic is not purged"
+        );
+        report.requeue = Some(RESTORE_RETRY);
+    }
     let is_limited = cluster.is_some_and(|cluster| limits::limits_storage(cluster, topic.topic_name()));
     let interval = match judged.verdict.outcome {
         _ if schemas::is_missing(&judged) => Some(schemas::RETRY),
@@ -59,7 +72,13 @@ pub(super) async fn apply(topic: &Topic, shared: &Shared, report: &mut Report<To
     say::record(topic, cluster, judged, report)
 }
 
-async fn decide(topic: &Topic, shared: &Shared, cluster: Option<&Cluster>, gate: ClusterGate) -> Judged {
+async fn decide(
+    topic: &Topic,
+    shared: &Shared,
+    cluster: Option<&Cluster>,
+    gate: ClusterGate,
+    report: &mut Report<TopicStatus>,
+) -> Judged {
     let claim = topic.own_claim();
     let was_ready = topic.is_settled();
     let object = TopicObject {
@@ -88,7 +107,7 @@ async fn decide(topic: &Topic, shared: &Shared, cluster: Option<&Cluster>, gate:
             Err(verdict) => return Judged::only(verdict),
         };
     let connection = shared.context.connection(cluster);
-    let mut result = work(object, &connection).await;
+    let mut result = Box::pin(work(object, shared, cluster, report)).await;
     // A Cluster from before offload cannot store the opt-out, and does not need it.
     let too_old = |judged: &Judged| {
         judged.verdict.is(Reason::WaitingForUpgrade) || judged.verdict.is(Reason::Unsupported)
@@ -96,7 +115,7 @@ async fn decide(topic: &Topic, shared: &Shared, cluster: Option<&Cluster>, gate:
     if offload == Some(false) && result.as_ref().is_ok_and(too_old) {
         let mut topic = topic.clone();
         topic.spec.offload = None;
-        result = work(TopicObject { topic: &topic, ..object }, &connection).await;
+        result = Box::pin(work(TopicObject { topic: &topic, ..object }, shared, cluster, report)).await;
     }
     let mut judged = result
         .unwrap_or_else(|why| Judged::only(Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why)));
@@ -119,15 +138,35 @@ async fn decide(topic: &Topic, shared: &Shared, cluster: Option<&Cluster>, gate:
 }
 
 /// Looks, plans, and carries out what there is to do; what the quorum makes of it is planned once more.
-async fn work(object: TopicObject<'_>, connection: &Connection) -> Result<Judged, String> {
+async fn work(
+    object: TopicObject<'_>,
+    shared: &Shared,
+    cluster: &Cluster,
+    report: &mut Report<TopicStatus>,
+) -> Result<Judged, String> {
+    let connection = shared.context.connection(cluster);
     let batches = &connection.batches;
     let look = batches.look(object.topic.topic_name().to_owned()).await.map_err(|e| e.to_string())?;
-    let planned = plan_topic(object, &wire::topic::observed(look.topic.as_ref(), &look.page));
+    let mut observed = wire::topic::observed(look.topic.as_ref(), &look.page);
+    let last_claim = observed.topic.as_ref().and_then(TopicSeen::last_claim);
+    let planned = match shared.receive(object.topic, cluster, last_claim, report) {
+        Ok(Handover::Take) => {
+            // The claim is planned like that of an earlier object with the same name.
+            if let Some(claim) = observed.topic.as_mut().and_then(|topic| topic.claim.as_mut()) {
+                object.owner.clone_into(&mut claim.owner);
+            }
+            let mut topic = object.topic.clone();
+            topic.spec.adoption = Adoption::Take;
+            plan_topic(TopicObject { topic: &topic, ..object }, &observed)
+        }
+        Ok(_) => plan_topic(object, &observed),
+        Err(verdict) => return Ok(Judged::only(verdict)),
+    };
     let mut requests = planned.actions.iter().cloned().map(wire::topic::request);
     let mut next = requests.next();
     let freed = matches!(next, Some(Request::Release(_)));
     if let Some(Request::Release(claim)) = next {
-        // Rare: an object that was deleted and applied again.
+        // Rare: an object that was renamed, moved, or deleted and applied again.
         let control = connection.link.control().await?;
         let released = control.release_claims(v1::ReleaseClaimsRequest { claims: vec![claim] }).await;
         released.map_err(|e| connection.link.unanswered(&e))?;

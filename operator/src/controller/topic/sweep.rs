@@ -20,6 +20,7 @@ const PAGE: u32 = 1_000;
 
 /// Runs until it is dropped. A claim is freed when its uid was absent in two sweeps.
 pub(super) async fn run(shared: Arc<Shared>) {
+    shared.listed().await;
     let context = &*shared.context;
     let mut missing: HashMap<String, HashSet<String>> = HashMap::new();
     loop {
@@ -29,7 +30,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
         for cluster in shared.parents.serving() {
             let uid = cluster.uid().unwrap_or_default();
             let before = earlier.remove(&uid).unwrap_or_default();
-            let Some(orphans) = orphans(context, &cluster, &present).await else { continue };
+            let Some(mut orphans) = orphans(context, &cluster, &present).await else { continue };
+            orphans.retain(|orphan| !shared.is_reserved(&cluster, &orphan.name, &orphan.claim_uid));
             let (again, first): (Vec<_>, Vec<_>) =
                 orphans.into_iter().partition(|c| before.contains(&c.claim_uid));
             missing.insert(uid, first.iter().map(|c| c.claim_uid.clone()).collect());

@@ -2,23 +2,34 @@
 //!
 //! The operator cannot read the Secret, so the status records which credential was written. If the operator stops between two of
 //! the three writes (Cluster, Secret, status), the IDs differ and the next reconcile generates another credential.
+//! A User that has written none yet continues with the Cluster's credential if there is a copy of it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
+use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt, runtime::events::EventType};
 use tidemill_client::v1::{self, CredentialAction};
 use tidemill_crd::{
-    Outcome, User, Verdict,
+    Outcome, User, UserStatus, Verdict, find,
+    plan::HANDOVER,
     user::{ANNOTATION_ROTATE, CredentialStatus},
 };
 
-use super::{Failure, LABEL_CHILD, stored::StoredUser};
+use super::{
+    Failure, LABEL_CHILD,
+    copies::{self, Credential},
+    stored::StoredUser,
+};
 use crate::{
     context::Context,
-    controller::{PassError, events},
+    controller::{PassError, driver::Report, events},
     digest,
     secrets::OwnedSecret,
 };
+
+/// How long a User that has taken over waits for the Secret of its predecessor to be deleted.
+const COLLECTION_SECONDS: i64 = 60;
+const COLLECTION_RETRY: Duration = Duration::from_millis(500);
 
 /// Generates a credential and writes the Secret if that is needed. `current` is the stored user.
 pub(super) async fn converge(
@@ -26,8 +37,9 @@ pub(super) async fn converge(
     user: &User,
     stored: &StoredUser<'_>,
     current: v1::User,
-    status: &mut Option<CredentialStatus>,
+    report: &mut Report<UserStatus>,
 ) -> Result<(), Failure> {
+    let status = &mut report.status.credential;
     let (Some(name), Some(owner)) = (user.secret_name(), user.owner_ref(&())) else {
         *status = None;
         return Ok(());
@@ -46,6 +58,11 @@ pub(super) async fn converge(
     if exists
         && !secret.is_replaceable(&context.client).await.map_err(PassError::kube("checking the Secret"))?
     {
+        if is_handover_recent(user) {
+            report.requeue = Some(COLLECTION_RETRY);
+            let why = format!("Secret {name} still belongs to the deleted User");
+            return Err(Verdict::new(Outcome::Working, "WaitingForHandover", why).into());
+        }
         let why = format!(
             "Secret {name} exists and does not belong to this User, or is immutable: delete it, or choose another spec.secretName"
         );
@@ -55,18 +72,60 @@ pub(super) async fn converge(
         user.annotations().get(ANNOTATION_ROTATE).map(|value| digest::short(&value.as_str().into()));
     let wanted =
         CredentialStatus { id: current.credential_id.clone(), secret_name: name.to_owned(), rotation };
+    if status.is_none()
+        && let Some(copy) = inherited(context, user, &wanted).await?
+    {
+        secret
+            .put(&context.client, secret_data(&user.username(), &copy))
+            .await
+            .map_err(|error| write_failed(name, &error))?;
+        *status = Some(wanted);
+        return Ok(());
+    }
     let Some(why) = reason_to_generate(status.as_ref(), &wanted, exists) else { return Ok(()) };
 
     let response = stored.put(current, CredentialAction::Generate).await?;
     *status = None;
-    let data = secret_data(&user.username(), &response.token, &response.sqs_secret_key);
+    let credential = Credential {
+        id: response.user.map(|user| user.credential_id).unwrap_or_default(),
+        rotation: wanted.rotation.clone(),
+        token: response.token,
+        sqs_secret_key: response.sqs_secret_key,
+    };
+    let data = secret_data(&user.username(), &credential);
     secret.put(&context.client, data).await.map_err(|error| write_failed(name, &error))?;
-    let id = response.user.map(|user| user.credential_id).unwrap_or_default();
-    *status = Some(CredentialStatus { id, ..wanted });
+    // The credential works without its copy.
+    if let Err(error) = Box::pin(copies::write(context, user, &credential)).await {
+        let why = write_failed("with the copy of a credential", &error).message;
+        tracing::warn!(user = user.username(), why, "a handover of this user would replace its credential");
+    }
+    *status = Some(CredentialStatus { id: credential.id, ..wanted });
     let (about, note) = (user.object_ref(&()), format!("wrote a new credential to Secret {name}: {why}"));
     events::publish(context, &about, EventType::Normal, "GenerateCredential", "GenerateCredential", &note)
         .await;
     Ok(())
+}
+
+/// Whether the garbage collector may still be about to delete the Secret of the User that this one replaces.
+fn is_handover_recent(user: &User) -> bool {
+    let begun = user.status.as_ref().and_then(|status| find(&status.conditions, HANDOVER));
+    begun.is_some_and(|begun| {
+        Timestamp::now().as_second() - begun.last_transition_time.0.as_second() < COLLECTION_SECONDS
+    })
+}
+
+/// The Cluster's credential, if an earlier User has generated it and no rotation was requested since.
+async fn inherited(
+    context: &Context,
+    user: &User,
+    wanted: &CredentialStatus,
+) -> Result<Option<Credential>, PassError> {
+    if wanted.id.is_empty() {
+        return Ok(None);
+    }
+    let copy = Box::pin(copies::read(context, user, &wanted.id)).await;
+    let copy = copy.map_err(PassError::kube("reading the copy of the credential"))?;
+    Ok(copy.filter(|copy| wanted.rotation.is_none() || wanted.rotation == copy.rotation))
 }
 
 /// Compares what was written with what is wanted. `wanted.id` is the ID that the Cluster has, or empty.
@@ -88,7 +147,8 @@ fn reason_to_generate(
     }
 }
 
-fn secret_data(username: &str, token: &str, sqs_secret_key: &str) -> BTreeMap<String, String> {
+fn secret_data(username: &str, credential: &Credential) -> BTreeMap<String, String> {
+    let token = credential.token.as_str();
     // Neither names nor tokens contain quotes or backslashes.
     let jaas = format!(
         "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{username}\" password=\"{token}\";"
@@ -98,7 +158,7 @@ fn secret_data(username: &str, token: &str, sqs_secret_key: &str) -> BTreeMap<St
         ("token", token),
         ("password", token),
         ("sqs-access-key-id", username),
-        ("sqs-secret-access-key", sqs_secret_key),
+        ("sqs-secret-access-key", credential.sqs_secret_key.as_str()),
         ("sasl.jaas.config", jaas.as_str()),
     ];
     entries.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()

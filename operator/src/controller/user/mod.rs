@@ -4,11 +4,13 @@
 //! reconcile   the order of the steps
 //! stored      the user in the Cluster
 //! credential  the generated credential and its Secret
+//! copies      the operator's copies of generated credentials
 //! password    the chosen password and its Secret
 //! trust       the ConfigMap with the Cluster's CA certificates
 //! sweep       stored users whose User is gone
 //! ```
 
+mod copies;
 mod credential;
 mod password;
 mod reconcile;
@@ -47,6 +49,7 @@ pub(crate) async fn run(context: Arc<Context>, parents: Parents, supervisor: Sup
     let config_maps = scoped::<ConfigMap>(&context);
     let (shared, mut controller) = driver::new::<User>(context, parents);
     supervisor.spawn_until_stop("user claims", sweep::run(shared.clone()));
+    supervisor.spawn_until_stop("credential copies", copies::sweep(shared.clone()));
     for label in [LABEL_CHILD, LABEL_CLUSTER] {
         let shared = shared.clone();
         let config = watcher::Config::default().labels(label);
@@ -90,7 +93,7 @@ impl Kind for User {
     }
 
     fn delete<'a>(&'a self, shared: &'a Shared, cluster: &'a Cluster) -> BoxFuture<'a, Result<(), Failure>> {
-        Box::pin(async move { Ok(StoredUser::new(&shared.context, cluster, self).delete().await?) })
+        Box::pin(async move { Ok(StoredUser::new(shared, cluster, self).delete().await?) })
     }
 
     fn complete_status(&self, status: &mut UserStatus) {
@@ -100,5 +103,12 @@ impl Kind for User {
     /// A new spec can change the access of all Users of a Cluster.
     fn depends_on_cluster(&self, change: &ClusterChange) -> bool {
         change.is_new_spec
+    }
+
+    /// Another User may be waiting for an identity of a deleted one.
+    fn changed(&self, shared: &Shared) {
+        if self.is_deleted() {
+            shared.wake_all(&|other| other.cluster_key() == self.cluster_key() && !other.is_ready());
+        }
     }
 }

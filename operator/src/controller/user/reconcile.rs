@@ -17,7 +17,7 @@ const RESYNC: Duration = Duration::from_secs(30);
 const RESYNCS_PER_SECOND: u64 = 10;
 
 pub(super) async fn apply(user: &User, shared: &Shared, report: &mut Report<UserStatus>) -> Verdict {
-    let verdict = match Box::pin(converge(user, shared, &mut report.status)).await {
+    let verdict = match Box::pin(converge(user, shared, report)).await {
         Ok(()) => Verdict::new(Outcome::Done, "Ready", "the user is stored in the Cluster"),
         Err(Failure::Condition(verdict)) => verdict,
         // The status must record the steps that have succeeded.
@@ -34,9 +34,9 @@ pub(super) async fn apply(user: &User, shared: &Shared, report: &mut Report<User
 }
 
 /// The stored user changes first, so that no other failure delays the loss of a grant.
-async fn converge(user: &User, shared: &Shared, status: &mut UserStatus) -> Result<(), Failure> {
+async fn converge(user: &User, shared: &Shared, report: &mut Report<UserStatus>) -> Result<(), Failure> {
     let cluster = running_cluster(user, shared)?;
-    let stored = StoredUser::new(&shared.context, &cluster, user);
+    let stored = StoredUser::new(shared, &cluster, user);
     let allowed = match decide(user, cluster.spec.security.as_ref()) {
         Access::Allowed(allowed) => allowed,
         Access::Denied(verdict) => {
@@ -44,6 +44,7 @@ async fn converge(user: &User, shared: &Shared, status: &mut UserStatus) -> Resu
                 message: format!("{}; cannot revoke its access yet: {}", verdict.message, failed.message),
                 ..failed
             })?;
+            let status = &mut report.status;
             status.grants.clear();
             status.credential = None;
             status.password = None;
@@ -52,17 +53,18 @@ async fn converge(user: &User, shared: &Shared, status: &mut UserStatus) -> Resu
         }
     };
     // A new user waits for its namespace's limits. One that has grants must be able to lose them at once.
-    if status.grants.is_empty() {
+    if report.status.grants.is_empty() {
         Box::pin(limits::of_namespace(&shared.context, &cluster, user.own_namespace())).await?;
     }
-    let applied = stored.apply(&allowed).await;
+    let applied = Box::pin(stored.apply(&cluster, &allowed, report)).await;
+    let status = &mut report.status;
     // Clients need a new CA certificate even while no broker responds to the operator.
     let trust = trust::converge(&shared.context, user, &mut status.ca_config_map_name).await;
     let (current, refusal) = applied?;
     status.grants.clone_from(&current.grants);
     Box::pin(routes::report(user, &stored, status)).await;
     let password = password::converge(&shared.context, user, &stored, &current, &mut status.password).await;
-    credential::converge(&shared.context, user, &stored, current, &mut status.credential).await?;
+    Box::pin(credential::converge(&shared.context, user, &stored, current, report)).await?;
     password?;
     trust?;
     refusal.or(allowed.problem).map_or(Ok(()), |verdict| Err(verdict.into()))

@@ -1,43 +1,54 @@
 //! The user that a Cluster stores for a User.
 
-use kube::ResourceExt;
 use tidemill_client::{
     ClientError, ErrorCode, Users,
     v1::{self, CredentialAction},
 };
-use tidemill_crd::{Cluster, Outcome, Reason, User, Verdict, plan::refused, user::Allowed};
+use tidemill_crd::{
+    Cluster, Outcome, Reason, User, UserStatus, Verdict,
+    plan::{Claim, Declares, Handover, refused},
+    user::Allowed,
+};
 use tidemill_types::user::{Password, USERS_LEVEL};
 
+use super::Shared;
 use crate::{
-    context::{Connection, Context},
-    controller::group::Failed,
+    context::Connection,
+    controller::{driver::Report, group::Failed},
     metrics::ActionLabel,
 };
 
 /// Requests about the stored user of one User. Every failure is a verdict.
 pub(super) struct StoredUser<'a> {
-    context: &'a Context,
+    shared: &'a Shared,
     connection: Connection,
     user: &'a User,
 }
 
 impl<'a> StoredUser<'a> {
-    pub(super) fn new(context: &'a Context, cluster: &Cluster, user: &'a User) -> Self {
-        Self { context, connection: context.connection(cluster), user }
+    pub(super) fn new(shared: &'a Shared, cluster: &Cluster, user: &'a User) -> Self {
+        Self { shared, connection: shared.context.connection(cluster), user }
     }
 
     /// Stores `allowed` if the Cluster has something else. Returns the stored user, and why it lacks an identity, if it does.
-    pub(super) async fn apply(&self, allowed: &Allowed) -> Result<(v1::User, Option<Verdict>), Verdict> {
+    pub(super) async fn apply(
+        &self,
+        cluster: &Cluster,
+        allowed: &Allowed,
+        report: &mut Report<UserStatus>,
+    ) -> Result<(v1::User, Option<Verdict>), Verdict> {
         let current = self.describe().await?;
+        let claim = self.claim(cluster, current.as_ref(), report)?;
+        let is_own = current
+            .as_ref()
+            .and_then(|user| user.claim.as_ref())
+            .is_some_and(|held| held.owner == claim.owner);
         let mut wanted = v1::User {
             name: self.user.username(),
             identities: allowed.identities.iter().cloned().map(Into::into).collect(),
             grants: allowed.grants.iter().map(ToString::to_string).collect(),
             quotas: Some(allowed.quotas.into()),
-            claim: Some(v1::UserClaim {
-                uid: self.user.uid().unwrap_or_default(),
-                owner: self.user.claim_owner(),
-            }),
+            claim: Some(v1::UserClaim { uid: claim.uid, owner: claim.owner }),
             credential_id: String::new(),
             password_id: String::new(),
             rabbitmq_permissions: Vec::new(),
@@ -57,7 +68,7 @@ impl<'a> StoredUser<'a> {
             return Ok((wanted, None));
         }
         let Err(refusal) = self.put(wanted.clone(), action).await else { return Ok((wanted, None)) };
-        match current.filter(|current| self.owns(current) && refusal.outcome == Outcome::Rejected) {
+        match current.filter(|_| is_own && refusal.outcome == Outcome::Rejected) {
             // A new identity that belongs to another user must not keep the old grants and identities in effect.
             Some(current) => {
                 wanted.identities.retain(|identity| current.identities.contains(identity));
@@ -68,6 +79,40 @@ impl<'a> StoredUser<'a> {
             }
             None => Err(refusal),
         }
+    }
+
+    /// The claim to store. Brokers never let the owner of a user change, so a handover replaces only the UID.
+    fn claim(
+        &self,
+        cluster: &Cluster,
+        current: Option<&v1::User>,
+        report: &mut Report<UserStatus>,
+    ) -> Result<Claim, Verdict> {
+        let own = self.user.own_claim();
+        let held = current
+            .and_then(|user| user.claim.clone())
+            .map(|held| Claim { uid: held.uid, owner: held.owner });
+        match (self.shared.receive(self.user, cluster, held.as_ref(), report)?, held) {
+            (Handover::Held | Handover::Take, Some(held)) => Ok(Claim { owner: held.owner, ..own }),
+            (Handover::Wait, Some(held)) => {
+                let holder = self.holder(&held.uid).unwrap_or(held.owner);
+                let why = format!(
+                    "user \"{}\" is managed by {holder}: change or delete that object",
+                    self.user.username()
+                );
+                Err(Verdict::new(Outcome::Rejected, "Conflict", why))
+            }
+            _ => Ok(own),
+        }
+    }
+
+    /// The kind and name of the User with this UID, if it exists and declares the same user.
+    fn holder(&self, uid: &str) -> Option<String> {
+        let declarers = self.shared.declarers(self.user);
+        declarers
+            .iter()
+            .find(|other| other.metadata.uid.as_deref() == Some(uid))
+            .map(|holder| holder.claim_owner())
     }
 
     /// Stores `user`, and keeps, generates or removes its credential.
@@ -106,13 +151,13 @@ impl<'a> StoredUser<'a> {
 
     /// Deletes the user if it exists and belongs to this User.
     pub(super) async fn delete(&self) -> Result<(), Verdict> {
-        match self.describe().await {
-            Ok(Some(current)) if self.owns(&current) => {}
+        let owner = match self.describe().await {
+            Ok(Some(v1::User { claim: Some(held), .. })) if self.owns(&held) => held.owner,
             // A Cluster that is too old has no users.
             Err(verdict) if !verdict.is(Reason::WaitingForUpgrade) => return Err(verdict),
             _ => return Ok(()),
-        }
-        let (name, owner) = (self.user.username(), self.user.claim_owner());
+        };
+        let name = self.user.username();
         self.request(|users| async move { if_exists(users.delete(&name, Some(&owner)).await) }).await?;
         self.count("DeleteUser");
         Ok(())
@@ -130,8 +175,10 @@ impl<'a> StoredUser<'a> {
         self.request(|users| async move { if_exists(users.describe(&name).await) }).await
     }
 
-    fn owns(&self, stored: &v1::User) -> bool {
-        stored.claim.as_ref().is_some_and(|claim| claim.owner == self.user.claim_owner())
+    /// The claim of an earlier object with the same name counts too, unless it was handed over to another one.
+    fn owns(&self, held: &v1::UserClaim) -> bool {
+        let own = self.user.own_claim();
+        held.uid == own.uid || (held.owner == own.owner && self.holder(&held.uid).is_none())
     }
 
     async fn request<T, F>(&self, send: impl FnOnce(Users) -> F) -> Result<T, Verdict>
@@ -143,7 +190,7 @@ impl<'a> StoredUser<'a> {
     }
 
     fn count(&self, action: &'static str) {
-        self.context.metrics.writes.get_or_create(&ActionLabel { action }).inc();
+        self.shared.context.metrics.writes.get_or_create(&ActionLabel { action }).inc();
     }
 }
 

@@ -38,6 +38,15 @@ async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
         if !is_watched || cached.is_some_and(|user| is_its_user(&user)) {
             continue;
         }
+        // After a handover, the claim still has the name of the first User.
+        let uid = stored.claim.as_ref().map(|claim| claim.uid.as_str()).unwrap_or_default();
+        let is_held = shared
+            .objects
+            .find(|user| user.metadata.uid.as_deref() == Some(uid) && is_its_user(user))
+            .is_some();
+        if is_held || shared.is_declared(cluster, &stored.name) {
+            continue;
+        }
         // The cache may lack a new User.
         let live = Api::<User>::namespaced(shared.context.client.clone(), namespace).get_opt(name).await;
         if live.map_err(|e| e.to_string())?.is_some_and(|user| is_its_user(&user)) {
