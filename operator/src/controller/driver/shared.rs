@@ -99,7 +99,10 @@ impl<K: Kind> Shared<K> {
                 self.history.retain(&|(namespace, name)| {
                     self.objects.get(&ObjectRef::new(name).within(namespace)).is_some()
                 });
-                self.is_listed.send_replace(true);
+                // The reconciles that such a list has started may have read the cache before it was replaced.
+                if self.is_listed.send_replace(true) {
+                    self.wake_all(&|object| object.is_deleted() || !object.is_settled());
+                }
             }
             Event::Init | Event::InitApply(_) => {}
         }
