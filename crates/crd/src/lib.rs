@@ -12,6 +12,7 @@
 //! schema     kind Schema
 //! user       kind User, and the access that it gets
 //! structure  whether a manifest has the form of its definition
+//! validation whether an API server and the operator would accept a manifest
 //! plan       what there is to do for a Topic, a ConsumerGroup, an Exchange, a Mirror or a Schema
 //! render     the children of a Cluster, with their `names` and their `stage` of TLS
 //! wire       between plans and messages of the cluster's interface
@@ -42,6 +43,7 @@ pub mod stage;
 pub mod structure;
 pub mod topic;
 pub mod user;
+pub mod validation;
 pub mod wire;
 
 pub use cluster::{Cluster, ClusterSpec, ClusterStatus};

@@ -14,6 +14,8 @@ pub struct Problem {
 
 /// Most problems that are told of one manifest.
 const MAX_PROBLEMS: usize = 20;
+/// The message about a field that the definition lacks.
+pub(crate) const UNKNOWN: &str = "is not a known field";
 
 /// A definition in `crds/` is not valid YAML.
 #[derive(Debug, thiserror::Error)]
@@ -66,7 +68,7 @@ fn problem(field: &str, message: impl Into<String>, out: &mut Vec<Problem>) {
 }
 
 fn unknown(field: &str, out: &mut Vec<Problem>) {
-    problem(field, "is not a known field", out);
+    problem(field, UNKNOWN, out);
 }
 
 fn type_of(v: &Value) -> &'static str {

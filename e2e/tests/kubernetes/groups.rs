@@ -74,10 +74,12 @@ fn a_consumer_group_is_configured_judged_and_reset_once() -> Result<()> {
     );
 
     // What only the operator can refuse is a permanent condition.
-    apply(ns, &group("jobs", &json!({ "mode": "Queue", "delivery": { "ttl": "367d" } })).to_string())?;
+    let twice = json!({ "a": ["orders/0", "orders/2"], "b": ["orders/1", "orders/2"] });
+    apply(ns, &group("jobs", &json!({ "assignment": { "static": twice } })).to_string())?;
     let object = judged(ns, "jobs", "InvalidSpec", REJECTED)?;
     ensure!(
-        condition(&object, "Stalled").is_some_and(|(s, _, m)| s == "True" && m.contains("spec.delivery.ttl"))
+        condition(&object, "Stalled")
+            .is_some_and(|(s, _, m)| s == "True" && m.contains("spec.assignment.static"))
     );
 
     // A queue on the same topic has all of its records waiting.

@@ -10,6 +10,7 @@ mod cert_manager;
 mod certificates;
 mod charts;
 mod deletion;
+mod dry_runs;
 mod exchanges;
 mod flux;
 mod forms;

@@ -195,7 +195,8 @@ fn bad_clusters_are_refused_with_a_reason() -> Result<()> {
     let (new, changed) = (new_clusters(), changed_clusters());
     let mut refusals = Refusals::default();
     refusals.check(ns, &good, &new);
-    let there = merged(&good, &spec(json!({ "offload": { "bucket": "bucket" } })));
+    let offload = json!({ "bucket": "bucket", "credentials": { "secretRef": { "name": "keys" } } });
+    let there = merged(&good, &spec(json!({ "offload": offload })));
     apply(ns, &there.to_string()).context("the good one")?;
     refusals.check(ns, &there, &changed);
     refusals.verdict("Clusters", new.len() + changed.len())

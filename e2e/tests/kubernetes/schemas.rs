@@ -189,17 +189,13 @@ impl Example<'_> {
         };
         register("existing", json!("string"))?;
         let pinned = json!({ "definition": r#"["null", "Hash"]"#, "references": [{ "name": "Hash", "subject": "hash", "version": 1 }] });
+        let refers_to = |name: &str| json!({ "references": [{ "name": "a", "schemaRef": name }] });
         let cases = [
             ("existing", json!({}), "Exists", "adoption"),
             ("rival", json!({ "subject": PAYMENT, "deletionPolicy": "Delete" }), "Conflict", PAYMENT),
             ("broken", json!({ "definition": "{" }), "InvalidSpec", "spec.definition"),
-            ("star", json!({ "subject": "*", "deletionPolicy": "Delete" }), "InvalidSpec", "subject"),
-            (
-                "loop",
-                json!({ "references": [{ "name": "a", "schemaRef": "loop" }] }),
-                "InvalidSpec",
-                "loop -> loop",
-            ),
+            ("ping", refers_to("pong"), "InvalidSpec", "ping -> pong -> ping"),
+            ("pong", refers_to("ping"), "InvalidSpec", "pong -> ping -> pong"),
             ("pinned", pinned, "WaitingForReference", "hash"),
         ];
         let objects = cases.iter().map(|(name, spec, ..)| merged(&manifest(name), &json!({ "spec": spec })));
@@ -209,7 +205,7 @@ impl Example<'_> {
         }
         register("hash", json!({ "type": "fixed", "name": "Hash", "size": 4 }))?;
         patch(self.ns, "tms", "existing", &json!({ "spec": { "adoption": "Take" } }))?;
-        kubectl(&["delete", "tms", "rival", "star", "-n", self.ns])?.ok()?;
+        kubectl(&["delete", "tms", "rival", "-n", self.ns])?.ok()?;
         self.ready_at("existing", 1)?;
         self.ready_at("pinned", 1).map(drop)
     }

@@ -107,12 +107,12 @@ fn every_row_of_the_verdict_table_is_judged_alike() -> Result<()> {
     kubectl(&["delete", "resourcequota", "no-pods", "-n", ns])?.ok()?;
     namespace.wait_ready("cluster", CLUSTER, LIMIT)?;
 
-    // A key that the definition cannot know to be the operator's own.
-    patch(ns, "cluster", CLUSTER, &json!({ "spec": { "config": { "broker.listen": "0.0.0.0:1" } } }))?;
+    // The definition cannot compute the value of a duration with several parts.
+    patch(ns, "cluster", CLUSTER, &json!({ "spec": { "config": { "meta.tick-ms": "1h 30m" } } }))?;
     judge(ns, "cluster", CLUSTER, "a spec that no rule of the definition refuses", &REJECTED)?;
     let says =
         get(ns, "cluster", CLUSTER)?.and_then(|object| condition(&object, "Stalled")).unwrap_or_default().2;
-    ensure!(says.contains("spec.config[broker.listen]"), "it does not name the field: {says}");
-    patch(ns, "cluster", CLUSTER, &json!({ "spec": { "config": { "broker.listen": null } } }))?;
+    ensure!(says.contains("spec.config[meta.tick-ms]"), "it does not name the field: {says}");
+    patch(ns, "cluster", CLUSTER, &json!({ "spec": { "config": { "meta.tick-ms": null } } }))?;
     judge(ns, "cluster", CLUSTER, "put right", &DONE)
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::duplicated_attributes, reason = "columns of one type")]
 
 mod backups;
+pub(crate) mod config;
 mod defaults;
 mod lasting;
 mod listener;
@@ -19,6 +20,7 @@ mod updates;
 mod virtual_host;
 
 pub use backups::{BackupStatus, Backups, RestoreMetadata};
+pub use config::check_config;
 pub use defaults::{default_brokers, default_meta};
 pub use listener::{External, ExternalType, GatewayRef, Listener, ListenerTls, Protocol};
 pub use mirror_source::{

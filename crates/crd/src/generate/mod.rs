@@ -1,6 +1,8 @@
 //! The custom resource definitions as files: what the derive gives, and what it cannot say.
 
+mod pod_parts;
 mod polish;
+mod rules;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;

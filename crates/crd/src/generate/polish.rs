@@ -26,10 +26,12 @@ pub(super) fn polish(crd: &mut Value, extra: &Extra) -> Result<(), String> {
             names.insert("listKind".to_owned(), json!(format!("{kind}List")));
         }
     }
+    let kind = crd["spec"]["names"]["kind"].as_str().unwrap_or_default().to_owned();
     let schema = crd
         .pointer_mut("/spec/versions/0/schema/openAPIV3Schema")
         .ok_or_else(|| "spec.versions[0].schema".to_owned())?;
     walk(schema);
+    super::rules::add(&kind, schema)?;
     for (path, key) in extra.list_maps.iter().chain(&[("status.conditions", "type")]) {
         let list = place(schema, path)?;
         list.insert("x-kubernetes-list-type".to_owned(), json!("map"));

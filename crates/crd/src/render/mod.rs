@@ -35,6 +35,7 @@ pub use jobs::{FROM_BUCKET, Jobs};
 pub use listeners::{ServicePort, external_kafka, listeners, service_name, service_ports};
 pub use metadata::{ANNOTATION_COMMON_METADATA, MetadataPatch, add_to_certificate};
 pub use mirror_sources::{ROLE_ANNOTATION, source_port};
+pub(crate) use pod::RESERVED;
 pub use security::{ca_config, certificate_hosts, public_certificate, public_secret};
 
 /// What decides the children besides the spec.

@@ -18,7 +18,7 @@ use crate::{
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-const RESERVED: [&str; 40] = [
+pub(crate) const RESERVED: [&str; 40] = [
     "listen",
     "advertise",
     "name",

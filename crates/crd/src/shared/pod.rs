@@ -52,7 +52,7 @@ pub struct PodTemplate {
     pub sidecars: Vec<PodPart>,
 }
 
-/// An object of Kubernetes' pod API. The operator validates it, because its schema would make the CRD too large for `kubectl apply`.
+/// An object of Kubernetes' pod API. The generator of the CRD adds its schema.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PodPart(pub serde_json::Value);

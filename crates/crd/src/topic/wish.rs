@@ -33,7 +33,7 @@ pub(super) fn invalid(field: &str, why: impl Into<String>) -> Refused {
 }
 
 /// Keys that have a field of their own.
-const FIELDS: [(&str, &str); 6] = [
+pub(crate) const FIELDS: [(&str, &str); 6] = [
     ("cleanup.policy", "spec.cleanupPolicy"),
     ("copies", "spec.replication.copies"),
     ("ackQuorum", "spec.replication.ackQuorum"),

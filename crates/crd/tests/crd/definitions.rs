@@ -22,6 +22,19 @@ fn files_are_up_to_date() {
     }
 }
 
+#[test]
+fn files_read_back_as_their_definitions_and_fit_kubectls_annotation() {
+    let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    for d in definitions().unwrap() {
+        let text = std::fs::read_to_string(top.join("crds").join(d.file)).unwrap();
+        assert!(serde_saphyr::from_str::<Value>(&text).unwrap() == d.object, "{}", d.file);
+        // The annotation has every anchor expanded, and escapes these characters with five more bytes.
+        let json = d.object.to_string();
+        let bytes = json.len() + 5 * json.matches(['&', '<', '>']).count();
+        assert!(bytes < 250 << 10, "{}: {bytes} bytes", d.file);
+    }
+}
+
 fn each_schema(at: &Value, path: &str, check: &mut dyn FnMut(&str, &Value)) {
     check(path, at);
     if let Some(properties) = at.get("properties").and_then(Value::as_object) {
@@ -42,7 +55,7 @@ fn schemas_are_strict() {
         let schema = &d.object["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         each_schema(schema, d.file, &mut |path, s| {
             assert!(s.get("nullable").is_none(), "{path} is nullable");
-            // The operator checks the fields of a template's pod parts.
+            // The operator checks the quantities and the legacy volumes of a template.
             let is_open = s.get("x-kubernetes-preserve-unknown-fields").is_some();
             assert!(!is_open || path.contains(".template."), "{path} keeps unknown fields");
             let spec = path.starts_with(&format!("{}.spec", d.file));

@@ -8,5 +8,6 @@ mod groups;
 mod handover;
 mod invalid;
 mod mirrors;
+mod mistakes;
 mod plan;
 mod schemas;

@@ -1,6 +1,7 @@
 //! The files that are made from the types (CRDs and their reference page), and the health scripts for Argo CD, one for each kind from one piece.
 
 mod reference;
+mod yaml;
 
 use tidemill_crd::generate::definitions;
 
@@ -54,13 +55,13 @@ pub(crate) fn all() -> Result<Vec<(String, String)>, Box<dyn std::error::Error>>
     let definitions = definitions()?;
     let mut out = vec![("docs/reference/crds.md".to_owned(), reference::page(&definitions))];
     for d in definitions {
-        out.push((format!("crds/{}", d.file), format!("{HEAD}{}", serde_saphyr::to_string(&d.object)?)));
+        out.push((format!("crds/{}", d.file), format!("{HEAD}{}", yaml::to_string(&d.object)?)));
         // Helm deletes what it installed unless told otherwise: deleting a definition deletes every object of its kind.
         let mut kept = d.object;
         kept["metadata"]["annotations"] = serde_json::json!({"helm.sh/resource-policy": "keep"});
         out.push((
             format!("charts/tidemill-crds/templates/{}", d.file),
-            format!("{HEAD}{}", serde_saphyr::to_string(&kept)?),
+            format!("{HEAD}{}", yaml::to_string(&kept)?),
         ));
     }
     out.extend(health());

@@ -11,8 +11,13 @@ This page is generated from `crates/crd` by `cargo run -p tidemill-crd --example
 All kinds are namespaced and have `apiVersion: tidemill.dev/v1alpha1`. `kubectl explain` shows the same descriptions.
 Durations use the units `ms`, `s`, `m`, `h`, `d` and `w`, such as `1h30m`. Sizes are Kubernetes quantities written as strings, such as `10Gi`.
 A field marked as required must be set whenever its parent is.
+The API server enforces the validation rules, also in a dry run. An object that already breaks one can be changed and deleted, as long as the
+fields that the rule reads stay as they are. The rules about duplicates and members of very long lists check only the first eight entries,
+and those about `spec.config` compute only values with a single unit. The operator checks the rest.
 [Conditions and Events](../ops/kubernetes/conditions.md) explains the status reasons.
 ";
+
+const POD_PARTS: [&str; 5] = ["affinity", "env", "sidecars", "volumeMounts", "volumes"];
 
 /// The whole page.
 pub(super) fn page(definitions: &[Definition]) -> String {
@@ -36,12 +41,9 @@ pub(super) fn page(definitions: &[Definition]) -> String {
         page += &format!("\n### {kind} validation rules\n\n| Field | Rule |\n| --- | --- |\n");
         let nested = fields.iter().map(|field| (field.path.as_str(), field.schema));
         for (path, schema) in [("metadata.name", schema)].into_iter().chain(nested) {
-            for rule in schema["x-kubernetes-validations"].as_array().into_iter().flatten() {
-                // A rule on the root can name the field that it is about.
-                let field = rule["fieldPath"].as_str().filter(|_| path == "metadata.name");
-                let path = field.map_or(path, |field| field.trim_start_matches('.'));
-                page += &format!("| `{path}` | {} |\n", text(&rule["message"]));
-            }
+            page += &rules(path, schema);
+            page += &rules(&format!("{path}[]"), &schema["items"]);
+            page += &rules(&format!("{path}[]"), &schema["additionalProperties"]);
         }
 
         page += &format!("\n### {kind} status\n\n| Field | Type | Description |\n| --- | --- | --- |\n");
@@ -51,6 +53,18 @@ pub(super) fn page(definitions: &[Definition]) -> String {
         }
     }
     page
+}
+
+/// The rows of the rules on one value. A rule can name the field within it that it is about.
+fn rules(path: &str, schema: &Value) -> String {
+    let row = |rule: &Value| {
+        let field = match (path, rule["fieldPath"].as_str()) {
+            ("metadata.name", Some(field)) => field.trim_start_matches('.').to_owned(),
+            (_, field) => format!("{path}{}", field.unwrap_or_default()),
+        };
+        format!("| `{field}` | {} |\n", text(&rule["message"]))
+    };
+    schema["x-kubernetes-validations"].as_array().into_iter().flatten().map(row).collect()
 }
 
 struct Field<'a> {
@@ -83,6 +97,10 @@ fn collect_fields<'a>(schema: &'a Value, prefix: &str, fields: &mut Vec<Field<'a
         let path = format!("{prefix}{name}");
         let required = schema["required"].as_array().is_some_and(|all| all.iter().any(|key| key == name));
         fields.push(Field { path: path.clone(), schema: property, required });
+        // Kubernetes documents the fields of these.
+        if prefix.ends_with(".template.") && POD_PARTS.contains(&name.as_str()) {
+            continue;
+        }
         match property.get("items") {
             Some(item) => collect_fields(item, &format!("{path}[]."), fields),
             None => collect_fields(property, &format!("{path}."), fields),
