@@ -19,6 +19,7 @@ mod health;
 mod held;
 mod jobs;
 mod kept;
+mod limited;
 mod listeners;
 mod mirror_sources;
 mod nodes;
@@ -177,8 +178,16 @@ pub fn plan(input: &Input<'_>) -> Plan {
         .and_then(|()| offload::check_unchanged(input).map_err(|why| ("ImmutableField", why)))
         .and_then(|()| mirror_sources::check_image(input).map_err(|why| ("Unsupported", why)))
     {
-        return Plan::only(Verdict::new(Outcome::Rejected, reason, why));
+        return limited::plan(input, Verdict::new(Outcome::Rejected, reason, why));
     }
+    proceed(input, false).unwrap_or_else(|e| {
+        limited::plan(input, Verdict::new(Outcome::Rejected, "InvalidSpec", e.to_string()))
+    })
+}
+
+/// Plans every part. With `is_limited`, the spec has an invalid field, so no StatefulSet will be applied and no update can run.
+fn proceed(input: &Input<'_>, is_limited: bool) -> Result<Plan, render::RenderError> {
+    let spec = &input.cluster.spec;
     let backups = input.cluster.status.as_ref().and_then(|status| status.backups.clone());
     let mut draft = Draft { backups: backups.unwrap_or_default(), ..Draft::default() };
     let quorum = bootstrap::decide(input);
@@ -199,10 +208,10 @@ pub fn plan(input: &Input<'_>) -> Plan {
     let closed_budgets = nodes::plan(input, &quorum, &mut draft);
     unschedulable::relax_spreading(input, &mut draft);
     pools::plan(input, &consent, &mut wishes, &mut draft);
-    let mut children = match children(input, &quorum, &wishes, &mut draft) {
-        Ok(children) => children,
-        Err(e) => return Plan::only(Verdict::new(Outcome::Rejected, "InvalidSpec", e.to_string())),
-    };
+    let mut children = children(input, &quorum, &wishes, &mut draft)?;
+    if is_limited {
+        limited::scale(input, &children, &mut draft);
+    }
     volumes::keep_sizes(&draft, &mut children);
     unschedulable::adjust_budgets(input, &closed_budgets, &mut children);
     let kept = kept::forms(input, &mut children);
@@ -215,10 +224,12 @@ pub fn plan(input: &Input<'_>) -> Plan {
     draft.conditions.push(health::condition(input));
     draft.conditions.extend(health::spread(input));
     offload::report(input, &mut draft);
-    rolling::plan(input, &consent, &quorum, &kept, &mut draft);
+    if !is_limited {
+        rolling::plan(input, &consent, &quorum, &kept, &mut draft);
+    }
     refusals::report(input, &mut draft);
     security::report(input, wishes.protection, &mut draft);
-    finish(input, &wishes, &consent, &quorum, draft)
+    Ok(finish(input, &wishes, &consent, &quorum, draft))
 }
 
 fn children(

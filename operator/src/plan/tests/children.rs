@@ -108,7 +108,7 @@ fn rule_16_pods_keep_their_form_until_a_change_restarts_them() {
     assert_eq!(child(&w, "StatefulSet", SET).unwrap()["spec"]["template"], live["spec"]["template"]);
     w.cluster.spec.config.insert("broker.roll-bytes".into(), "1048576".into());
     assert_eq!(child(&w, "StatefulSet", SET).unwrap()["spec"]["template"], live["spec"]["template"]);
-    w.cluster.spec.config.insert("bookie.fsync-delay-us".into(), "100".into());
+    w.cluster.spec.config.insert("bookie.gc-pass-ms".into(), "100".into());
     let opted_in = child(&w, "StatefulSet", SET).unwrap();
     assert_eq!(opted_in["spec"]["template"]["spec"]["containers"][0]["livenessProbe"]["periodSeconds"], 10);
     w.cluster.spec.config.clear();
@@ -159,7 +159,8 @@ fn rule_13_the_operator_judges_again_what_the_schema_refuses() {
         change(&mut w);
         let (_, why) = w.stalled();
         assert!(why.contains(what), "{why}");
-        assert!(w.plan().actions.is_empty());
+        assert!(w.applied("StatefulSet").is_empty() && w.applied("Service").is_empty());
+        assert_eq!(w.deeds(), []);
     };
     refused(|w| w.cluster.spec.meta.replicas = 2, "1, 3 or 5");
     refused(|w| w.cluster.spec.bookie_pools.clear(), "at least one");

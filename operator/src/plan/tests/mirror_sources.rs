@@ -147,7 +147,8 @@ fn an_image_without_mirrors_gets_no_source_until_it_is_upgraded() {
 
     let mut w = running(14);
     let (reason, message) = w.stalled();
-    assert_eq!((reason.as_str(), w.plan().actions.len()), ("Unsupported", 0));
+    assert_eq!((reason.as_str(), w.applied("StatefulSet").len()), ("Unsupported", 0));
+    assert_eq!(w.deeds(), []);
     assert!(message.starts_with("spec.mirrorSources: image tidemill:"), "{message}");
     // The refusal outlasts a restart of the quorum.
     let conditions = w.plan().verdict.conditions();

@@ -10,6 +10,7 @@ mod gateway;
 mod growth;
 mod health;
 mod held;
+mod limited;
 mod listeners;
 mod mirror_sources;
 mod node_world;

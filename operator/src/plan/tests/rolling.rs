@@ -117,7 +117,7 @@ fn approval_names_the_goal_and_stays_valid_while_it_is_reached() {
     updated(&mut w, "c-meta");
     assert_eq!(w.plan().status.unwrap().plan.unwrap().hash, hash);
     assert_eq!(w.replaced(), ["c-bookie-hot-2"]);
-    w.cluster.spec.config.insert("broker.roll-ms".into(), "1".into());
+    w.cluster.spec.config.insert("broker.roll-ms".into(), "1h".into());
     assert_eq!(w.replaced(), Vec::<String>::new(), "another goal needs another approval");
 }
 
