@@ -53,6 +53,7 @@ pub(super) fn plan(input: &Input<'_>, verdict: Verdict) -> Plan {
 /// Removes what is invalid, and what only the servers' templates need. Returns whether the backups' pods lose something by that.
 fn remove_invalid(input: &Input<'_>, spec: &mut ClusterSpec) -> bool {
     spec.config.clear();
+    spec.common_metadata = spec.common_metadata.without_invalid();
     spec.meta.template = None;
     spec.brokers.template = None;
     spec.bookie_pools.iter_mut().for_each(|pool| pool.template = None);
@@ -111,6 +112,8 @@ fn is_unaffected(input: &Input<'_>, action: &Action) -> bool {
         }
         // The set could not be created again.
         Action::OrphanSet { .. } => false,
+        // It would remove a label whose new value is invalid.
+        Action::LabelClaim { .. } => input.cluster.spec.common_metadata.check().is_ok(),
         // The data may be meant for a new pool, which cannot be created yet.
         Action::Drain { .. } => {
             input.cluster.spec.bookie_pools.iter().all(|pool| {
