@@ -35,6 +35,7 @@ mod space;
 mod start;
 mod tasks;
 mod touch;
+mod waits;
 
 pub use boot::word;
 pub use config::BookieConfig;

@@ -2,11 +2,13 @@
 
 use std::collections::HashMap;
 
-use tidemill_storage::{Completion, Engine, WriteOutcome};
+use tidemill_storage::{Engine, WriteOutcome};
 use tidemill_types::{BookieId, LedgerId, LedgerState};
-use tokio::sync::oneshot;
 
-use crate::records::{NoAnswer, PAGE, Records, all_ledgers_of};
+use crate::{
+    records::{NoAnswer, PAGE, Records, all_ledgers_of},
+    waits,
+};
 
 /// R15, boot into limbo: every ledger that is not CLOSED and names this uuid in its last fragment. The quorum's state is
 /// limbo by now, so nothing new names it while this lists.
@@ -71,12 +73,7 @@ pub(crate) fn held(engine: &Engine) -> Vec<LedgerId> {
 
 async fn fence_all(engine: &Engine, ledgers: Vec<LedgerId>) -> Result<(), NoAnswer> {
     for part in ledgers.chunks(PAGE as usize) {
-        let (tx, rx) = oneshot::channel();
-        let done = Completion::new(move |outcome| {
-            let _gone = tx.send(outcome);
-        });
-        engine.fence_all_of(part, done);
-        match rx.await {
+        match waits::answer(|done| engine.fence_all_of(part, done)).await {
             Ok(WriteOutcome::Ok) => {}
             other => return Err(NoAnswer(format!("fences are not durable yet: {other:?}"))),
         }

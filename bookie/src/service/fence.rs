@@ -2,28 +2,18 @@
 
 use futures::future::join_all;
 use tidemill_proto::bookie::{Code, FenceResult};
-use tidemill_storage::Completion;
 use tidemill_types::{EntryId, LedgerId};
-use tokio::sync::oneshot;
 
 use crate::{
     codes,
     shared::{Core, Serving},
+    waits,
 };
 
 /// Fences one ledger; answers when the fence and every add accepted before are durable and indexed. Never a negative.
 pub(super) async fn one(core: &Core, serving: &Serving, ledger: LedgerId) -> (Code, EntryId) {
     core.counters.fences.inc();
-    let (tx, rx) = oneshot::channel();
-    serving.engine.fence(
-        ledger,
-        Completion::new(move |outcome| {
-            // Nobody waits any more: the caller is gone, the fence stands.
-            let _gone = tx.send(outcome);
-        }),
-    );
-    // A completion that is never called belongs to an engine that stopped: nothing is known.
-    codes::fence(rx.await.ok())
+    codes::fence(waits::answer(|done| serving.engine.fence(ledger, done)).await.ok())
 }
 
 /// Fences all of these at once: they share commit groups.

@@ -1,13 +1,13 @@
 //! Reading and writing LACs.
 
 use tidemill_proto::bookie::{Code, ReadLacResponse, WriteLacRequest};
-use tidemill_storage::{Completion, LacOutcome};
+use tidemill_storage::LacOutcome;
 use tidemill_types::{EntryId, LedgerId};
-use tokio::sync::oneshot;
 
 use crate::{
     codes,
     shared::{Core, Serving},
+    waits,
 };
 
 /// The highest LAC that is stored.
@@ -30,10 +30,5 @@ pub(super) async fn write(core: &Core, r: &WriteLacRequest) -> Code {
         return Code::Invalid;
     }
     let ledger = LedgerId(r.ledger);
-    let (tx, rx) = oneshot::channel();
-    let done = Completion::new(move |outcome| {
-        let _gone = tx.send(outcome);
-    });
-    serving.engine.write_lac(ledger, EntryId(r.lac), done);
-    codes::write(rx.await.ok())
+    codes::write(waits::answer(|done| serving.engine.write_lac(ledger, EntryId(r.lac), done)).await.ok())
 }

@@ -1,20 +1,19 @@
 //! What is held.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use tidemill_proto::bookie::{
     Code, HeldLedger, ListLedgersRequest, ListLedgersResponse, ListRangesRequest, ListRangesResponse, Range,
 };
-use tidemill_storage::{Engine, LedgerSummary, RangesOutcome, UnknownReason};
+use tidemill_storage::{Engine, LedgerSummary, RangesOutcome};
 use tidemill_types::{EntryRange, LedgerId};
 
-use crate::shared::Serving;
+use crate::{shared::Serving, waits};
 
 /// Most ledgers of a call.
 const MAX_LEDGERS: u32 = 10_000;
-/// A collection of the ledger that is listed is waited for so many times so long (R20), then the answer is unknown.
+/// A collection of the ledger that is listed is waited for (R20), for up to a second. Then the answer is unknown.
 const COLLECT_TRIES: u32 = 50;
-const COLLECT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Ledgers held, in order of id.
 pub(super) async fn ledgers(serving: &Arc<Serving>, r: &ListLedgersRequest) -> ListLedgersResponse {
@@ -51,23 +50,13 @@ pub(super) async fn ranges(serving: &Arc<Serving>, r: &ListRangesRequest) -> Lis
     if r.first < 0 || r.last < r.first {
         return ListRangesResponse { code: Code::Invalid.into(), ranges: Vec::new() };
     }
-    let ledger = LedgerId(r.ledger);
-    for _ in 0..COLLECT_TRIES {
-        let engine = serving.engine.clone();
-        let outcome = tidemill_runtime::work::blocking(move || engine.ranges(ledger)).await;
-        match outcome {
-            Ok(RangesOutcome::Unknown(UnknownReason::Collecting)) => tokio::time::sleep(COLLECT_PAUSE).await,
-            Ok(RangesOutcome::Ranges { ranges, complete }) => {
-                let code = if complete { Code::Ok } else { Code::Unknown };
-                return ListRangesResponse { code: code.into(), ranges: clip(&ranges, r.first, r.last) };
-            }
-            Ok(RangesOutcome::NoSuchLedger) => {
-                return ListRangesResponse { code: Code::NoSuchLedger.into(), ranges: Vec::new() };
-            }
-            Ok(RangesOutcome::Unknown(_)) | Err(_) => break,
-        }
-    }
-    ListRangesResponse { code: Code::Unknown.into(), ranges: Vec::new() }
+    let (code, ranges) = match waits::ranges(&serving.engine, LedgerId(r.ledger), COLLECT_TRIES).await {
+        Some(RangesOutcome::Ranges { ranges, complete: true }) => (Code::Ok, ranges),
+        Some(RangesOutcome::Ranges { ranges, complete: false }) => (Code::Unknown, ranges),
+        Some(RangesOutcome::NoSuchLedger) => (Code::NoSuchLedger, Vec::new()),
+        Some(RangesOutcome::Unknown(_)) | None => (Code::Unknown, Vec::new()),
+    };
+    ListRangesResponse { code: code.into(), ranges: clip(&ranges, r.first, r.last) }
 }
 
 fn clip(ranges: &[EntryRange], first: i64, last: i64) -> Vec<Range> {

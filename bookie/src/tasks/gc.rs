@@ -7,9 +7,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use tidemill_meta_client::{MetaClient, Session};
-use tidemill_storage::{Completion, WriteOutcome};
+use tidemill_storage::WriteOutcome;
 use tidemill_types::{LedgerId, SessionId, restore::RestoreRecord};
-use tokio::sync::oneshot;
 
 use crate::{
     boot::duties,
@@ -18,6 +17,7 @@ use crate::{
     records::{NoAnswer, Records, all_ledgers_of},
     shared::{Core, Serving},
     space::is_short_of_space,
+    waits,
 };
 
 /// Time between passes while a disk is nearly full or many ledgers are created. Deleting a ledger takes up to three passes, and it
@@ -196,11 +196,7 @@ impl Gc {
             tracing::debug!(target: "tidemill_rare", "collection stopped under the lock");
             return Ok(false);
         }
-        let (tx, rx) = oneshot::channel();
-        guard.commit(Completion::new(move |outcome| {
-            let _gone = tx.send(outcome);
-        }));
-        let is_deleted = matches!(rx.await, Ok(WriteOutcome::Ok));
+        let is_deleted = matches!(waits::answer(|done| guard.commit(done)).await, Ok(WriteOutcome::Ok));
         if is_deleted {
             // At once: what the quorum said about it before does not count any more (R27).
             self.serving.touches.forget(ledger);

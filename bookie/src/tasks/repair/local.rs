@@ -10,33 +10,26 @@ use tidemill_types::{Entry, LedgerId};
 use crate::{
     service,
     shared::{Core, Serving},
+    waits,
 };
 
 /// A collection of the ledger that is listed is waited for (R20), for up to a minute.
 const COLLECT_TRIES: u32 = 3_000;
-const COLLECT_PAUSE: Duration = Duration::from_millis(20);
 /// A full queue is waited for, for up to two minutes: giving up makes another bookie copy the whole ledger again.
 const ADD_TRIES: u32 = 1_200;
 const ADD_PAUSE: Duration = Duration::from_millis(100);
 
 /// What is held of a ledger.
 pub(super) async fn held(engine: &Engine, ledger: LedgerId) -> Held {
-    for _ in 0..COLLECT_TRIES {
-        let engine = engine.clone();
-        match tidemill_runtime::work::blocking(move || engine.ranges(ledger)).await {
-            Ok(RangesOutcome::Unknown(UnknownReason::Collecting)) => tokio::time::sleep(COLLECT_PAUSE).await,
-            Ok(RangesOutcome::Ranges { ranges, complete }) => return Held::Ranges { ranges, complete },
-            Ok(RangesOutcome::NoSuchLedger) => {
-                return Held::Ranges { ranges: Vec::new(), complete: true };
-            }
-            // In limbo an unknown ledger is not denied; here it is to be filled up.
-            Ok(RangesOutcome::Unknown(UnknownReason::Limbo)) => {
-                return Held::Ranges { ranges: Vec::new(), complete: false };
-            }
-            Ok(RangesOutcome::Unknown(_)) | Err(_) => break,
+    match waits::ranges(engine, ledger, COLLECT_TRIES).await {
+        Some(RangesOutcome::Ranges { ranges, complete }) => Held::Ranges { ranges, complete },
+        Some(RangesOutcome::NoSuchLedger) => Held::Ranges { ranges: Vec::new(), complete: true },
+        // In limbo an unknown ledger is not denied; here it is to be filled up.
+        Some(RangesOutcome::Unknown(UnknownReason::Limbo)) => {
+            Held::Ranges { ranges: Vec::new(), complete: false }
         }
+        Some(RangesOutcome::Unknown(_)) | None => Held::Unknown,
     }
-    Held::Unknown
 }
 
 /// Recovery adds of the very bytes (R12); durable when the answer is Ok.
