@@ -24,10 +24,7 @@
 //!          └──► nothing held / not proven
 //! ```
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::{self, Display},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_types::{
     BookieId, BookieState, ClusterId, Incarnation, LedgerId, LedgerRecord, LedgerState, SessionId,
@@ -100,27 +97,20 @@ pub struct Facts {
 }
 
 /// Why an empty listing is not taken for true.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unproven {
     /// The quorum is of another cluster, or of none.
+    #[error("the quorum belongs to another cluster")]
     OtherCluster,
     /// The quorum does not know this boot and its session, or there is no session.
+    #[error("the quorum does not know this bookie's current boot and session")]
     NoSession,
     /// This bookie is in limbo, here or in the quorum.
+    #[error("the bookie is in limbo")]
     Limbo,
     /// The quorum has not handed out this ledger.
+    #[error("the quorum never created ledger {0}, which is stored here")]
     NotHandedOut(LedgerId),
-}
-
-impl Display for Unproven {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OtherCluster => f.write_str("the quorum belongs to another cluster"),
-            Self::NoSession => f.write_str("the quorum does not know this bookie's current boot and session"),
-            Self::Limbo => f.write_str("the bookie is in limbo"),
-            Self::NotHandedOut(l) => write!(f, "the quorum never created ledger {l}, which is stored here"),
-        }
-    }
 }
 
 /// What a pass does.

@@ -13,13 +13,8 @@ use tidemill_storage::Histogram;
 use crate::shared::Core;
 
 /// Reads a bookie's engine as long as the bookie is there.
+#[derive(Debug)]
 pub(crate) struct EngineCollector(pub(crate) Weak<Core>);
-
-impl fmt::Debug for EngineCollector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("EngineCollector")
-    }
-}
 
 impl Collector for EngineCollector {
     fn encode(&self, mut e: DescriptorEncoder<'_>) -> fmt::Result {

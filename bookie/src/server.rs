@@ -64,7 +64,7 @@ pub(crate) async fn build(core: &Arc<Core>) -> Result<(Routes, ServingSwitch), B
 }
 
 /// Serves until `stop`, then lets the streams end by themselves for a while; at once when the process cannot go on.
-pub(crate) async fn serve(router: Routes, listener: Listener, core: &Arc<Core>, stop: CancellationToken) {
+pub(crate) async fn serve(router: Routes, listener: Listener, core: Arc<Core>, stop: CancellationToken) {
     let (adds, reads) = (core.config.connection_add_bytes, core.config.read_in_flight_bytes);
     let cut = CancellationToken::new();
     let cutting = cut.clone();

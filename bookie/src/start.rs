@@ -12,7 +12,6 @@ use tidemill_runtime::{
 use tidemill_storage::Scanned;
 use tidemill_types::BookieId;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 
 use crate::{
     boot::{self, Booted, Ended},
@@ -96,9 +95,8 @@ pub fn start_on<'a>(
         let addr = listener.local_addr();
         let (router, switch) = server::build(&core).await?;
         // Served from the beginning, so that brokers hear "not ready" and tools see who is there.
-        let server = Server { router, listener, switch };
         let serving = CancellationToken::new();
-        let (server_task, switch) = server.run(&core, &serving);
+        let server_task = tokio::spawn(server::serve(router, listener, core.clone(), serving.clone()));
         core.sup.health().waits_for(&core.health_key("boot"), "the bookie is starting");
         let scanned = match boot::scan(disk, clock.clone(), &core, part.clone()).await {
             Ok(scanned) => scanned,
@@ -128,20 +126,6 @@ pub fn start_on<'a>(
         });
         Ok(handle)
     })
-}
-
-struct Server {
-    router: Routes,
-    listener: net::Listener,
-    switch: ServingSwitch,
-}
-
-impl Server {
-    fn run(self, core: &Arc<Core>, stop: &CancellationToken) -> (tokio::task::JoinHandle<()>, ServingSwitch) {
-        let (core, stop) = (core.clone(), stop.clone());
-        let task = async move { server::serve(self.router, self.listener, &core, stop).await };
-        (tokio::spawn(task), self.switch)
-    }
 }
 
 /// From the boot to the end.
