@@ -253,6 +253,36 @@ impl Coordinator {
         }
     }
 
+    /// Fails if the group does not exist and there is no room for another.
+    pub(crate) fn check_room(&self, name: &GroupName) -> Result<(), GroupError> {
+        let max = self.settings.max_groups;
+        if self.groups.len() >= max && !self.groups.contains_key(name) {
+            return Err(GroupError::TooMany { what: "groups", max });
+        }
+        Ok(())
+    }
+
+    /// The group, which is created without members if necessary, and the topics. The group notes the topics of `offsets`. If it is
+    /// new or has changed, its record is added to `records`.
+    pub(crate) fn group_to_write(
+        &mut self,
+        name: &GroupName,
+        offsets: &[(PartitionId, Committed)],
+        now: Now,
+        records: &mut Vec<Record>,
+    ) -> (&mut Group, &Topics) {
+        let config = self.config_of(name).cloned();
+        let first = !self.groups.contains_key(name);
+        let g = self.groups.entry(name.clone()).or_insert_with(|| Group { config, ..Group::default() });
+        if first {
+            g.state.empty_since_ms = Some(now.wall_ms);
+        }
+        if crate::settle::note_topics(g, &self.topics, offsets) || first {
+            records.push(Record::group(name, &g.state));
+        }
+        (g, &self.topics)
+    }
+
     /// Changes a group that exists, then makes its target, epoch and grants follow; the differences come back as records.
     pub(crate) fn edit(
         &mut self,

@@ -62,7 +62,7 @@ pub enum GroupError {
     },
     /// A request of a classic member does not fit the group.
     #[error(transparent)]
-    Classic(crate::classic::ClassicError),
+    Classic(#[from] crate::classic::ClassicError),
     /// A field outside what is allowed.
     #[error("{field}: {why}")]
     Invalid {

@@ -75,16 +75,12 @@ impl Coordinator {
             self.classic_member(who)?;
             Some(who.member.clone())
         };
-        let (max_groups, max_members) = (self.settings.max_groups, self.settings.max_members);
-        match group {
-            None if self.groups.len() >= max_groups => {
-                return Err(GroupError::TooMany { what: "groups", max: max_groups });
-            }
-            Some(g) if previous.is_none() && g.state.members.len() >= max_members => {
-                return Err(GroupError::TooMany { what: "members in a group", max: max_members });
-            }
-            _ => check_fit(group, join, previous.as_ref())?,
+        self.check_room(&who.group)?;
+        let max = self.settings.max_members;
+        if previous.is_none() && group.is_some_and(|g| g.state.members.len() >= max) {
+            return Err(GroupError::TooMany { what: "members in a group", max });
         }
+        check_fit(group, join, previous.as_ref())?;
         if join.is_new && join.confirm_id && who.instance.is_none() {
             if self.issued_ids.len() >= MAX_ISSUED_IDS {
                 self.issued_ids.retain(|_, expires| *expires > now.mono);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use tidemill_types::{GroupName, PartitionId, TopicName};
 
-use crate::{GroupError, MemberId};
+use crate::MemberId;
 
 /// The stage of a classic group's rebalance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -170,10 +170,4 @@ pub enum ClassicError {
     /// See [`ClassicJoin::confirm_id`].
     #[error("join again with the member id")]
     MemberIdRequired,
-}
-
-impl From<ClassicError> for GroupError {
-    fn from(e: ClassicError) -> Self {
-        Self::Classic(e)
-    }
 }

@@ -3,8 +3,8 @@
 use tidemill_types::PartitionId;
 
 use crate::{
-    Commit, CommitDone, CommitOrder, Committed, Coordinator, Effects, Group, GroupError, Member, Now,
-    Outcome, Rules, Topics, log::Record, settle,
+    Commit, CommitDone, CommitOrder, Committed, Coordinator, Effects, GroupError, Member, Now, Outcome,
+    Rules, Topics, log::Record,
 };
 
 use super::heartbeat::check_epoch;
@@ -32,16 +32,9 @@ impl Coordinator {
         }
         let (max, rules) = (self.settings.max_metadata, self.settings.rules);
         let name = commit.group;
-        let config = self.config_of(&name).cloned();
-        let first = !self.groups.contains_key(&name);
-        let g = self.groups.entry(name.clone()).or_insert_with(|| Group { config, ..Group::default() });
         let mut records = Vec::with_capacity(commit.offsets.len() + 1);
-        if first {
-            g.state.empty_since_ms = Some(now.wall_ms);
-        }
-        if (commit.member.is_none() && settle::note_topics(g, &self.topics, &commit.offsets)) || first {
-            records.push(Record::group(&name, &g.state));
-        }
+        let noted = if commit.member.is_none() { commit.offsets.as_slice() } else { &[] };
+        let (g, topics) = self.group_to_write(&name, noted, now, &mut records);
         let mut answer = Vec::with_capacity(commit.offsets.len());
         for (p, mut c) in commit.offsets {
             c.commit_ms = now.wall_ms;
@@ -59,7 +52,7 @@ impl Coordinator {
                         Err(_) if any_partition && is_current(m, *epoch) => Ok(0),
                         // Kafka's commits name their topic, so the old topic's offsets arrive under the new one's id. A member
                         // that is told that its epoch is stale would retry them instead of finishing the revocation.
-                        Err(_) if any_partition && revokes_deleted_topic(m, &self.topics) => {
+                        Err(_) if any_partition && revokes_deleted_topic(m, topics) => {
                             Err(GroupError::TopicDeleted)
                         }
                         granted => granted,
@@ -89,11 +82,7 @@ impl Coordinator {
             (None, Some(g)) if !g.state.members.is_empty() => {
                 Err(GroupError::NotEmpty { members: g.state.members.len() })
             }
-            (None, Some(_)) => Ok(()),
-            (None, None) if self.groups.len() >= self.settings.max_groups => {
-                Err(GroupError::TooMany { what: "groups", max: self.settings.max_groups })
-            }
-            (None, None) => Ok(()),
+            (None, _) => self.check_room(&commit.group),
             (Some(_), None) => Err(GroupError::UnknownGroup),
             (Some((id, epoch)), Some(g)) => check_epoch(
                 g.state.members.get(id).ok_or(GroupError::UnknownMember)?,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use tidemill_types::{GroupName, PartitionId, TopicId};
 
-use crate::{Committed, Coordinator, Effects, Group, Now, log::Record, settle};
+use crate::{Committed, Coordinator, Effects, Now, log::Record};
 
 /// Why a group is left before the source's offset in a partition. The order of the variants is a format between brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ impl Coordinator {
     ) -> (Effects, Vec<(PartitionId, NotCopied)>) {
         let state = self.group(name);
         let is_in_use = state.is_some_and(|g| !g.members.is_empty() || !g.staged.is_empty());
-        let has_room = state.is_some() || self.groups.len() < self.settings.max_groups;
+        let has_room = self.check_room(name).is_ok();
         let (mut changed, mut behind) = (Vec::new(), Vec::new());
         for (p, source) in offsets {
             let old = state.and_then(|g| g.offsets.get(&p));
@@ -61,14 +61,7 @@ impl Coordinator {
         if changed.is_empty() {
             return (effects, behind);
         }
-        let (first, config) = (state.is_none(), self.config_of(name).cloned());
-        let g = self.groups.entry(name.clone()).or_insert_with(|| Group { config, ..Group::default() });
-        if first {
-            g.state.empty_since_ms = Some(now.wall_ms);
-        }
-        if settle::note_topics(g, &self.topics, &changed) || first {
-            effects.records.push(Record::group(name, &g.state));
-        }
+        let (g, _) = self.group_to_write(name, &changed, now, &mut effects.records);
         for (p, c) in changed {
             effects.records.push(Record::offset(name, p, Some(&c)));
             g.state.offsets.insert(p, c);

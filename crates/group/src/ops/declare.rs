@@ -3,8 +3,7 @@
 use tidemill_types::Claim;
 
 use crate::{
-    Coordinator, Declaration, Declare, Effects, Group, GroupError, Now, Outcome, Release, Released,
-    log::Record,
+    Coordinator, Declaration, Declare, Effects, GroupError, Now, Outcome, Release, Released, log::Record,
 };
 
 /// Longest uid and owner of a claim, bytes.
@@ -22,14 +21,8 @@ impl Coordinator {
             return Outcome::refused(e);
         }
         let name = d.group;
-        let config = self.config_of(&name).cloned();
-        let first = !self.groups.contains_key(&name);
-        let g = self.groups.entry(name.clone()).or_insert_with(|| Group { config, ..Group::default() });
         let mut records = Vec::new();
-        if first {
-            g.state.empty_since_ms = Some(now.wall_ms);
-            records.push(Record::group(&name, &g.state));
-        }
+        let (g, _) = self.group_to_write(&name, &[], now, &mut records);
         let old = &g.state.declared;
         let new = Declaration { claim: Some(d.claim), topics: d.topics, resets: old.resets.clone() };
         let changed = new != *old;
@@ -49,11 +42,7 @@ impl Coordinator {
         if d.topics.len() > self.settings.max_topics {
             return Err(GroupError::TooMany { what: "topics", max: self.settings.max_topics });
         }
-        let Some(g) = self.groups.get(&d.group) else {
-            let max = self.settings.max_groups;
-            let room = self.groups.len() < max;
-            return room.then_some(()).ok_or(GroupError::TooMany { what: "groups", max });
-        };
+        let Some(g) = self.groups.get(&d.group) else { return self.check_room(&d.group) };
         let may = |holder: &Claim| {
             holder.uid == d.claim.uid
                 || holder.owner == d.claim.owner

@@ -46,15 +46,11 @@ impl Coordinator {
                 return Outcome::refused(GroupError::MemberInUse);
             }
         }
-        if !self.groups.contains_key(&name) {
-            if self.groups.len() >= self.settings.max_groups {
-                let max = self.settings.max_groups;
-                return Outcome::refused(GroupError::TooMany { what: "groups", max });
-            }
-            let config = self.config_of(&name).cloned();
-            self.groups.insert(name.clone(), Group { config, ..Group::default() });
+        if let Err(e) = self.check_room(&name) {
+            return Outcome::refused(e);
         }
-        let Some(g) = self.groups.get(&name) else { return Outcome::refused(GroupError::UnknownGroup) };
+        let config = self.config_of(&name).cloned();
+        let g = self.groups.entry(name.clone()).or_insert_with(|| Group { config, ..Group::default() });
         let before = match &join.instance {
             Some(instance) => match predecessor(g, instance, &id) {
                 Ok(found) => found,

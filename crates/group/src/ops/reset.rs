@@ -32,19 +32,11 @@ impl Coordinator {
                 settle::remove(g, id, dirty);
             }
         });
-        let config = self.config_of(&name).cloned();
-        let first = !self.groups.contains_key(&name);
-        let g = self.groups.entry(name.clone()).or_insert_with(|| Group { config, ..Group::default() });
-        if first {
-            g.state.empty_since_ms = Some(now.wall_ms);
-        }
-        if settle::note_topics(g, &self.topics, &r.set) || first {
-            effects.records.push(Record::group(&name, &g.state));
-        }
+        let (g, topics) = self.group_to_write(&name, &r.set, now, &mut effects.records);
         for (p, mut c) in r.set {
             c.commit_ms = now.wall_ms;
             // Both regions may share a manifest, and the source has carried its reset out as well.
-            c.copied |= r.once.is_some() && self.topics.is_mirrored(p.topic);
+            c.copied |= r.once.is_some() && topics.is_mirrored(p.topic);
             effects.records.push(Record::offset(&name, p, Some(&c)));
             g.state.offsets.insert(p, c);
         }
@@ -90,10 +82,7 @@ impl Coordinator {
             Some(g) if !g.state.members.is_empty() && !r.evict => {
                 Err(GroupError::NotEmpty { members: g.state.members.len() })
             }
-            None if self.groups.len() >= self.settings.max_groups => {
-                Err(GroupError::TooMany { what: "groups", max: self.settings.max_groups })
-            }
-            _ => Ok(()),
+            _ => self.check_room(&r.group),
         }
     }
 }

@@ -7,9 +7,8 @@ use tidemill_types::{GroupName, PartitionId};
 
 use super::commit::{grant, is_current};
 use crate::{
-    Commit, Coordinator, Effects, Group, GroupError, Now, Outcome, Staged,
+    Commit, Coordinator, Effects, GroupError, Now, Outcome, Staged,
     log::{Key, Record, Value},
-    settle,
 };
 
 /// Guards that a coordinator keeps. Forgetting one only makes its request start again.
@@ -89,16 +88,10 @@ impl Coordinator {
             let allowed = format!("at most {MAX_STAGED_BYTES} bytes for one group in one transaction");
             return Outcome::refused(GroupError::invalid("offsets", allowed));
         }
-        let config = self.config_of(&name).cloned();
-        let first = !self.groups.contains_key(&name);
-        let g = self.groups.entry(name.clone()).or_insert_with(|| Group { config, ..Group::default() });
-        if first {
-            g.state.empty_since_ms = Some(now.wall_ms);
-        }
         let mut records = Vec::new();
-        if (g.state.members.is_empty() && settle::note_topics(g, &self.topics, &commit.offsets)) || first {
-            records.push(Record::group(&name, &g.state));
-        }
+        let is_empty = self.group(&name).is_none_or(|g| g.members.is_empty());
+        let noted = if is_empty { commit.offsets.as_slice() } else { &[] };
+        let (g, _) = self.group_to_write(&name, noted, now, &mut records);
         records.push(Record::staged(&name, producer_id, Some(&staged)));
         g.state.staged.insert(producer_id, staged);
         Outcome { effects: Effects { records, ..Effects::default() }, answer: Ok(true) }
