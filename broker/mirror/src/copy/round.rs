@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use futures::future::join_all;
 use tidemill_broker_core::ResponseCharge;
 use tidemill_kafka_wire::{
-    ApiKey, Code,
+    ApiKey,
     messages::{FetchResponse, MetadataResponse},
 };
 use tidemill_types::Offset;
@@ -248,9 +248,7 @@ async fn compare(
     let version = connection.version(ApiKey::Fetch, FETCH_BY_ID - 1)?;
     let request = requests::fetch(&items, version, COMPARED_BYTES, Duration::ZERO);
     let (response, _charge) = connection.call_in(version, &request).await?;
-    if response.error != Code::NONE {
-        return Err(SourceError::Rejected { api: ApiKey::Fetch, code: response.error });
-    }
+    SourceError::check(ApiKey::Fetch, response.error)?;
     let (found, throttle, now) = (requests::fetched(&response), throttle_of(&response), Instant::now());
     for (place, (item, last)) in items.iter().zip(records).enumerate() {
         let follower = &mut item.partition.state().follower;
@@ -294,9 +292,7 @@ async fn fetch(
     let max_bytes = context.rate.lock().fetch_bytes();
     let (request, sent) = (requests::fetch(items, version, max_bytes, max_wait), Instant::now());
     let (response, charge) = connection.call_in(version, &request).await?;
-    if response.error != Code::NONE {
-        return Err(SourceError::Rejected { api: ApiKey::Fetch, code: response.error });
-    }
+    SourceError::check(ApiKey::Fetch, response.error)?;
     let bytes = record_bytes(&response);
     context.rate.lock().charge(bytes, sent);
     context.metrics.fetches.inc();

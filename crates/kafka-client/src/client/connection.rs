@@ -4,8 +4,7 @@ use std::{fmt::Display, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tidemill_kafka_wire::{
-    ApiKey, Code, Request, RequestHeader, Wire, decode_response, encode_request_with,
-    messages::ApiVersionsRequest,
+    ApiKey, Request, RequestHeader, Wire, decode_response, encode_request_with, messages::ApiVersionsRequest,
 };
 use tidemill_memory::{Charge, Pool};
 use tidemill_runtime::{
@@ -88,9 +87,7 @@ impl Connection {
         };
         // Every broker understands version 0.
         let (offered, _) = connection.call_in(0, &ApiVersionsRequest::default()).await?;
-        if offered.error != Code::NONE {
-            return Err(SourceError::Rejected { api: ApiKey::ApiVersions, code: offered.error });
-        }
+        SourceError::check(ApiKey::ApiVersions, offered.error)?;
         connection.versions = Versions(offered.apis);
         connection.versions.check_age()?;
         Ok(connection)

@@ -39,6 +39,11 @@ pub enum SourceError {
 }
 
 impl SourceError {
+    /// Fails with [`Self::Rejected`] unless the response to `api` has the code `NONE`.
+    pub fn check(api: ApiKey, code: Code) -> Result<(), Self> {
+        if code == Code::NONE { Ok(()) } else { Err(Self::Rejected { api, code }) }
+    }
+
     /// Whether another broker might respond.
     pub(super) fn is_network(&self) -> bool {
         matches!(self, Self::Connect { .. } | Self::Broken { .. })

@@ -91,9 +91,7 @@ async fn of_broker(
     wanted: &Wanted<'_>,
 ) -> Result<Found, SourceError> {
     let listed = pool.call(broker, &ListGroupsRequest::default()).await?;
-    if listed.error != Code::NONE {
-        return Err(SourceError::Rejected { api: ApiKey::ListGroups, code: listed.error });
-    }
+    SourceError::check(ApiKey::ListGroups, listed.error)?;
     let (mut found, stateless) = select(listed.groups, filter);
     for chunk in stateless.chunks(GROUPS_PER_REQUEST) {
         let request = DescribeGroupsRequest { groups: chunk.to_vec(), ..Default::default() };

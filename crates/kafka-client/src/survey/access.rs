@@ -11,7 +11,7 @@ use tidemill_kafka_wire::{
 };
 use tidemill_types::user::Password;
 
-use super::{PasswordCheck, Survey, accepted};
+use super::{PasswordCheck, Survey};
 use crate::client::{SourceError, SourceFailure};
 
 /// Who may do what at a source.
@@ -83,7 +83,7 @@ impl Survey {
             ..Default::default()
         };
         let response = self.pool.call_any(&all).await?;
-        accepted(ApiKey::DescribeAcls, response.error)?;
+        SourceError::check(ApiKey::DescribeAcls, response.error)?;
         let mut acls = Vec::new();
         for resource in response.resources {
             acls.extend(resource.acls.into_iter().map(|acl| NewAcl {
@@ -101,7 +101,7 @@ impl Survey {
 
     async fn quotas(&self) -> Result<Vec<DescribedQuotas>, SourceError> {
         let response = self.pool.call_any(&DescribeClientQuotasRequest::default()).await?;
-        accepted(ApiKey::DescribeClientQuotas, response.error)?;
+        SourceError::check(ApiKey::DescribeClientQuotas, response.error)?;
         Ok(response.entries.unwrap_or_default())
     }
 
@@ -109,7 +109,7 @@ impl Survey {
         // Null also means all users, but Kafka 4.4 sends no response when it refuses that form.
         let all = DescribeUserScramCredentialsRequest { users: Some(Vec::new()) };
         let response = self.pool.call_any(&all).await?;
-        accepted(ApiKey::DescribeUserScramCredentials, response.error)?;
+        SourceError::check(ApiKey::DescribeUserScramCredentials, response.error)?;
         Ok(response.users.into_iter().map(|user| user.name).collect())
     }
 }

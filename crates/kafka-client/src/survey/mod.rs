@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use tidemill_kafka_wire::{
-    ApiKey, Code, MIRROR_CLIENT_PREFIX, escape_group_id,
+    ApiKey, MIRROR_CLIENT_PREFIX, escape_group_id,
     messages::{ConfigQuery, DescribeConfigsRequest, ListGroupsRequest},
 };
 use tidemill_types::{
@@ -149,7 +149,7 @@ impl Survey {
             let request = DescribeConfigsRequest { resources, ..Default::default() };
             let mut settings = BTreeMap::new();
             for resource in self.pool.call(broker, &request).await?.resources {
-                accepted(ApiKey::DescribeConfigs, resource.error)?;
+                SourceError::check(ApiKey::DescribeConfigs, resource.error)?;
                 settings.extend(resource.configs.into_iter().map(|config| {
                     let is_explicit = config.source != DEFAULT_SOURCE;
                     (config.name, BrokerSetting { value: config.value, is_explicit })
@@ -158,8 +158,4 @@ impl Survey {
             Ok(settings)
         })
     }
-}
-
-fn accepted(api: ApiKey, code: Code) -> Result<(), SourceError> {
-    if code == Code::NONE { Ok(()) } else { Err(SourceError::Rejected { api, code }) }
 }
