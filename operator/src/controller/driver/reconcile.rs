@@ -89,7 +89,7 @@ async fn steps<K: Kind>(cached: Arc<K>, shared: &Shared<K>) -> Result<Action, Pa
     Ok(next)
 }
 
-/// The object to reconcile, or `None` if it is gone or replaced, which the watch is about to report.
+/// The object to reconcile, or `None` if it is gone, replaced or newly deleted, which the watch is about to report.
 async fn current<K: Kind>(context: &Context, cached: Arc<K>) -> Result<Option<Arc<K>>, PassError> {
     if !K::BYPASSES_CACHE {
         return Ok(Some(cached));
@@ -97,7 +97,9 @@ async fn current<K: Kind>(context: &Context, cached: Arc<K>) -> Result<Option<Ar
     let (namespace, name) = cached.object_key();
     let api = Api::<K>::namespaced(context.client.clone(), namespace);
     let live = api.get_opt(name).await.map_err(PassError::kube("reading the object"))?;
-    Ok(live.filter(|live| live.uid() == cached.uid()).map(Arc::new))
+    // A cache that lacks the deletion may also lack the successor that was created just before it.
+    let is_known = |live: &K| live.uid() == cached.uid() && live.is_deleted() == cached.is_deleted();
+    Ok(live.filter(is_known).map(Arc::new))
 }
 
 /// Returns `None` after a change of the finalizer, whose event starts the next reconcile.
