@@ -21,31 +21,19 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    pub(crate) async fn start_metas(
+    /// Starts the members of a role. Roles are numbered in the order of their start: meta, bookie, broker.
+    pub(crate) async fn start(
         &mut self,
+        role: usize,
         members: &[Member],
         sup: &Supervisor,
         metrics: &Metrics,
     ) -> Result<(), CliError> {
-        start(&mut self.metas, members, sup, metrics).await
-    }
-
-    pub(crate) async fn start_bookies(
-        &mut self,
-        members: &[Member],
-        sup: &Supervisor,
-        metrics: &Metrics,
-    ) -> Result<(), CliError> {
-        start(&mut self.bookies, members, sup, metrics).await
-    }
-
-    pub(crate) async fn start_brokers(
-        &mut self,
-        members: &[Member],
-        sup: &Supervisor,
-        metrics: &Metrics,
-    ) -> Result<(), CliError> {
-        start(&mut self.brokers, members, sup, metrics).await
+        match role {
+            0 => start(&mut self.metas, members, sup, metrics).await,
+            1 => start(&mut self.bookies, members, sup, metrics).await,
+            _ => start(&mut self.brokers, members, sup, metrics).await,
+        }
     }
 
     /// Brokers first, so that they can hand over; the quorum last.

@@ -28,6 +28,7 @@ use self::{
     layout::Layout,
     members::Members,
     plan::{Member, Plan},
+    wait::unless_stopped,
 };
 use crate::{roles, signals};
 
@@ -53,16 +54,11 @@ async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {
             output::note(&format!("waiting for another process to release {}", args.data_dir.display()));
         }
     };
-    let mut layout = tokio::select! {
-        opened = Layout::open(&args.data_dir, layout::GRACE, waits) => opened?,
-        () = sup.token().cancelled() => return Err(wait::stopped(&sup)),
-    };
+    let mut layout = unless_stopped(&sup, Layout::open(&args.data_dir, layout::GRACE, waits)).await??;
     let plan = Plan::new(args, &mut layout)?;
     check::check(&plan)?;
-    tokio::select! {
-        checked = bucket::check(&plan, !layout.state.initialised && args.bucket.restore_metadata.is_none()) => checked?,
-        () = sup.token().cancelled() => return Err(wait::stopped(&sup)),
-    }
+    let is_new = !layout.state.initialised && args.bucket.restore_metadata.is_none();
+    unless_stopped(&sup, bucket::check(&plan, is_new)).await??;
     layout.save()?;
     let files = secure_files::Files::of(layout.root());
     files.warn_if_open(args, &plan);
@@ -77,8 +73,9 @@ async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {
     let http = http::serve_with(&pages, args.http, &title, health.clone(), metrics.clone(), token, console)
         .await
         .map_err(|e| roles::bind_error(&e).help("choose other ports with --listen and --http"))?;
-    let cluster = Cluster::new(args, &sup, &metrics);
+    let mut cluster = Cluster::new(args, &sup, &metrics);
     let result = cluster.run(global, &UpArgs { http, ..args.clone() }, &plan, &mut layout, &sup).await;
+    cluster.stop().await;
     pages.stop().await;
     result
 }
@@ -100,38 +97,26 @@ impl Cluster {
     }
 
     async fn run(
-        mut self,
+        &mut self,
         global: &Global,
         args: &UpArgs,
         plan: &Plan,
         layout: &mut Layout,
         sup: &Supervisor,
     ) -> Result<(), CliError> {
-        let started = self.start(args, plan, layout, sup).await;
-        let result = match started {
-            Ok(id) => {
-                sup.health().has("start");
-                let applied = tokio::select! {
-                    applied = Box::pin(configure(global, args, plan)) => applied,
-                    () = sup.token().cancelled() => Err(wait::stopped(sup)),
-                };
-                if let Err(e) = applied {
-                    sup.fatal("the manifests or the mirror were not applied");
-                    self.stop().await;
-                    return Err(e);
-                }
-                // Scripts start their clients when they see this, so the manifests must be applied by then.
-                if !global.quiet {
-                    announce(args, plan, id);
-                    secure_files::Files::of(layout.root()).announce(args);
-                }
-                sup.token().cancelled().await;
-                roles::ended(sup)
-            }
-            Err(e) => Err(e),
-        };
-        self.stop().await;
-        result
+        let id = self.start(args, plan, layout, sup).await?;
+        sup.health().has("start");
+        if let Err(e) = unless_stopped(sup, configure(global, args, plan)).await.and_then(|applied| applied) {
+            sup.fatal("the manifests or the mirror were not applied");
+            return Err(e);
+        }
+        // Scripts start their clients when they see this, so the manifests must be applied by then.
+        if !global.quiet {
+            announce(args, plan, id);
+            secure_files::Files::of(layout.root()).announce(args);
+        }
+        sup.token().cancelled().await;
+        roles::ended(sup)
     }
 
     async fn start(
@@ -143,20 +128,14 @@ impl Cluster {
     ) -> Result<ClusterId, CliError> {
         self.start_role(args, layout, &plan.metas, sup, 0).await?;
         let client = MetaClient::connect(MetaClientConfig::new(plan.meta_addresses()), &sup.child());
-        let id = tokio::select! {
-            id = bootstrap::quorum(&client, &args.bucket, plan, layout, sup) => id?,
-            // Whatever it waits for: a quorum without a majority answers nobody.
-            () = sup.token().cancelled() => return Err(wait::stopped(sup)),
-        };
+        // Whatever it waits for: a quorum without a majority answers nobody.
+        let id = unless_stopped(sup, bootstrap::quorum(&client, &args.bucket, plan, layout, sup)).await??;
         let old = ready::old_sessions(&client, plan, |name| layout.is_gone(name), sup).await?;
         self.start_role(args, layout, &plan.bookies, sup, 1).await?;
         self.start_role(args, layout, &plan.brokers, sup, 2).await?;
         ready::wait(&client, plan, &old, sup).await?;
         let patient = wait::patient_client(plan.meta_addresses(), sup);
-        tokio::select! {
-            announced = bucket::announce_restore(&args.bucket, &patient) => announced?,
-            () = sup.token().cancelled() => return Err(wait::stopped(sup)),
-        }
+        unless_stopped(sup, bucket::announce_restore(&args.bucket, &patient)).await??;
         Ok(id)
     }
 
@@ -180,18 +159,7 @@ impl Cluster {
                 }
                 child::run(&self.processes[role], layout.root(), spec, args.restart)
             }),
-            Some(here) => {
-                tokio::select! {
-                    done = async {
-                        match role {
-                            0 => here.start_metas(members, sup, &self.metrics).await,
-                            1 => here.start_bookies(members, sup, &self.metrics).await,
-                            _ => here.start_brokers(members, sup, &self.metrics).await,
-                        }
-                    } => done,
-                    () = sup.token().cancelled() => Err(wait::stopped(sup)),
-                }
-            }
+            Some(here) => unless_stopped(sup, here.start(role, members, sup, &self.metrics)).await?,
         }
     }
 

@@ -10,7 +10,7 @@ use tidemill_types::{
     meta::{Answer, Query},
 };
 
-use super::{plan::Plan, wait::stopped};
+use super::{plan::Plan, wait::unless_stopped};
 
 /// Sessions that are there before bookies and brokers start: of processes that were killed. Those whose processes are
 /// `gone` for sure are ended here, because nobody else can know it before their TTL is over; the others say nothing about
@@ -23,14 +23,12 @@ pub(crate) async fn old_sessions(
 ) -> Result<BTreeSet<SessionId>, CliError> {
     let members = members(client, sup, |_| None).await?;
     for (member, session) in proven_gone(plan, &members, gone) {
-        let ended = client.end_session(session, member.id, member.incarnation);
-        tokio::select! {
-            ended = ended => match ended {
-                Ok(()) => tracing::info!(member = member.name, %session, "closed the session of a killed process"),
-                // It expires by itself.
-                Err(error) => tracing::warn!(member = member.name, %error, "cannot close an old session"),
-            },
-            () = sup.token().cancelled() => return Err(stopped(sup)),
+        match unless_stopped(sup, client.end_session(session, member.id, member.incarnation)).await? {
+            Ok(()) => {
+                tracing::info!(member = member.name, %session, "closed the session of a killed process")
+            }
+            // It expires by itself.
+            Err(error) => tracing::warn!(member = member.name, %error, "cannot close an old session"),
         }
     }
     Ok(members.iter().filter_map(|m| m.session).collect())
@@ -86,10 +84,7 @@ async fn members(
             Ok(_) => sup.health().waits_for("members", "the quorum returned an unexpected response"),
             Err(e) => sup.health().waits_for("members", &e.to_string()),
         }
-        tokio::select! {
-            () = sup.token().cancelled() => return Err(stopped(sup)),
-            () = tokio::time::sleep(Duration::from_millis(10)) => {}
-        }
+        unless_stopped(sup, tokio::time::sleep(Duration::from_millis(10))).await?;
     }
 }
 

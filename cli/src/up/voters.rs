@@ -11,7 +11,7 @@ use tidemill_meta_client::{MemberChange, MetaClient, MetaError, MetaStatus, Vote
 use tidemill_runtime::Supervisor;
 use tidemill_types::ErrorCode;
 
-use super::wait::{all_statuses, stopped};
+use super::wait::{all_statuses, unless_stopped};
 
 const AGAIN: Duration = Duration::from_millis(100);
 
@@ -34,10 +34,7 @@ pub(super) async fn settle(
             Err(e) => {
                 // No leader yet, or the answer was lost: what is true now decides the next step.
                 sup.health().waits_for("quorum", &e.to_string());
-                tokio::select! {
-                    () = sup.token().cancelled() => return Err(stopped(sup)),
-                    () = tokio::time::sleep(AGAIN) => {}
-                }
+                unless_stopped(sup, tokio::time::sleep(AGAIN)).await?;
             }
         }
         statuses = all_statuses(client, addresses, sup).await?;

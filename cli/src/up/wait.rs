@@ -31,18 +31,24 @@ pub(super) async fn all_statuses(
                 }
                 Err(e) => sup.health().waits_for("quorum", &e.to_string()),
             }
-            tokio::select! {
-                () = sup.token().cancelled() => return Err(stopped(sup)),
-                () = tokio::time::sleep(Duration::from_millis(20)) => {}
-            }
+            unless_stopped(sup, tokio::time::sleep(Duration::from_millis(20))).await?;
         }
     }
     sup.health().has("quorum");
     Ok(out)
 }
 
+/// Does `work`, unless the run is ended first. It is boxed because the steps of the start are large futures.
+pub(super) fn unless_stopped<F: Future>(
+    sup: &Supervisor,
+    work: F,
+) -> impl Future<Output = Result<F::Output, CliError>> {
+    let work = Box::pin(work);
+    async move { sup.token().run_until_cancelled(work).await.ok_or_else(|| stopped(sup)) }
+}
+
 /// The run was ended before the cluster served.
-pub(crate) fn stopped(sup: &Supervisor) -> CliError {
+fn stopped(sup: &Supervisor) -> CliError {
     match crate::roles::ended(sup) {
         Err(e) => e,
         Ok(()) => CliError::new("start", "interrupted", ErrorCode::NotReady)
