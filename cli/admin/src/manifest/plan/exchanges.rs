@@ -54,7 +54,7 @@ fn remove(old: &Item<Exchange>, findings: &mut Findings) {
     findings.add(&old.origin, effect, message);
 }
 
-/// Reports the bindings that an object no longer declares. After a handover they stay.
+/// Reports the bindings that an object no longer declares.
 pub(super) fn report_bindings<K>(
     old: &Item<K>,
     new: &Item<K>,
@@ -63,13 +63,8 @@ pub(super) fn report_bindings<K>(
 ) {
     let (Some(before), Some(after)) = (bindings_of(&old.object), bindings_of(&new.object)) else { return };
     let removed: Vec<String> = before.bindings.difference(&after.bindings).map(ToString::to_string).collect();
-    if removed.is_empty() {
-        return;
+    if !removed.is_empty() {
+        let message = "these bindings are removed, so their messages no longer arrive";
+        findings.add(&new.origin, Effect::BindingsRemoved, message.to_owned()).detail(removed);
     }
-    let (effect, message) = if old.origin.id == new.origin.id {
-        (Effect::BindingsRemoved, "these bindings are removed, so their messages no longer arrive")
-    } else {
-        (Effect::Retained, "these bindings of the old object are kept, and no longer managed")
-    };
-    findings.add(&new.origin, effect, message.to_owned()).detail(removed);
 }
