@@ -77,6 +77,11 @@ pub(crate) struct UpArgs {
 }
 
 impl UpArgs {
+    /// `--amqp-management`, which `--amqp off` turns off unless it is given.
+    pub(super) fn management(&self) -> Option<Listen> {
+        self.amqp_management.or(self.amqp.filter(|amqp| *amqp == Listen::Off))
+    }
+
     /// The settings of all `--set` flags, in order.
     pub(crate) fn settings(&self) -> Vec<Setting> {
         self.set.iter().flat_map(|settings| settings.0.clone()).collect()

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use tidemill_cli_common::error::CliError;
 use tidemill_types::units;
 
-use super::layout::Layout;
+use super::{args::UpArgs, layout::Layout};
 
 /// The value of a flag such as `--sqs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +23,25 @@ impl Listen {
         }
         units::parse_listen_address(text).map(Self::At).map_err(|e| format!("{e}, or \"off\""))
     }
+}
+
+/// The first broker's configuration keys for the listeners that only it has.
+pub(super) fn keys(args: &UpArgs, layout: &mut Layout) -> Result<Vec<(String, String)>, CliError> {
+    let listeners = [
+        ("sqs", args.sqs, tidemill_sqs::DEFAULT_PORT),
+        ("amqp", args.amqp, tidemill_amqp::DEFAULT_PORT),
+        ("amqp-management", args.management(), tidemill_amqp::MANAGEMENT_PORT),
+        ("schema-registry", args.schema_registry, tidemill_registry::DEFAULT_PORT),
+    ];
+    let mut keys = Vec::new();
+    for (name, flag, default_port) in listeners {
+        if let Some(address) = address(flag, name, default_port, layout)? {
+            keys.push((format!("{name}-listen"), address.to_string()));
+            // Another program may still take the default port before the broker binds it.
+            keys.push((format!("{name}-optional"), flag.is_none().to_string()));
+        }
+    }
+    Ok(keys)
 }
 
 /// The address of the listener `name`. Without a flag it is `default_port` on the loopback interface, if that is free.

@@ -26,6 +26,7 @@ use tidemill_types::{ClusterId, role::Role};
 use self::{
     args::UpArgs,
     layout::Layout,
+    listeners::Listen,
     members::Members,
     plan::{Member, Plan},
     wait::unless_stopped,
@@ -209,36 +210,30 @@ fn announce(args: &UpArgs, plan: &Plan, id: ClusterId) {
         some(plan.brokers.len(), "broker"),
         args.data_dir.display(),
     ));
-    if let Some(address) = plan.brokers.first().and_then(|broker| broker.key("kafka-listen")) {
+    // The address of a listener. If there is none although no flag turned it off, the user is told why.
+    let listener = |name: &str, flag: &str, given: Option<Listen>| {
+        let address = plan.brokers.first().and_then(|broker| broker.key(&format!("{flag}-listen")));
+        if address.is_none() && given.is_none() {
+            output::note(&format!(
+                "{name} is off because its default port is in use; choose an address with --{flag}"
+            ));
+        }
+        address
+    };
+    if let Some(address) = listener("Kafka", "kafka", args.kafka) {
         output::note(&format!("Kafka bootstrap server: {address}"));
-    } else if args.kafka.is_none() {
-        output::note("Kafka is off because its default port is in use; choose an address with --kafka");
     }
-    if let Some(address) = plan.brokers.first().and_then(|broker| broker.key("sqs-listen")) {
+    if let Some(address) = listener("SQS", "sqs", args.sqs) {
         output::note(&format!("SQS endpoint: {scheme}://{address}"));
-    } else if args.sqs.is_none() {
-        output::note("SQS is off because its default port is in use; choose an address with --sqs");
     }
-    if let Some(address) = plan.brokers.first().and_then(|broker| broker.key("amqp-listen")) {
+    if let Some(address) = listener("AMQP", "amqp", args.amqp) {
         output::note(&format!("AMQP URL: {}://{address}", if args.secure { "amqps" } else { "amqp" }));
-    } else if args.amqp.is_none() {
-        output::note("AMQP is off because its default port is in use; choose an address with --amqp");
     }
-    if let Some(address) = plan.brokers.first().and_then(|broker| broker.key("amqp-management-listen")) {
+    if let Some(address) = listener("RabbitMQ's management API", "amqp-management", args.management()) {
         output::note(&format!("RabbitMQ management API: {scheme}://{address}/api/"));
-    } else if args.amqp_management.is_none() && args.amqp != Some(listeners::Listen::Off) {
-        output::note(
-            "RabbitMQ's management API is off because its default port is in use; choose an address with \
-             --amqp-management",
-        );
     }
-    if let Some(address) = plan.brokers.first().and_then(|broker| broker.key("schema-registry-listen")) {
+    if let Some(address) = listener("the schema registry", "schema-registry", args.schema_registry) {
         output::note(&format!("schema registry: {scheme}://{address}"));
-    } else if args.schema_registry.is_none() {
-        output::note(
-            "the schema registry is off because its default port is in use; choose an address with \
-             --schema-registry",
-        );
     }
     output::note(&format!("console: {scheme}://{}/ui/", args.http));
 }

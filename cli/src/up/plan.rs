@@ -7,7 +7,7 @@ use tidemill_cli_common::error::CliError;
 use super::{
     args::{Setting, UpArgs},
     layout::Layout,
-    listeners::{self, Listen},
+    listeners,
 };
 
 /// A member to start.
@@ -43,17 +43,7 @@ impl Plan {
     pub(crate) fn new(args: &UpArgs, layout: &mut Layout) -> Result<Self, CliError> {
         layout.keep_free([args.listen.port(), args.http.port()]);
         let kafka = listeners::address(args.kafka, "kafka", tidemill_kafka::DEFAULT_PORT, layout)?;
-        let sqs = listeners::address(args.sqs, "sqs", tidemill_sqs::DEFAULT_PORT, layout)?;
-        let amqp = listeners::address(args.amqp, "amqp", tidemill_amqp::DEFAULT_PORT, layout)?;
-        let management_flag = args.amqp_management.or(args.amqp.filter(|amqp| *amqp == Listen::Off));
-        let management =
-            listeners::address(management_flag, "amqp-management", tidemill_amqp::MANAGEMENT_PORT, layout)?;
-        let registry = listeners::address(
-            args.schema_registry,
-            "schema-registry",
-            tidemill_registry::DEFAULT_PORT,
-            layout,
-        )?;
+        let others = listeners::keys(args, layout)?;
         let metas = members(layout.metas(args.metas)?, "meta", layout, |layout, name| {
             vec![("data-dir".to_owned(), layout.member_dir(name).display().to_string())]
         })?;
@@ -92,26 +82,7 @@ impl Plan {
             serve_kafka(&mut brokers, first, args.kafka.is_none(), layout)?;
         }
         if let Some(first) = brokers.first_mut() {
-            first.keys.extend(sqs.map(|address| ("sqs-listen".to_owned(), address.to_string())));
-            if args.sqs.is_none() && sqs.is_some() {
-                // Another program may still take the default port before the broker binds it.
-                first.keys.push(("sqs-optional".to_owned(), true.to_string()));
-            }
-            first.keys.extend(amqp.map(|address| ("amqp-listen".to_owned(), address.to_string())));
-            if args.amqp.is_none() && amqp.is_some() {
-                first.keys.push(("amqp-optional".to_owned(), true.to_string()));
-            }
-            if let Some(address) = management {
-                first.keys.push(("amqp-management-listen".to_owned(), address.to_string()));
-                first
-                    .keys
-                    .push(("amqp-management-optional".to_owned(), management_flag.is_none().to_string()));
-            }
-            if let Some(address) = registry {
-                let is_optional = args.schema_registry.is_none();
-                first.keys.push(("schema-registry-listen".to_owned(), address.to_string()));
-                first.keys.push(("schema-registry-optional".to_owned(), is_optional.to_string()));
-            }
+            first.keys.extend(others);
             let chosen = first.listen.port();
             first.listen = args.listen;
             if first.listen.port() == 0 {
