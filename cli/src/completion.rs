@@ -4,12 +4,7 @@ use std::time::Duration;
 
 use clap_complete::Shell;
 use tidemill_cli_admin::context;
-use tidemill_cli_common::{
-    connect::{self, failed},
-    error::CliError,
-    global::Global,
-    output,
-};
+use tidemill_cli_common::{connect, error::CliError, global::Global, output};
 use tidemill_client::{Client, ClientError};
 
 use crate::args::CompletionArgs;
@@ -82,7 +77,7 @@ pub(super) fn run(global: &Global, args: &CompletionArgs) -> Result<(), CliError
         client.tls_server_name = Some(name.to_owned());
     }
     connect::run(&global, |client| async move {
-        let names = list(&client, names).await.map_err(|e| failed(&e))?;
+        let names = list(&client, names).await?;
         output::print(&names.into_iter().map(|name| name + "\n").collect::<String>())
     })
 }

@@ -2,12 +2,11 @@
 
 use tidemill_cli_common::error::{CliError, Exit};
 use tidemill_runtime::Supervisor;
-use tidemill_types::ErrorCode;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Cancels `sup` at the first signal (or, with `parent`, when standard input ends); ends the process at the second signal.
 pub(crate) fn watch(sup: &Supervisor, parent: bool) -> Result<(), CliError> {
-    let fail = |e: std::io::Error| CliError::new("signals", e.to_string(), ErrorCode::Internal);
+    let fail = |e: std::io::Error| CliError::internal("signals", e);
     let mut int = signal(SignalKind::interrupt()).map_err(fail)?;
     let mut term = signal(SignalKind::terminate()).map_err(fail)?;
     let token = sup.token().clone();

@@ -223,7 +223,7 @@ pub(crate) fn bind_error(e: &tidemill_runtime::net::BindError) -> CliError {
 /// As many threads for connections that carry much to readers as `beside` has for all else.
 pub(crate) fn bulk_threads(beside: &tokio::runtime::Runtime) -> Result<(), CliError> {
     tidemill_runtime::net::bulk::start(beside.metrics().num_workers())
-        .map_err(|e| CliError::new("runtime", e.to_string(), ErrorCode::Internal))
+        .map_err(|e| CliError::internal("runtime", e))
 }
 
 #[cfg(test)]

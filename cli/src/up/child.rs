@@ -13,7 +13,6 @@ use rustix::{
 };
 use tidemill_cli_common::error::CliError;
 use tidemill_runtime::Supervisor;
-use tidemill_types::ErrorCode;
 use tokio::process::{Child, ChildStdin, Command};
 
 use super::layout::Layout;
@@ -148,9 +147,7 @@ impl Files {
 
     /// Starts it, unless a process of an earlier run holds the log.
     fn start(&self, spec: &Spec) -> Result<Option<Child>, CliError> {
-        let fail = |e: std::io::Error| {
-            CliError::new(format!("start of {}", spec.name), e.to_string(), ErrorCode::Internal)
-        };
+        let fail = |e: std::io::Error| CliError::internal(format!("start of {}", spec.name), e);
         let log = File::options().create(true).append(true).open(&self.log).map_err(fail)?;
         // The lock belongs to the opened file, so the child holds it by its standard output for as long as it lives, however
         // its parent ends: whoever gets the lock has proved that the child is gone.

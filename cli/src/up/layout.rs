@@ -55,9 +55,9 @@ pub(crate) struct Layout {
 impl Layout {
     /// Creates or opens `root` and takes its lock. A process that holds it may be ending: `waits` is called once, and it gets `grace`.
     pub(crate) async fn open(root: &Path, grace: Duration, waits: impl FnOnce()) -> Result<Self, CliError> {
+        let what = format!("data directory {}", root.display());
         let fail = |e: std::io::Error| {
-            let what = format!("data directory {}", root.display());
-            CliError::new(what, e.to_string(), ErrorCode::BadDirectory)
+            CliError::new(&what, e.to_string(), ErrorCode::BadDirectory)
                 .help("choose a writable directory with --data-dir")
         };
         fs::create_dir_all(root).map_err(fail)?;
@@ -67,9 +67,8 @@ impl Layout {
         let mut waits = Some(waits);
         while flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
             if Instant::now() >= end {
-                let what = format!("data directory {}", root.display());
                 return Err(CliError::new(
-                    what,
+                    &what,
                     "another process is running a cluster in it",
                     ErrorCode::Conflict,
                 )
@@ -80,21 +79,17 @@ impl Layout {
             }
             tokio::time::sleep(LOOK).await;
         }
-        let saved = match fs::read_to_string(root.join("up.json")) {
-            Ok(text) => serde_json::from_str::<State>(&text)
-                .map_err(|e| e.to_string())
-                .and_then(|s| {
-                    if s.version == 1 {
-                        Ok(Some(s))
-                    } else {
-                        Err(format!("unsupported version {}: expected 1", s.version))
-                    }
-                })
-                .map_err(|e| CliError::usage(format!("{}", root.join("up.json").display()), e))?,
+        let file = root.join("up.json");
+        let invalid = |why: String| CliError::usage(file.display().to_string(), why);
+        let saved = match fs::read_to_string(&file) {
+            Ok(text) => Some(serde_json::from_str::<State>(&text).map_err(|e| invalid(e.to_string()))?),
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => None,
             Err(e) => return Err(fail(e)),
         };
         let state = saved.clone().unwrap_or_else(|| State { version: 1, ..State::default() });
+        if state.version != 1 {
+            return Err(invalid(format!("unsupported version {}: expected 1", state.version)));
+        }
         Ok(Self { root: root.to_owned(), state, saved, given: Vec::new(), claims: Vec::new(), _lock: lock })
     }
 
@@ -186,10 +181,7 @@ impl Layout {
             fs::rename(&temp, self.root.join("up.json"))?;
             File::open(&self.root)?.sync_all()
         };
-        write().map_err(|e| {
-            let what = format!("{}", self.root.join("up.json").display());
-            CliError::new(what, e.to_string(), ErrorCode::Internal)
-        })?;
+        write().map_err(|e| CliError::internal(self.root.join("up.json").display().to_string(), e))?;
         self.saved = Some(self.state.clone());
         Ok(())
     }
@@ -224,7 +216,7 @@ fn free_port(taken: &HashSet<u16>) -> Result<(u16, UdpSocket), CliError> {
         }
     }
     // A machine with another range, or a very busy one: what the system gives.
-    let fail = |e: std::io::Error| CliError::new("loopback port", e.to_string(), ErrorCode::Internal);
+    let fail = |e: std::io::Error| CliError::internal("loopback port", e);
     // Held until one is found, so that none comes twice.
     let mut held = Vec::new();
     loop {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use tidemill_cli_admin::mirror::{SourceLoginArgs, SourceRegistryArgs};
-use tidemill_cli_common::{connect::failed, error::CliError, output, patterns::Names};
+use tidemill_cli_common::{error::CliError, output, patterns::Names};
 use tidemill_client::{Client, v1};
 use tidemill_types::{mirror::check_patterns, user::NamePattern};
 
@@ -82,7 +82,7 @@ impl MirrorArgs {
             return Ok(());
         }
         let (mirrors, name) = (client.mirrors(), &self.mirror_name);
-        let listed = mirrors.list().await.map_err(|e| failed(&e))?;
+        let listed = mirrors.list().await?;
         let all: Vec<v1::Mirror> = listed.into_iter().filter_map(|status| status.mirror).collect();
         let declared = all.iter().find(|mirror| {
             mirror.claim.is_some() && mirror.config.as_ref().is_some_and(|config| config.source == *name)
@@ -99,7 +99,7 @@ impl MirrorArgs {
                 all.iter().find(|mirror| mirror.name == *name).and_then(|mirror| mirror.config.clone());
             let config = Some(self.config(stored.unwrap_or_default()));
             let request = v1::ApplyMirrorRequest { name: name.clone(), config, ..Default::default() };
-            mirrors.apply(request).await.map_err(|e| failed(&e))?;
+            mirrors.apply(request).await?;
             name
         };
         if !quiet {

@@ -18,7 +18,7 @@ mod voters;
 mod wait;
 
 use tidemill_cli_admin::manifest;
-use tidemill_cli_common::{connect, error::CliError, global::Global, logs, output, runtime::runtime};
+use tidemill_cli_common::{error::CliError, global::Global, logs, output, runtime::runtime};
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_runtime::{Health, Metrics, Supervisor, http, net::Dialer};
 use tidemill_types::{ClusterId, role::Role};
@@ -185,8 +185,7 @@ async fn configure(global: &Global, args: &UpArgs, plan: &Plan) -> Result<(), Cl
         ..tidemill_client::ClientConfig::new([first.listen.to_string()])
     };
     let security = tidemill_client::Security::default().dialer(Dialer::to(Role::Broker));
-    let client = tidemill_client::Client::connect_with(config, security).await;
-    let client = client.map_err(|e| connect::failed(&e))?;
+    let client = tidemill_client::Client::connect_with(config, security).await?;
     if !args.manifests.is_empty() {
         manifest::apply_files(&client, &args.manifests).await?;
     }
