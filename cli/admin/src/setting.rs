@@ -1,5 +1,6 @@
 //! The `KEY=VALUE` settings of topics and queues, as people type them.
 
+use tidemill_cli_common::values;
 use tidemill_types::topic_schema::{Framing, Part, Validation};
 use tidemill_types::units::{Unit, ValueError, is_unlimited};
 
@@ -38,15 +39,8 @@ pub(crate) fn of_queue(text: &str) -> Result<Settings, String> {
     parse(text, |part| part.trim_start().starts_with("queue.") && part.contains('='))
 }
 
-/// A comma belongs to the value unless another setting starts after it.
 fn parse(text: &str, starts_setting: fn(&str) -> bool) -> Result<Settings, String> {
-    let mut all: Vec<String> = Vec::new();
-    for part in text.split(',') {
-        match all.last_mut().filter(|_| !starts_setting(part)) {
-            Some(last) => last.extend([",", part]),
-            None => all.push(part.to_owned()),
-        }
-    }
+    let all = values::split_settings(text, starts_setting);
     let pair = |setting: &String| {
         let (key, value) =
             setting.split_once('=').filter(|(key, _)| !key.is_empty()).ok_or("expected KEY=VALUE")?;

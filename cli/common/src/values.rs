@@ -35,6 +35,18 @@ pub fn joined_pairs(flag: &str, pairs: &[(String, String)]) -> Vec<String> {
         .collect()
 }
 
+/// Splits settings at commas. A comma belongs to the value, which can be a list, unless another setting starts after it.
+pub fn split_settings(text: &str, starts_setting: fn(&str) -> bool) -> Vec<String> {
+    let mut all: Vec<String> = Vec::new();
+    for part in text.split(',') {
+        match all.last_mut().filter(|_| !starts_setting(part)) {
+            Some(last) => last.extend([",", part]),
+            None => all.push(part.to_owned()),
+        }
+    }
+    all
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, path::PathBuf};
 
 use clap::Args;
-use tidemill_cli_common::store::StoreArgs;
+use tidemill_cli_common::{store::StoreArgs, values};
 use tidemill_offload::Location;
 use tidemill_types::units;
 
@@ -101,15 +101,8 @@ pub(crate) struct Setting {
     pub(crate) value: String,
 }
 
-/// A comma belongs to the value, which can be a list, unless another setting starts after it.
 fn parse_sets(text: &str) -> Result<Settings, String> {
-    let mut all: Vec<String> = Vec::new();
-    for part in text.split(',') {
-        match all.last_mut().filter(|_| parse_set(part).is_err()) {
-            Some(last) => last.extend([",", part]),
-            None => all.push(part.to_owned()),
-        }
-    }
+    let all = values::split_settings(text, |part| parse_set(part).is_ok());
     all.iter().map(|setting| parse_set(setting)).collect::<Result<_, _>>().map(Settings)
 }
 
