@@ -24,3 +24,4 @@ mod topology;
 pub use management::{MANAGEMENT_PORT, management_front};
 use names::VirtualHost;
 pub use server::{DEFAULT_PORT, front};
+use topology::{BindingSpec, BindingTarget, Topology};
