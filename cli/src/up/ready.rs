@@ -25,7 +25,7 @@ pub(crate) async fn old_sessions(
     for (member, session) in proven_gone(plan, &members, gone) {
         match unless_stopped(sup, client.end_session(session, member.id, member.incarnation)).await? {
             Ok(()) => {
-                tracing::info!(member = member.name, %session, "closed the session of a killed process")
+                tracing::info!(member = member.name, %session, "closed the session of a killed process");
             }
             // It expires by itself.
             Err(error) => tracing::warn!(member = member.name, %error, "cannot close an old session"),
