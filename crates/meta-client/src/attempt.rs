@@ -66,9 +66,9 @@ impl<'a> Attempt<'a> {
     {
         let (quorum, address) = (self.quorum, self.route.address.as_str());
         let generation = quorum.generation(address);
-        let stub = quorum.stub(address).await.map_err(|e| {
+        let stub = quorum.stub(address).await.map_err(|why| {
             quorum.avoid(address);
-            Failure::NotSent(e.to_string())
+            Failure::NotSent(why)
         })?;
         let mut request = Request::new(message);
         if self.route.forward {

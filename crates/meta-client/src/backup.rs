@@ -46,7 +46,7 @@ impl MetaClient {
                 let address = quorum.leader_or_next().unwrap_or_default();
                 let exported = match quorum.stub(&address).await {
                     Ok(stub) => self.export_from(stub, &address).await,
-                    Err(e) => Err(e.to_string()),
+                    Err(why) => Err(why),
                 };
                 let why = match exported {
                     Ok(Some(export)) => return Ok(export),
@@ -131,7 +131,7 @@ impl MetaClient {
                 Answer::Cluster(info) if info.feature_level < RESTORE_LEVEL => Ok(RestoreRecord::default()),
                 _ => match self.read(&Query::Restore(RestoreQuery::Record)).await?.0 {
                     Answer::Restore(RestoreAnswer::Record(record)) => Ok(record),
-                    other => Err(unexpected(&other)),
+                    other => Err(MetaError::unexpected(&other)),
                 },
             }
         })
@@ -151,7 +151,7 @@ impl MetaClient {
                         return Ok(all);
                     }
                     Answer::Restore(RestoreAnswer::PendingOffsets(page)) => all.extend(page),
-                    other => return Err(unexpected(&other)),
+                    other => return Err(MetaError::unexpected(&other)),
                 }
             }
         })
@@ -172,7 +172,7 @@ impl MetaClient {
                 match self.read(&Query::Restore(query)).await?.0 {
                     Answer::Restore(RestoreAnswer::QueueRecord(Some(record))) => all.push(record),
                     Answer::Restore(RestoreAnswer::QueueRecord(None)) => return Ok(all),
-                    other => return Err(unexpected(&other)),
+                    other => return Err(MetaError::unexpected(&other)),
                 }
                 index += 1;
             }
@@ -187,7 +187,7 @@ impl MetaClient {
         Box::pin(async move {
             match self.read(&Query::Restore(RestoreQuery::LostLedgers)).await?.0 {
                 Answer::Restore(RestoreAnswer::LostLedgers(ledgers)) => Ok(ledgers),
-                other => Err(unexpected(&other)),
+                other => Err(MetaError::unexpected(&other)),
             }
         })
     }
@@ -200,7 +200,7 @@ impl MetaClient {
         Box::pin(async move {
             match self.read(&Query::Restore(RestoreQuery::WriterTokens)).await?.0 {
                 Answer::Restore(RestoreAnswer::WriterTokens(tokens)) => Ok(tokens),
-                other => Err(unexpected(&other)),
+                other => Err(MetaError::unexpected(&other)),
             }
         })
     }
@@ -213,12 +213,8 @@ impl MetaClient {
         Box::pin(async move {
             match self.read(&Query::Cluster).await?.0 {
                 Answer::Cluster(info) => Ok(info.feature_level),
-                other => Err(unexpected(&other)),
+                other => Err(MetaError::unexpected(&other)),
             }
         })
     }
-}
-
-fn unexpected(answer: &Answer) -> MetaError {
-    MetaError::Malformed { why: format!("unexpected response: {answer:?}") }
 }

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use tidemill_types::{
     BookieId, ClusterId, Incarnation, NODES_LEVEL, RequestId, SessionId,
-    meta::{Answer, BookieSpec, Command, ControlAction, ControlCommand, Query, Reply, Request},
+    meta::{BookieSpec, Command, ControlAction, ControlCommand, Reply, Request},
 };
 
 use crate::{MetaClient, MetaError, OpenError};
@@ -38,8 +38,7 @@ impl MetaClient {
                     Ok(BookieBoot { cluster, limbo, was_lost })
                 }
                 Ok(other) => {
-                    Err(MetaError::Malformed { why: format!("unexpected reply to BookieBoot: {other:?}") }
-                        .into())
+                    Err(MetaError::malformed(format!("unexpected reply to BookieBoot: {other:?}")).into())
                 }
                 Err(rejection) => Err(OpenError::Rejected(rejection)),
             }
@@ -58,14 +57,8 @@ impl MetaClient {
     ) -> BoxFuture<'_, Result<(), OpenError>> {
         Box::pin(async move {
             // A leader of an older version cannot decode the command.
-            match self.read(&Query::Cluster).await?.0 {
-                Answer::Cluster(info) if info.feature_level < NODES_LEVEL => return Ok(()),
-                Answer::Cluster(_) => {}
-                other => {
-                    return Err(
-                        MetaError::Malformed { why: format!("unexpected response: {other:?}") }.into()
-                    );
-                }
+            if self.cluster_level().await? < NODES_LEVEL {
+                return Ok(());
             }
             let action = ControlAction::SetNode { bookie, incarnation, node };
             let command = Command::Control(ControlCommand { epoch: None, action });

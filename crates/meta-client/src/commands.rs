@@ -100,7 +100,7 @@ impl MetaClient {
         Box::pin(async move {
             match self.read(&Query::Partition(id)).await? {
                 (Answer::Partition(p), _) => Ok(p),
-                (other, _) => Err(unexpected(&other)),
+                (other, _) => Err(MetaError::unexpected(&other)),
             }
         })
     }
@@ -116,7 +116,7 @@ impl MetaClient {
         Box::pin(async move {
             match self.read(&Query::Partitions(ids.to_vec())).await? {
                 (Answer::Partitions(each), _) if each.len() == ids.len() => Ok(each),
-                (other, _) => Err(unexpected(&other)),
+                (other, _) => Err(MetaError::unexpected(&other)),
             }
         })
     }
@@ -129,12 +129,8 @@ impl MetaClient {
         Box::pin(async move {
             match self.read(&Query::Ledger(id)).await? {
                 (Answer::Ledger(l), _) => Ok(l),
-                (other, _) => Err(unexpected(&other)),
+                (other, _) => Err(MetaError::unexpected(&other)),
             }
         })
     }
-}
-
-fn unexpected(answer: &Answer) -> MetaError {
-    MetaError::Malformed { why: format!("unexpected response: {answer:?}") }
 }

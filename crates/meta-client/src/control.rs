@@ -49,7 +49,7 @@ impl MetaClient {
         Box::pin(async move {
             match self.read(&Query::Control(query)).await? {
                 (Answer::Control(answer), revision) => Ok((answer, revision)),
-                (other, _) => Err(MetaError::Malformed { why: format!("unexpected response: {other:?}") }),
+                (other, _) => Err(MetaError::unexpected(&other)),
             }
         })
     }
@@ -72,9 +72,9 @@ impl MetaClient {
                 let why = match quorum.leader_or_next() {
                     None => "no address of a quorum member is known".to_owned(),
                     Some(address) => match quorum.stub(&address).await {
-                        Err(e) => {
+                        Err(why) => {
                             quorum.failed(&address);
-                            e.to_string()
+                            why
                         }
                         Ok(mut stub) => {
                             let cluster = self.inner.cluster_bytes();

@@ -1,6 +1,12 @@
 //! What can go wrong between a client and the quorum.
 
-use tidemill_types::{ClusterId, ErrorCode, meta::Rejection};
+use std::fmt::Display;
+
+use tidemill_metadata::CodecError;
+use tidemill_types::{
+    ClusterId, ErrorCode,
+    meta::{Answer, Rejection},
+};
 
 /// Why the quorum gave no usable answer. None of these is a verdict about a record.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,6 +51,26 @@ pub enum MetaError {
 }
 
 impl MetaError {
+    pub(crate) fn unavailable(why: impl Display) -> Self {
+        Self::Unavailable { why: why.to_string() }
+    }
+
+    pub(crate) fn malformed(why: impl Display) -> Self {
+        Self::Malformed { why: why.to_string() }
+    }
+
+    /// A response of another kind than its query asks for.
+    pub(crate) fn unexpected(answer: &Answer) -> Self {
+        Self::malformed(format!("unexpected response: {answer:?}"))
+    }
+
+    /// A request that cannot be encoded.
+    pub(crate) fn unencodable(error: &CodecError) -> Self {
+        let is_too_long = matches!(error, CodecError::TooLong { .. });
+        let code = if is_too_long { ErrorCode::MessageTooLarge } else { ErrorCode::InvalidArgument };
+        Self::Refused { code, why: error.to_string() }
+    }
+
     /// Whether the same call can succeed later. For [`Self::OutcomeUnknown`] a new call is a new command: settle first.
     #[must_use]
     pub fn retryable(&self) -> bool {

@@ -13,7 +13,6 @@ mod attempt;
 mod backup;
 mod boot;
 mod client;
-mod codec;
 mod commands;
 mod config;
 mod control;

@@ -116,12 +116,7 @@ impl MetaClient {
     pub fn status_of<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<MetaStatus, MetaError>> {
         Box::pin(async move {
             let unavailable = |why: String| MetaError::Unavailable { why: format!("{address}: {why}") };
-            let mut stub = self
-                .inner
-                .quorum
-                .stub(address)
-                .await
-                .map_err(|e| MetaError::Unavailable { why: e.to_string() })?;
+            let mut stub = self.inner.quorum.stub(address).await.map_err(MetaError::unavailable)?;
             let answer =
                 tokio::time::timeout(self.inner.config.attempt_timeout, stub.status(StatusRequest {}))
                     .await
@@ -216,7 +211,7 @@ impl MetaClient {
             let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
             loop {
                 let why = match self.inner.quorum.stub(first).await {
-                    Err(e) => e.to_string(),
+                    Err(why) => why,
                     Ok(mut stub) => {
                         let request = InitializeRequest {
                             cluster: cluster.0.as_bytes().to_vec(),
@@ -259,9 +254,9 @@ impl MetaClient {
                 let why = match self.inner.quorum.leader_or_next() {
                     None => "no address of a quorum member is known".to_owned(),
                     Some(address) => match self.inner.quorum.stub(&address).await {
-                        Err(e) => {
+                        Err(why) => {
                             self.inner.quorum.failed(&address);
-                            e.to_string()
+                            why
                         }
                         Ok(mut stub) => {
                             let request = ChangeMembersRequest {

@@ -1,6 +1,7 @@
 //! One proposal over all its tries.
 
 use bytes::Bytes;
+use tidemill_metadata::codec;
 use tidemill_proto::meta::{ProposeRequest, propose_response::Outcome};
 use tidemill_types::{
     ErrorCode,
@@ -11,7 +12,6 @@ use crate::{
     MetaError,
     attempt::{Attempt, Failure},
     client::Inner,
-    codec,
     retry::BACKOFF,
 };
 
@@ -35,7 +35,7 @@ enum Try {
 /// Sends `request` until it is answered or the time is over. Every try carries the same bytes, so that the quorum
 /// recognises a retry whose first try committed (R9).
 pub(crate) async fn propose(inner: &Inner, request: &Request) -> Result<Result<Reply, Rejection>, MetaError> {
-    let bytes = Bytes::from(codec::encode_request(request)?);
+    let bytes = Bytes::from(codec::encode_request(request).map_err(|e| MetaError::unencodable(&e))?);
     let mut backoff = BACKOFF.start_for(inner.config.give_up_after);
     // Once a try of unknown outcome was sent, no later refusal proves that the command was not applied.
     let mut unsettled: Option<String> = None;
@@ -105,7 +105,7 @@ async fn one_try(inner: &Inner, request: Bytes) -> Try {
             match codec::decode_result(&bytes) {
                 Ok(result) => Try::Done(result),
                 // Applied, but with an answer that this version cannot read.
-                Err(e) => Try::Unknown(format!("{address}: {e}")),
+                Err(e) => Try::Unknown(format!("{address}: {}", MetaError::malformed(e))),
             }
         }
         Some(Outcome::Leader(hint)) => Try::Elsewhere { news: attempt.redirected(&hint) },

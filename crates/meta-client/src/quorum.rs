@@ -44,14 +44,6 @@ impl State {
     }
 }
 
-/// A member that could not be connected to: nothing was sent.
-#[derive(Debug, thiserror::Error)]
-#[error("{address}: {why}")]
-pub(crate) struct NotConnected {
-    pub(crate) address: String,
-    pub(crate) why: String,
-}
-
 impl Quorum {
     pub(crate) fn new(addresses: Vec<String>, timeout: Duration, dialer: net::Dialer) -> Self {
         let state = State { routes: Routes::new(addresses), links: BTreeMap::new() };
@@ -198,15 +190,15 @@ impl Quorum {
         self.timeout.saturating_mul(SLOW_FACTOR)
     }
 
-    /// A connected stub.
-    pub(crate) async fn stub(&self, address: &str) -> Result<Stub<Channel>, NotConnected> {
+    /// A connected stub. After an error, which starts with the address, nothing was sent.
+    pub(crate) async fn stub(&self, address: &str) -> Result<Stub<Channel>, String> {
         let connection = {
             let mut state = self.state.lock();
             let link = state.link(address);
             let generation = link.generation;
             link.connection.get_or_insert_with(|| self.open(address.to_owned(), generation)).clone()
         };
-        let channel = connection.await.map_err(|why| NotConnected { address: address.to_owned(), why })?;
+        let channel = connection.await.map_err(|why| format!("{address}: {why}"))?;
         Ok(Stub::new(channel).max_decoding_message_size(MAX_MESSAGE).max_encoding_message_size(MAX_MESSAGE))
     }
 

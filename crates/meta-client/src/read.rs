@@ -1,5 +1,6 @@
 //! Linearizable reads: every try is a new read, so a retry is always safe.
 
+use tidemill_metadata::codec;
 use tidemill_proto::meta::{ReadRequest, read_response::Outcome};
 use tidemill_types::{
     ErrorCode, Revision,
@@ -10,7 +11,6 @@ use crate::{
     MetaError,
     attempt::{Attempt, Failure},
     client::Inner,
-    codec,
     retry::BACKOFF,
 };
 
@@ -35,7 +35,7 @@ enum Try {
 }
 
 pub(crate) async fn read(inner: &Inner, query: &Query) -> Result<(Answer, Progress), MetaError> {
-    let bytes = codec::encode_query(query)?;
+    let bytes = codec::encode_query(query).map_err(|e| MetaError::unencodable(&e))?;
     let mut backoff = BACKOFF.start_for(inner.config.give_up_after);
     let mut free_hints = FREE_HINTS;
     loop {
@@ -81,7 +81,7 @@ async fn one_try(inner: &Inner, query: Vec<u8>) -> Try {
                 Progress { revision: Revision(answer.revision), last_change: Revision(last_change) };
             match codec::decode_answer(&bytes) {
                 Ok(a) => Try::Done(a, progress),
-                Err(e) => Try::Refused(e),
+                Err(e) => Try::Refused(MetaError::malformed(e)),
             }
         }
         Some(Outcome::Leader(hint)) => Try::Elsewhere { news: attempt.redirected(&hint) },

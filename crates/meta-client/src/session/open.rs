@@ -92,8 +92,7 @@ impl MetaClient {
                 Ok(Opened { member: spec.id, session, cluster, next_ledger, state })
             }
             Ok(other) => {
-                Err(MetaError::Malformed { why: format!("unexpected reply to OpenSession: {other:?}") }
-                    .into())
+                Err(MetaError::malformed(format!("unexpected reply to OpenSession: {other:?}")).into())
             }
             Err(rejection) => Err(OpenError::Rejected(rejection)),
         }

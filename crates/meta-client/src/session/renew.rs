@@ -3,12 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
+use tidemill_metadata::codec;
 use tidemill_proto::meta::{RenewRequest, renew_response::Outcome};
 use tidemill_runtime::Opaque;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{Lost, QuorumTime, Session};
-use crate::{MetaError, attempt::Attempt, client::Inner, codec, retry::BACKOFF, tables::Source};
+use crate::{MetaError, attempt::Attempt, client::Inner, retry::BACKOFF, tables::Source};
 
 /// Attempts at one renewal that may overlap.
 const MAX_ATTEMPTS: usize = 4;
@@ -97,7 +98,7 @@ async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -
         if report.positions.is_empty() { Ok(Vec::new()) } else { codec::encode_positions(&report.positions) };
     let positions = match positions {
         Ok(p) => p,
-        Err(e) => return Renewed::No(e.to_string()),
+        Err(e) => return Renewed::No(MetaError::unencodable(&e).to_string()),
     };
     // Taken before the sending: validity counts from here.
     let clock = &session.inner.clock;

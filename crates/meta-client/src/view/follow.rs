@@ -2,13 +2,14 @@
 
 use std::{sync::Arc, sync::Weak, time::Duration};
 
+use tidemill_metadata::codec;
 use tidemill_proto::meta::{WatchEvent, WatchRequest, watch_event::Event};
 use tidemill_routing::RoutingTable;
 use tidemill_runtime::Opaque;
 use tidemill_types::{Revision, TopicControl, meta::MetaView};
 
 use super::{MetaMirror, ViewEvent, table::MetaTable};
-use crate::{MetaClient, MetaError, client::Inner, codec, retry::BACKOFF, tables::Source};
+use crate::{MetaClient, MetaError, client::Inner, retry::BACKOFF, tables::Source};
 
 /// Silence of a member after which another one is asked; it says something each second.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -54,7 +55,7 @@ async fn stream(client: &Inner, mirror: &MetaMirror) -> Result<(), MetaError> {
         client.quorum.failed(&address);
         unavailable(format!("{address}: {why}"))
     };
-    let mut stub = client.quorum.stub(&address).await.map_err(|e| unavailable(e.to_string()))?;
+    let mut stub = client.quorum.stub(&address).await.map_err(unavailable)?;
     let from_revision = mirror.revision().unwrap_or_default().0;
     let request =
         WatchRequest { cluster: client.cluster_bytes(), from_revision, topics_only: false, tables: true };
@@ -108,7 +109,7 @@ fn take(
     match event.event {
         Some(Event::View(bytes)) => {
             pieces.count()?;
-            pieces.views.push(codec::decode_view(&bytes)?);
+            pieces.views.push(codec::decode_view(&bytes).map_err(MetaError::malformed)?);
             if !event.more {
                 let Pieces { views, controls, routing, .. } = std::mem::take(pieces);
                 let table = MetaTable::from_view(views, controls).with_routing(routing);
@@ -127,16 +128,16 @@ fn take(
         }
         Some(Event::Controls(bytes)) => {
             pieces.count()?;
-            pieces.controls.extend(codec::decode_controls(&bytes)?);
+            pieces.controls.extend(codec::decode_controls(&bytes).map_err(MetaError::malformed)?);
         }
         Some(Event::Routing(bytes)) => {
             pieces.count()?;
-            for event in codec::decode_routing(&bytes)? {
+            for event in codec::decode_routing(&bytes).map_err(MetaError::malformed)? {
                 pieces.routing.apply(&event);
             }
         }
         Some(Event::Changes(bytes)) => {
-            let watched = codec::decode_watched(&bytes)?;
+            let watched = codec::decode_watched(&bytes).map_err(MetaError::malformed)?;
             let mut table = shared.table.write();
             // Freeing the bindings of a large exchange takes a while, and readers must not wait for that.
             let (is_new, _removed) = (table.apply(&watched), table.take_removed_exchanges());

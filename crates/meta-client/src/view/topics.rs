@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tidemill_metadata::codec;
 use tidemill_proto::meta::{WatchEvent, WatchRequest, watch_event::Event};
 use tidemill_types::{
     Revision, TopicControl, TopicRecord,
@@ -10,7 +11,7 @@ use tidemill_types::{
 };
 use tonic::Streaming;
 
-use crate::{MetaClient, MetaError, codec};
+use crate::{MetaClient, MetaError};
 
 /// Silence of a member after which the stream counts as broken; it says something each second.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -57,7 +58,7 @@ impl MetaClient {
             let address = quorum
                 .next()
                 .ok_or_else(|| unavailable("no address of a quorum member is known".to_owned()))?;
-            let mut stub = quorum.stub(&address).await.map_err(|e| unavailable(e.to_string()))?;
+            let mut stub = quorum.stub(&address).await.map_err(unavailable)?;
             let request = WatchRequest {
                 cluster: self.inner.cluster_bytes(),
                 from_revision: from.0,
@@ -105,7 +106,7 @@ impl TopicsWatch {
         match message.event {
             Some(Event::View(bytes)) => {
                 self.begin_view();
-                let view = codec::decode_view(&bytes)?;
+                let view = codec::decode_view(&bytes).map_err(MetaError::malformed)?;
                 if !view.topics.is_empty() {
                     self.ready.push_back(TopicsEvent::Piece { topics: view.topics, controls: Vec::new() });
                 }
@@ -116,11 +117,11 @@ impl TopicsWatch {
             }
             Some(Event::Controls(bytes)) => {
                 self.begin_view();
-                let controls = codec::decode_controls(&bytes)?;
+                let controls = codec::decode_controls(&bytes).map_err(MetaError::malformed)?;
                 self.ready.push_back(TopicsEvent::Piece { topics: Vec::new(), controls });
             }
             Some(Event::Changes(bytes)) => {
-                let mut watched = codec::decode_watched(&bytes)?;
+                let mut watched = codec::decode_watched(&bytes).map_err(MetaError::malformed)?;
                 watched.changes.retain(|c| {
                     matches!(c, Change::Topic(_) | Change::TopicRemoved(_) | Change::TopicControl(_))
                 });
