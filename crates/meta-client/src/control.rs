@@ -9,7 +9,10 @@ use tidemill_types::{
     meta::{Answer, Command, ControlAnswer, ControlCommand, ControlQuery, ControlReply, Query, Reply},
 };
 
-use crate::{Applied, MetaClient, MetaError, operate::refusal, retry::BACKOFF};
+use crate::{
+    Applied, MetaClient, MetaError,
+    leader::{self, Responded},
+};
 
 /// All voters are asked one after the other in the worst case.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -64,60 +67,16 @@ impl MetaClient {
         level: u32,
         dry_run: bool,
     ) -> BoxFuture<'_, Result<FeatureLevel, MetaError>> {
-        Box::pin(async move {
-            let quorum = &self.inner.quorum;
-            let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
-            let mut sent = false;
-            loop {
-                let why = match quorum.leader_or_next() {
-                    None => "no address of a quorum member is known".to_owned(),
-                    Some(address) => match quorum.stub(&address).await {
-                        Err(why) => {
-                            quorum.failed(&address);
-                            why
-                        }
-                        Ok(mut stub) => {
-                            let cluster = self.inner.cluster_bytes();
-                            let request = RaiseFeatureLevelRequest { cluster, level, dry_run };
-                            match tokio::time::timeout(RAISE_TIMEOUT, stub.raise_feature_level(request)).await
-                            {
-                                Ok(Ok(answer)) => {
-                                    let answer = answer.into_inner();
-                                    match answer.outcome {
-                                        Some(Outcome::Level(level)) => {
-                                            return Ok(FeatureLevel { level, highest: answer.highest });
-                                        }
-                                        Some(Outcome::Leader(hint)) => {
-                                            quorum.hint(&address, &hint);
-                                            format!("{address} is not the leader")
-                                        }
-                                        None => format!("{address}: empty response"),
-                                    }
-                                }
-                                Ok(Err(status)) => {
-                                    if let Some(e) = refusal(&status) {
-                                        return Err(e);
-                                    }
-                                    sent = true;
-                                    quorum.failed(&address);
-                                    format!("{address}: {}", status.message())
-                                }
-                                Err(_) => {
-                                    sent = true;
-                                    quorum.failed(&address);
-                                    format!("{address}: the request timed out")
-                                }
-                            }
-                        }
-                    },
-                };
-                if !backoff.pause().await {
-                    return Err(match sent && !dry_run {
-                        true => MetaError::OutcomeUnknown { why },
-                        false => MetaError::Unavailable { why },
-                    });
+        Box::pin(leader::call(&self.inner, RAISE_TIMEOUT, !dry_run, move |mut stub| async move {
+            let request = RaiseFeatureLevelRequest { cluster: self.inner.cluster_bytes(), level, dry_run };
+            let answer = stub.raise_feature_level(request).await?.into_inner();
+            Ok(match answer.outcome {
+                Some(Outcome::Level(level)) => {
+                    Responded::Done(FeatureLevel { level, highest: answer.highest })
                 }
-            }
-        })
+                Some(Outcome::Leader(hint)) => Responded::Elsewhere(hint),
+                None => Responded::Empty,
+            })
+        }))
     }
 }

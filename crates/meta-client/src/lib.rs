@@ -18,6 +18,7 @@ mod config;
 mod control;
 mod error;
 pub mod forwarding;
+mod leader;
 mod link;
 mod operate;
 mod propose;

@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use tidemill_proto::{
-    convert::code_of,
-    meta::{
-        ChangeMembersRequest, InitializeRequest, LeaderHint, StatusRequest, StatusResponse, Voter,
-        change_members_request::Change, change_members_response::Outcome,
-    },
+use tidemill_proto::meta::{
+    ChangeMembersRequest, InitializeRequest, LeaderHint, StatusRequest, StatusResponse, Voter,
+    change_members_request::Change, change_members_response::Outcome,
 };
 use tidemill_types::{
     ClusterId, ErrorCode, Incarnation, MemberId, RequestId, SessionId,
     meta::{Command, Request},
 };
-use tonic::Status;
 
-use crate::{MetaClient, MetaError, retry::BACKOFF};
+use crate::{
+    MetaClient, MetaError,
+    leader::{self, Responded, refusal},
+    retry::BACKOFF,
+};
 
 /// How long a change of members may take: the new one first receives a snapshot.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -248,67 +248,20 @@ impl MetaClient {
                     Change::Readdress(Voter { node: *node, address: address.clone(), member: Vec::new() })
                 }
             };
-            let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
-            let mut sent = false;
-            loop {
-                let why = match self.inner.quorum.leader_or_next() {
-                    None => "no address of a quorum member is known".to_owned(),
-                    Some(address) => match self.inner.quorum.stub(&address).await {
-                        Err(why) => {
-                            self.inner.quorum.failed(&address);
-                            why
-                        }
-                        Ok(mut stub) => {
-                            let request = ChangeMembersRequest {
-                                cluster: self.inner.cluster_bytes(),
-                                change: Some(change.clone()),
-                            };
-                            match tokio::time::timeout(CHANGE_TIMEOUT, stub.change_members(request)).await {
-                                Ok(Ok(answer)) => match answer.into_inner().outcome {
-                                    Some(Outcome::Done(true)) => return Ok(()),
-                                    Some(Outcome::Leader(hint)) => {
-                                        self.inner.quorum.hint(&address, &hint);
-                                        format!("{address} is not the leader")
-                                    }
-                                    _ => format!("{address}: empty response"),
-                                },
-                                Ok(Err(status)) => {
-                                    if let Some(e) = refusal(&status) {
-                                        return Err(e);
-                                    }
-                                    sent = true;
-                                    self.inner.quorum.failed(&address);
-                                    format!("{address}: {}", status.message())
-                                }
-                                Err(_) => {
-                                    sent = true;
-                                    self.inner.quorum.failed(&address);
-                                    format!("{address}: the request timed out")
-                                }
-                            }
-                        }
-                    },
+            let change = &change;
+            leader::call(&self.inner, CHANGE_TIMEOUT, true, |mut stub| async move {
+                let request = ChangeMembersRequest {
+                    cluster: self.inner.cluster_bytes(),
+                    change: Some(change.clone()),
                 };
-                if !backoff.pause().await {
-                    return Err(if sent {
-                        MetaError::OutcomeUnknown { why }
-                    } else {
-                        MetaError::Unavailable { why }
-                    });
-                }
-            }
+                Ok(match stub.change_members(request).await?.into_inner().outcome {
+                    Some(Outcome::Done(true)) => Responded::Done(()),
+                    Some(Outcome::Leader(hint)) => Responded::Elsewhere(hint),
+                    _ => Responded::Empty,
+                })
+            })
+            .await
         })
-    }
-}
-
-/// A status that says no for good.
-pub(crate) fn refusal(status: &Status) -> Option<MetaError> {
-    let (code, _) = code_of(status)?;
-    let why = status.message().to_owned();
-    match code {
-        ErrorCode::WrongCluster => Some(MetaError::WrongCluster { known: None, why }),
-        c if c.retryable() && c != ErrorCode::Conflict => None,
-        code => Some(MetaError::Refused { code, why }),
     }
 }
 
