@@ -1,4 +1,4 @@
-//! One attempt at a request that only the leader serves.
+//! The attempts at a request that only the leader serves.
 
 use std::time::Duration;
 
@@ -11,10 +11,16 @@ use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status, metadata::MetadataValue, transport::Channel};
 
 use crate::{
+    MetaError,
+    client::Inner,
     forwarding::{FORWARD, LEADER},
     quorum::Quorum,
+    retry::BACKOFF,
     routes::Route,
 };
+
+/// Hints that are followed without a pause; two members that name each other must not spin.
+const FREE_HINTS: u32 = 3;
 
 /// Why an attempt brought no response. Each text starts with the member's address.
 #[derive(Debug)]
@@ -113,5 +119,55 @@ impl<'a> Attempt<'a> {
     /// The response names another leader. Returns true if that is worth an immediate retry.
     pub(crate) fn redirected(&self, hint: &LeaderHint) -> bool {
         self.quorum.hint(self.address(), hint)
+    }
+}
+
+/// What one attempt brought.
+pub(crate) enum Try<T> {
+    Done(T),
+    /// Not the leader; nothing was done.
+    Elsewhere {
+        news: bool,
+    },
+    /// It failed, and is known to have had no effect.
+    Again(String),
+    /// It may have had an effect.
+    Unknown(String),
+    /// Refused for good, without an effect.
+    Refused(MetaError),
+}
+
+/// Makes attempts until one is served or the time is over. Also returns the last failure that may have had an effect.
+pub(crate) async fn until_served<T, F: Future<Output = Try<T>>>(
+    inner: &Inner,
+    one_try: impl Fn() -> F,
+) -> Result<(T, Option<String>), MetaError> {
+    let mut backoff = BACKOFF.start_for(inner.config.give_up_after);
+    // Once a try of unknown outcome was sent, no later refusal proves that the command was not applied.
+    let mut unsettled: Option<String> = None;
+    let mut free_hints = FREE_HINTS;
+    loop {
+        let last = match one_try().await {
+            Try::Done(value) => return Ok((value, unsettled)),
+            Try::Elsewhere { news: true } if free_hints > 0 => {
+                free_hints -= 1;
+                continue;
+            }
+            Try::Elsewhere { .. } => "no leader is known".to_owned(),
+            Try::Again(why) => why,
+            Try::Unknown(why) => {
+                unsettled = Some(why.clone());
+                why
+            }
+            Try::Refused(e) => {
+                return Err(unsettled.map_or(e, |why| MetaError::OutcomeUnknown { why }));
+            }
+        };
+        if !inner.quorum.retries.pause(&mut backoff).await {
+            return Err(match unsettled {
+                Some(why) => MetaError::OutcomeUnknown { why },
+                None => MetaError::Unavailable { why: last },
+            });
+        }
     }
 }

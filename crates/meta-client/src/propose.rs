@@ -10,60 +10,16 @@ use tidemill_types::{
 
 use crate::{
     MetaError,
-    attempt::{Attempt, Failure},
+    attempt::{Attempt, Failure, Try, until_served},
     client::Inner,
-    retry::BACKOFF,
 };
-
-/// Hints that are followed without a pause; two members that name each other must not spin.
-const FREE_HINTS: u32 = 3;
-
-/// What one try brought.
-enum Try {
-    /// The command's result.
-    Done(Result<Reply, Rejection>),
-    /// Not the leader; nothing was proposed.
-    Elsewhere { news: bool },
-    /// Known not to have been proposed.
-    NotSent(String),
-    /// Sent, no answer.
-    Unknown(String),
-    /// Refused for good, not proposed.
-    Refused(MetaError),
-}
 
 /// Sends `request` until it is answered or the time is over. Every try carries the same bytes, so that the quorum
 /// recognises a retry whose first try committed (R9).
 pub(crate) async fn propose(inner: &Inner, request: &Request) -> Result<Result<Reply, Rejection>, MetaError> {
     let bytes = Bytes::from(codec::encode_request(request).map_err(|e| MetaError::unencodable(&e))?);
-    let mut backoff = BACKOFF.start_for(inner.config.give_up_after);
-    // Once a try of unknown outcome was sent, no later refusal proves that the command was not applied.
-    let mut unsettled: Option<String> = None;
-    let mut free_hints = FREE_HINTS;
-    loop {
-        let last = match one_try(inner, bytes.clone()).await {
-            Try::Done(result) => return settle(result, unsettled),
-            Try::Elsewhere { news: true } if free_hints > 0 => {
-                free_hints -= 1;
-                continue;
-            }
-            Try::Elsewhere { .. } => "no leader is known".to_owned(),
-            Try::NotSent(why) => why,
-            Try::Unknown(why) => {
-                unsettled = Some(why.clone());
-                why
-            }
-            Try::Refused(e) => {
-                return Err(unsettled.map_or(e, |why| MetaError::OutcomeUnknown { why }));
-            }
-        };
-        if !inner.quorum.retries.pause(&mut backoff).await {
-            return Err(match unsettled {
-                Some(why) => MetaError::OutcomeUnknown { why },
-                None => MetaError::Unavailable { why: last },
-            });
-        }
-    }
+    let (result, unsettled) = until_served(inner, || one_try(inner, bytes.clone())).await?;
+    settle(result, unsettled)
 }
 
 /// Rejections that speak of the request and not of the command become errors.
@@ -84,17 +40,17 @@ fn settle(
     }
 }
 
-async fn one_try(inner: &Inner, request: Bytes) -> Try {
+async fn one_try(inner: &Inner, request: Bytes) -> Try<Result<Reply, Rejection>> {
     let mut attempt = match Attempt::new(&inner.quorum) {
         Ok(attempt) => attempt,
-        Err(why) => return Try::NotSent(why),
+        Err(why) => return Try::Again(why),
     };
     let message = ProposeRequest { cluster: inner.cluster_bytes(), request };
     let limit = inner.config.slow_request_limit();
     let answer = match attempt.send(message, limit, |mut stub, r| async move { stub.propose(r).await }).await
     {
         Ok(answer) => answer,
-        Err(Failure::NotSent(why)) => return Try::NotSent(why),
+        Err(Failure::NotSent(why)) => return Try::Again(why),
         Err(Failure::NoResponse(why)) => return Try::Unknown(why),
         Err(Failure::Error(code, why)) => return judge(inner, code, why),
     };
@@ -116,7 +72,7 @@ async fn one_try(inner: &Inner, request: Bytes) -> Try {
     }
 }
 
-fn judge(inner: &Inner, code: ErrorCode, why: String) -> Try {
+fn judge<T>(inner: &Inner, code: ErrorCode, why: String) -> Try<T> {
     match code {
         ErrorCode::WrongCluster => {
             Try::Refused(MetaError::WrongCluster { known: inner.cluster.get().copied(), why })
@@ -124,7 +80,7 @@ fn judge(inner: &Inner, code: ErrorCode, why: String) -> Try {
         ErrorCode::InvalidArgument | ErrorCode::MessageTooLarge | ErrorCode::Unsupported => {
             Try::Refused(MetaError::Refused { code, why })
         }
-        ErrorCode::NotReady | ErrorCode::QuorumUnavailable | ErrorCode::Overloaded => Try::NotSent(why),
+        ErrorCode::NotReady | ErrorCode::QuorumUnavailable | ErrorCode::Overloaded => Try::Again(why),
         _ => Try::Unknown(why),
     }
 }

@@ -9,13 +9,9 @@ use tidemill_types::{
 
 use crate::{
     MetaError,
-    attempt::{Attempt, Failure},
+    attempt::{Attempt, Failure, Try, until_served},
     client::Inner,
-    retry::BACKOFF,
 };
-
-/// Hints that are followed without a pause.
-const FREE_HINTS: u32 = 3;
 
 /// How far the quorum was at a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,36 +22,12 @@ pub struct Progress {
     pub last_change: Revision,
 }
 
-#[expect(clippy::large_enum_variant, reason = "an answer is returned at once and not kept")]
-enum Try {
-    Done(Answer, Progress),
-    Elsewhere { news: bool },
-    Again(String),
-    Refused(MetaError),
-}
-
 pub(crate) async fn read(inner: &Inner, query: &Query) -> Result<(Answer, Progress), MetaError> {
     let bytes = codec::encode_query(query).map_err(|e| MetaError::unencodable(&e))?;
-    let mut backoff = BACKOFF.start_for(inner.config.give_up_after);
-    let mut free_hints = FREE_HINTS;
-    loop {
-        let why = match one_try(inner, bytes.clone()).await {
-            Try::Done(answer, progress) => return Ok((answer, progress)),
-            Try::Elsewhere { news: true } if free_hints > 0 => {
-                free_hints -= 1;
-                continue;
-            }
-            Try::Elsewhere { .. } => "no leader is known".to_owned(),
-            Try::Again(why) => why,
-            Try::Refused(e) => return Err(e),
-        };
-        if !inner.quorum.retries.pause(&mut backoff).await {
-            return Err(MetaError::Unavailable { why });
-        }
-    }
+    until_served(inner, || one_try(inner, bytes.clone())).await.map(|(read, _)| read)
 }
 
-async fn one_try(inner: &Inner, query: Vec<u8>) -> Try {
+async fn one_try(inner: &Inner, query: Vec<u8>) -> Try<(Answer, Progress)> {
     let mut attempt = match Attempt::new(&inner.quorum) {
         Ok(attempt) => attempt,
         Err(why) => return Try::Again(why),
@@ -80,7 +52,7 @@ async fn one_try(inner: &Inner, query: Vec<u8>) -> Try {
             let progress =
                 Progress { revision: Revision(answer.revision), last_change: Revision(last_change) };
             match codec::decode_answer(&bytes) {
-                Ok(a) => Try::Done(a, progress),
+                Ok(a) => Try::Done((a, progress)),
                 Err(e) => Try::Refused(MetaError::malformed(e)),
             }
         }
