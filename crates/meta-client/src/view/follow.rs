@@ -7,12 +7,13 @@ use tidemill_proto::meta::{WatchEvent, WatchRequest, watch_event::Event};
 use tidemill_routing::RoutingTable;
 use tidemill_runtime::Opaque;
 use tidemill_types::{Revision, TopicControl, meta::MetaView};
+use tonic::Streaming;
 
 use super::{MetaMirror, ViewEvent, table::MetaTable};
 use crate::{MetaClient, MetaError, client::Inner, retry::BACKOFF, tables::Source};
 
 /// Silence of a member after which another one is asked; it says something each second.
-const SILENCE: Duration = Duration::from_secs(5);
+pub(super) const SILENCE: Duration = Duration::from_secs(5);
 /// Pieces of one view.
 const MAX_PIECES: usize = 100_000;
 
@@ -44,32 +45,45 @@ async fn keep(client: Weak<Opaque<Inner>>, mirror: MetaMirror) {
     }
 }
 
-/// One stream until it breaks.
-async fn stream(client: &Inner, mirror: &MetaMirror) -> Result<(), MetaError> {
-    let unavailable = |why: String| MetaError::Unavailable { why };
+/// Starts a watch at the next member, and also returns its address.
+pub(super) async fn open(
+    client: &Inner,
+    request: impl FnOnce() -> WatchRequest,
+) -> Result<(String, Streaming<WatchEvent>), MetaError> {
     let address = client
         .quorum
         .next()
-        .ok_or_else(|| unavailable("no address of a quorum member is known".to_owned()))?;
-    let failed = |why: String| {
-        client.quorum.failed(&address);
-        unavailable(format!("{address}: {why}"))
+        .ok_or_else(|| MetaError::unavailable("no address of a quorum member is known"))?;
+    let mut stub = client.quorum.stub(&address).await.map_err(MetaError::unavailable)?;
+    match tokio::time::timeout(SILENCE, stub.watch(request())).await {
+        Ok(Ok(events)) => Ok((address, events.into_inner())),
+        Ok(Err(status)) => Err(MetaError::unavailable(format!("{address}: {}", status.message()))),
+        Err(_) => {
+            client.quorum.failed(&address);
+            Err(MetaError::unavailable(format!("{address}: the request timed out")))
+        }
+    }
+}
+
+/// One stream until it breaks.
+async fn stream(client: &Inner, mirror: &MetaMirror) -> Result<(), MetaError> {
+    let request = || WatchRequest {
+        cluster: client.cluster_bytes(),
+        from_revision: mirror.revision().unwrap_or_default().0,
+        topics_only: false,
+        tables: true,
     };
-    let mut stub = client.quorum.stub(&address).await.map_err(unavailable)?;
-    let from_revision = mirror.revision().unwrap_or_default().0;
-    let request =
-        WatchRequest { cluster: client.cluster_bytes(), from_revision, topics_only: false, tables: true };
-    let mut events = tokio::time::timeout(SILENCE, stub.watch(request))
-        .await
-        .map_err(|_| failed("the request timed out".to_owned()))?
-        .map_err(|s| unavailable(format!("{address}: {}", s.message())))?
-        .into_inner();
+    let (address, mut events) = open(client, request).await?;
+    let failed = |why: &str| {
+        client.quorum.failed(&address);
+        MetaError::unavailable(format!("{address}: {why}"))
+    };
     let mut pieces = Pieces::default();
     loop {
         let next = tokio::time::timeout(SILENCE, events.message()).await;
         let event = match next {
-            Err(_) => return Err(failed("silence".to_owned())),
-            Ok(Err(status)) => return Err(failed(status.message().to_owned())),
+            Err(_) => return Err(failed("silence")),
+            Ok(Err(status)) => return Err(failed(status.message())),
             Ok(Ok(None)) => return Ok(()),
             Ok(Ok(Some(event))) => event,
         };
@@ -116,9 +130,7 @@ fn take(
                 let revision = table.revision();
                 // Versions never regress: a view older than what is known comes from a member that is behind.
                 if mirror.revision().is_some_and(|known| known > revision) {
-                    return Err(MetaError::Unavailable {
-                        why: "the member returned a stale metadata view".to_owned(),
-                    });
+                    return Err(MetaError::unavailable("the member returned a stale metadata view"));
                 }
                 // It is freed without the lock.
                 let _old = std::mem::replace(&mut *shared.table.write(), table);

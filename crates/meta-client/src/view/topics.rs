@@ -1,7 +1,5 @@
 //! Changes of topics from a revision on, for those who keep their own table (operators).
 
-use std::time::Duration;
-
 use futures::future::BoxFuture;
 use tidemill_metadata::codec;
 use tidemill_proto::meta::{WatchEvent, WatchRequest, watch_event::Event};
@@ -11,10 +9,8 @@ use tidemill_types::{
 };
 use tonic::Streaming;
 
+use super::follow::{SILENCE, open};
 use crate::{MetaClient, MetaError};
-
-/// Silence of a member after which the stream counts as broken; it says something each second.
-const SILENCE: Duration = Duration::from_secs(5);
 
 /// One event of the stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,26 +49,13 @@ impl MetaClient {
     /// [`MetaError::Unavailable`] when the member that was asked does not answer: ask again, the next one is asked then.
     pub fn watch_topics(&self, from: Revision) -> BoxFuture<'_, Result<TopicsWatch, MetaError>> {
         Box::pin(async move {
-            let unavailable = |why: String| MetaError::Unavailable { why };
-            let quorum = &self.inner.quorum;
-            let address = quorum
-                .next()
-                .ok_or_else(|| unavailable("no address of a quorum member is known".to_owned()))?;
-            let mut stub = quorum.stub(&address).await.map_err(unavailable)?;
-            let request = WatchRequest {
+            let request = || WatchRequest {
                 cluster: self.inner.cluster_bytes(),
                 from_revision: from.0,
                 topics_only: true,
                 tables: false,
             };
-            let stream = match tokio::time::timeout(SILENCE, stub.watch(request)).await {
-                Ok(Ok(stream)) => stream.into_inner(),
-                Ok(Err(s)) => return Err(unavailable(format!("{address}: {}", s.message()))),
-                Err(_) => {
-                    quorum.failed(&address);
-                    return Err(unavailable(format!("{address}: the request timed out")));
-                }
-            };
+            let (address, stream) = open(&self.inner, request).await?;
             Ok(TopicsWatch { stream, address, in_view: false, ready: std::collections::VecDeque::new() })
         })
     }
