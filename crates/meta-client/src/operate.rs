@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_proto::meta::{
-    ChangeMembersRequest, InitializeRequest, LeaderHint, StatusRequest, StatusResponse, Voter,
+    ChangeMembersRequest, InitializeRequest, LeaderHint, RepairStatus, StatusRequest, StatusResponse, Voter,
     change_members_request::Change, change_members_response::Outcome,
 };
 use tidemill_types::{
@@ -69,27 +69,6 @@ pub struct MetaStatus {
     pub repair: Option<RepairStatus>,
     /// The leader's, once it has checked: a reason and a message for each node or zone that holds a quorum.
     pub warnings: Option<Vec<(String, String)>>,
-}
-
-/// Copies to be made, as the leader's auditor saw it in its last pass.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RepairStatus {
-    /// Ledgers with copies to be made or looked for.
-    pub ledgers: u64,
-    /// Quorum time at which the oldest of them was seen first, ms; 0: none.
-    pub oldest_ms: i64,
-    /// Payload bytes of the copies, at most.
-    pub bytes: u64,
-    /// Repairs under way.
-    pub in_progress: u32,
-    /// Until all is done, ms; 0: nothing to do, -1: not known.
-    pub eta_ms: i64,
-    /// Ledgers that nobody can complete now.
-    pub stuck: u64,
-    /// Ledgers in no chain that are being removed.
-    pub unlinked: u64,
-    /// Closed ledgers with copies that differ.
-    pub divergent: u64,
 }
 
 /// One step of a change of members.
@@ -293,16 +272,7 @@ impl From<StatusResponse> for MetaStatus {
                 .filter_map(|d| id(&d.broker).map(|b| (MemberId(b), d.ledgers)))
                 .collect(),
             warnings: r.spread.map(|s| s.warnings.into_iter().map(|w| (w.reason, w.message)).collect()),
-            repair: r.repair.map(|r| RepairStatus {
-                ledgers: r.ledgers,
-                oldest_ms: r.oldest_ms,
-                bytes: r.bytes,
-                in_progress: r.in_progress,
-                eta_ms: r.eta_ms,
-                stuck: r.stuck,
-                unlinked: r.unlinked,
-                divergent: r.divergent,
-            }),
+            repair: r.repair,
         }
     }
 }

@@ -16,7 +16,6 @@ use tokio::{
 };
 
 use super::{
-    AuditReport,
     attendance::Attendance,
     auditor,
     clocks::Clocks,
@@ -61,7 +60,7 @@ pub(crate) struct Duties {
     fitness: Mutex<Fitness>,
     purges: Mutex<Purges>,
     /// What the auditor of this member's last term saw.
-    pub(super) audit: Mutex<Option<AuditReport>>,
+    pub(super) audit: Mutex<Option<proto::RepairStatus>>,
     pub(crate) warnings: Mutex<Warnings>,
 }
 
@@ -203,7 +202,7 @@ impl Duties {
     }
 
     /// What the auditor saw in its last pass; nothing before the first one of a term.
-    pub(crate) fn audited(&self) -> Option<AuditReport> {
+    pub(crate) fn audited(&self) -> Option<proto::RepairStatus> {
         *self.audit.lock()
     }
 

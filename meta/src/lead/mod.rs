@@ -17,7 +17,6 @@ mod silence;
 mod warnings;
 
 pub(crate) use self::{
-    auditor::Report as AuditReport,
     duties::{Attending, Duties, Heard},
     keeper::Renewal,
 };

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use openraft::{ServerState, async_runtime::WatchReceiver};
-use tidemill_proto::meta::{LeaderHint, RepairStatus, StatusResponse, Voter};
+use tidemill_proto::meta::{LeaderHint, StatusResponse, Voter};
 use tidemill_types::ErrorCode;
 use tonic::Status;
 
 use super::refuse;
-use crate::{lead::AuditReport, node::Node};
+use crate::node::Node;
 
 pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
     let stopping = |e: &dyn std::fmt::Display| refuse(ErrorCode::NotReady, &e.to_string());
@@ -57,19 +57,6 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
         node_name: node.config.node.clone(),
         zone: node.config.zone.clone(),
         spread: node.duties.warnings.lock().status(),
-        repair: (m.state == ServerState::Leader).then(|| node.duties.audited()).flatten().map(repair),
+        repair: (m.state == ServerState::Leader).then(|| node.duties.audited()).flatten(),
     })
-}
-
-fn repair(r: AuditReport) -> RepairStatus {
-    RepairStatus {
-        ledgers: r.ledgers,
-        oldest_ms: r.oldest_ms,
-        bytes: r.bytes,
-        in_progress: r.in_progress,
-        eta_ms: r.eta_ms,
-        stuck: r.stuck,
-        unlinked: r.unlinked,
-        divergent: r.divergent,
-    }
 }

@@ -20,5 +20,4 @@ mod run;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::progress::Report;
 pub(super) use run::run;

@@ -11,19 +11,14 @@ use tidemill_ledger::{
     core::repair::{Copies, Job, Needs, job, needs},
 };
 use tidemill_metadata::State;
+use tidemill_proto::meta::RepairStatus;
 use tidemill_types::{
     BookieId, BookieState, EntryId, FragmentSeq, LedgerId, LedgerRecord, LedgerState, NODES_LEVEL, Offset,
     Repair, Version,
     meta::{Command, FinishRepair, RepairOutcome, StartRepair},
 };
 
-use super::{
-    crowding::Crowding,
-    lost::Away,
-    moves::Moves,
-    progress::{Progress, Report},
-    replacements::Replacements,
-};
+use super::{crowding::Crowding, lost::Away, moves::Moves, progress::Progress, replacements::Replacements};
 use crate::lead::warnings::Holders;
 
 /// Commands of one pass; the rest waits for the next one.
@@ -107,7 +102,7 @@ pub(super) struct Pass {
     pub(super) compares: Vec<LedgerRecord>,
     pub(super) recoveries: Vec<(LedgerId, Offset)>,
     pub(super) table: Arc<BookieTable>,
-    pub(super) report: Report,
+    pub(super) report: RepairStatus,
     /// The nodes and zones that hold an ack quorum.
     pub(super) holders: Holders,
 }
@@ -173,7 +168,7 @@ impl Memory {
         self.compare_at.retain(|l, _| state.ledger(*l).is_some());
         self.divergent.retain(|l, _| state.ledger(*l).is_some_and(|r| !r.is_tier_only()));
         let divergent = self.divergent.len() as u64;
-        pass.report = Report { divergent, ..self.progress.finish(now) };
+        pass.report = RepairStatus { divergent, ..self.progress.finish(now) };
         self.moves.see(&table, now);
         let is_repairing =
             pass.report.in_progress > 0 || pass.commands.iter().any(|c| matches!(c, Command::StartRepair(_)));

@@ -5,33 +5,13 @@ use std::{
     time::Duration,
 };
 
+use tidemill_proto::meta::RepairStatus;
 use tidemill_types::LedgerId;
 
 /// The rate of this much time counts.
 const WINDOW: Duration = Duration::from_secs(300);
 /// What a ledger counts besides its bytes: calls and commands.
 const PER_LEDGER: u64 = 64 << 10;
-
-/// What the auditor saw in its last pass.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Report {
-    /// Ledgers with copies to be made or looked for.
-    pub(crate) ledgers: u64,
-    /// Quorum time at which the oldest of them was seen first, ms; 0 without any.
-    pub(crate) oldest_ms: i64,
-    /// Payload bytes of the copies, at most.
-    pub(crate) bytes: u64,
-    /// Repairs under way.
-    pub(crate) in_progress: u32,
-    /// Until all is done at the rate of the last minutes, ms; 0: nothing to do, -1: not known.
-    pub(crate) eta_ms: i64,
-    /// Ledgers that nobody can complete now.
-    pub(crate) stuck: u64,
-    /// Ledgers in no chain that nobody can link any more: they are being removed.
-    pub(crate) unlinked: u64,
-    /// Closed ledgers with copies that differ, as they were last compared.
-    pub(crate) divergent: u64,
-}
 
 /// Kept from pass to pass.
 #[derive(Debug, Default)]
@@ -40,7 +20,7 @@ pub(super) struct Progress {
     /// Weight that was left at a time.
     left: VecDeque<(Duration, u64)>,
     next: HashMap<LedgerId, i64>,
-    report: Report,
+    report: RepairStatus,
 }
 
 impl Progress {
@@ -71,7 +51,7 @@ impl Progress {
     }
 
     /// Ends a pass.
-    pub(super) fn finish(&mut self, now: Duration) -> Report {
+    pub(super) fn finish(&mut self, now: Duration) -> RepairStatus {
         self.since = std::mem::take(&mut self.next);
         let mut report = std::mem::take(&mut self.report);
         let weight = report.bytes + report.ledgers * PER_LEDGER;
@@ -108,7 +88,7 @@ impl Progress {
 mod tests {
     use super::*;
 
-    fn pass(p: &mut Progress, ledgers: u64, now: u64) -> Report {
+    fn pass(p: &mut Progress, ledgers: u64, now: u64) -> RepairStatus {
         for l in 0..ledgers {
             p.needs(LedgerId(l), 0, 1_000 + i64::try_from(now).unwrap());
         }
@@ -123,6 +103,6 @@ mod tests {
         assert_eq!((r.eta_ms, r.ledgers, r.oldest_ms), (40_000, 8, 1_000));
         assert_eq!(pass(&mut p, 20, 20).eta_ms, -1, "more work came");
         assert_eq!(pass(&mut p, 10, 30).eta_ms, 10_000);
-        assert_eq!(pass(&mut p, 0, 40), Report::default());
+        assert_eq!(pass(&mut p, 0, 40), RepairStatus::default());
     }
 }
