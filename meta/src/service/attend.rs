@@ -6,14 +6,13 @@ use tidemill_proto::{
     convert,
     meta::{AttendRequest, AttendResponse, attend_response::Outcome},
 };
-use tidemill_types::{ErrorCode, MemberId, SessionId};
+use tidemill_types::{MemberId, SessionId};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::{MetaService, invalid, refuse_for_now};
+use super::{MetaService, invalid, proven_term};
 use crate::{
-    check::NotLeading,
     lead::{self, Attending},
     node::Node,
 };
@@ -42,15 +41,9 @@ pub(super) async fn attend(
     // One answer now and one at the end fit without waiting.
     let (tx, rx) = mpsc::channel(2);
     let answers: Answers = Box::pin(ReceiverStream::new(rx));
-    let term = match node.check.wait().await {
-        Ok(term) => term,
-        Err(NotLeading::Elsewhere) => {
-            say(&tx, Outcome::Leader(service.hint()));
-            return Ok(answers);
-        }
-        Err(NotLeading::Unproven(why)) => {
-            return Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, AGAIN_MS));
-        }
+    let Some(term) = proven_term(node.check.wait().await, AGAIN_MS)? else {
+        say(&tx, Outcome::Leader(service.hint()));
+        return Ok(answers);
     };
     let Some(attending) = node.duties.attend(node, term, session, member) else {
         say(&tx, Outcome::Expired(true));

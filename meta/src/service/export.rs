@@ -7,8 +7,7 @@ use tidemill_proto::meta::{ExportRequest, ExportResponse};
 use tidemill_types::ErrorCode;
 use tonic::Status;
 
-use super::{MetaService, refuse, refuse_for_now};
-use crate::check::NotLeading;
+use super::{MetaService, proven_term, refuse};
 
 /// Retry hint while there is no quorum, ms.
 const NO_QUORUM_MS: u64 = 100;
@@ -18,15 +17,9 @@ pub(super) type Pieces = Pin<Box<dyn Stream<Item = Result<ExportResponse, Status
 pub(super) async fn export(service: &MetaService, request: ExportRequest) -> Result<Pieces, Status> {
     let node = &service.node;
     node.cluster.check(&request.cluster)?;
-    match node.check.wait().await {
-        Ok(_) => {}
-        Err(NotLeading::Elsewhere) => {
-            let hint = ExportResponse { leader: Some(service.elsewhere()?), ..ExportResponse::default() };
-            return Ok(Box::pin(stream::iter([Ok(hint)])));
-        }
-        Err(NotLeading::Unproven(why)) => {
-            return Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, NO_QUORUM_MS));
-        }
+    if proven_term(node.check.wait().await, NO_QUORUM_MS)?.is_none() {
+        let hint = ExportResponse { leader: Some(service.elsewhere()?), ..ExportResponse::default() };
+        return Ok(Box::pin(stream::iter([Ok(hint)])));
     }
     let state = node.machine.state();
     let (revision, wall_ms) = (state.revision().0, state.wall_ms());

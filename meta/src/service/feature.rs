@@ -13,8 +13,8 @@ use tidemill_types::{
 };
 use tonic::Status;
 
-use super::{MetaService, peers, refuse, refuse_for_now};
-use crate::{check::NotLeading, node::Node};
+use super::{MetaService, peers, proven_term, refuse, refuse_for_now};
+use crate::node::Node;
 
 /// Retry hint, ms.
 const AGAIN_MS: u64 = 200;
@@ -25,15 +25,9 @@ pub(super) async fn raise(
 ) -> Result<RaiseFeatureLevelResponse, Status> {
     let node = &service.node;
     node.cluster.check(&r.cluster)?;
-    match node.check.wait().await {
-        Ok(_) => {}
-        Err(NotLeading::Elsewhere) => {
-            let outcome = Some(Outcome::Leader(service.hint()));
-            return Ok(RaiseFeatureLevelResponse { outcome, highest: 0 });
-        }
-        Err(NotLeading::Unproven(why)) => {
-            return Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, AGAIN_MS));
-        }
+    if proven_term(node.check.wait().await, AGAIN_MS)?.is_none() {
+        let outcome = Some(Outcome::Leader(service.hint()));
+        return Ok(RaiseFeatureLevelResponse { outcome, highest: 0 });
     }
     // Nobody joins while the level goes up.
     let Ok(_changing) = node.changing.try_lock() else {

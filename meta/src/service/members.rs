@@ -19,9 +19,8 @@ use tidemill_proto::meta::{
 use tidemill_types::ErrorCode;
 use tonic::Status;
 
-use super::{MetaService, invalid, peers, refuse, refuse_for_now};
+use super::{MetaService, invalid, peers, proven_term, refuse, refuse_for_now};
 use crate::{
-    check::NotLeading,
     config::is_address,
     node::Node,
     types::{NodeId, Peer, TypeConfig},
@@ -50,12 +49,8 @@ pub(super) async fn change(
         readdress_here(node, voter).await?;
     }
     let elsewhere = || Ok(ChangeMembersResponse { outcome: Some(Outcome::Leader(service.hint())) });
-    match node.check.wait().await {
-        Ok(_) => {}
-        Err(NotLeading::Elsewhere) => return elsewhere(),
-        Err(NotLeading::Unproven(why)) => {
-            return Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, AGAIN_MS));
-        }
+    if proven_term(node.check.wait().await, AGAIN_MS)?.is_none() {
+        return elsewhere();
     }
     let Ok(_changing) = node.changing.try_lock() else {
         return Err(refuse_for_now(ErrorCode::NotReady, "a membership change is in progress", AGAIN_MS));

@@ -32,7 +32,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 pub(crate) use self::cluster::ClusterCell;
 use self::forward::{Effect, Forward};
-use crate::node::Node;
+use crate::{check::NotLeading, node::Node};
 
 /// The service of one member.
 #[derive(Clone)]
@@ -81,6 +81,17 @@ fn refuse_for_now(code: ErrorCode, why: &str, retry_after_ms: u64) -> Status {
 fn invalid(field: &str, allowed: &str) -> Status {
     let details = Details { field: Some((field.to_owned(), allowed.to_owned())), ..Details::default() };
     convert::status(ErrorCode::InvalidArgument, &format!("{field}: {allowed}"), details)
+}
+
+/// The term that a check of leadership has proved, or `None` if another member leads.
+fn proven_term(checked: Result<u64, NotLeading>, retry_after_ms: u64) -> Result<Option<u64>, Status> {
+    match checked {
+        Ok(term) => Ok(Some(term)),
+        Err(NotLeading::Elsewhere) => Ok(None),
+        Err(NotLeading::Unproven(why)) => {
+            Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, retry_after_ms))
+        }
+    }
 }
 
 type Events = Pin<Box<dyn futures::Stream<Item = Result<WatchEvent, Status>> + Send>>;

@@ -8,8 +8,7 @@ use tidemill_types::{
 };
 use tonic::Status;
 
-use super::{MetaService, invalid, refuse, refuse_for_now};
-use crate::check::NotLeading;
+use super::{MetaService, invalid, proven_term, refuse};
 
 /// Largest answer in one message; lists come in pages, a whole view by a watch.
 const MAX_ANSWER: usize = 32 << 20;
@@ -29,15 +28,9 @@ pub(super) async fn read(service: &MetaService, r: ReadRequest) -> Result<ReadRe
     } else {
         node.check.wait().await
     };
-    match checked {
-        Ok(_) => {}
-        Err(NotLeading::Elsewhere) => {
-            let outcome = Some(Outcome::Leader(service.elsewhere()?));
-            return Ok(ReadResponse { outcome, revision: 0, last_change: 0 });
-        }
-        Err(NotLeading::Unproven(why)) => {
-            return Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, NO_QUORUM_MS));
-        }
+    if proven_term(checked, NO_QUORUM_MS)?.is_none() {
+        let outcome = Some(Outcome::Leader(service.elsewhere()?));
+        return Ok(ReadResponse { outcome, revision: 0, last_change: 0 });
     }
     let (state, last_change) = node.machine.state_and_last_change();
     let revision = state.revision();

@@ -8,11 +8,8 @@ use tidemill_proto::{
 use tidemill_types::{BookieState, ErrorCode, MemberId, MemberRole, SessionId, meta::BookieReport};
 use tonic::Status;
 
-use super::{MetaService, invalid, refuse_for_now};
-use crate::{
-    check::NotLeading,
-    lead::{Heard, Renewal},
-};
+use super::{MetaService, invalid, proven_term, refuse_for_now};
+use crate::lead::{Heard, Renewal};
 
 /// Retry hint, ms: less than the renewal interval.
 const AGAIN_MS: u64 = 100;
@@ -29,15 +26,9 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
     } else {
         codec::decode_positions(&r.positions).map_err(|e| invalid("positions", &e.to_string()))?
     };
-    let term = match node.check.wait_periodic(node.duties.sessions()).await {
-        Ok(term) => term,
-        Err(NotLeading::Elsewhere) => {
-            let outcome = Some(Outcome::Leader(service.hint()));
-            return Ok(RenewResponse { outcome, ..RenewResponse::default() });
-        }
-        Err(NotLeading::Unproven(why)) => {
-            return Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, AGAIN_MS));
-        }
+    let Some(term) = proven_term(node.check.wait_periodic(node.duties.sessions()).await, AGAIN_MS)? else {
+        let outcome = Some(Outcome::Leader(service.hint()));
+        return Ok(RenewResponse { outcome, ..RenewResponse::default() });
     };
     let role = node.machine.with(|s| s.member(member).map(|m| m.role));
     let report = (role == Some(MemberRole::Bookie)).then_some(BookieReport {
