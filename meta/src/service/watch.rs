@@ -2,8 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use bytes::Bytes;
-use tidemill_metadata::{State, codec};
+use tidemill_metadata::{CodecError, State, codec};
 use tidemill_proto::meta::{TableVersions, WatchEvent, WatchRequest, watch_event::Event};
 use tidemill_runtime::{defaults::SNAPSHOT_PIECE, work};
 use tidemill_types::{
@@ -37,9 +36,29 @@ const BATCH: usize = 256;
 const STEP: usize = 256;
 
 type Sender = mpsc::Sender<Result<WatchEvent, Status>>;
+/// Sends a piece of a view, and says whether more follow.
+type SendPiece<'a> = &'a dyn Fn(Event, bool) -> Result<(), Over>;
 
-/// The watcher is gone, or has to go.
-struct Over;
+/// Why a watch ends.
+enum Over {
+    /// The watcher is gone, or this member stops.
+    Ended,
+    /// The watcher gets this error.
+    Failed(Status),
+}
+
+impl Over {
+    /// The watcher should continue at another member.
+    fn unavailable(why: &str) -> Self {
+        Self::Failed(refuse_for_now(ErrorCode::QuorumUnavailable, why, 100))
+    }
+}
+
+impl From<CodecError> for Over {
+    fn from(error: CodecError) -> Self {
+        Self::Failed(refuse(ErrorCode::Internal, &error.to_string()))
+    }
+}
 
 pub(super) fn watch(service: &MetaService, r: &WatchRequest) -> Result<Events, Status> {
     service.node.cluster.check(&r.cluster)?;
@@ -56,7 +75,9 @@ pub(super) fn watch(service: &MetaService, r: &WatchRequest) -> Result<Events, S
     let (from, topics_only) = (Revision(r.from_revision), r.topics_only);
     let wants_tables = r.tables;
     let task = async move {
-        let _over = run(&node, &tx, from, topics_only, wants_tables).await;
+        if let Err(Over::Failed(status)) = run(&node, &tx, from, topics_only, wants_tables).await {
+            let _gone = tx.send(Err(status)).await;
+        }
         drop(permit);
     };
     service.node.sup.spawn_until_stop("watch", task);
@@ -64,7 +85,7 @@ pub(super) fn watch(service: &MetaService, r: &WatchRequest) -> Result<Events, S
 }
 
 async fn send(tx: &Sender, event: Event, more: bool) -> Result<(), Over> {
-    tx.send(Ok(WatchEvent { event: Some(event), more })).await.map_err(|_| Over)
+    tx.send(Ok(WatchEvent { event: Some(event), more })).await.map_err(|_| Over::Ended)
 }
 
 async fn run(
@@ -93,8 +114,7 @@ async fn run(
             Some(_) => format!("this member has not reached revision {at} yet"),
             None => "this member has not joined a cluster yet".to_owned(),
         };
-        let _gone = tx.send(Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, 100))).await;
-        return Err(Over);
+        return Err(Over::unavailable(&why));
     }
     if at == Revision(0) {
         at = view(node, tx, topics_only).await?;
@@ -120,12 +140,9 @@ async fn run(
                 let watches = WATCHES - node.watches.available_permits();
                 match timeout_at(last_sent + KEEP_ALIVE, wakeups.next(watches)).await {
                     Ok(Ok(())) => {}
-                    Ok(Err(_)) => return Err(Over),
+                    Ok(Err(_)) => return Err(Over::Ended),
                     Err(_) if node.staleness() > node.config.election_timeout() * STALE_AFTER => {
-                        let why = "this member has lost contact with the quorum";
-                        let _gone =
-                            tx.send(Err(refuse_for_now(ErrorCode::QuorumUnavailable, why, 100))).await;
-                        return Err(Over);
+                        return Err(Over::unavailable("this member has lost contact with the quorum"));
                     }
                     Err(_) => {
                         send(tx, Event::AtRevision(at.0), false).await?;
@@ -150,57 +167,41 @@ async fn run(
 /// Sends a view in pieces; returns its revision.
 async fn view(node: &Arc<Node>, tx: &Sender, topics_only: bool) -> Result<Revision, Over> {
     let state = node.machine.state();
-    let revision = state.revision();
-    let tx_pieces = tx.clone();
+    let tx = tx.clone();
     let sent = work::blocking(move || {
         let send = |event: Event, more: bool| {
-            work::send(&tx_pieces, Ok(WatchEvent { event: Some(event), more })).map_err(|_| Over)
+            work::send(&tx, Ok(WatchEvent { event: Some(event), more })).map_err(|_| Over::Ended)
         };
-        if !topics_only && routing(&state, &|bytes| send(Event::Routing(bytes), true))?.is_err() {
-            return Ok(Err(Over));
+        if !topics_only {
+            routing(&state, &send)?;
         }
-        match controls(&state, |bytes| send(Event::Controls(bytes), true))? {
-            Ok(()) => pieces(&state, topics_only, |bytes, more| send(Event::View(bytes), more)),
-            over => Ok(over),
-        }
+        controls(&state, &send)?;
+        pieces(&state, topics_only, &send)?;
+        Ok(state.revision())
     });
-    match sent.await {
-        Ok(Ok(Ok(()))) => Ok(revision),
-        Ok(Ok(Err(Over))) => Err(Over),
-        Ok(Err(why)) => {
-            let _gone = tx.send(Err(refuse(ErrorCode::Internal, &why))).await;
-            Err(Over)
-        }
-        Err(_) => Err(Over),
-    }
+    sent.await.map_err(|_| Over::Ended)?
 }
 
 /// Claims and tombstones in pieces of about 1 MiB; they go before the view that they belong to.
-fn controls(
-    state: &State,
-    mut out: impl FnMut(Bytes) -> Result<(), Over>,
-) -> Result<Result<(), Over>, String> {
+fn controls(state: &State, send: SendPiece<'_>) -> Result<(), Over> {
     let mut piece = Vec::new();
     let mut bytes = 0;
-    let encode =
-        |piece: &Vec<TopicControl>| codec::encode_controls(piece).map(Bytes::from).map_err(|e| e.to_string());
+    let out = |piece: &Vec<TopicControl>| send(Event::Controls(codec::encode_controls(piece)?.into()), true);
     for c in state.topic_controls() {
         let claims = c.claim.iter().chain(c.tombstone.iter().filter_map(|t| t.former.as_ref()));
         bytes += 32 + claims.map(|c| c.uid.len() + c.owner.len()).sum::<usize>();
         piece.push(c.clone());
         if bytes >= SNAPSHOT_PIECE {
-            if out(encode(&piece)?).is_err() {
-                return Ok(Err(Over));
-            }
+            out(&piece)?;
             piece.clear();
             bytes = 0;
         }
     }
-    if piece.is_empty() { Ok(Ok(())) } else { Ok(out(encode(&piece)?)) }
+    if piece.is_empty() { Ok(()) } else { out(&piece) }
 }
 
 /// Exchanges and bindings in pieces of about 1 MiB; they also go before their view.
-fn routing(state: &State, out: &dyn Fn(Bytes) -> Result<(), Over>) -> Result<Result<(), Over>, String> {
+fn routing(state: &State, send: SendPiece<'_>) -> Result<(), Over> {
     let claim_size = |claim: Option<&Claim>| claim.map_or(0, |claim| claim.uid.len() + claim.owner.len());
     let (mut events, mut piece, mut bytes) = (state.routing_events().peekable(), Vec::new(), 0);
     while let Some(event) = events.next() {
@@ -212,50 +213,41 @@ fn routing(state: &State, out: &dyn Fn(Bytes) -> Result<(), Over>) -> Result<Res
         };
         piece.push(event);
         if bytes >= SNAPSHOT_PIECE || events.peek().is_none() {
-            if out(codec::encode_routing(&piece).map_err(|e| e.to_string())?.into()).is_err() {
-                return Ok(Err(Over));
-            }
+            send(Event::Routing(codec::encode_routing(&piece)?.into()), true)?;
             piece.clear();
             bytes = 0;
         }
     }
-    Ok(Ok(()))
+    Ok(())
 }
 
 /// Cuts the view into pieces of about 1 MiB and hands them out; the last one has `more` false.
-fn pieces(
-    state: &State,
-    topics_only: bool,
-    mut out: impl FnMut(Bytes, bool) -> Result<(), Over>,
-) -> Result<Result<(), Over>, String> {
+fn pieces(state: &State, topics_only: bool, send: SendPiece<'_>) -> Result<(), Over> {
     let empty = || MetaView {
         revision: state.revision(),
         cluster: state.cluster(),
         wall_ms: state.wall_ms(),
         ..MetaView::default()
     };
-    let encode = |v: &MetaView| codec::encode_view(v).map(Bytes::from).map_err(|e| e.to_string());
+    let out = |piece: &MetaView, more| send(Event::View(codec::encode_view(piece)?.into()), more);
     let mut piece = empty();
     let mut records = 0;
     let mut bytes = 0;
-    let mut full = |piece: &mut MetaView, size: usize| -> Result<Result<(), Over>, String> {
+    let mut full = |piece: &mut MetaView, size: usize| {
         records += 1;
         bytes += size;
         if bytes < SNAPSHOT_PIECE && records < STEP * STEP {
-            return Ok(Ok(()));
+            return Ok(());
         }
         (records, bytes) = (0, 0);
-        let done = std::mem::replace(piece, empty());
-        Ok(out(encode(&done)?, true))
+        out(&std::mem::replace(piece, empty()), true)
     };
     macro_rules! add {
         ($field:ident, $records:expr, $size:expr) => {
             for r in $records {
                 let size = $size(r);
                 piece.$field.push(r.clone());
-                if full(&mut piece, size)?.is_err() {
-                    return Ok(Err(Over));
-                }
+                full(&mut piece, size)?;
             }
         };
     }
@@ -274,6 +266,5 @@ fn pieces(
         add!(members, state.members(), |m: &tidemill_types::Member| 256 + m.lanes.len() * 32);
         add!(partitions, state.partitions(), |p: &tidemill_types::PartitionRecord| 96 + p.chain.len() * 16);
     }
-    let last = encode(&piece)?;
-    Ok(out(last, false))
+    out(&piece, false)
 }
