@@ -236,36 +236,25 @@ fn raft_config(config: &MetaConfig) -> Result<Config, MetaStartError> {
 
 /// Notes the cluster's id in the identity file as soon as the state has it.
 async fn keep_cluster(node: Arc<Node>) {
-    let mut applied = node.machine.subscribe();
-    loop {
-        applied.borrow_and_update();
-        if let Some(cluster) = node.machine.with(tidemill_metadata::State::cluster) {
-            match node.cluster.get() {
-                Some(known) if known != cluster => {
-                    let e = MetaStartError::MixedUp { identity: known, state: cluster };
-                    node.sup.fatal(&e.to_string());
-                }
-                Some(_) => {}
-                None => {
-                    let (disk, dir, member) = (node.disk.clone(), node.dir.clone(), node.member);
-                    let noted = tidemill_runtime::work::blocking(move || {
-                        identity::join(&*disk, &dir, member, cluster)
-                    })
-                    .await;
-                    match noted {
-                        Ok(Ok(())) => {
-                            node.cluster.set(cluster);
-                            tracing::info!(%cluster, "this member belongs to a cluster");
-                        }
-                        Ok(Err(e)) => node.sup.fatal(&format!("the identity file cannot be written: {e}")),
-                        Err(e) => node.sup.fatal(&format!("the identity file was not written: {e}")),
-                    }
-                }
-            }
-            return;
+    let cluster = node.machine.wait_for_cluster().await;
+    match node.cluster.get() {
+        Some(known) if known != cluster => {
+            let e = MetaStartError::MixedUp { identity: known, state: cluster };
+            node.sup.fatal(&e.to_string());
         }
-        if applied.changed().await.is_err() {
-            return;
+        Some(_) => {}
+        None => {
+            let (disk, dir, member) = (node.disk.clone(), node.dir.clone(), node.member);
+            let noted =
+                tidemill_runtime::work::blocking(move || identity::join(&*disk, &dir, member, cluster)).await;
+            match noted {
+                Ok(Ok(())) => {
+                    node.cluster.set(cluster);
+                    tracing::info!(%cluster, "this member belongs to a cluster");
+                }
+                Ok(Err(e)) => node.sup.fatal(&format!("the identity file cannot be written: {e}")),
+                Err(e) => node.sup.fatal(&format!("the identity file was not written: {e}")),
+            }
         }
     }
 }
@@ -273,17 +262,11 @@ async fn keep_cluster(node: Arc<Node>) {
 /// A raft core that stopped by itself cannot be restarted in this process.
 async fn watch_raft(node: Arc<Node>) {
     let mut metrics = node.raft.metrics();
-    loop {
-        let running = metrics.borrow_watched().running_state.clone();
-        if let Err(e) = running {
-            if node.sup.token().is_cancelled() {
-                return;
-            }
-            return node.sup.fatal(&format!("raft stopped: {e}"));
-        }
-        if metrics.changed().await.is_err() {
-            return;
-        }
+    if let Ok(stopped) = metrics.wait_until(|m| m.running_state.is_err()).await
+        && let Err(e) = stopped.running_state
+        && !node.sup.token().is_cancelled()
+    {
+        node.sup.fatal(&format!("raft stopped: {e}"));
     }
 }
 

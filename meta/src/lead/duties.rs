@@ -278,15 +278,7 @@ pub(crate) async fn run(node: Arc<Node>) {
 /// Returns when this member does not lead in `term` any more.
 pub(crate) async fn term_ends(node: &Node, term: u64) {
     let mut metrics = node.raft.server_metrics();
-    loop {
-        let goes_on = {
-            let m = metrics.borrow_watched();
-            m.state.is_leader() && m.vote.leader_id.term == term
-        };
-        if !goes_on || metrics.changed().await.is_err() {
-            return;
-        }
-    }
+    let _stopped = metrics.wait_until(|m| !m.state.is_leader() || m.vote.leader_id.term != term).await;
 }
 
 async fn lead(node: &Arc<Node>, term: u64) {
@@ -301,12 +293,7 @@ async fn lead(node: &Arc<Node>, term: u64) {
     d.purges.lock().clear();
     *d.audit.lock() = None;
     // Without a cluster there is nothing to do duties for.
-    let mut applied = node.machine.subscribe();
-    while node.machine.with(State::cluster).is_none() {
-        if applied.changed().await.is_err() {
-            return;
-        }
-    }
+    node.machine.wait_for_cluster().await;
     tokio::join!(
         sessions(node, term),
         silence::run(node),

@@ -16,15 +16,9 @@ pub(crate) async fn hand_over(node: &Arc<Node>) {
         return;
     }
     let mut metrics = node.raft.server_metrics();
-    let handed = tokio::time::timeout(PATIENCE, async {
-        while metrics.borrow_watched().state.is_leader() {
-            if metrics.changed().await.is_err() {
-                return;
-            }
-        }
-    });
+    let handed = tokio::time::timeout(PATIENCE, metrics.wait_until(|m| !m.state.is_leader()));
     match handed.await {
-        Ok(()) => tracing::info!(to, "leadership was transferred"),
+        Ok(_) => tracing::info!(to, "leadership was transferred"),
         Err(_) => tracing::info!(to, "the leadership transfer timed out"),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tidemill_metadata::{State, TableVersions};
 use tidemill_types::{
-    MemberRole, Revision,
+    ClusterId, MemberRole, Revision,
     meta::{Change, Command, Watched},
 };
 use tokio::{sync::watch, time::Instant};
@@ -101,6 +101,18 @@ impl Machine {
     /// Wakes with each applied batch.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Revision> {
         self.applied.subscribe()
+    }
+
+    /// Waits until the state has a cluster.
+    pub(crate) async fn wait_for_cluster(&self) -> ClusterId {
+        let mut applied = self.subscribe();
+        loop {
+            if let Some(cluster) = self.with(State::cluster) {
+                return cluster;
+            }
+            // The sender lives in `self`.
+            let _closed = applied.changed().await;
+        }
     }
 
     /// Like [`Self::subscribe`], but less often if there are many watches.

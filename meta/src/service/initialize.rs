@@ -89,16 +89,11 @@ async fn empty_peers(node: &Node, voters: &[String]) -> Result<BTreeMap<u64, Pee
 async fn name_the_cluster(node: &Arc<Node>, cluster: ClusterId, r: &InitializeRequest) -> Result<(), Status> {
     let later = |why: &str| refuse_for_now(ErrorCode::NotReady, why, AGAIN_MS);
     let mut metrics = node.raft.server_metrics();
-    let leader = tokio::time::timeout(ELECTION, async {
-        loop {
-            let known = metrics.borrow_watched().current_leader;
-            if let Some(leader) = known {
-                return Some(leader);
-            }
-            metrics.changed().await.ok()?;
-        }
-    });
-    let leader = leader.await.ok().flatten().ok_or_else(|| later("no leader was elected yet"))?;
+    let elected = tokio::time::timeout(ELECTION, metrics.wait_until(|m| m.current_leader.is_some())).await;
+    let leader = elected
+        .ok()
+        .and_then(|m| m.ok()?.current_leader)
+        .ok_or_else(|| later("no leader was elected yet"))?;
     if leader != node.id {
         let (_, address) = node.leader();
         let mut stub = peers::stub(node, &address).map_err(|e| later(&e))?;
