@@ -126,32 +126,20 @@ impl MetaConfig {
                     .to_owned(),
             );
         }
-        for (key, value) in [
-            ("tick-ms", self.tick_ms),
-            ("raft-election-max-ms", self.raft_election_max_ms),
-            ("rebalance-after-ms", self.rebalance_after_ms),
+        for (key, value, min, max, note) in [
+            ("tick-ms", self.tick_ms, 1, 600_000, ""),
+            ("raft-election-max-ms", self.raft_election_max_ms, 1, 600_000, ""),
+            ("rebalance-after-ms", self.rebalance_after_ms, 1, 600_000, ""),
+            ("purge-wait-ms", self.purge_wait_ms, 1, 7 * 24 * 3_600_000, ""),
+            ("lost-after-ms", self.lost_after_ms, 1_000, 30 * 24 * 3_600_000, " (30 days)"),
+            ("repair-grace-ms", self.repair_grace_ms, 100, 3_600_000, ""),
+            ("compare-every-ms", self.compare_every_ms, 1_000, 365 * 24 * 3_600_000, " (a year)"),
+            ("repairs-per-bookie", self.repairs_per_bookie as u64, 1, 1_000, ""),
+            ("snapshot-every", self.snapshot_every, 10, 10_000_000, ""),
         ] {
-            if !(1..=600_000).contains(&value) {
-                return refuse(key, "expected 1 to 600000".to_owned());
+            if !(min..=max).contains(&value) {
+                return refuse(key, format!("expected {min} to {max}{note}"));
             }
-        }
-        if !(1..=7 * 24 * 3_600_000).contains(&self.purge_wait_ms) {
-            return refuse("purge-wait-ms", "expected 1 to 604800000".to_owned());
-        }
-        if !(1_000..=30 * 24 * 3_600_000).contains(&self.lost_after_ms) {
-            return refuse("lost-after-ms", "expected 1000 to 2592000000 (30 days)".to_owned());
-        }
-        if !(100..=3_600_000).contains(&self.repair_grace_ms) {
-            return refuse("repair-grace-ms", "expected 100 to 3600000".to_owned());
-        }
-        if !(1_000..=365 * 24 * 3_600_000).contains(&self.compare_every_ms) {
-            return refuse("compare-every-ms", "expected 1000 to 31536000000 (a year)".to_owned());
-        }
-        if !(1..=1_000).contains(&self.repairs_per_bookie) {
-            return refuse("repairs-per-bookie", "expected 1 to 1000".to_owned());
-        }
-        if !(10..=10_000_000).contains(&self.snapshot_every) {
-            return refuse("snapshot-every", "expected 10 to 10000000".to_owned());
         }
         Ok(())
     }
