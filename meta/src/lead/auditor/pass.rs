@@ -40,7 +40,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LAST_PAUSE: Duration = Duration::from_secs(60);
 
 /// Times and bounds.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Settings {
     /// What an owner gets to roll by itself.
     pub(super) grace: Duration,
@@ -53,7 +53,7 @@ pub(super) struct Settings {
 }
 
 /// What is remembered within a term.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Memory {
     pub(super) settings: Settings,
     away: Away,
@@ -109,25 +109,7 @@ pub(super) struct Pass {
 
 impl Memory {
     pub(super) fn new(settings: Settings) -> Self {
-        Self {
-            settings,
-            away: Away::default(),
-            moves: Moves::default(),
-            replacements: Replacements::default(),
-            progress: Progress::default(),
-            waits: HashMap::new(),
-            pauses: HashMap::new(),
-            complete: HashMap::new(),
-            looking: HashSet::new(),
-            due_looks: Vec::new(),
-            incomplete: HashSet::new(),
-            comparing: HashSet::new(),
-            compare_limit: COMPARES,
-            last_pass: Duration::ZERO,
-            compare_at: HashMap::new(),
-            recovering: HashMap::new(),
-            divergent: HashMap::new(),
-        }
+        Self { settings, compare_limit: COMPARES, ..Self::default() }
     }
 
     /// Looks at everything.
