@@ -1,6 +1,10 @@
 //! Why a member of the quorum does not start, or stops.
 
-use std::{io, path::PathBuf};
+use std::{
+    fmt::Display,
+    io,
+    path::{Path, PathBuf},
+};
 
 use tidemill_runtime::net::BindError;
 use tidemill_types::{ClusterId, ErrorCode};
@@ -70,6 +74,11 @@ pub enum MetaStartError {
 impl MetaStartError {
     pub(crate) fn io(what: &'static str, path: impl Into<PathBuf>, source: io::Error) -> Self {
         Self::Io { what, path: path.into(), source }
+    }
+
+    /// A file in the folder `dir` that is damaged as a whole.
+    pub(crate) fn corrupt(path: &Path, dir: &Path, why: impl Display) -> Self {
+        Self::Corrupt { path: path.to_path_buf(), offset: 0, why: why.to_string(), dir: dir.to_path_buf() }
     }
 
     /// The code that a user sees.

@@ -87,12 +87,9 @@ impl Home {
         let path = dir.join("identity");
         let found = read_all(disk, &path, LEN as u64).map_err(|e| MetaStartError::io("reading", &path, e))?;
         let identity = match found {
-            Some(bytes) => Identity::decode(&bytes).map_err(|why| MetaStartError::Corrupt {
-                path,
-                offset: 0,
-                why,
-                dir: dir.to_path_buf(),
-            })?,
+            Some(bytes) => {
+                Identity::decode(&bytes).map_err(|why| MetaStartError::corrupt(&path, dir, why))?
+            }
             None => {
                 Self::refuse_leftovers(disk, dir, &path)?;
                 let new = Identity { member: MemberId(Uuid::new_v4()), cluster: None };
@@ -109,12 +106,9 @@ impl Home {
         let items = disk.list(dir).map_err(|e| MetaStartError::io("listing", dir, e))?;
         match items.iter().find(|i| i.name == "log" || i.name == "snapshot" || i.name == "vote") {
             None => Ok(()),
-            Some(item) => Err(MetaStartError::Corrupt {
-                path: path.to_path_buf(),
-                offset: 0,
-                why: format!("it is missing, but {} is there", item.name),
-                dir: dir.to_path_buf(),
-            }),
+            Some(item) => {
+                Err(MetaStartError::corrupt(path, dir, format!("it is missing, but {} is there", item.name)))
+            }
         }
     }
 }

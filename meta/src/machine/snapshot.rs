@@ -79,14 +79,8 @@ impl SnapshotFolder {
         }
         names.sort();
         let Some(path) = names.pop() else { return Ok((this, None)) };
-        let corrupt = |why: String| MetaStartError::Corrupt {
-            path: path.clone(),
-            offset: 0,
-            why,
-            dir: dir.to_path_buf(),
-        };
         let snapshot = this.file(&path).map_err(|e| MetaStartError::io("opening", &path, e))?;
-        let (meta, _) = read_head(&snapshot).map_err(|e| corrupt(e.to_string()))?;
+        let (meta, _) = read_head(&snapshot).map_err(|e| MetaStartError::corrupt(&path, dir, e))?;
         for old in names {
             this.disk.remove(&old).map_err(|e| MetaStartError::io("removing", old, e))?;
         }

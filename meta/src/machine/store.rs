@@ -36,12 +36,8 @@ impl MachineStore {
         dir: &Path,
     ) -> Result<Self, MetaStartError> {
         if let Some((meta, file)) = &current {
-            let (state, _) = folder.install(meta, file).map_err(|e| MetaStartError::Corrupt {
-                path: file.path.clone(),
-                offset: 0,
-                why: e.to_string(),
-                dir: dir.to_path_buf(),
-            })?;
+            let (state, _) =
+                folder.install(meta, file).map_err(|e| MetaStartError::corrupt(&file.path, dir, e))?;
             machine.replace(state, meta.last_log_id, meta.last_membership.clone());
         }
         Ok(Self { machine, folder, current: Arc::new(Mutex::new(current)) })

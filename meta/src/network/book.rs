@@ -54,7 +54,7 @@ impl AddressBook {
                 }
                 None => {
                     let why = format!("{line:?} is not a node and its addresses");
-                    return Err(MetaStartError::Corrupt { path, offset: 0, why, dir: dir.to_path_buf() });
+                    return Err(MetaStartError::corrupt(&path, dir, why));
                 }
             }
         }
