@@ -6,7 +6,7 @@ use tidemill_types::{
     PartitionRecord, TopicConfig, TopicId, TopicName, TopicRecord, Version,
     meta::{
         AcquireItem, Answer, CloseLedger, Command, CreateLedger, EnsembleChange, PartitionView, Query,
-        Rejection, Release, Reply, Roll, TakeOver,
+        Rejection, Release, Reply,
     },
 };
 
@@ -65,27 +65,14 @@ commands! {
     /// Closes a ledger alone; `epoch` for the owner's idle close.
     close_ledger(close: CloseLedger, epoch: Option<tidemill_types::Epoch>) -> LedgerRecord =
         Command::Close { close, epoch }, Reply::Ledger(l) => l;
-    /// Closes recovered ledgers and links their successors; judged one by one.
-    take_over(items: Vec<TakeOver>) -> Vec<Result<(), Rejection>> = Command::TakeOver(items), Reply::Each(each) => each;
-    /// Closes the healthy last ledger and links its successor.
-    roll(roll: Roll) -> PartitionRecord = Command::Roll(roll), Reply::Partition(p) => p;
     /// Links a ledger behind a CLOSED one, or the first of a chain.
     append(append: tidemill_types::meta::Append) -> PartitionRecord = Command::Append(append), Reply::Partition(p) => p;
-    /// Moves the log start forward.
-    advance_log_start(partition: PartitionId, epoch: tidemill_types::Epoch, to: tidemill_types::Offset) -> PartitionRecord =
-        Command::AdvanceLogStart { partition, epoch, to }, Reply::Partition(p) => p;
     /// A range of producer ids: first id and count.
     allocate_producer_ids(count: u32) -> (i64, u32) =
         Command::AllocateProducerIds { count }, Reply::ProducerIds { first, count } => (first, count);
-    /// Removes the record of a ledger that stands in no chain.
-    remove_ledger(ledger: LedgerId, version: Version) -> () =
-        Command::RemoveLedger { ledger, version }, Reply::Done => ();
     /// Creates or changes the configuration of a consumer group.
     configure_group(name: GroupName, version: Option<Version>, config: GroupConfig) -> GroupRecord =
         Command::ConfigureGroup { name, version, config }, Reply::Group(g) => g;
-    /// Forgets the configuration of a consumer group.
-    remove_group(name: GroupName, version: Option<Version>) -> () =
-        Command::RemoveGroup { name, version }, Reply::Done => ();
     /// Changes a bookie's state, or announces its restart.
     set_member_state(member: MemberId, state: BookieState, restarting: bool) -> () =
         Command::SetMemberState { member, state, restarting }, Reply::Done => ();

@@ -33,7 +33,7 @@ async fn attend(client: &Inner, session: &Session) -> (bool, String) {
     };
     let mut stub = match client.quorum.stub(&address).await {
         Ok(stub) => stub,
-        Err(e) => return (false, e.to_string()),
+        Err(why) => return (false, why),
     };
     let first = AttendRequest {
         cluster: session.cluster().0.as_bytes().to_vec(),
