@@ -2,16 +2,13 @@
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
-use tidemill_proto::{
-    convert,
-    meta::{AttendRequest, AttendResponse, attend_response::Outcome},
-};
+use tidemill_proto::meta::{AttendRequest, AttendResponse, attend_response::Outcome};
 use tidemill_types::{MemberId, SessionId};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::{MetaService, invalid, proven_term};
+use super::{MetaService, invalid, parse_uuid, proven_term};
 use crate::{
     lead::{self, Attending},
     node::Node,
@@ -34,9 +31,7 @@ pub(super) async fn attend(
         return Err(invalid("session", "the first message must name the session and its member"));
     };
     node.cluster.check(&r.cluster)?;
-    let member = convert::uuid("member", &r.member)
-        .map(MemberId)
-        .map_err(|e| invalid("member", &format!("16 bytes, not {}", e.len)))?;
+    let member = MemberId(parse_uuid("member", &r.member)?);
     let session = SessionId(r.session);
     // One answer now and one at the end fit without waiting.
     let (tx, rx) = mpsc::channel(2);

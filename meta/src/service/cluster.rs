@@ -2,11 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use tidemill_proto::convert;
 use tidemill_types::{ClusterId, ErrorCode};
 use tonic::Status;
 
-use super::{invalid, refuse};
+use super::{parse_uuid, refuse};
 
 /// Known from the identity file, or from the moment on at which the state has it. Never changes afterwards.
 #[derive(Clone, Debug, Default)]
@@ -42,8 +41,7 @@ impl ClusterCell {
         if named.is_empty() {
             return Ok(());
         }
-        let named = convert::uuid("cluster", named).map(ClusterId);
-        let named = named.map_err(|e| invalid("cluster", &format!("16 bytes, not {}", e.len)))?;
+        let named = ClusterId(parse_uuid("cluster", named)?);
         match self.get() {
             Some(have) if have != named => {
                 Err(refuse(ErrorCode::WrongCluster, &format!("this is cluster {have}, not {named}")))

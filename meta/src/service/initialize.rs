@@ -8,14 +8,11 @@ use std::{
 
 use openraft::async_runtime::WatchReceiver;
 use tidemill_metadata::State;
-use tidemill_proto::{
-    convert,
-    meta::{InitializeRequest, InitializeResponse},
-};
+use tidemill_proto::meta::{InitializeRequest, InitializeResponse};
 use tidemill_types::{ClusterId, ErrorCode, meta::Command};
 use tonic::Status;
 
-use super::{MetaService, feature, invalid, peers, refuse, refuse_for_now};
+use super::{MetaService, feature, invalid, parse_uuid, peers, refuse, refuse_for_now};
 use crate::{config::is_address, node::Node, types::Peer};
 
 /// A first election takes a second or two.
@@ -28,9 +25,7 @@ pub(super) async fn initialize(
     r: InitializeRequest,
 ) -> Result<InitializeResponse, Status> {
     let node = &service.node;
-    let cluster = convert::uuid("cluster", &r.cluster)
-        .map(ClusterId)
-        .map_err(|e| invalid("cluster", &format!("16 bytes, not {}", e.len)))?;
+    let cluster = ClusterId(parse_uuid("cluster", &r.cluster)?);
     check_addresses(&r.voters)?;
     node.cluster.check(&r.cluster)?;
     let Ok(_changing) = node.changing.try_lock() else {

@@ -29,6 +29,7 @@ use tidemill_proto::{
 };
 use tidemill_types::{ErrorCode, SessionId};
 use tonic::{Request, Response, Status, Streaming};
+use uuid::Uuid;
 
 pub(crate) use self::cluster::ClusterCell;
 use self::forward::{Effect, Forward};
@@ -81,6 +82,10 @@ fn refuse_for_now(code: ErrorCode, why: &str, retry_after_ms: u64) -> Status {
 fn invalid(field: &str, allowed: &str) -> Status {
     let details = Details { field: Some((field.to_owned(), allowed.to_owned())), ..Details::default() };
     convert::status(ErrorCode::InvalidArgument, &format!("{field}: {allowed}"), details)
+}
+
+fn parse_uuid(field: &'static str, bytes: &[u8]) -> Result<Uuid, Status> {
+    convert::uuid(field, bytes).map_err(|e| invalid(field, &format!("16 bytes, not {}", e.len)))
 }
 
 /// The term that a check of leadership has proved, or `None` if another member leads.

@@ -1,14 +1,11 @@
 //! `Renew`: answered after a check of leadership that began after it came.
 
 use tidemill_metadata::codec;
-use tidemill_proto::{
-    convert,
-    meta::{RenewRequest, RenewResponse, renew_response::Outcome},
-};
+use tidemill_proto::meta::{RenewRequest, RenewResponse, renew_response::Outcome};
 use tidemill_types::{BookieState, ErrorCode, MemberId, MemberRole, SessionId, meta::BookieReport};
 use tonic::Status;
 
-use super::{MetaService, invalid, proven_term, refuse_for_now};
+use super::{MetaService, invalid, parse_uuid, proven_term, refuse_for_now};
 use crate::lead::{Heard, Renewal};
 
 /// Retry hint, ms: less than the renewal interval.
@@ -17,9 +14,7 @@ const AGAIN_MS: u64 = 100;
 pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<RenewResponse, Status> {
     let node = &service.node;
     node.cluster.check(&r.cluster)?;
-    let member = convert::uuid("member", &r.member)
-        .map(MemberId)
-        .map_err(|e| invalid("member", &format!("16 bytes, not {}", e.len)))?;
+    let member = MemberId(parse_uuid("member", &r.member)?);
     let session = SessionId(r.session);
     let lanes = if r.positions.is_empty() {
         Vec::new()
