@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_proto::meta::{ExportRequest, meta_client::MetaClient as Stub};
+use tidemill_proto::meta::ExportRequest;
 use tidemill_types::{
     GroupName, LedgerId, RequestId, Revision, SessionId,
     meta::{Answer, Command, Query, Request},
@@ -13,7 +13,6 @@ use tidemill_types::{
     },
 };
 use tokio::time::timeout;
-use tonic::transport::Channel;
 
 use crate::{Applied, MetaClient, MetaError, retry::BACKOFF};
 
@@ -44,11 +43,7 @@ impl MetaClient {
             let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
             loop {
                 let address = quorum.leader_or_next().unwrap_or_default();
-                let exported = match quorum.stub(&address).await {
-                    Ok(stub) => self.export_from(stub, &address).await,
-                    Err(why) => Err(why),
-                };
-                let why = match exported {
+                let why = match self.export_from(&address).await {
                     Ok(Some(export)) => return Ok(export),
                     Ok(None) => "no leader is known".to_owned(),
                     Err(why) => {
@@ -64,7 +59,8 @@ impl MetaClient {
     }
 
     /// `None` if the member is not the leader.
-    async fn export_from(&self, mut stub: Stub<Channel>, address: &str) -> Result<Option<Export>, String> {
+    async fn export_from(&self, address: &str) -> Result<Option<Export>, String> {
+        let mut stub = self.inner.quorum.stub(address).await?;
         let failed = |status: tonic::Status| format!("{address}: {}", status.message());
         let request = ExportRequest { cluster: self.inner.cluster_bytes() };
         let stalled = |_| format!("{address}: the export timed out");
