@@ -15,7 +15,7 @@ use kube::{
     api::{DeleteParams, ListParams, PostParams},
 };
 use serde_json::json;
-use tidemill_crd::{User, plan::Declares};
+use tidemill_crd::{Cluster, User, plan::Declares};
 
 use super::Shared;
 use crate::{
@@ -47,7 +47,8 @@ fn name(user: &User) -> String {
     format!("tidemill-credential-{}", digest::short(&json!([namespace, cluster, user.username()])))
 }
 
-fn encode(user: &User, credential: &Credential) -> Secret {
+fn encode(user: &User, credential: &Credential, mut labels: BTreeMap<String, String>) -> Secret {
+    labels.insert(LABEL_NAMESPACE.to_owned(), user.cluster_namespace().to_owned());
     let entries = [
         ("id", Some(&credential.id)),
         ("rotation", credential.rotation.as_ref()),
@@ -58,11 +59,7 @@ fn encode(user: &User, credential: &Credential) -> Secret {
         .into_iter()
         .filter_map(|(key, value)| Some((key.to_owned(), ByteString(value?.as_bytes().to_vec()))));
     Secret {
-        metadata: ObjectMeta {
-            name: Some(name(user)),
-            labels: Some(BTreeMap::from([(LABEL_NAMESPACE.to_owned(), user.cluster_namespace().to_owned())])),
-            ..ObjectMeta::default()
-        },
+        metadata: ObjectMeta { name: Some(name(user)), labels: Some(labels), ..ObjectMeta::default() },
         type_: Some(secret_type(KIND)),
         data: Some(present.collect()),
         ..Secret::default()
@@ -80,14 +77,15 @@ fn decode(secret: Secret) -> Option<Credential> {
     })
 }
 
-/// Stores the copy of a new credential.
+/// Stores the copy of a new credential. Like the CA keys, it gets only the labels of its Cluster.
 pub(super) async fn write(
     context: &Context,
+    cluster: &Cluster,
     user: &User,
     credential: &Credential,
 ) -> Result<(), kube::Error> {
     let api = api(context);
-    let secret = encode(user, credential);
+    let secret = encode(user, credential, cluster.spec.common_metadata.without_invalid().labels);
     match api.create(&PostParams::default(), &secret).await {
         Err(kube::Error::Api(s)) if s.code == 409 => {
             api.replace(&secret.name_any(), &PostParams::default(), &secret).await.map(drop)
@@ -154,7 +152,7 @@ mod tests {
             token: "token".to_owned(),
             sqs_secret_key: "key".to_owned(),
         };
-        let secret = encode(&user("shop", "app", "shop.app"), &credential);
+        let secret = encode(&user("shop", "app", "shop.app"), &credential, BTreeMap::new());
         assert_eq!(secret.name_any(), name(&user("billing", "moved", "shop.app")));
         assert_ne!(secret.name_any(), name(&user("shop", "app", "shop.other")));
         let copy = decode(secret).unwrap();

@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt, runtime::events::EventType};
 use tidemill_client::v1::{self, CredentialAction};
 use tidemill_crd::{
-    Outcome, User, UserStatus, Verdict, find,
+    Cluster, Outcome, User, UserStatus, Verdict, find,
     plan::HANDOVER,
     user::{ANNOTATION_ROTATE, CredentialStatus},
 };
@@ -34,6 +34,7 @@ const COLLECTION_RETRY: Duration = Duration::from_millis(500);
 /// Generates a credential and writes the Secret if that is needed. `current` is the stored user.
 pub(super) async fn converge(
     context: &Context,
+    cluster: &Cluster,
     user: &User,
     stored: &StoredUser<'_>,
     current: v1::User,
@@ -95,7 +96,7 @@ pub(super) async fn converge(
     let data = secret_data(&user.username(), &credential);
     secret.put(&context.client, data).await.map_err(|error| write_failed(name, &error))?;
     // The credential works without its copy.
-    if let Err(error) = Box::pin(copies::write(context, user, &credential)).await {
+    if let Err(error) = Box::pin(copies::write(context, cluster, user, &credential)).await {
         let why = write_failed("with the copy of a credential", &error).message;
         tracing::warn!(user = user.username(), why, "a handover of this user would replace its credential");
     }

@@ -64,7 +64,7 @@ async fn converge(user: &User, shared: &Shared, report: &mut Report<UserStatus>)
     status.grants.clone_from(&current.grants);
     Box::pin(routes::report(user, &stored, status)).await;
     let password = password::converge(&shared.context, user, &stored, &current, &mut status.password).await;
-    Box::pin(credential::converge(&shared.context, user, &stored, current, report)).await?;
+    Box::pin(credential::converge(&shared.context, &cluster, user, &stored, current, report)).await?;
     password?;
     trust?;
     refusal.or(allowed.problem).map_or(Ok(()), |verdict| Err(verdict.into()))
