@@ -32,7 +32,9 @@ pub fn validate(manifest: &Value, old: Option<&Value>) -> Vec<Violation> {
         Err(why) => return vec![Violation::new("kind", why)],
     };
     let new = stored(manifest);
-    let old = old.map(stored);
+    // An object that does not even have its type was never stored.
+    let parsed = old.map(stored).and_then(|old| Some((parser_violations(&old).ok()?, old)));
+    let (old_violations, old) = parsed.unzip();
     let known = old.as_ref().map(|old| structure::check(schema, old)).unwrap_or_default();
     let is_new = |problem: &Problem| problem.message == structure::UNKNOWN || !known.contains(problem);
     let problems = structure::check(schema, &new).into_iter().filter(is_new);
@@ -42,9 +44,10 @@ pub fn validate(manifest: &Value, old: Option<&Value>) -> Vec<Violation> {
         violations = rules::check(schema, &new, old.as_ref());
     }
     if violations.is_empty() {
-        let known = old.as_ref().map(parser_violations).unwrap_or_default();
-        violations = parser_violations(&new);
-        violations.retain(|violation| !known.contains(violation));
+        // The structure covers everything but the metadata.
+        violations =
+            parser_violations(&new).unwrap_or_else(|e| vec![Violation::new("metadata", e.to_string())]);
+        violations.retain(|violation| !old_violations.iter().flatten().any(|known| known == violation));
     }
     violations
 }
@@ -96,7 +99,7 @@ fn name_violation(object: &Value) -> Option<Violation> {
     (!is_valid).then(|| Violation::new("metadata.name", allowed))
 }
 
-fn parser_violations(object: &Value) -> Vec<Violation> {
+fn parser_violations(object: &Value) -> serde_json::Result<Vec<Violation>> {
     match object["kind"].as_str().unwrap_or_default() {
         "Cluster" => typed(object, cluster_violations),
         "ConsumerGroup" => typed(object, |object| group::validate(object, None)),
@@ -108,16 +111,16 @@ fn parser_violations(object: &Value) -> Vec<Violation> {
     }
 }
 
-fn typed<T: DeserializeOwned>(object: &Value, validate: fn(&T) -> Vec<Violation>) -> Vec<Violation> {
+fn typed<T: DeserializeOwned>(
+    object: &Value,
+    validate: fn(&T) -> Vec<Violation>,
+) -> serde_json::Result<Vec<Violation>> {
     let mut object = object.clone();
     // An API server ignores the status of a manifest.
     if let Some(fields) = object.as_object_mut() {
         fields.remove("status");
     }
-    match serde_json::from_value(object) {
-        Ok(object) => validate(&object),
-        Err(error) => vec![Violation::new("metadata", error.to_string())],
-    }
+    serde_json::from_value(object).map(|object| validate(&object))
 }
 
 fn cluster_violations(cluster: &Cluster) -> Vec<Violation> {
