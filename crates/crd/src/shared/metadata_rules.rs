@@ -28,7 +28,8 @@ impl CommonMetadata {
                 return Err(format!("spec.commonMetadata.{field}: must have at most {MAX_ENTRIES} entries"));
             }
             for (key, value) in entries {
-                let problem = if field == "labels" { label_problem(key, value) } else { key_problem(key) };
+                let problem =
+                    if field == "labels" { label_problem(key, value) } else { annotation_problem(key) };
                 if let Some(why) = problem {
                     return Err(format!("spec.commonMetadata.{field}[{}]: {why}", key.escape_debug()));
                 }
@@ -48,7 +49,7 @@ impl CommonMetadata {
     pub fn without_invalid(&self) -> Self {
         let mut valid = self.clone();
         valid.labels.retain(|key, value| label_problem(key, value).is_none());
-        valid.annotations.retain(|key, _| key_problem(key).is_none());
+        valid.annotations.retain(|key, _| annotation_problem(key).is_none());
         valid
     }
 }
@@ -58,6 +59,11 @@ fn key_problem(key: &str) -> Option<String> {
         return Some(format!("the key must be an optional DNS name and '/', followed by {NAME_RULE}"));
     }
     key.split_once('/').is_some_and(|(prefix, _)| prefix == GROUP).then(|| RESERVED.to_owned())
+}
+
+/// Unlike that of a label, the prefix of an annotation may have capital letters.
+fn annotation_problem(key: &str) -> Option<String> {
+    key_problem(&key.to_ascii_lowercase())
 }
 
 fn label_problem(key: &str, value: &str) -> Option<String> {

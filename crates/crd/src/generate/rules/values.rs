@@ -100,6 +100,11 @@ impl Rules<'_> {
     pub(super) fn metadata(&mut self, path: &str) {
         self.labels(&format!("{path}.labels"));
         self.annotations(&format!("{path}.annotations"));
+        let is_own = "k.startsWith('tidemill.dev/')";
+        let is_selected = "k.matches('^app[.]kubernetes[.]io/(name|instance|managed-by|component)$')";
+        let message = "this key is managed by the operator and cannot be set";
+        self.each_key(&format!("{path}.labels"), &format!("!{is_own} && !{is_selected}"), message);
+        self.each_key(&format!("{path}.annotations"), &format!("!{is_own}"), message);
     }
 
     pub(super) fn quotas(&mut self, path: &str) {
