@@ -19,7 +19,7 @@ pub(super) fn add(rules: &mut Rules<'_>) {
         r"!self.matches(r'\s|://')",
         "must be an image reference, without spaces or a scheme",
     );
-    rules.metadata("spec.commonMetadata");
+    rules.common_metadata();
     rules.rule("spec.placement.topologyKey", &format!("self.matches('{LABEL_KEY}')"), LABEL_KEY_FORM);
     rules.duration("spec.updates.windows[].duration", "1ms", "24h");
     rules.duration("spec.topicDefaults.retentionTime", "1ms", CENTURY);

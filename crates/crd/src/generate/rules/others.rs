@@ -110,5 +110,5 @@ pub(super) fn user(rules: &mut Rules<'_>) {
         "must be PERMISSION:KIND:NAME, such as write:topic:orders or read:group:billing-*, or manage:cluster. The permissions are describe, read, write, manage, all, create, delete, alter, configure, inspect and full, and the kinds are topic, group, queue, exchange, subject, transaction and cluster",
     );
     rules.quotas("spec.quotas");
-    rules.metadata("spec.commonMetadata");
+    rules.common_metadata();
 }

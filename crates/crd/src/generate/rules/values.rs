@@ -100,6 +100,12 @@ impl Rules<'_> {
     pub(super) fn metadata(&mut self, path: &str) {
         self.labels(&format!("{path}.labels"));
         self.annotations(&format!("{path}.annotations"));
+    }
+
+    /// `spec.commonMetadata`, which cannot have the operator's own keys.
+    pub(super) fn common_metadata(&mut self) {
+        let path = "spec.commonMetadata";
+        self.metadata(path);
         let is_own = "k.startsWith('tidemill.dev/')";
         let is_selected = "k.matches('^app[.]kubernetes[.]io/(name|instance|managed-by|component)$')";
         let message = "this key is managed by the operator and cannot be set";
