@@ -35,43 +35,39 @@ pub(crate) struct Counters {
 
 impl Counters {
     pub(crate) fn register(&self, r: &mut Registry) {
-        r.register("proposals", "Client commands applied", self.proposals.clone());
-        r.register("reads", "Linearizable reads served", self.reads.clone());
-        r.register("renewals", "Session renewals served", self.renewals.clone());
-        r.register("expiries", "Session expiries proposed", self.expiries.clone());
-        r.register(
-            "brokers_gone",
-            "Brokers whose partitions moved before their session ended, because their process was gone",
-            self.brokers_gone.clone(),
-        );
-        r.register("not_leader", "Requests redirected to the leader", self.not_leader.clone());
-        r.register(
-            "overloaded",
-            "Proposals and watches rejected because too many were in progress",
-            self.overloaded.clone(),
-        );
-        r.register(
-            "audit_compared",
-            "Closed ledgers whose replicas were compared and are identical",
-            self.audit_compared.clone(),
-        );
-        r.register("audit_copies", "Entry replicas compared", self.audit_copies.clone());
-        r.register(
-            "audit_divergent",
-            "Ledgers found to have replicas that differ",
-            self.audit_divergent.clone(),
-        );
-        r.register("audits", "Auditor passes", self.audits.clone());
-        r.register(
-            "audit_looks",
-            "Ledgers whose bookies were asked which entries they store",
-            self.audit_looks.clone(),
-        );
-        r.register(
-            "audit_recoveries",
-            "Ledgers recovered because their owner did not roll them in time",
-            self.audit_recoveries.clone(),
-        );
+        for (name, help, counter) in [
+            ("proposals", "Client commands applied", &self.proposals),
+            ("reads", "Linearizable reads served", &self.reads),
+            ("renewals", "Session renewals served", &self.renewals),
+            ("expiries", "Session expiries proposed", &self.expiries),
+            (
+                "brokers_gone",
+                "Brokers whose partitions moved before their session ended, because their process was gone",
+                &self.brokers_gone,
+            ),
+            ("not_leader", "Requests redirected to the leader", &self.not_leader),
+            (
+                "overloaded",
+                "Proposals and watches rejected because too many were in progress",
+                &self.overloaded,
+            ),
+            (
+                "audit_compared",
+                "Closed ledgers whose replicas were compared and are identical",
+                &self.audit_compared,
+            ),
+            ("audit_copies", "Entry replicas compared", &self.audit_copies),
+            ("audit_divergent", "Ledgers found to have replicas that differ", &self.audit_divergent),
+            ("audits", "Auditor passes", &self.audits),
+            ("audit_looks", "Ledgers whose bookies were asked which entries they store", &self.audit_looks),
+            (
+                "audit_recoveries",
+                "Ledgers recovered because their owner did not roll them in time",
+                &self.audit_recoveries,
+            ),
+        ] {
+            r.register(name, help, counter.clone());
+        }
     }
 }
 
