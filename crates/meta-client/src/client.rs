@@ -38,10 +38,7 @@ impl MetaClient {
     /// A client; nothing is sent before the first call. Its tasks (renewals, watch) run under `supervisor` until it stops.
     #[must_use]
     pub fn connect(config: MetaClientConfig, supervisor: &Supervisor) -> Self {
-        let cluster = OnceLock::new();
-        if let Some(id) = config.cluster {
-            let _first = cluster.set(id);
-        }
+        let cluster = config.cluster.map_or_else(OnceLock::new, OnceLock::from);
         let quorum = Quorum::new(config.addresses.clone(), config.attempt_timeout, config.dialer.clone());
         Self {
             inner: Arc::new(Opaque::new(Inner {

@@ -15,11 +15,7 @@ pub(crate) struct ClusterCell {
 
 impl ClusterCell {
     pub(crate) fn new(id: Option<ClusterId>) -> Self {
-        let this = Self::default();
-        if let Some(id) = id {
-            this.set(id);
-        }
-        this
+        Self { id: Arc::new(id.map_or_else(OnceLock::new, OnceLock::from)) }
     }
 
     pub(crate) fn get(&self) -> Option<ClusterId> {

@@ -99,17 +99,8 @@ async fn run(
     let mut applied = node.machine.subscribe();
     // Versions never regress: whoever saw a later revision is not served an earlier one. A member without a cluster, perhaps because its
     // disk is new, knows nothing: an empty view would say that nothing exists.
-    let served = async {
-        loop {
-            let now = *applied.borrow_and_update();
-            if now >= at && node.machine.with(State::cluster).is_some() {
-                return Ok(());
-            }
-            applied.changed().await?;
-        }
-    };
-    let served: Result<Result<(), watch::error::RecvError>, _> = timeout(CATCH_UP, served).await;
-    if !matches!(served, Ok(Ok(()))) {
+    let served = applied.wait_for(|now| *now >= at && node.machine.with(State::cluster).is_some());
+    if !timeout(CATCH_UP, served).await.is_ok_and(|served| served.is_ok()) {
         let why = match node.cluster.get() {
             Some(_) => format!("this member has not reached revision {at} yet"),
             None => "this member has not joined a cluster yet".to_owned(),
