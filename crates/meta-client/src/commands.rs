@@ -15,16 +15,6 @@ use crate::{MetaClient, MetaError, Session};
 /// A command's outcome: its reply, or the rejection that the state machine gave.
 pub type Applied<T> = Result<Result<T, Rejection>, MetaError>;
 
-macro_rules! expect_reply {
-    ($result:expr, $pattern:pat => $value:expr) => {
-        match $result {
-            Ok($pattern) => Ok(Ok($value)),
-            Ok(other) => Err(MetaError::Malformed { why: format!("unexpected reply: {other:?}") }),
-            Err(rejection) => Ok(Err(rejection)),
-        }
-    };
-}
-
 macro_rules! commands {
     ($($(#[$doc:meta])* $name:ident($($arg:ident: $ty:ty),*) -> $out:ty = $command:expr, $pattern:pat => $value:expr;)*) => {
         impl Session {
@@ -34,7 +24,11 @@ macro_rules! commands {
                 /// # Errors
                 /// As [`Session::propose`].
                 pub async fn $name(&self, $($arg: $ty),*) -> Applied<$out> {
-                    expect_reply!(self.propose($command).await?, $pattern => $value)
+                    match self.propose($command).await? {
+                        Ok($pattern) => Ok(Ok($value)),
+                        Ok(other) => Err(MetaError::malformed(format!("unexpected reply: {other:?}"))),
+                        Err(rejection) => Ok(Err(rejection)),
+                    }
                 }
             )*
         }

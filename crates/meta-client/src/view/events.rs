@@ -17,14 +17,10 @@ pub enum ViewEvent {
 /// Receives events.
 #[derive(Debug)]
 pub struct MetaEvents {
-    rx: Receiver<ViewEvent>,
+    pub(super) rx: Receiver<ViewEvent>,
 }
 
 impl MetaEvents {
-    pub(super) fn new(rx: Receiver<ViewEvent>) -> Self {
-        Self { rx }
-    }
-
     /// The next event; [`ViewEvent::Reload`] as well when this receiver was too slow for what is kept. `None` when the
     /// mirror is gone.
     pub async fn next(&mut self) -> Option<ViewEvent> {

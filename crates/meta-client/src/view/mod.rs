@@ -103,7 +103,7 @@ impl MetaMirror {
     /// Every later change, in order. Take it before reading the table, then nothing is missed.
     #[must_use]
     pub fn events(&self) -> MetaEvents {
-        MetaEvents::new(self.inner.events.subscribe())
+        MetaEvents { rx: self.inner.events.subscribe() }
     }
 }
 
