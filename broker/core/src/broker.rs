@@ -14,6 +14,7 @@ use crate::{
     api::schemas::SchemaParser,
     availability::Availability,
     bucket::{Bucket, Offload, recovery::Recovery},
+    common::Common,
     control::Control,
     error::RequestError,
     exchanges::Exchanges,
@@ -90,26 +91,16 @@ impl Broker {
         let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
         let tenants = Arc::new(Tenants::new(node.clone(), metadata.clone(), ownership.clone()));
         let router = Arc::new(Router::new(node.clone(), metadata.clone(), peers));
-        let availability =
-            Arc::new(Availability::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
-        let reads = Arc::new(Reads::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
-        let groups = Arc::new(Groups::new(
-            node.clone(),
-            metadata.clone(),
-            listeners.clone(),
-            ownership.clone(),
-            router.clone(),
-            reads.clone(),
-            restoring,
-        ));
-        let transactions = Arc::new(Transactions::new(
-            node.clone(),
-            metadata.clone(),
-            producer_ids.clone(),
-            ownership.clone(),
-            router.clone(),
-            groups.clone(),
-        ));
+        let common = Common {
+            node: node.clone(),
+            metadata: metadata.clone(),
+            ownership: ownership.clone(),
+            router: router.clone(),
+        };
+        let availability = Arc::new(Availability::new(common.clone()));
+        let reads = Arc::new(Reads::new(common.clone()));
+        let groups = Arc::new(Groups::new(common.clone(), listeners.clone(), reads.clone(), restoring));
+        let transactions = Arc::new(Transactions::new(common.clone(), producer_ids.clone(), groups.clone()));
         let catalog = Arc::new(Catalog::new(node.clone(), metadata.clone(), router.clone(), access.clone()));
         let queue_calls = Arc::new(QueueCalls::new(
             node.clone(),
@@ -119,11 +110,8 @@ impl Broker {
             catalog.clone(),
         ));
         let writes = Arc::new(Writes::new(
-            node.clone(),
-            metadata.clone(),
+            common.clone(),
             producer_ids.clone(),
-            ownership.clone(),
-            router.clone(),
             transactions.clone(),
             tenants.clone(),
             schemas.clone(),
@@ -138,7 +126,7 @@ impl Broker {
             transactions.clone(),
             writes.clone(),
         ));
-        let admin = Arc::new(Admin::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
+        let admin = Arc::new(Admin::new(common.clone()));
         let control = Arc::new(Control::new(node.clone(), metadata.clone(), admin.clone()));
         let queues = Queues::assemble(queues::Base {
             node: node.clone(),
@@ -165,45 +153,29 @@ impl Broker {
         let policies =
             Arc::new(Policies::new(node.clone(), metadata.clone(), queues.clone(), exchanges.clone()));
         let mirrors = Arc::new(Mirrors::new(
-            node.clone(),
-            metadata.clone(),
-            ownership.clone(),
+            common.clone(),
             tenants.clone(),
-            router.clone(),
             reads.clone(),
             groups.clone(),
             queues.admin().clone(),
             schemas.clone(),
         ));
         schemas.register_upstream(Arc::<Mirrors>::downgrade(&mirrors));
-        let offload = Arc::new(Offload::new(
-            node.clone(),
-            metadata.clone(),
-            ownership.clone(),
-            router.clone(),
-            groups.clone(),
-            bucket,
-        ));
+        let offload = Arc::new(Offload::new(common.clone(), groups.clone(), bucket));
         let recovery =
             Arc::new(Recovery::new(offload.clone(), transactions.clone(), queues.machines().clone()));
         let statistics = Arc::new(Statistics::new(
-            node.clone(),
+            common.clone(),
             access.clone(),
-            metadata.clone(),
-            ownership.clone(),
-            router.clone(),
             groups.clone(),
             catalog,
             queues.coordinator().clone(),
             availability.clone(),
         ));
         let diagnostics = Arc::new(Diagnostics::new(
-            node.clone(),
+            common,
             access,
-            metadata.clone(),
             listeners.clone(),
-            ownership.clone(),
-            router.clone(),
             groups.clone(),
             transactions.clone(),
             queues.machines().clone(),

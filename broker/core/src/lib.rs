@@ -28,6 +28,7 @@ mod availability;
 mod broker;
 mod bucket;
 mod cleanup;
+mod common;
 mod config;
 mod control;
 mod coordinator;

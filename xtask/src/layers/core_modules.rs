@@ -40,6 +40,7 @@ const ORDER: &[&str] = &[
     "ownership",
     "tenants",
     "routing",
+    "common",
     "availability",
     "coordinator",
     "fetch",

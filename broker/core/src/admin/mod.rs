@@ -15,7 +15,7 @@ mod topics;
 
 use std::sync::Arc;
 
-use crate::{metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
+use crate::{common::Common, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
 
 /// Inspects and changes topics, bookies, ledgers and the quorum.
 pub struct Admin {
@@ -26,12 +26,7 @@ pub struct Admin {
 }
 
 impl Admin {
-    pub(crate) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
-    ) -> Self {
+    pub(crate) fn new(Common { node, metadata, ownership, router }: Common) -> Self {
         Self { node, metadata, ownership, router }
     }
 }

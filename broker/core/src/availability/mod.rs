@@ -22,6 +22,7 @@ use tokio::{
 use self::verdict::{Tracker, Verdict};
 pub(crate) use self::{status::STATUS_TAG, verdict::State};
 use crate::{
+    common::Common,
     error::RequestError,
     metadata::Metadata,
     node::Node,
@@ -80,12 +81,7 @@ pub(crate) async fn run(availability: Arc<Availability>) {
 }
 
 impl Availability {
-    pub(crate) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
-    ) -> Self {
+    pub(crate) fn new(Common { node, metadata, ownership, router }: Common) -> Self {
         Self {
             state: watch::Sender::new(State::Serving),
             is_isolated: AtomicBool::new(false),

@@ -20,7 +20,9 @@ use parking_lot::Mutex;
 use tidemill_offload::{BlockCache, CatalogKey, Store};
 use tidemill_types::{GroupName, LedgerId, restore::RestoreRecord};
 
-use crate::{groups::Groups, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
+use crate::{
+    common::Common, groups::Groups, metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
+};
 
 /// The cluster's object store, if it offloads or was restored.
 pub(crate) struct Bucket {
@@ -67,10 +69,7 @@ pub struct Offload {
 
 impl Offload {
     pub(crate) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
+        Common { node, metadata, ownership, router }: Common,
         groups: Arc<Groups>,
         bucket: Option<Bucket>,
     ) -> Self {

@@ -40,8 +40,8 @@ fn bucket(folder: Option<&TempPath>) -> Bucket {
 }
 
 fn offload(bucket: Option<Bucket>) -> Arc<Offload> {
-    let Parts { node, metadata, ownership, router, groups } = parts();
-    Arc::new(Offload::new(node, metadata, ownership, router, groups, bucket))
+    let Parts { common, groups } = parts();
+    Arc::new(Offload::new(common, groups, bucket))
 }
 
 fn status(offload: &Offload) -> OffloadStatus {

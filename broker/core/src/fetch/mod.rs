@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 pub use self::session::{FetchSession, LogEnds, ReadPosition, SessionKey, SessionTopic};
 use self::{known_ends::KnownEnds, slow_reads::SlowReads};
-use crate::{metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
+use crate::{common::Common, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
 
 /// Reads records and looks up offsets.
 pub struct Reads {
@@ -36,12 +36,7 @@ pub struct Reads {
 }
 
 impl Reads {
-    pub(crate) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
-    ) -> Self {
+    pub(crate) fn new(Common { node, metadata, ownership, router }: Common) -> Self {
         let slow = SlowReads::new(node.pools().bucket_reads.clone());
         Self { known_ends: KnownEnds::default(), slow, node, metadata, ownership, router }
     }

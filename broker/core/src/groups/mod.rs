@@ -36,8 +36,8 @@ use tidemill_types::GroupName;
 
 use self::machine::GroupMachine;
 use crate::{
-    coordinator::handle::Coordinators, fetch::Reads, listeners::Directory, metadata::Metadata, node::Node,
-    ownership::Ownership, routing::Router,
+    common::Common, coordinator::handle::Coordinators, fetch::Reads, listeners::Directory,
+    metadata::Metadata, node::Node, ownership::Ownership, routing::Router,
 };
 
 /// Consumer groups: their members, their committed offsets and their coordinators on this broker.
@@ -58,11 +58,8 @@ pub struct Groups {
 
 impl Groups {
     pub(crate) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
+        Common { node, metadata, ownership, router }: Common,
         listeners: Arc<Directory>,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
         reads: Arc<Reads>,
         restoring: BTreeSet<GroupName>,
     ) -> Self {

@@ -17,15 +17,13 @@ use crate::{
         CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
         OwnerStatus, PartitionRef, PartitionTiers, ResetRequest, ResetResult, SubscribeRequest, Truncated,
     },
+    common::Common,
     config::BrokerConfig,
     error::RequestError,
     fetch::Reads,
     listeners::Directory,
     metadata::Metadata,
-    node::{
-        Node,
-        test_support::{node, unreachable_quorum},
-    },
+    node::test_support::{node, unreachable_quorum},
     ownership::Ownership,
     peers::{Forwarded, Peers, Service},
     quorum::{CurrentSession, QuorumAccess},
@@ -34,10 +32,7 @@ use crate::{
 
 /// The parts of a broker that owns no partition and cannot reach the quorum.
 pub(crate) struct Parts {
-    pub(crate) node: Arc<Node>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) ownership: Arc<Ownership>,
-    pub(crate) router: Arc<Router>,
+    pub(crate) common: Common,
     pub(crate) groups: Arc<Groups>,
 }
 
@@ -52,17 +47,10 @@ pub(crate) fn parts() -> Parts {
     let directory = Arc::new(Directory::new(node.clone(), metadata.clone()));
     let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
     let router = Arc::new(Router::new(node.clone(), metadata.clone(), Arc::new(NoPeers)));
-    let reads = Arc::new(Reads::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
-    let groups = Arc::new(Groups::new(
-        node.clone(),
-        metadata.clone(),
-        directory,
-        ownership.clone(),
-        router.clone(),
-        reads,
-        BTreeSet::new(),
-    ));
-    Parts { node, metadata, ownership, router, groups }
+    let common = Common { node, metadata, ownership, router };
+    let reads = Arc::new(Reads::new(common.clone()));
+    let groups = Arc::new(Groups::new(common.clone(), directory, reads, BTreeSet::new()));
+    Parts { common, groups }
 }
 
 /// Fails the test if a request is sent to another broker.

@@ -24,6 +24,7 @@ use crate::{
     api::Problem,
     availability::Availability,
     bucket::Offload,
+    common::Common,
     exchanges::Exchanges,
     groups::Groups,
     listeners::Directory,
@@ -61,12 +62,9 @@ pub struct Diagnostics {
 impl Diagnostics {
     #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
     pub(crate) fn new(
-        node: Arc<Node>,
+        Common { node, metadata, ownership, router }: Common,
         access: Arc<Access>,
-        metadata: Arc<Metadata>,
         listeners: Arc<Directory>,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
         groups: Arc<Groups>,
         transactions: Arc<Transactions>,
         queues: Arc<Machines>,

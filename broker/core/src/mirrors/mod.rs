@@ -49,6 +49,7 @@ use self::{lead::Lead, table::StoredMirrors};
 use crate::{
     access::RequestContext,
     api::{CopyProgress, MirrorWork},
+    common::Common,
     deadline::Deadline,
     fetch::Reads,
     follower::Follower,
@@ -90,13 +91,9 @@ pub struct Mirrors {
 }
 
 impl Mirrors {
-    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
     pub(crate) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
+        Common { node, metadata, ownership, router }: Common,
         tenants: Arc<Tenants>,
-        router: Arc<Router>,
         reads: Arc<Reads>,
         groups: Arc<Groups>,
         queues: Arc<QueueAdmin>,

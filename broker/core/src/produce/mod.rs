@@ -24,8 +24,8 @@ mod unary;
 use std::sync::Arc;
 
 use crate::{
-    metadata::Metadata, node::Node, ownership::Ownership, producer_ids::ProducerIds, routing::Router,
-    schemas::Schemas, tenants::Tenants, transactions::Transactions,
+    common::Common, metadata::Metadata, node::Node, ownership::Ownership, producer_ids::ProducerIds,
+    routing::Router, schemas::Schemas, tenants::Tenants, transactions::Transactions,
 };
 
 pub(crate) use demand::LengthCheck;
@@ -50,13 +50,9 @@ pub struct Writes {
 }
 
 impl Writes {
-    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
     pub(crate) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
+        Common { node, metadata, ownership, router }: Common,
         producer_ids: Arc<ProducerIds>,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
         transactions: Arc<Transactions>,
         tenants: Arc<Tenants>,
         schemas: Arc<Schemas>,

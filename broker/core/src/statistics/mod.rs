@@ -31,6 +31,7 @@ use self::{backlog_history::BacklogHistory, gather::Latest, history::History};
 use crate::{
     access::Access,
     availability::Availability,
+    common::Common,
     groups::Groups,
     metadata::Metadata,
     metrics::rates::Rates,
@@ -64,13 +65,9 @@ pub struct Statistics {
 }
 
 impl Statistics {
-    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
     pub(crate) fn new(
-        node: Arc<Node>,
+        Common { node, metadata, ownership, router }: Common,
         access: Arc<Access>,
-        metadata: Arc<Metadata>,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
         groups: Arc<Groups>,
         queues: Arc<Catalog>,
         queue_coordinator: Arc<Coordinator>,

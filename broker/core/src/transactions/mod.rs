@@ -29,6 +29,7 @@ use tidemill_transaction::TRANSACTIONS_TOPIC;
 use self::machine::TransactionMachine;
 use crate::{
     access::KnownProducers,
+    common::Common,
     coordinator::{self, handle::Coordinators},
     groups::Groups,
     metadata::{Metadata, Topic},
@@ -53,11 +54,8 @@ pub struct Transactions {
 
 impl Transactions {
     pub(crate) fn new(
-        node: Arc<Node>,
-        metadata: Arc<Metadata>,
+        Common { node, metadata, ownership, router }: Common,
         producer_ids: Arc<ProducerIds>,
-        ownership: Arc<Ownership>,
-        router: Arc<Router>,
         groups: Arc<Groups>,
     ) -> Self {
         Self {

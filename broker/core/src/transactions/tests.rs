@@ -20,9 +20,9 @@ const PRODUCER: Producer = Producer { id: 9, epoch: 2 };
 const PARTITION: PartitionId = PartitionId { topic: TopicId(7), index: 3 };
 
 pub(super) fn transactions() -> Transactions {
-    let Parts { node, metadata, ownership, router, groups } = parts();
-    let producer_ids = Arc::new(ProducerIds::new(metadata.clone()));
-    Transactions::new(node, metadata, producer_ids, ownership, router, groups)
+    let Parts { common, groups } = parts();
+    let producer_ids = Arc::new(ProducerIds::new(common.metadata.clone()));
+    Transactions::new(common, producer_ids, groups)
 }
 
 fn id() -> TransactionalId {

@@ -15,6 +15,7 @@ use crate::{
     access::Access,
     admin::Admin,
     api::Record,
+    common::Common,
     control::Control,
     coordinator::{
         handle::Handle,
@@ -95,18 +96,12 @@ impl SteppedQueue {
 
 /// A [`Coordinator`] on a broker that owns no partition and cannot reach the quorum.
 fn coordinator(temporary: Handle<QueueMachine>) -> Coordinator {
-    let Parts { node, metadata, ownership, router, groups } = parts();
+    let Parts { common, groups } = parts();
+    let Common { node, metadata, ownership, router } = common.clone();
     let producer_ids = Arc::new(ProducerIds::new(metadata.clone()));
     let tenants = Arc::new(Tenants::new(node.clone(), metadata.clone(), ownership.clone()));
-    let reads = Arc::new(Reads::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
-    let transactions = Arc::new(Transactions::new(
-        node.clone(),
-        metadata.clone(),
-        producer_ids.clone(),
-        ownership.clone(),
-        router.clone(),
-        groups.clone(),
-    ));
+    let reads = Arc::new(Reads::new(common.clone()));
+    let transactions = Arc::new(Transactions::new(common.clone(), producer_ids.clone(), groups.clone()));
     let access = Arc::new(Access::new(node.config(), &node.metrics().access).unwrap());
     let catalog = Arc::new(Catalog::new(node.clone(), metadata.clone(), router.clone(), access));
     let calls = Arc::new(QueueCalls::new(
@@ -117,11 +112,8 @@ fn coordinator(temporary: Handle<QueueMachine>) -> Coordinator {
         catalog.clone(),
     ));
     let writes = Arc::new(Writes::new(
-        node.clone(),
-        metadata.clone(),
+        common.clone(),
         producer_ids,
-        ownership.clone(),
-        router.clone(),
         transactions.clone(),
         tenants.clone(),
         Arc::new(crate::schemas::Schemas::without_parser(node.clone(), metadata.clone())),
@@ -136,7 +128,7 @@ fn coordinator(temporary: Handle<QueueMachine>) -> Coordinator {
         transactions,
         writes.clone(),
     ));
-    let admin = Arc::new(Admin::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
+    let admin = Arc::new(Admin::new(common));
     let control = Arc::new(Control::new(node.clone(), metadata.clone(), admin.clone()));
     let base = Base {
         node,
