@@ -152,24 +152,18 @@ impl Admin {
     }
 
     /// Deletes a topic that the caller has authorized and checked.
-    pub(crate) fn remove_topic<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a str,
+    pub(crate) async fn remove_topic(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
         id: TopicId,
-    ) -> BoxFuture<'a, Result<(), RequestError>> {
-        Box::pin(async move {
-            self.metadata
-                .propose(ctx, &format!("delete topic {name}"), Command::DeleteTopic { topic: id })
-                .await?;
-            // The client's next request to this broker should not see the topic.
-            self.metadata
-                .wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), || {
-                    self.metadata.topic_id_of(name) != Some(id)
-                })
-                .await;
-            Ok(())
-        })
+    ) -> Result<(), RequestError> {
+        let action = format!("delete topic {name}");
+        self.metadata.propose(ctx, &action, Command::DeleteTopic { topic: id }).await?;
+        // The client's next request to this broker should not see the topic.
+        let is_gone = || self.metadata.topic_id_of(name) != Some(id);
+        self.metadata.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), is_gone).await;
+        Ok(())
     }
 
     /// Validates the definition of a user topic.

@@ -74,59 +74,50 @@ impl Groups {
         partitions: Vec<PartitionRef>,
         stable: bool,
     ) -> BoxFuture<'a, Result<Vec<FetchedOffset>, RequestError>> {
-        Box::pin(self.read_offsets(ctx, group, member, partitions, stable))
-    }
-
-    async fn read_offsets(
-        &self,
-        ctx: &RequestContext,
-        group: &GroupName,
-        member: Option<(MemberId, u64)>,
-        partitions: Vec<PartitionRef>,
-        stable: bool,
-    ) -> Result<Vec<FetchedOffset>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
-        RequestError::check_count("partitions", partitions.len(), 0, MAX_GROUP_PARTITIONS)?;
-        let ids: Vec<_> = partitions.iter().map(|p| self.resolve(ctx, Permission::Describe, p)).collect();
-        let wanted: Option<Vec<PartitionId>> =
-            (!ids.is_empty()).then(|| ids.iter().flatten().copied().collect());
-        if let Some(wanted) = &wanted {
-            self.check_repeats(ctx, group, wanted).await?;
-        }
-        let found = self.query_group(ctx, group, move |c, name| {
-            let found = c.fetch(name, member.as_ref(), wanted.as_deref())?;
-            if stable && wanted.is_none() && c.is_unstable(name, None) {
-                return Err(GroupError::Unstable);
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
+            RequestError::check_count("partitions", partitions.len(), 0, MAX_GROUP_PARTITIONS)?;
+            let ids: Vec<_> = partitions.iter().map(|p| self.resolve(ctx, Permission::Describe, p)).collect();
+            let wanted: Option<Vec<PartitionId>> =
+                (!ids.is_empty()).then(|| ids.iter().flatten().copied().collect());
+            if let Some(wanted) = &wanted {
+                self.check_repeats(ctx, group, wanted).await?;
             }
-            let unstable =
-                found.iter().map(|(id, _)| *id).filter(|id| stable && c.is_unstable(name, Some(*id)));
-            let unstable: BTreeSet<_> = unstable.collect();
-            Ok((found, unstable))
-        });
-        let (found, unstable) = found.await?.map_err(|e| group_error(group, &e))?;
-        let mut found = found.into_iter();
-        if partitions.is_empty() {
-            // Offsets of deleted topics are left out.
-            let named = |(id, committed): (PartitionId, _)| {
-                let topic = self
-                    .metadata
-                    .live_topic_name(id.topic)
-                    .filter(|name| may_describe(ctx, Resource::Topic(name)))?;
-                Some(FetchedOffset { topic, partition: id.index, result: Ok((id.topic, committed)) })
-            };
-            return Ok(found.filter_map(named).collect());
-        }
-        let one = |(id, p): (Result<PartitionId, RequestError>, PartitionRef)| {
-            let result = id.map(|id| (id.topic, found.next().and_then(|(_, committed)| committed)));
-            let result = result.and_then(|(topic, committed)| {
-                if unstable.contains(&PartitionId { topic, index: p.partition }) {
-                    return Err(group_error(group, &GroupError::Unstable));
+            let found = self.query_group(ctx, group, move |c, name| {
+                let found = c.fetch(name, member.as_ref(), wanted.as_deref())?;
+                if stable && wanted.is_none() && c.is_unstable(name, None) {
+                    return Err(GroupError::Unstable);
                 }
-                Ok((topic, committed))
+                let unstable =
+                    found.iter().map(|(id, _)| *id).filter(|id| stable && c.is_unstable(name, Some(*id)));
+                let unstable: BTreeSet<_> = unstable.collect();
+                Ok((found, unstable))
             });
-            FetchedOffset { topic: p.topic, partition: p.partition, result }
-        };
-        Ok(ids.into_iter().zip(partitions).map(one).collect())
+            let (found, unstable) = found.await?.map_err(|e| group_error(group, &e))?;
+            let mut found = found.into_iter();
+            if partitions.is_empty() {
+                // Offsets of deleted topics are left out.
+                let named = |(id, committed): (PartitionId, _)| {
+                    let topic = self
+                        .metadata
+                        .live_topic_name(id.topic)
+                        .filter(|name| may_describe(ctx, Resource::Topic(name)))?;
+                    Some(FetchedOffset { topic, partition: id.index, result: Ok((id.topic, committed)) })
+                };
+                return Ok(found.filter_map(named).collect());
+            }
+            let one = |(id, p): (Result<PartitionId, RequestError>, PartitionRef)| {
+                let result = id.map(|id| (id.topic, found.next().and_then(|(_, committed)| committed)));
+                let result = result.and_then(|(topic, committed)| {
+                    if unstable.contains(&PartitionId { topic, index: p.partition }) {
+                        return Err(group_error(group, &GroupError::Unstable));
+                    }
+                    Ok((topic, committed))
+                });
+                FetchedOffset { topic: p.topic, partition: p.partition, result }
+            };
+            Ok(ids.into_iter().zip(partitions).map(one).collect())
+        })
     }
 
     /// Refuses a request that lists partitions so often that the copies of their metadata would exceed the budget.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use futures::future::BoxFuture;
 use tidemill_types::{GroupName, OFFSETS_TOPIC, Offset, PartitionId, TopicId};
 
 use super::{Groups, machine::GroupMachine};
@@ -13,21 +12,19 @@ const PAGE_BYTES: usize = 256 << 10;
 
 impl Groups {
     /// The next page of positions in `coordinator`, which this broker owns, in order of group and partition. The last is empty.
-    pub(crate) fn positions_in(
+    pub(crate) async fn positions_in(
         &self,
         deadline: Deadline,
         coordinator: PartitionId,
         topics: BTreeSet<TopicId>,
         after: Option<(GroupName, PartitionId)>,
-    ) -> BoxFuture<'_, Result<Vec<JobPosition>, RequestError>> {
-        Box::pin(async move {
-            if self.is_restoring() {
-                return Err(RequestError::not_ready("the groups' positions are being restored"));
-            }
-            let topic = self.metadata.topic(OFFSETS_TOPIC)?;
-            let handle = self.local_coordinator(&topic, coordinator, deadline).await?;
-            handle.query(deadline, move |machine| page(machine, &topics, after.as_ref())).await
-        })
+    ) -> Result<Vec<JobPosition>, RequestError> {
+        if self.is_restoring() {
+            return Err(RequestError::not_ready("the groups' positions are being restored"));
+        }
+        let topic = self.metadata.topic(OFFSETS_TOPIC)?;
+        let handle = self.local_coordinator(&topic, coordinator, deadline).await?;
+        handle.query(deadline, move |machine| page(machine, &topics, after.as_ref())).await
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use tidemill_metadata::SchemaTable;
 use tidemill_types::{
     topic_schema::{Framing, Part},
@@ -18,44 +17,38 @@ use crate::{
 impl Schemas {
     /// The findings for the first version that has any. Without `against`, every level except `None` is transitive here,
     /// because a record can have any version. `deleted` includes soft-deleted ones.
-    pub(super) fn unframed_findings<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        new: &'a Candidate,
-        subject: &'a str,
+    pub(super) async fn unframed_findings(
+        &self,
+        ctx: &RequestContext,
+        new: &Candidate,
+        subject: &str,
         against: Option<WhichVersion>,
         level: Compatibility,
         deleted: bool,
-    ) -> BoxFuture<'a, Result<Vec<Finding>>> {
-        Box::pin(async move {
-            let topic = self.unframed_topic(ctx, subject, new.record.content.schema_type);
-            let Some(topic) = topic.filter(|_| level != Compatibility::None) else { return Ok(Vec::new()) };
-            let (table, record) = (&new.table, Arc::new(new.record.clone()));
-            let mut versions =
-                rules::compared(table, subject, against, Compatibility::FullTransitive, deleted)?;
-            let current = table.current(subject);
-            versions.sort_by_key(|version| current != Some(*version));
-            versions.truncate(MAX_UNFRAMED_VERSIONS);
-            let Some(first) = versions.first() else { return Ok(Vec::new()) };
-            let first = rules::registered(table, first)?.record;
-            for version in versions {
-                let earlier = rules::registered(table, version)?.record;
-                let changes = self.unframed_changes(ctx, table, &record, &earlier).await?;
-                // No new version could agree with two that already contradict each other.
-                if changes.is_empty()
-                    || !self.unframed_changes(ctx, table, &first, &earlier).await?.is_empty()
-                {
-                    continue;
-                }
-                let finding = |change: Incompatibility| {
-                    let message =
-                        format!("{}, and {topic} takes records without a schema id", change.message);
-                    Finding { version: version.key.number, change: Incompatibility { message, ..change } }
-                };
-                return Ok(changes.into_iter().map(finding).collect());
+    ) -> Result<Vec<Finding>> {
+        let topic = self.unframed_topic(ctx, subject, new.record.content.schema_type);
+        let Some(topic) = topic.filter(|_| level != Compatibility::None) else { return Ok(Vec::new()) };
+        let (table, record) = (&new.table, Arc::new(new.record.clone()));
+        let mut versions = rules::compared(table, subject, against, Compatibility::FullTransitive, deleted)?;
+        let current = table.current(subject);
+        versions.sort_by_key(|version| current != Some(*version));
+        versions.truncate(MAX_UNFRAMED_VERSIONS);
+        let Some(first) = versions.first() else { return Ok(Vec::new()) };
+        let first = rules::registered(table, first)?.record;
+        for version in versions {
+            let earlier = rules::registered(table, version)?.record;
+            let changes = self.unframed_changes(ctx, table, &record, &earlier).await?;
+            // No new version could agree with two that already contradict each other.
+            if changes.is_empty() || !self.unframed_changes(ctx, table, &first, &earlier).await?.is_empty() {
+                continue;
             }
-            Ok(Vec::new())
-        })
+            let finding = |change: Incompatibility| {
+                let message = format!("{}, and {topic} takes records without a schema id", change.message);
+                Finding { version: version.key.number, change: Incompatibility { message, ..change } }
+            };
+            return Ok(changes.into_iter().map(finding).collect());
+        }
+        Ok(Vec::new())
     }
 
     /// Describes a topic that depends on the order within the subject's schemas, by name if the caller may know it.

@@ -96,27 +96,14 @@ impl Schemas {
         })
     }
 
-    pub(crate) fn store_steps<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        steps: Vec<ImportStep>,
-    ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            for steps in commands(steps) {
-                if !self
-                    .replica
-                    .store(ctx, &self.replica.cached(), GLOBAL, SchemaAction::Import(steps))
-                    .await?
-                {
-                    return Err(RequestError::new(
-                        ErrorCode::Conflict,
-                        "a schema was erased during the import; repeat it",
-                    )
-                    .into());
-                }
+    pub(crate) async fn store_steps(&self, ctx: &RequestContext, steps: Vec<ImportStep>) -> Result<()> {
+        for steps in commands(steps) {
+            if !self.replica.store(ctx, &self.replica.cached(), GLOBAL, SchemaAction::Import(steps)).await? {
+                let why = "a schema was erased during the import; repeat it";
+                return Err(RequestError::new(ErrorCode::Conflict, why).into());
             }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     /// The permanently deleted versions that the caller may read. A copy of this registry needs them, because their ids are served.
