@@ -119,31 +119,18 @@ fn first_difference(first: EntryId, replicas: &[Vec<u64>]) -> Option<EntryId> {
     others.iter().filter_map(differs_at).min()
 }
 
-/// The digests of these entries on one bookie. The error is `Lacks` or `Unknown`.
+/// Both digests of each of these entries on one bookie. The error is `Lacks` or `Unknown`.
 async fn read_replica(
     transport: &dyn Transport,
     cluster: ClusterId,
     table: &BookieTable,
     record: &LedgerRecord,
     bookie: BookieId,
-    entries: (EntryId, EntryId),
+    (first, last): (EntryId, EntryId),
 ) -> Result<Vec<u64>, Compared> {
     let info = table.get(bookie).filter(|b| !matches!(b.state, BookieState::Lost | BookieState::Retired));
     let info = info.ok_or(Compared::Unknown)?;
     let target = Target { cluster, bookie, incarnation: info.incarnation, endpoint: info.endpoint.clone() };
-    heads(transport, target, record, entries).await.map_err(|is_denied| match is_denied {
-        true => Compared::Lacks { bookie, limbo_count: info.limbo_count },
-        false => Compared::Unknown,
-    })
-}
-
-/// Both digests of each entry. `Err(true)`: the bookie denies one; `Err(false)`: it does not say.
-async fn heads(
-    transport: &dyn Transport,
-    target: Target,
-    record: &LedgerRecord,
-    (first, last): (EntryId, EntryId),
-) -> Result<Vec<u64>, bool> {
     let mut out = Vec::new();
     let mut next = first;
     let spec = |first, header_only| ReadSpec {
@@ -157,7 +144,12 @@ async fn heads(
     while next <= last && has_small_entries(record) {
         let pieces =
             tokio::time::timeout(TIMEOUT, transport.read_run(target.clone(), spec(next, false))).await;
-        let run = EntryRun::verify(record.id, next, last, pieces.map_err(|_| false)?.map_err(|_| false)?);
+        let run = EntryRun::verify(
+            record.id,
+            next,
+            last,
+            pieces.map_err(|_| Compared::Unknown)?.map_err(|_| Compared::Unknown)?,
+        );
         // A run does not say why it ends, so the heads decide about the rest.
         let Some(end) = run.end() else { break };
         out.extend(run.iter().map(|entry| fingerprint(entry.header())));
@@ -166,26 +158,28 @@ async fn heads(
     while next <= last {
         let items = tokio::time::timeout(TIMEOUT, transport.read(target.clone(), spec(next, true))).await;
         let before = next;
-        for (entry, answer) in items.map_err(|_| false)? {
+        for (entry, answer) in items.map_err(|_| Compared::Unknown)? {
             if entry != next {
-                return Err(false);
+                return Err(Compared::Unknown);
             }
             match answer {
                 ReadAnswer::Found(head) => {
-                    let h = EntryHeader::parse(&head).map_err(|_| false)?;
-                    h.check_head(&head).map_err(|_| false)?;
+                    let h = EntryHeader::parse(&head).map_err(|_| Compared::Unknown)?;
+                    h.check_head(&head).map_err(|_| Compared::Unknown)?;
                     if h.ledger != record.id || h.entry != entry {
-                        return Err(false);
+                        return Err(Compared::Unknown);
                     }
                     out.push(fingerprint(&h));
                     next = next.next();
                 }
-                ReadAnswer::Negative(_) => return Err(true),
-                ReadAnswer::Unknown(_) => return Err(false),
+                ReadAnswer::Negative(_) => {
+                    return Err(Compared::Lacks { bookie, limbo_count: info.limbo_count });
+                }
+                ReadAnswer::Unknown(_) => return Err(Compared::Unknown),
             }
         }
         if next == before {
-            return Err(false);
+            return Err(Compared::Unknown);
         }
     }
     Ok(out)
