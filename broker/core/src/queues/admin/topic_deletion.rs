@@ -122,23 +122,19 @@ impl QueueAdmin {
     }
 
     /// Returns whether the queue has read everything.
-    fn read_to_end<'a>(&'a self, ctx: &'a RequestContext, queue: &'a Definition) -> BoxFuture<'a, bool> {
-        Box::pin(async move {
-            let read = self.configs.wait_until_read(ctx, queue).await;
-            if let Err(error) = &read {
-                tracing::debug!(queue = %queue.name(), %error, "a queue has not read a topic that is being deleted");
-            }
-            read.is_ok()
-        })
+    async fn read_to_end(&self, ctx: &RequestContext, queue: &Definition) -> bool {
+        let read = self.configs.wait_until_read(ctx, queue).await;
+        if let Err(error) = &read {
+            tracing::debug!(queue = %queue.name(), %error, "a queue has not read a topic that is being deleted");
+        }
+        read.is_ok()
     }
 
     /// Makes the queue's coordinator look up where its partitions end, including open transactions.
-    fn note_ends<'a>(&'a self, ctx: &'a RequestContext, queue: &'a Definition) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            if let Err(error) = self.fetch_accounts(ctx, queue).await {
-                tracing::warn!(queue = %queue.name(), %error, "a queue may not count all messages of a topic that is being deleted");
-            }
-        })
+    async fn note_ends(&self, ctx: &RequestContext, queue: &Definition) {
+        if let Err(error) = self.fetch_accounts(ctx, queue).await {
+            tracing::warn!(queue = %queue.name(), %error, "a queue may not count all messages of a topic that is being deleted");
+        }
     }
 }
 

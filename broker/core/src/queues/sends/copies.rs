@@ -3,7 +3,6 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use tidemill_queue::{MAX_DELAY_MS, keys};
 use tidemill_record::HEADER_BYTES;
 use tidemill_routing::Route;
@@ -245,35 +244,33 @@ impl Sends {
 
     /// Checks that the caller may change the bindings to a queue. With `adds`, the queue must exist, and is prepared for a
     /// new binding. It then returns the topic that the caller was authorized for, which the quorum must find unchanged.
-    pub(crate) fn admit_binding<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        name: &'a GroupName,
+    pub(crate) async fn admit_binding(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
         adds: bool,
-    ) -> BoxFuture<'a, Result<Option<String>, RequestError>> {
-        Box::pin(async move {
-            ctx.require_queue(Permission::Write, name.as_str())?;
-            let queue = match self.catalog.find_queue(ctx, name.as_str()).await {
-                Err(error) if error.code() == ErrorCode::UnknownQueue && !adds => {
-                    return ctx.authorize_destination(Resource::Topic(name.as_str())).map(|()| None);
-                }
-                found => found?,
-            };
-            let topic = queue.options.topics.first().map_or(name.as_str(), |topic| topic.as_str());
-            check_visible(ctx, name, Permission::Write, topic)?;
-            ctx.authorize_destination(Resource::Topic(topic))?;
-            queue.check_owner(ctx)?;
-            if !adds {
-                return Ok(None);
+    ) -> Result<Option<String>, RequestError> {
+        ctx.require_queue(Permission::Write, name.as_str())?;
+        let queue = match self.catalog.find_queue(ctx, name.as_str()).await {
+            Err(error) if error.code() == ErrorCode::UnknownQueue && !adds => {
+                return ctx.authorize_destination(Resource::Topic(name.as_str())).map(|()| None);
             }
-            let authorized = topic.to_owned();
-            if queue.is_temporary() {
-                self.calls.call_queue(ctx, name, StoreRecord).await?;
-            } else {
-                Sink { topic: self.catalog.first_topic(&queue)?, queue: Some(queue) }.check_writable()?;
-            }
-            Ok(Some(authorized))
-        })
+            found => found?,
+        };
+        let topic = queue.options.topics.first().map_or(name.as_str(), |topic| topic.as_str());
+        check_visible(ctx, name, Permission::Write, topic)?;
+        ctx.authorize_destination(Resource::Topic(topic))?;
+        queue.check_owner(ctx)?;
+        if !adds {
+            return Ok(None);
+        }
+        let authorized = topic.to_owned();
+        if queue.is_temporary() {
+            self.calls.call_queue(ctx, name, StoreRecord).await?;
+        } else {
+            Sink { topic: self.catalog.first_topic(&queue)?, queue: Some(queue) }.check_writable()?;
+        }
+        Ok(Some(authorized))
     }
 
     /// Adds what only this copy has to its record, and checks that the sink can store and deliver it. `hidden_keys` is the header
