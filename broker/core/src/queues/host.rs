@@ -67,7 +67,8 @@ impl Upkeep<'_> {
         let metrics = &node.metrics().queues;
         let memory = queues.machines().memory_used()
             + queues.sends().memory_used()
-            + queues.catalog().hosted().pools.used();
+            + node.pools().temporary_queues.used()
+            + node.pools().temporary_messages.used();
         metrics.memory.set(memory.cast_signed());
         metrics.series.refresh(node.now_ms(), node.config().group_lag_series);
         Box::pin(queues.admin().reopen_overdue(&self.inspector.due_records())).await;

@@ -30,7 +30,7 @@ use parking_lot::Mutex;
 use tidemill_runtime::Opaque;
 
 use self::command::QueueChanges;
-use super::hosted::{messages::TemporaryPools, table::HostedQueues};
+use super::hosted::table::HostedQueues;
 use crate::{access::Access, metadata::Metadata, node::Node, quorum::Batches, routing::Router};
 
 /// The definitions of stored and temporary queues, and the commands that change them in the metadata.
@@ -56,7 +56,7 @@ impl Catalog {
     ) -> Self {
         let (changes, changes_task) = Batches::new(metadata.client().clone());
         Self {
-            hosted: Opaque::new(HostedQueues::new(TemporaryPools::of(node.pools()))),
+            hosted: Opaque::new(HostedQueues::default()),
             changes,
             changes_task: Mutex::new(Some(changes_task)),
             requests: AtomicU64::new(0),

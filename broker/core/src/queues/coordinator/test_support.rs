@@ -75,7 +75,7 @@ impl SteppedQueue {
             owner: None,
             is_recorded: AtomicBool::new(false),
             slot: Mutex::new(None),
-            messages: Mutex::new(messages::Messages::new(&catalog.hosted().pools, None, 0).unwrap()),
+            messages: Mutex::new(messages::Messages::new(coordinator.node.pools(), None, 0).unwrap()),
         });
         assert!(catalog.hosted().insert(&hosted, sharing).unwrap());
 

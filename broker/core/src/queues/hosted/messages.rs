@@ -8,7 +8,7 @@ use tidemill_record::{Header, Record};
 
 use crate::{
     api,
-    memory::{Charge, Holder, Pool, Pools},
+    memory::{Charge, Holder, Pools},
     produce::Full,
     queues::records,
 };
@@ -37,22 +37,6 @@ pub(in crate::queues) fn copy(record: api::Record, now_ms: i64) -> Record {
     }
 }
 
-/// The memory of temporary queues. Their messages have their own pool, so that unread ones cannot stop declarations.
-pub(in crate::queues) struct TemporaryPools {
-    queues: Pool,
-    messages: Pool,
-}
-
-impl TemporaryPools {
-    pub(in crate::queues) fn of(pools: &Pools) -> Self {
-        Self { queues: pools.temporary_queues.clone(), messages: pools.temporary_messages.clone() }
-    }
-
-    pub(in crate::queues) fn used(&self) -> u64 {
-        self.queues.used() + self.messages.used()
-    }
-}
-
 pub(in crate::queues) struct Messages {
     records: BTreeMap<u64, Record>,
     /// The offset of the next message.
@@ -67,15 +51,16 @@ pub(in crate::queues) struct Messages {
 
 impl Messages {
     /// For a queue whose name and settings take `definition_bytes`. `None` if there is no room for it, or the connection that
-    /// declares it has too many.
+    /// declares it has too many. Messages have their own pool, so that unread ones cannot stop declarations.
     pub(in crate::queues) fn new(
-        pools: &TemporaryPools,
+        pools: &Pools,
         declarer: Option<&Holder>,
         definition_bytes: usize,
     ) -> Option<Self> {
         // The queue, its record in the mirror, and its options each have a copy.
-        let definition = Some(pools.queues.try_charge(declarer, QUEUE_BYTES + 3 * definition_bytes)?);
-        let charge = pools.messages.empty(Some(&Holder::default()));
+        let definition =
+            Some(pools.temporary_queues.try_charge(declarer, QUEUE_BYTES + 3 * definition_bytes)?);
+        let charge = pools.temporary_messages.empty(Some(&Holder::default()));
         Some(Self { records: BTreeMap::new(), end: 0, full_since: None, charge, definition })
     }
 
@@ -149,45 +134,50 @@ mod tests {
         with(bytes + 1 - size(&with(1)))
     }
 
-    fn pools(memory_bytes: u64) -> TemporaryPools {
-        TemporaryPools::of(Memory::new(&BrokerConfig { memory_bytes, ..BrokerConfig::default() }).pools())
+    fn memory(memory_bytes: u64) -> Memory {
+        Memory::new(&BrokerConfig { memory_bytes, ..BrokerConfig::default() })
+    }
+
+    fn used(memory: &Memory) -> u64 {
+        memory.pools().temporary_queues.used() + memory.pools().temporary_messages.used()
     }
 
     /// A new queue with as many messages as it takes.
-    fn full(pools: &TemporaryPools, bytes: usize) -> Messages {
+    fn full(memory: &Memory, bytes: usize) -> Messages {
         let (mut messages, record) =
-            (Messages::new(pools, Some(&Holder::default()), 0).unwrap(), record(bytes));
+            (Messages::new(memory.pools(), Some(&Holder::default()), 0).unwrap(), record(bytes));
         while messages.push(vec![record.clone()], Duration::ZERO).is_ok() {}
         messages
     }
 
     #[test]
     fn a_queue_takes_a_quarter_of_the_budget() {
-        assert!(full(&pools(256 << 20), 11 << 10).end() > 6_000);
+        assert!(full(&memory(256 << 20), 11 << 10).end() > 6_000);
     }
 
     #[test]
     fn unread_queues_leave_room_for_declarations_and_replies() {
-        let pools = pools(64 << 20);
-        let mut unread: Vec<Messages> = (0..64).map(|_| full(&pools, 10 << 10)).collect();
-        let replies: Vec<Messages> = (0..20).map(|_| full(&pools, 1 << 10)).collect();
+        let memory = memory(64 << 20);
+        let mut unread: Vec<Messages> = (0..64).map(|_| full(&memory, 10 << 10)).collect();
+        let replies: Vec<Messages> = (0..20).map(|_| full(&memory, 1 << 10)).collect();
         assert!(replies.iter().all(|queue| queue.end() >= 10));
         unread[0].close();
         assert!(unread[0].push(vec![record(1 << 10)], Duration::ZERO).is_err());
         drop((unread, replies));
-        assert_eq!(pools.used(), 0);
+        assert_eq!(used(&memory), 0);
     }
 
     #[test]
     fn a_connection_that_leaks_queues_leaves_room_for_others() {
-        let (pools, greedy) = (pools(64 << 20), Holder::default());
-        let _leaked: Vec<Messages> = std::iter::from_fn(|| Messages::new(&pools, Some(&greedy), 0)).collect();
-        assert!(Messages::new(&pools, Some(&Holder::default()), 0).is_some());
+        let (memory, greedy) = (memory(64 << 20), Holder::default());
+        let _leaked: Vec<Messages> =
+            std::iter::from_fn(|| Messages::new(memory.pools(), Some(&greedy), 0)).collect();
+        assert!(Messages::new(memory.pools(), Some(&Holder::default()), 0).is_some());
     }
 
     #[test]
     fn a_full_queue_counts_as_unread_until_a_message_leaves() {
-        let mut messages = full(&pools(64 << 20), 10 << 10);
+        let mut messages = full(&memory(64 << 20), 10 << 10);
         let offer = |messages: &mut Messages, now| messages.push(vec![record(1 << 20)], now);
         assert_eq!(offer(&mut messages, UNREAD_AFTER / 2), Err(Full::Memory));
         assert_eq!(offer(&mut messages, UNREAD_AFTER), Err(Full::Unread));
@@ -198,8 +188,8 @@ mod tests {
     #[test]
     fn messages_are_freed_however_they_leave() {
         let (name, id) = (GroupName::new("q").unwrap(), PartitionId { topic: TopicId(1), index: 0 });
-        let (pool, mut store, now) = (pools(64 << 20), Store::default(), Now::default());
-        let mut messages = Messages::new(&pool, None, 0).unwrap();
+        let (memory, mut store, now) = (memory(64 << 20), Store::default(), Now::default());
+        let mut messages = Messages::new(memory.pools(), None, 0).unwrap();
         store.open(&name, id, false, (0, 0), now);
         let partition = store.partition_mut(&name, id).unwrap();
         let indexed: Vec<Message> = (0..4).map(|offset| Message { offset, ..Message::default() }).collect();
@@ -210,6 +200,6 @@ mod tests {
         partition.purge(1, now);
         messages.free(partition, &[2, 3]);
         assert_eq!([0, 1, 2, 3].map(|offset| messages.get(offset).is_some()), [false, true, false, true]);
-        assert_eq!(pool.used(), QUEUE_BYTES as u64 + 2_000);
+        assert_eq!(used(&memory), QUEUE_BYTES as u64 + 2_000);
     }
 }

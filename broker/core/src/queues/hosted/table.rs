@@ -12,14 +12,13 @@ use tidemill_types::{
     GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, SessionId, Settings, TopicId, Version,
 };
 
-use super::messages::{Messages, TemporaryPools};
+use super::messages::Messages;
 use crate::error::RequestError;
 
 /// The temporary queues of this broker.
+#[derive(Default)]
 pub(in crate::queues) struct HostedQueues {
     table: Mutex<Table>,
-    /// The memory of the queues and their messages.
-    pub(in crate::queues) pools: TemporaryPools,
 }
 
 #[derive(Default)]
@@ -32,10 +31,6 @@ struct Table {
 }
 
 impl HostedQueues {
-    pub(in crate::queues) fn new(pools: TemporaryPools) -> Self {
-        Self { table: Mutex::default(), pools }
-    }
-
     /// A queue on this broker, even if the quorum has not granted its name yet.
     pub(in crate::queues) fn get(&self, name: &GroupName) -> Option<Arc<Hosted>> {
         self.table.lock().queues.get(name).cloned()

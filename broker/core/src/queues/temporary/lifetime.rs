@@ -150,7 +150,7 @@ impl TemporaryQueues {
             };
             let definition_bytes = name.as_str().len()
                 + settings.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
-            let messages = Messages::new(&self.catalog.hosted().pools, ctx.holder.as_ref(), definition_bytes);
+            let messages = Messages::new(self.node.pools(), ctx.holder.as_ref(), definition_bytes);
             let messages = messages.ok_or_else(|| {
                 let why = format!(
                     "cannot create queue {}: the memory for temporary queues is used up. Delete some, or raise \
