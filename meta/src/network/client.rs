@@ -40,10 +40,10 @@ pub(crate) struct Network {
 /// A link to one member.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
-    target: NodeId,
+    pub(super) target: NodeId,
     known: String,
     book: AddressBook,
-    cluster: ClusterCell,
+    pub(super) cluster: ClusterCell,
 }
 
 impl Network {
@@ -74,14 +74,6 @@ impl Link {
         Ok((address, stub))
     }
 
-    pub(super) fn cluster_bytes(&self) -> Vec<u8> {
-        self.cluster.bytes()
-    }
-
-    pub(super) fn target(&self) -> NodeId {
-        self.target
-    }
-
     /// Gives the connection up when it is the connection that failed.
     pub(super) fn failed(&self, address: &str, status: &Status) {
         if matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled) {
@@ -101,7 +93,7 @@ impl Link {
         let payload =
             codec::encode(question).map_err(|e| NetworkError::from_string(format!("{address}: {e}")))?;
         let envelope =
-            Envelope { cluster: self.cluster_bytes(), target: self.target, payload: payload.into() };
+            Envelope { cluster: self.cluster.bytes(), target: self.target, payload: payload.into() };
         match tokio::time::timeout(within, call(stub, Request::new(envelope))).await {
             Ok(Ok(answer)) => codec::decode(&answer.into_inner().payload)
                 .map_err(|e| RPCError::Network(NetworkError::from_string(format!("{address}: {e}")))),
@@ -160,9 +152,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
         vote: Vote,
         snapshot: Built,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let _ = option;
         tokio::select! {
             closed = cancel => Err(closed.into()),
             done = snapshot::send(self, vote, &snapshot.meta, &snapshot.snapshot) => done,

@@ -9,10 +9,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
-use tidemill_proto::{
-    convert::{Details, status},
-    raft::{Envelope, SnapshotPiece, raft_server::Raft as Service},
-};
+use tidemill_proto::raft::{Envelope, SnapshotPiece, raft_server::Raft as Service};
 use tidemill_runtime::{defaults::SNAPSHOT_PIECE, io::File};
 use tidemill_types::{ErrorCode, entry::crc32c};
 use tokio::{sync::oneshot, time::Instant};
@@ -26,7 +23,7 @@ use super::{
 use crate::{
     contact::Contact,
     machine::{SnapshotFile, SnapshotFolder},
-    service::ClusterCell,
+    service::{ClusterCell, refuse},
     types::{LogId, NodeId, Raft, TypeConfig, Vote},
 };
 
@@ -42,10 +39,6 @@ pub(crate) struct RaftService {
     folder: Arc<SnapshotFolder>,
     contact: Arc<Mutex<Contact>>,
     stopping: CancellationToken,
-}
-
-fn refuse(code: ErrorCode, why: &str) -> Status {
-    status(code, why, Details::default())
 }
 
 fn answer<T: Serialize>(value: &T) -> Result<Response<Envelope>, Status> {

@@ -109,8 +109,8 @@ async fn feed(
         let next = offset + data.len() as u64;
         let done = next == snapshot.len;
         let piece = SnapshotPiece {
-            cluster: link.cluster_bytes(),
-            target: link.target(),
+            cluster: link.cluster.bytes(),
+            target: link.target,
             head: head.take().unwrap_or_default(),
             offset,
             crc: crc32c(&[&data]),

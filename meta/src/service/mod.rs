@@ -69,7 +69,7 @@ impl MetaService {
 const NOT_INITIALISED_MS: u64 = 200;
 
 /// A refusal with its code.
-fn refuse(code: ErrorCode, why: &str) -> Status {
+pub(crate) fn refuse(code: ErrorCode, why: &str) -> Status {
     convert::status(code, why, Details::default())
 }
 
