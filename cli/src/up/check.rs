@@ -37,6 +37,5 @@ pub(super) fn check(plan: &Plan) -> Result<(), CliError> {
 }
 
 fn folders(bookie: &Member) -> Vec<PathBuf> {
-    let keys = bookie.keys.iter().filter(|(key, _)| key == "data-dirs");
-    keys.flat_map(|(_, dirs)| dirs.split(',').map(PathBuf::from)).collect()
+    bookie.key("data-dirs").into_iter().flat_map(|dirs| dirs.split(',').map(PathBuf::from)).collect()
 }

@@ -96,20 +96,13 @@ async fn keep(sup: Supervisor, files: Files, spec: Spec, restart: Restart, first
                     () = tokio::time::sleep(BACKOFF) => {}
                 }
                 let again = match files.start(&spec) {
-                    Ok(None) => when_free(&sup, &files, &spec).await.map(Ok),
-                    other => other.transpose(),
+                    Ok(None) => when_free(&sup, &files, &spec).await,
+                    Ok(started) => started,
+                    Err(e) => return sup.fatal(&e.to_string()),
                 };
-                match again {
-                    None => return,
-                    Some(Ok(c)) => {
-                        child = c;
-                        stdin = child.stdin.take();
-                    }
-                    Some(Err(e)) => {
-                        sup.fatal(&e.to_string());
-                        return;
-                    }
-                }
+                let Some(again) = again else { return };
+                child = again;
+                stdin = child.stdin.take();
             }
             () = sup.token().cancelled() => {
                 end(&mut child, stdin, &spec.name).await;
