@@ -52,8 +52,8 @@ pub use group::{ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus};
 pub use mirror::{Mirror, MirrorSpec, MirrorStatus};
 pub use schema::{Schema, SchemaSpec, SchemaStatus};
 pub use shared::{
-    ClusterRef, CommonMetadata, Condition, ConditionChange, Duration, LocalRef, Outcome, ParseError, PodPart, PodTemplate,
-    Quantity, Reason, Resources, Toleration, Verdict, apply_conditions, find, is_true,
+    ClusterRef, CommonMetadata, Condition, ConditionChange, Duration, LocalRef, Outcome, ParseError, PodPart,
+    PodTemplate, Quantity, Reason, Resources, Toleration, Verdict, apply_conditions, find, is_true,
 };
 pub use topic::{Topic, TopicSpec, TopicStatus};
 pub use user::{User, UserSpec, UserStatus};
