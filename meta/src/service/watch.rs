@@ -10,7 +10,7 @@ use tidemill_types::{
     meta::{MetaView, RoutingEvent},
 };
 use tokio::{
-    sync::{mpsc, watch},
+    sync::mpsc,
     time::{Instant, timeout, timeout_at},
 };
 use tokio_stream::wrappers::ReceiverStream;
