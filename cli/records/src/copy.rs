@@ -11,7 +11,7 @@ use std::{
 
 use clap::Args;
 use tidemill_cli_common::{
-    connect::{self, failed},
+    connect,
     error::{CliError, Exit},
     global::Global,
     output,
