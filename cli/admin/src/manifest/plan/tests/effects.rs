@@ -88,10 +88,9 @@ fn edits_of_a_cluster() {
             (ttl(1_000), ttl(5_000), vec![]),
         ],
     );
-    assert_eq!(
-        report::json(&plan(&[cluster(bucket("one"))], &[cluster(bucket("two"))]))["result"],
-        "refused"
-    );
+    for new in [bucket("two"), json!({})] {
+        assert_eq!(report::json(&plan(&[cluster(bucket("one"))], &[cluster(new)]))["result"], "refused");
+    }
     check(
         &[cluster(json!({})), topic("data/a", json!({}))],
         &[topic("data/a", json!({}))],

@@ -43,9 +43,12 @@ fn plan(base: &[Value], new: &[Value]) -> Findings {
     compare(tree(base), tree(new), "default")
 }
 
-/// The effects, without the plain list of changed fields.
+/// The effects, without the plain list of changed fields. A mistake counts once, even if it breaks several rules.
 fn effects(findings: &Findings) -> Vec<Effect> {
-    findings.all.iter().map(|finding| finding.effect).filter(|effect| *effect != Effect::Updated).collect()
+    let mut effects: Vec<Effect> = findings.all.iter().map(|finding| finding.effect).collect();
+    effects.retain(|effect| *effect != Effect::Updated);
+    effects.dedup_by(|next, previous| *next == Effect::Invalid && *previous == Effect::Invalid);
+    effects
 }
 
 #[track_caller]
