@@ -110,8 +110,8 @@ fn is_unaffected(input: &Input<'_>, action: &Action) -> bool {
                 || kind == JOB.kind
                 || (kind == CRON_JOB.kind && input.cluster.spec.backups.is_none())
         }
-        // The set could not be created again.
-        Action::OrphanSet { .. } => false,
+        // No set is applied, so none could be created again, and none has to be held.
+        Action::OrphanSet { .. } | Action::HoldSet { .. } => false,
         // It would remove a label whose new value is invalid.
         Action::LabelClaim { .. } => input.cluster.spec.common_metadata.check().is_ok(),
         // The data may be meant for a new pool, which cannot be created yet.

@@ -63,7 +63,7 @@ fn rule_9_existing_claims_and_claim_templates_follow_the_common_metadata() {
                     w.observed.claims.get_mut(&claim).unwrap().common_metadata = record;
                 }
                 Action::OrphanSet { name, .. } => {
-                    drop(w.observed.children.remove(&("StatefulSet".to_owned(), name)))
+                    w.observed.children.remove(&("StatefulSet".to_owned(), name));
                 }
                 other => panic!("{other:?}"),
             }
