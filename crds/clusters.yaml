@@ -94,7 +94,9 @@ spec:
                     minimum: 1
                     type: integer
                   resources:
-                    description: CPU and memory of the containers that back up, verify and restore.
+                    description: >-
+                      CPU and memory of the containers that back up, verify and restore. Defaults to
+                      the limits of `spec.meta.resources`.
                     properties:
                       limits:
                         additionalProperties:
@@ -104,6 +106,11 @@ spec:
                         description: Resource limits, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
+                        x-kubernetes-validations:
+                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
+                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
+                        - message: "memory must be at least 4Mi: write 512Mi, not 512 or 512m"
+                          rule: "!('memory' in self) || self['memory'] == '0' || !isQuantity('4Mi') || !isQuantity(self['memory']) || quantity('4Mi').compareTo(quantity(self['memory'])) <= 0"
                       requests:
                         additionalProperties:
                           maxLength: 24
@@ -112,115 +119,47 @@ spec:
                         description: Resource requests, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
+                        x-kubernetes-validations:
+                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
+                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
                     type: object
+                    x-kubernetes-validations:
+                    - message: a request must not exceed its limit
+                      rule: "!has(self.requests) || !has(self.limits) || self.requests.all(k, !(k in self.limits) || !isQuantity(self.requests[k]) || !isQuantity(self.limits[k]) || quantity(self.requests[k]).compareTo(quantity(self.limits[k])) <= 0)"
                   schedule:
                     description: When to run, in the syntax of a CronJob and in UTC, such as `*/15 * * * *`.
                     maxLength: 128
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a cron schedule in UTC with five fields, such as */15 * * * *, or a
+                        name such as @hourly
+                      rule: >-
+                        self.matches(r'^(@(yearly|annually|monthly|weekly|daily|midnight|hourly|every
+                        ([0-9.]+[nuµm]?[smh])+)|(?i:\s*([*?]|(0*[1-5]?[0-9])(-(0*[1-5]?[0-9]))?)(/0*[1-9][0-9]*)?(,+([*?]|(0*[1-5]?[0-9])(-(0*[1-5]?[0-9]))?)(/0*[1-9][0-9]*)?)*,*\s+([*?]|(0*(1?[0-9]|2[0-3]))(-(0*(1?[0-9]|2[0-3])))?)(/0*[1-9][0-9]*)?(,+([*?]|(0*(1?[0-9]|2[0-3]))(-(0*(1?[0-9]|2[0-3])))?)(/0*[1-9][0-9]*)?)*,*\s+([*?]|(0*([1-9]|[12][0-9]|3[01]))(-(0*([1-9]|[12][0-9]|3[01])))?)(/0*[1-9][0-9]*)?(,+([*?]|(0*([1-9]|[12][0-9]|3[01]))(-(0*([1-9]|[12][0-9]|3[01])))?)(/0*[1-9][0-9]*)?)*,*\s+([*?]|(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?(,+([*?]|(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0*([1-9]|1[0-2])|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec))?)(/0*[1-9][0-9]*)?)*,*\s+([*?]|(0*[0-6]|sun|mon|tue|wed|thu|fri|sat)(-(0*[0-6]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?(,+([*?]|(0*[0-6]|sun|mon|tue|wed|thu|fri|sat)(-(0*[0-6]|sun|mon|tue|wed|thu|fri|sat))?)(/0*[1-9][0-9]*)?)*,*\s*))$')
                   template:
                     description: Additions to their pods.
                     properties:
-                      affinity:
-                        description: Affinity, as in a pod. It applies together with the operator's own rules.
-                        type: object
-                        x-kubernetes-preserve-unknown-fields: true
-                      annotations:
-                        additionalProperties:
-                          maxLength: 1024
-                          type: string
-                        description: Additional pod annotations.
-                        maxProperties: 64
-                        type: object
-                      env:
-                        description: >-
-                          Additional environment variables of Tidemill's container, as in a pod. Use
-                          `spec.config` instead of `TIDEMILL_*` variables.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 64
-                        type: array
-                      fixedUser:
-                        description: >-
-                          Whether the pods run as user and group 65532, which is the default. Set it to
-                          false if the platform assigns them, as OpenShift does.
-                        type: boolean
-                      labels:
-                        additionalProperties:
-                          maxLength: 1024
-                          type: string
-                        description: Additional pod labels. They cannot override the operator's labels.
-                        maxProperties: 64
-                        type: object
-                      nodeSelector:
-                        additionalProperties:
-                          maxLength: 1024
-                          type: string
-                        description: Labels that a node must have to run the pods.
-                        maxProperties: 64
-                        type: object
-                      priorityClassName:
-                        description: Name of the pods' PriorityClass.
-                        maxLength: 253
-                        minLength: 1
-                        type: string
-                      sidecars:
-                        description: >-
-                          Additional containers, as in a pod. They start before Tidemill's container and
-                          stop after it.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 8
-                        type: array
-                      tolerations:
-                        description: Tolerations of the pods.
-                        items:
-                          description: A tolerated taint.
-                          properties:
-                            effect:
-                              description: "Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects."
-                              maxLength: 16
-                              pattern: ^(NoSchedule|PreferNoSchedule|NoExecute)$
-                              type: string
-                            key:
-                              description: Key of the taint. Omit it, with the operator Exists, to match all keys.
-                              maxLength: 316
-                              type: string
-                            operator:
-                              description: "How the value is compared: Exists or Equal."
-                              maxLength: 6
-                              pattern: ^(Exists|Equal)$
-                              type: string
-                            tolerationSeconds:
-                              description: How long a NoExecute taint is tolerated, in seconds.
-                              format: int64
-                              maximum: 31536000
-                              minimum: 0
-                              type: integer
-                            value:
-                              description: Value of the taint.
-                              maxLength: 63
-                              type: string
-                          type: object
-                        maxItems: 16
-                        type: array
-                      volumeMounts:
-                        description: Mounts of those volumes in Tidemill's container, as in a pod.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 32
-                        type: array
-                      volumes:
-                        description: Additional volumes, as in a pod.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 32
-                        type: array
+                      affinity: &template-affinity {"description":"Affinity, as in a pod. It applies together with the operator's own rules.","properties":{"nodeAffinity":{"properties":{"preferredDuringSchedulingIgnoredDuringExecution":{"items":{"properties":{"preference":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchFields":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"}},"type":"object"},"weight":{"maximum":100,"minimum":1,"type":"integer"}},"required":["preference","weight"],"type":"object"},"maxItems":1024,"type":"array"},"requiredDuringSchedulingIgnoredDuringExecution":{"properties":{"nodeSelectorTerms":{"items":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchFields":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"}},"type":"object"},"maxItems":1024,"type":"array"}},"required":["nodeSelectorTerms"],"type":"object"}},"type":"object"},"podAffinity":{"properties":{"preferredDuringSchedulingIgnoredDuringExecution":{"items":{"properties":{"podAffinityTerm":{"properties":{"labelSelector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"matchLabelKeys":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"mismatchLabelKeys":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"namespaceSelector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"namespaces":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"topologyKey":{"type":"string"}},"required":["topologyKey"],"type":"object"},"weight":{"maximum":100,"minimum":1,"type":"integer"}},"required":["podAffinityTerm","weight"],"type":"object"},"maxItems":1024,"type":"array"},"requiredDuringSchedulingIgnoredDuringExecution":{"items":{"properties":{"labelSelector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"matchLabelKeys":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"mismatchLabelKeys":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"namespaceSelector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"namespaces":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"topologyKey":{"type":"string"}},"required":["topologyKey"],"type":"object"},"maxItems":1024,"type":"array"}},"type":"object"},"podAntiAffinity":{"properties":{"preferredDuringSchedulingIgnoredDuringExecution":{"items":{"properties":{"podAffinityTerm":{"properties":{"labelSelector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"matchLabelKeys":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"mismatchLabelKeys":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"namespaceSelector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"namespaces":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"topologyKey":{"type":"string"}},"required":["topologyKey"],"type":"object"},"weight":{"maximum":100,"minimum":1,"type":"integer"}},"required":["podAffinityTerm","weight"],"type":"object"},"maxItems":1024,"type":"array"},"requiredDuringSchedulingIgnoredDuringExecution":{"items":{"properties":{"labelSelector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"matchLabelKeys":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"mismatchLabelKeys":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"namespaceSelector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"namespaces":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"topologyKey":{"type":"string"}},"required":["topologyKey"],"type":"object"},"maxItems":1024,"type":"array"}},"type":"object"}},"type":"object"}
+                      annotations: &template-annotations {"additionalProperties":{"maxLength":1024,"type":"string"},"description":"Additional pod annotations.","maxProperties":64,"type":"object","x-kubernetes-validations":[{"message":"a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/","messageExpression":"'%s: a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/'.format([self.filter(k, !(k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')))[0]])","rule":"self.all(k, k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))"}]}
+                      env: &template-env {"description":"Additional environment variables of Tidemill's container, as in a pod. Use `spec.config` instead of `TIDEMILL_*` variables.","items":{"properties":{"name":{"maxLength":253,"minLength":1,"type":"string","x-kubernetes-validations":[{"message":"must not start with TIDEMILL_: set the key in spec.config","rule":"!self.startsWith('TIDEMILL_')"}]},"value":{"type":"string"},"valueFrom":{"properties":{"configMapKeyRef":{"properties":{"key":{"type":"string"},"name":{"type":"string"},"optional":{"type":"boolean"}},"required":["key","name"],"type":"object"},"fieldRef":{"properties":{"apiVersion":{"type":"string"},"fieldPath":{"type":"string"}},"required":["fieldPath"],"type":"object"},"resourceFieldRef":{"properties":{"containerName":{"type":"string"},"divisor":{"x-kubernetes-preserve-unknown-fields":true},"resource":{"type":"string"}},"required":["resource"],"type":"object"},"secretKeyRef":{"properties":{"key":{"type":"string"},"name":{"type":"string"},"optional":{"type":"boolean"}},"required":["key","name"],"type":"object"}},"type":"object"}},"required":["name"],"type":"object","x-kubernetes-validations":[{"message":"value and valueFrom are mutually exclusive","rule":"!has(self.valueFrom) || !has(self.value) || size(self.value) == 0"}]},"maxItems":64,"type":"array","x-kubernetes-validations":[{"message":"each entry must have another name","rule":"self.all(a, !has(a.name) || self.exists_one(b, has(b.name) && a.name == b.name))"}]}
+                      fixedUser: &template-fixedUser {"description":"Whether the pods run as user and group 65532, which is the default. Set it to false if the platform assigns them, as OpenShift does.","type":"boolean"}
+                      labels: &template-labels {"additionalProperties":{"maxLength":63,"type":"string","x-kubernetes-validations":[{"message":"must consist of letters, digits, '-', '_' and '.', and start and end with a letter or digit","rule":"self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$')"}]},"description":"Additional pod labels. They cannot override the operator's labels.","maxProperties":64,"type":"object","x-kubernetes-validations":[{"message":"a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/","messageExpression":"'%s: a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/'.format([self.filter(k, !(k.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')))[0]])","rule":"self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))"}]}
+                      nodeSelector: &template-nodeSelector {"additionalProperties":{"maxLength":63,"type":"string","x-kubernetes-validations":[{"message":"must consist of letters, digits, '-', '_' and '.', and start and end with a letter or digit","rule":"self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$')"}]},"description":"Labels that a node must have to run the pods.","maxProperties":64,"type":"object","x-kubernetes-validations":[{"message":"a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/","messageExpression":"'%s: a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/'.format([self.filter(k, !(k.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')))[0]])","rule":"self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))"}]}
+                      priorityClassName: &template-priorityClassName {"description":"Name of the pods' PriorityClass.","maxLength":253,"minLength":1,"pattern":"^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$","type":"string"}
+                      sidecars: &template-sidecars {"description":"Additional containers, as in a pod. They start before Tidemill's container and stop after it.","items":{"properties":{"args":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"command":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"env":{"items":{"properties":{"name":{"type":"string"},"value":{"type":"string"},"valueFrom":{"properties":{"configMapKeyRef":{"properties":{"key":{"type":"string"},"name":{"type":"string"},"optional":{"type":"boolean"}},"required":["key","name"],"type":"object"},"fieldRef":{"properties":{"apiVersion":{"type":"string"},"fieldPath":{"type":"string"}},"required":["fieldPath"],"type":"object"},"resourceFieldRef":{"properties":{"containerName":{"type":"string"},"divisor":{"x-kubernetes-preserve-unknown-fields":true},"resource":{"type":"string"}},"required":["resource"],"type":"object"},"secretKeyRef":{"properties":{"key":{"type":"string"},"name":{"type":"string"},"optional":{"type":"boolean"}},"required":["key","name"],"type":"object"}},"type":"object"}},"required":["name"],"type":"object"},"maxItems":1024,"type":"array"},"envFrom":{"items":{"properties":{"configMapRef":{"properties":{"name":{"type":"string"},"optional":{"type":"boolean"}},"required":["name"],"type":"object"},"prefix":{"type":"string"},"secretRef":{"properties":{"name":{"type":"string"},"optional":{"type":"boolean"}},"required":["name"],"type":"object"}},"type":"object"},"maxItems":1024,"type":"array"},"image":{"type":"string"},"imagePullPolicy":{"type":"string"},"lifecycle":{"properties":{"postStart":{"properties":{"exec":{"properties":{"command":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"type":"object"},"httpGet":{"properties":{"host":{"type":"string"},"httpHeaders":{"items":{"properties":{"name":{"type":"string"},"value":{"type":"string"}},"required":["name","value"],"type":"object"},"maxItems":1024,"type":"array"},"path":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true},"scheme":{"type":"string"}},"required":["port"],"type":"object"},"sleep":{"properties":{"seconds":{"maximum":4294967295,"minimum":0,"type":"integer"}},"required":["seconds"],"type":"object"},"tcpSocket":{"properties":{"host":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true}},"required":["port"],"type":"object"}},"type":"object"},"preStop":{"properties":{"exec":{"properties":{"command":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"type":"object"},"httpGet":{"properties":{"host":{"type":"string"},"httpHeaders":{"items":{"properties":{"name":{"type":"string"},"value":{"type":"string"}},"required":["name","value"],"type":"object"},"maxItems":1024,"type":"array"},"path":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true},"scheme":{"type":"string"}},"required":["port"],"type":"object"},"sleep":{"properties":{"seconds":{"maximum":4294967295,"minimum":0,"type":"integer"}},"required":["seconds"],"type":"object"},"tcpSocket":{"properties":{"host":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true}},"required":["port"],"type":"object"}},"type":"object"},"stopSignal":{"type":"string"}},"type":"object"},"livenessProbe":{"properties":{"exec":{"properties":{"command":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"type":"object"},"failureThreshold":{"maximum":4294967295,"minimum":0,"type":"integer"},"grpc":{"properties":{"port":{"maximum":4294967295,"minimum":0,"type":"integer"},"service":{"type":"string"}},"required":["port"],"type":"object"},"httpGet":{"properties":{"host":{"type":"string"},"httpHeaders":{"items":{"properties":{"name":{"type":"string"},"value":{"type":"string"}},"required":["name","value"],"type":"object"},"maxItems":1024,"type":"array"},"path":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true},"scheme":{"type":"string"}},"required":["port"],"type":"object"},"initialDelaySeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"periodSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"successThreshold":{"maximum":4294967295,"minimum":0,"type":"integer"},"tcpSocket":{"properties":{"host":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true}},"required":["port"],"type":"object"},"terminationGracePeriodSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"timeoutSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"}},"type":"object"},"name":{"maxLength":63,"minLength":1,"pattern":"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$","type":"string"},"ports":{"items":{"properties":{"containerPort":{"maximum":65535,"minimum":1,"type":"integer"},"hostIP":{"type":"string"},"hostPort":{"maximum":4294967295,"minimum":0,"type":"integer"},"name":{"type":"string"},"protocol":{"type":"string"}},"required":["containerPort"],"type":"object"},"maxItems":1024,"type":"array"},"readinessProbe":{"properties":{"exec":{"properties":{"command":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"type":"object"},"failureThreshold":{"maximum":4294967295,"minimum":0,"type":"integer"},"grpc":{"properties":{"port":{"maximum":4294967295,"minimum":0,"type":"integer"},"service":{"type":"string"}},"required":["port"],"type":"object"},"httpGet":{"properties":{"host":{"type":"string"},"httpHeaders":{"items":{"properties":{"name":{"type":"string"},"value":{"type":"string"}},"required":["name","value"],"type":"object"},"maxItems":1024,"type":"array"},"path":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true},"scheme":{"type":"string"}},"required":["port"],"type":"object"},"initialDelaySeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"periodSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"successThreshold":{"maximum":4294967295,"minimum":0,"type":"integer"},"tcpSocket":{"properties":{"host":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true}},"required":["port"],"type":"object"},"terminationGracePeriodSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"timeoutSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"}},"type":"object"},"resizePolicy":{"items":{"properties":{"resourceName":{"type":"string"},"restartPolicy":{"type":"string"}},"required":["resourceName","restartPolicy"],"type":"object"},"maxItems":1024,"type":"array"},"resources":{"properties":{"claims":{"items":{"properties":{"name":{"type":"string"},"request":{"type":"string"}},"required":["name"],"type":"object"},"maxItems":1024,"type":"array"},"limits":{"additionalProperties":{"x-kubernetes-preserve-unknown-fields":true},"maxProperties":1024,"type":"object"},"requests":{"additionalProperties":{"x-kubernetes-preserve-unknown-fields":true},"maxProperties":1024,"type":"object"}},"type":"object"},"restartPolicy":{"enum":["Always"],"type":"string"},"securityContext":{"properties":{"allowPrivilegeEscalation":{"type":"boolean"},"appArmorProfile":{"properties":{"localhostProfile":{"type":"string"},"type":{"type":"string"}},"required":["type"],"type":"object"},"capabilities":{"properties":{"add":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"drop":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"type":"object"},"privileged":{"type":"boolean"},"procMount":{"type":"string"},"readOnlyRootFilesystem":{"type":"boolean"},"runAsGroup":{"maximum":4294967295,"minimum":0,"type":"integer"},"runAsNonRoot":{"type":"boolean"},"runAsUser":{"maximum":4294967295,"minimum":0,"type":"integer"},"seLinuxOptions":{"properties":{"level":{"type":"string"},"role":{"type":"string"},"type":{"type":"string"},"user":{"type":"string"}},"type":"object"},"seccompProfile":{"properties":{"localhostProfile":{"type":"string"},"type":{"type":"string"}},"required":["type"],"type":"object"},"windowsOptions":{"properties":{"gmsaCredentialSpec":{"type":"string"},"gmsaCredentialSpecName":{"type":"string"},"hostProcess":{"type":"boolean"},"runAsUserName":{"type":"string"}},"type":"object"}},"type":"object"},"startupProbe":{"properties":{"exec":{"properties":{"command":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"type":"object"},"failureThreshold":{"maximum":4294967295,"minimum":0,"type":"integer"},"grpc":{"properties":{"port":{"maximum":4294967295,"minimum":0,"type":"integer"},"service":{"type":"string"}},"required":["port"],"type":"object"},"httpGet":{"properties":{"host":{"type":"string"},"httpHeaders":{"items":{"properties":{"name":{"type":"string"},"value":{"type":"string"}},"required":["name","value"],"type":"object"},"maxItems":1024,"type":"array"},"path":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true},"scheme":{"type":"string"}},"required":["port"],"type":"object"},"initialDelaySeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"periodSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"successThreshold":{"maximum":4294967295,"minimum":0,"type":"integer"},"tcpSocket":{"properties":{"host":{"type":"string"},"port":{"x-kubernetes-preserve-unknown-fields":true}},"required":["port"],"type":"object"},"terminationGracePeriodSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"timeoutSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"}},"type":"object"},"stdin":{"type":"boolean"},"stdinOnce":{"type":"boolean"},"terminationMessagePath":{"type":"string"},"terminationMessagePolicy":{"type":"string"},"tty":{"type":"boolean"},"volumeDevices":{"items":{"properties":{"devicePath":{"type":"string"},"name":{"type":"string"}},"required":["devicePath","name"],"type":"object"},"maxItems":1024,"type":"array"},"volumeMounts":{"items":{"properties":{"mountPath":{"type":"string"},"mountPropagation":{"type":"string"},"name":{"maxLength":63,"type":"string"},"readOnly":{"type":"boolean"},"recursiveReadOnly":{"type":"string"},"subPath":{"type":"string"},"subPathExpr":{"type":"string"}},"required":["mountPath","name"],"type":"object"},"maxItems":32,"type":"array"},"workingDir":{"type":"string"}},"required":["name"],"type":"object","x-kubernetes-validations":[{"message":"image is required","rule":"has(self.image) && size(self.image) > 0"}]},"maxItems":8,"type":"array","x-kubernetes-validations":[{"message":"each entry must have another name","rule":"self.all(a, !has(a.name) || self.exists_one(b, has(b.name) && a.name == b.name))"}]}
+                      tolerations: &template-tolerations {"description":"Tolerations of the pods.","items":{"description":"A tolerated taint.","properties":{"effect":{"description":"Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects.","maxLength":16,"pattern":"^(NoSchedule|PreferNoSchedule|NoExecute)$","type":"string"},"key":{"description":"Key of the taint. Omit it, with the operator Exists, to match all keys.","maxLength":316,"type":"string","x-kubernetes-validations":[{"message":"must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/","rule":"self == '' || self.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')"}]},"operator":{"description":"How the value is compared: Exists or Equal.","maxLength":6,"pattern":"^(Exists|Equal)$","type":"string"},"tolerationSeconds":{"description":"How long a NoExecute taint is tolerated, in seconds.","format":"int64","maximum":31536000,"minimum":0,"type":"integer"},"value":{"description":"Value of the taint.","maxLength":63,"type":"string"}},"type":"object","x-kubernetes-validations":[{"message":"the operator Exists takes no value, and Equal, the default, requires a key","rule":"has(self.operator) && self.operator == 'Exists' ? !has(self.value) || self.value == '' : has(self.key) && self.key != ''"},{"message":"tolerationSeconds requires the effect NoExecute","rule":"!has(self.tolerationSeconds) || has(self.effect) && self.effect == 'NoExecute'"}]},"maxItems":16,"type":"array"}
+                      volumeMounts: &template-volumeMounts {"description":"Mounts of those volumes in Tidemill's container, as in a pod.","items":{"properties":{"mountPath":{"maxLength":512,"minLength":1,"type":"string","x-kubernetes-validations":[{"message":"must be an absolute path outside /data, /etc/tidemill and /backups","rule":"self.startsWith('/') && !self.matches('^/+(data|backups|etc/+tidemill)(/|$)')"}]},"mountPropagation":{"type":"string"},"name":{"maxLength":63,"type":"string"},"readOnly":{"type":"boolean"},"recursiveReadOnly":{"type":"string"},"subPath":{"type":"string"},"subPathExpr":{"type":"string"}},"required":["mountPath","name"],"type":"object"},"maxItems":32,"type":"array","x-kubernetes-validations":[{"message":"each entry must have another mountPath","rule":"self.all(a, !has(a.mountPath) || self.exists_one(b, has(b.mountPath) && a.mountPath == b.mountPath))"}]}
+                      volumes: &template-volumes {"description":"Additional volumes, as in a pod.","items":{"properties":{"awsElasticBlockStore":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"azureDisk":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"azureFile":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"cephfs":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"cinder":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"configMap":{"properties":{"defaultMode":{"maximum":4294967295,"minimum":0,"type":"integer"},"items":{"items":{"properties":{"key":{"type":"string"},"mode":{"maximum":4294967295,"minimum":0,"type":"integer"},"path":{"type":"string"}},"required":["key","path"],"type":"object"},"maxItems":1024,"type":"array"},"name":{"type":"string"},"optional":{"type":"boolean"}},"required":["name"],"type":"object"},"csi":{"properties":{"driver":{"type":"string"},"fsType":{"type":"string"},"nodePublishSecretRef":{"properties":{"name":{"type":"string"}},"required":["name"],"type":"object"},"readOnly":{"type":"boolean"},"volumeAttributes":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"required":["driver"],"type":"object"},"downwardAPI":{"properties":{"defaultMode":{"maximum":4294967295,"minimum":0,"type":"integer"},"items":{"items":{"properties":{"fieldRef":{"properties":{"apiVersion":{"type":"string"},"fieldPath":{"type":"string"}},"required":["fieldPath"],"type":"object"},"mode":{"maximum":4294967295,"minimum":0,"type":"integer"},"path":{"type":"string"},"resourceFieldRef":{"properties":{"containerName":{"type":"string"},"divisor":{"x-kubernetes-preserve-unknown-fields":true},"resource":{"type":"string"}},"required":["resource"],"type":"object"}},"required":["path"],"type":"object"},"maxItems":1024,"type":"array"}},"type":"object"},"emptyDir":{"properties":{"medium":{"type":"string"},"sizeLimit":{"x-kubernetes-preserve-unknown-fields":true}},"type":"object"},"ephemeral":{"properties":{"volumeClaimTemplate":{"properties":{"metadata":{"properties":{"annotations":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"},"labels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"spec":{"properties":{"accessModes":{"items":{"type":"string"},"maxItems":1024,"type":"array"},"dataSource":{"properties":{"apiGroup":{"type":"string"},"kind":{"type":"string"},"name":{"type":"string"}},"required":["kind","name"],"type":"object"},"dataSourceRef":{"properties":{"apiGroup":{"type":"string"},"kind":{"type":"string"},"name":{"type":"string"},"namespace":{"type":"string"}},"required":["kind","name"],"type":"object"},"resources":{"properties":{"limits":{"additionalProperties":{"x-kubernetes-preserve-unknown-fields":true},"maxProperties":1024,"type":"object"},"requests":{"additionalProperties":{"x-kubernetes-preserve-unknown-fields":true},"maxProperties":1024,"type":"object"}},"type":"object"},"selector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"storageClassName":{"type":"string"},"volumeAttributesClassName":{"type":"string"},"volumeMode":{"type":"string"},"volumeName":{"type":"string"}},"type":"object"}},"required":["spec"],"type":"object"}},"type":"object"},"fc":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"flexVolume":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"flocker":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"gcePersistentDisk":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"gitRepo":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"glusterfs":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"hostPath":{"properties":{"path":{"type":"string"},"type":{"type":"string"}},"required":["path"],"type":"object"},"image":{"properties":{"pullPolicy":{"type":"string"},"reference":{"type":"string"}},"type":"object"},"iscsi":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"name":{"maxLength":63,"minLength":1,"pattern":"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$","type":"string","x-kubernetes-validations":[{"message":"the name data is used by the operator","rule":"self != 'data'"}]},"nfs":{"properties":{"path":{"type":"string"},"readOnly":{"type":"boolean"},"server":{"type":"string"}},"required":["path","server"],"type":"object"},"persistentVolumeClaim":{"properties":{"claimName":{"type":"string"},"readOnly":{"type":"boolean"}},"required":["claimName"],"type":"object"},"photonPersistentDisk":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"portworxVolume":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"projected":{"properties":{"defaultMode":{"maximum":4294967295,"minimum":0,"type":"integer"},"sources":{"items":{"properties":{"clusterTrustBundle":{"properties":{"labelSelector":{"properties":{"matchExpressions":{"items":{"properties":{"key":{"type":"string"},"operator":{"enum":["In","NotIn","Exists","DoesNotExist","Gt","Lt"],"type":"string"},"values":{"items":{"type":"string"},"maxItems":1024,"type":"array"}},"required":["key","operator"],"type":"object"},"maxItems":1024,"type":"array"},"matchLabels":{"additionalProperties":{"maxLength":32768,"type":"string"},"maxProperties":1024,"type":"object"}},"type":"object"},"name":{"type":"string"},"optional":{"type":"boolean"},"path":{"type":"string"},"signerName":{"type":"string"}},"required":["path"],"type":"object"},"configMap":{"properties":{"items":{"items":{"properties":{"key":{"type":"string"},"mode":{"maximum":4294967295,"minimum":0,"type":"integer"},"path":{"type":"string"}},"required":["key","path"],"type":"object"},"maxItems":1024,"type":"array"},"name":{"type":"string"},"optional":{"type":"boolean"}},"required":["name"],"type":"object"},"downwardAPI":{"properties":{"items":{"items":{"properties":{"fieldRef":{"properties":{"apiVersion":{"type":"string"},"fieldPath":{"type":"string"}},"required":["fieldPath"],"type":"object"},"mode":{"maximum":4294967295,"minimum":0,"type":"integer"},"path":{"type":"string"},"resourceFieldRef":{"properties":{"containerName":{"type":"string"},"divisor":{"x-kubernetes-preserve-unknown-fields":true},"resource":{"type":"string"}},"required":["resource"],"type":"object"}},"required":["path"],"type":"object"},"maxItems":1024,"type":"array"}},"type":"object"},"secret":{"properties":{"items":{"items":{"properties":{"key":{"type":"string"},"mode":{"maximum":4294967295,"minimum":0,"type":"integer"},"path":{"type":"string"}},"required":["key","path"],"type":"object"},"maxItems":1024,"type":"array"},"name":{"type":"string"},"optional":{"type":"boolean"}},"required":["name"],"type":"object"},"serviceAccountToken":{"properties":{"audience":{"type":"string"},"expirationSeconds":{"maximum":4294967295,"minimum":0,"type":"integer"},"path":{"type":"string"}},"required":["path"],"type":"object"}},"type":"object"},"maxItems":1024,"type":"array"}},"type":"object"},"quobyte":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"rbd":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"scaleIO":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"secret":{"properties":{"defaultMode":{"maximum":4294967295,"minimum":0,"type":"integer"},"items":{"items":{"properties":{"key":{"type":"string"},"mode":{"maximum":4294967295,"minimum":0,"type":"integer"},"path":{"type":"string"}},"required":["key","path"],"type":"object"},"maxItems":1024,"type":"array"},"optional":{"type":"boolean"},"secretName":{"type":"string"}},"type":"object"},"storageos":{"type":"object","x-kubernetes-preserve-unknown-fields":true},"vsphereVolume":{"type":"object","x-kubernetes-preserve-unknown-fields":true}},"required":["name"],"type":"object"},"maxItems":32,"type":"array","x-kubernetes-validations":[{"message":"each entry must have another name","rule":"self.all(a, !has(a.name) || self.exists_one(b, has(b.name) && a.name == b.name))"}]}
                     type: object
+                    x-kubernetes-validations:
+                    - message: each entry of volumeMounts must have the name of one of the template's volumes
+                      rule: "!has(self.volumeMounts) || self.volumeMounts.all(m, !has(m.name) || has(self.volumes) && self.volumes.exists(v, has(v.name) && v.name == m.name))"
+                    - message: each entry of a sidecar's volumeMounts must have the name of a volume of the pod
+                      rule: "!has(self.sidecars) || self.sidecars.all(s, !has(s.volumeMounts) || s.volumeMounts.all(m, !has(m.name) || has(self.volumes) && self.volumes.exists(v, has(v.name) && v.name == m.name) || m.name.matches('^(data|backups|tls|public-tls|metrics-token|kubernetes|oidc-ca|client-ca|offload|offload-ca|mirror-.*)$')))"
+                    - message: "sidecars must not use a name of the operator: backup, restore, verify"
+                      rule: "!has(self.sidecars) || !self.sidecars.exists(e, has(e.name) && e.name in ['backup','restore','verify'])"
                 required:
                 - schedule
                 type: object
@@ -249,6 +188,9 @@ spec:
                           maxLength: 24
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be a size of at least 0, and below 8Ei
+                            rule: "!isQuantity(self) || quantity(self).compareTo(quantity('0')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                         thresholdPercent:
                           description: Disk usage at which a bookie needs more space. Defaults to 80.
                           format: int32
@@ -256,6 +198,9 @@ spec:
                           minimum: 10
                           type: integer
                       type: object
+                      x-kubernetes-validations:
+                      - message: set maxSize, maxReplicas or both
+                        rule: has(self.maxSize) || has(self.maxReplicas)
                     name:
                       description: Name of the pool. Its pods are named CLUSTER-bookie-NAME-N.
                       maxLength: 20
@@ -282,6 +227,11 @@ spec:
                           description: Resource limits, such as `cpu` and `memory`.
                           maxProperties: 64
                           type: object
+                          x-kubernetes-validations:
+                          - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
+                            rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
+                          - message: "memory must be at least 4Mi: write 512Mi, not 512 or 512m"
+                            rule: "!('memory' in self) || self['memory'] == '0' || !isQuantity('4Mi') || !isQuantity(self['memory']) || quantity('4Mi').compareTo(quantity(self['memory'])) <= 0"
                         requests:
                           additionalProperties:
                             maxLength: 24
@@ -290,7 +240,13 @@ spec:
                           description: Resource requests, such as `cpu` and `memory`.
                           maxProperties: 64
                           type: object
+                          x-kubernetes-validations:
+                          - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
+                            rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
                       type: object
+                      x-kubernetes-validations:
+                      - message: a request must not exceed its limit
+                        rule: "!has(self.requests) || !has(self.limits) || self.requests.all(k, !(k in self.limits) || !isQuantity(self.requests[k]) || !isQuantity(self.limits[k]) || quantity(self.requests[k]).compareTo(quantity(self.limits[k])) <= 0)"
                     storage:
                       description: Persistent volume of each bookie.
                       properties:
@@ -298,6 +254,7 @@ spec:
                           description: Name of the StorageClass. Defaults to the default class. Immutable.
                           maxLength: 253
                           minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                           type: string
                         size:
                           description: >-
@@ -306,6 +263,9 @@ spec:
                           maxLength: 24
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be a size of at least 64Mi, and below 8Ei
+                            rule: "!isQuantity(self) || quantity(self).compareTo(quantity('64Mi')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                       required:
                       - size
                       type: object
@@ -317,118 +277,53 @@ spec:
                     template:
                       description: Additions to the pods.
                       properties:
-                        affinity:
-                          description: Affinity, as in a pod. It applies together with the operator's own rules.
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        annotations:
-                          additionalProperties:
-                            maxLength: 1024
-                            type: string
-                          description: Additional pod annotations.
-                          maxProperties: 64
-                          type: object
-                        env:
-                          description: >-
-                            Additional environment variables of Tidemill's container, as in a pod. Use
-                            `spec.config` instead of `TIDEMILL_*` variables.
-                          items:
-                            type: object
-                            x-kubernetes-preserve-unknown-fields: true
-                          maxItems: 64
-                          type: array
-                        fixedUser:
-                          description: >-
-                            Whether the pods run as user and group 65532, which is the default. Set it to
-                            false if the platform assigns them, as OpenShift does.
-                          type: boolean
-                        labels:
-                          additionalProperties:
-                            maxLength: 1024
-                            type: string
-                          description: Additional pod labels. They cannot override the operator's labels.
-                          maxProperties: 64
-                          type: object
-                        nodeSelector:
-                          additionalProperties:
-                            maxLength: 1024
-                            type: string
-                          description: Labels that a node must have to run the pods.
-                          maxProperties: 64
-                          type: object
-                        priorityClassName:
-                          description: Name of the pods' PriorityClass.
-                          maxLength: 253
-                          minLength: 1
-                          type: string
-                        sidecars:
-                          description: >-
-                            Additional containers, as in a pod. They start before Tidemill's container and
-                            stop after it.
-                          items:
-                            type: object
-                            x-kubernetes-preserve-unknown-fields: true
-                          maxItems: 8
-                          type: array
-                        tolerations:
-                          description: Tolerations of the pods.
-                          items:
-                            description: A tolerated taint.
-                            properties:
-                              effect:
-                                description: "Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects."
-                                maxLength: 16
-                                pattern: ^(NoSchedule|PreferNoSchedule|NoExecute)$
-                                type: string
-                              key:
-                                description: Key of the taint. Omit it, with the operator Exists, to match all keys.
-                                maxLength: 316
-                                type: string
-                              operator:
-                                description: "How the value is compared: Exists or Equal."
-                                maxLength: 6
-                                pattern: ^(Exists|Equal)$
-                                type: string
-                              tolerationSeconds:
-                                description: How long a NoExecute taint is tolerated, in seconds.
-                                format: int64
-                                maximum: 31536000
-                                minimum: 0
-                                type: integer
-                              value:
-                                description: Value of the taint.
-                                maxLength: 63
-                                type: string
-                            type: object
-                          maxItems: 16
-                          type: array
-                        volumeMounts:
-                          description: Mounts of those volumes in Tidemill's container, as in a pod.
-                          items:
-                            type: object
-                            x-kubernetes-preserve-unknown-fields: true
-                          maxItems: 32
-                          type: array
-                        volumes:
-                          description: Additional volumes, as in a pod.
-                          items:
-                            type: object
-                            x-kubernetes-preserve-unknown-fields: true
-                          maxItems: 32
-                          type: array
+                        affinity: *template-affinity
+                        annotations: *template-annotations
+                        env: *template-env
+                        fixedUser: *template-fixedUser
+                        labels: *template-labels
+                        nodeSelector: *template-nodeSelector
+                        priorityClassName: *template-priorityClassName
+                        sidecars: *template-sidecars
+                        tolerations: *template-tolerations
+                        volumeMounts: *template-volumeMounts
+                        volumes: *template-volumes
                       type: object
+                      x-kubernetes-validations:
+                      - message: each entry of volumeMounts must have the name of one of the template's volumes
+                        rule: "!has(self.volumeMounts) || self.volumeMounts.all(m, !has(m.name) || has(self.volumes) && self.volumes.exists(v, has(v.name) && v.name == m.name))"
+                      - message: each entry of a sidecar's volumeMounts must have the name of a volume of the pod
+                        rule: "!has(self.sidecars) || self.sidecars.all(s, !has(s.volumeMounts) || s.volumeMounts.all(m, !has(m.name) || has(self.volumes) && self.volumes.exists(v, has(v.name) && v.name == m.name) || m.name.matches('^(data|backups|tls|public-tls|metrics-token|kubernetes|oidc-ca|client-ca|offload|offload-ca|mirror-.*)$')))"
+                      - message: "sidecars must not use a name of the operator: bookie"
+                        rule: "!has(self.sidecars) || !self.sidecars.exists(e, has(e.name) && e.name in ['bookie'])"
+                      - message: "env must not use a name of the operator: POD_NAME, ZONE, NODE_NAME"
+                        rule: "!has(self.env) || !self.env.exists(e, has(e.name) && e.name in ['POD_NAME','ZONE','NODE_NAME'])"
                     zones:
                       description: Zones in which the pods may run. Defaults to all zones.
                       items:
                         maxLength: 63
                         minLength: 1
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must consist of letters, digits, '-', '_' and '.', and start and end with a
+                            letter or digit
+                          rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$')
                       maxItems: 32
                       type: array
                   required:
                   - name
                   - storage
                   type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .autoGrow.maxSize
+                    message: autoGrow.maxSize must be at least storage.size
+                    optionalOldSelf: true
+                    rule: "(!has(self.autoGrow) || !has(self.autoGrow.maxSize) || !isQuantity(self.storage.size) || !isQuantity(self.autoGrow.maxSize) || quantity(self.storage.size).compareTo(quantity(self.autoGrow.maxSize)) <= 0) || oldSelf.hasValue() && (has(self.autoGrow) ? has(oldSelf.value().autoGrow) && self.autoGrow == oldSelf.value().autoGrow : !has(oldSelf.value().autoGrow)) && (has(self.storage) ? has(oldSelf.value().storage) && self.storage == oldSelf.value().storage : !has(oldSelf.value().storage))"
+                  - fieldPath: .autoGrow.maxReplicas
+                    message: autoGrow.maxReplicas must be at least replicas
+                    optionalOldSelf: true
+                    rule: "(!has(self.autoGrow) || !has(self.autoGrow.maxReplicas) || self.autoGrow.maxReplicas >= self.replicas) || oldSelf.hasValue() && (has(self.autoGrow) ? has(oldSelf.value().autoGrow) && self.autoGrow == oldSelf.value().autoGrow : !has(oldSelf.value().autoGrow)) && (has(self.replicas) ? has(oldSelf.value().replicas) && self.replicas == oldSelf.value().replicas : !has(oldSelf.value().replicas))"
                 maxItems: 16
                 minItems: 1
                 type: array
@@ -457,6 +352,11 @@ spec:
                         description: Resource limits, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
+                        x-kubernetes-validations:
+                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
+                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
+                        - message: "memory must be at least 4Mi: write 512Mi, not 512 or 512m"
+                          rule: "!('memory' in self) || self['memory'] == '0' || !isQuantity('4Mi') || !isQuantity(self['memory']) || quantity('4Mi').compareTo(quantity(self['memory'])) <= 0"
                       requests:
                         additionalProperties:
                           maxLength: 24
@@ -465,110 +365,86 @@ spec:
                         description: Resource requests, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
+                        x-kubernetes-validations:
+                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
+                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
                     type: object
+                    x-kubernetes-validations:
+                    - message: a request must not exceed its limit
+                      rule: "!has(self.requests) || !has(self.limits) || self.requests.all(k, !(k in self.limits) || !isQuantity(self.requests[k]) || !isQuantity(self.limits[k]) || quantity(self.requests[k]).compareTo(quantity(self.limits[k])) <= 0)"
                   template:
                     description: Additions to the pods.
                     properties:
-                      affinity:
-                        description: Affinity, as in a pod. It applies together with the operator's own rules.
-                        type: object
-                        x-kubernetes-preserve-unknown-fields: true
-                      annotations:
-                        additionalProperties:
-                          maxLength: 1024
-                          type: string
-                        description: Additional pod annotations.
-                        maxProperties: 64
-                        type: object
-                      env:
-                        description: >-
-                          Additional environment variables of Tidemill's container, as in a pod. Use
-                          `spec.config` instead of `TIDEMILL_*` variables.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 64
-                        type: array
-                      fixedUser:
-                        description: >-
-                          Whether the pods run as user and group 65532, which is the default. Set it to
-                          false if the platform assigns them, as OpenShift does.
-                        type: boolean
-                      labels:
-                        additionalProperties:
-                          maxLength: 1024
-                          type: string
-                        description: Additional pod labels. They cannot override the operator's labels.
-                        maxProperties: 64
-                        type: object
-                      nodeSelector:
-                        additionalProperties:
-                          maxLength: 1024
-                          type: string
-                        description: Labels that a node must have to run the pods.
-                        maxProperties: 64
-                        type: object
-                      priorityClassName:
-                        description: Name of the pods' PriorityClass.
-                        maxLength: 253
-                        minLength: 1
-                        type: string
-                      sidecars:
-                        description: >-
-                          Additional containers, as in a pod. They start before Tidemill's container and
-                          stop after it.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 8
-                        type: array
-                      tolerations:
-                        description: Tolerations of the pods.
-                        items:
-                          description: A tolerated taint.
-                          properties:
-                            effect:
-                              description: "Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects."
-                              maxLength: 16
-                              pattern: ^(NoSchedule|PreferNoSchedule|NoExecute)$
-                              type: string
-                            key:
-                              description: Key of the taint. Omit it, with the operator Exists, to match all keys.
-                              maxLength: 316
-                              type: string
-                            operator:
-                              description: "How the value is compared: Exists or Equal."
-                              maxLength: 6
-                              pattern: ^(Exists|Equal)$
-                              type: string
-                            tolerationSeconds:
-                              description: How long a NoExecute taint is tolerated, in seconds.
-                              format: int64
-                              maximum: 31536000
-                              minimum: 0
-                              type: integer
-                            value:
-                              description: Value of the taint.
-                              maxLength: 63
-                              type: string
-                          type: object
-                        maxItems: 16
-                        type: array
-                      volumeMounts:
-                        description: Mounts of those volumes in Tidemill's container, as in a pod.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 32
-                        type: array
-                      volumes:
-                        description: Additional volumes, as in a pod.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 32
-                        type: array
+                      affinity: *template-affinity
+                      annotations: *template-annotations
+                      env: *template-env
+                      fixedUser: *template-fixedUser
+                      labels: *template-labels
+                      nodeSelector: *template-nodeSelector
+                      priorityClassName: *template-priorityClassName
+                      sidecars: *template-sidecars
+                      tolerations: *template-tolerations
+                      volumeMounts: *template-volumeMounts
+                      volumes: *template-volumes
                     type: object
+                    x-kubernetes-validations:
+                    - message: each entry of volumeMounts must have the name of one of the template's volumes
+                      rule: "!has(self.volumeMounts) || self.volumeMounts.all(m, !has(m.name) || has(self.volumes) && self.volumes.exists(v, has(v.name) && v.name == m.name))"
+                    - message: each entry of a sidecar's volumeMounts must have the name of a volume of the pod
+                      rule: "!has(self.sidecars) || self.sidecars.all(s, !has(s.volumeMounts) || s.volumeMounts.all(m, !has(m.name) || has(self.volumes) && self.volumes.exists(v, has(v.name) && v.name == m.name) || m.name.matches('^(data|backups|tls|public-tls|metrics-token|kubernetes|oidc-ca|client-ca|offload|offload-ca|mirror-.*)$')))"
+                    - message: "sidecars must not use a name of the operator: broker"
+                      rule: "!has(self.sidecars) || !self.sidecars.exists(e, has(e.name) && e.name in ['broker'])"
+                    - message: "env must not use a name of the operator: POD_NAME, ZONE, NODE_NAME"
+                      rule: "!has(self.env) || !self.env.exists(e, has(e.name) && e.name in ['POD_NAME','ZONE','NODE_NAME'])"
+                type: object
+              commonMetadata:
+                description: |-
+                  Labels and annotations of every object that the operator creates for this Cluster, including pods and volume claims. A change
+                  restarts the pods.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: Additional annotations. They cannot override the operator's annotations.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a key must be at most 63 letters, digits, dashes, underscores and dots, with an
+                        optional prefix such as example.com/
+                      messageExpression: "'%s: a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/'.format([self.filter(k, !(k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')))[0]])"
+                      rule: >-
+                        self.all(k,
+                        k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: this key is managed by the operator and cannot be set
+                      messageExpression: "'%s: this key is managed by the operator and cannot be set'.format([self.filter(k, !(!k.startsWith('tidemill.dev/')))[0]])"
+                      rule: self.all(k, !k.startsWith('tidemill.dev/'))
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must consist of letters, digits, '-', '_' and '.', and start and end with a
+                          letter or digit
+                        rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$')
+                    description: Additional labels. They cannot override the operator's labels.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a key must be at most 63 letters, digits, dashes, underscores and dots, with an
+                        optional prefix such as example.com/
+                      messageExpression: "'%s: a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/'.format([self.filter(k, !(k.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')))[0]])"
+                      rule: >-
+                        self.all(k,
+                        k.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: this key is managed by the operator and cannot be set
+                      messageExpression: "'%s: this key is managed by the operator and cannot be set'.format([self.filter(k, !(!k.startsWith('tidemill.dev/') && !k.matches('^app[.]kubernetes[.]io/(name|instance|managed-by|component)$')))[0]])"
+                      rule: >-
+                        self.all(k, !k.startsWith('tidemill.dev/') &&
+                        !k.matches('^app[.]kubernetes[.]io/(name|instance|managed-by|component)$'))
                 type: object
               config:
                 additionalProperties:
@@ -584,11 +460,80 @@ spec:
                     keys must be ROLE.KEY, where ROLE is meta, bookie or broker, such as
                     broker.roll-bytes
                   rule: self.all(k, k.matches('^(meta|bookie|broker)[.][a-z][a-z0-9-]*$'))
+                - message: this key is managed by the operator and cannot be set
+                  messageExpression: "'%s: this key is managed by the operator and cannot be set'.format([self.filter(k, !(!k.matches('^[a-z]+[.](listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)$')))[0]])"
+                  rule: >-
+                    self.all(k,
+                    !k.matches('^[a-z]+[.](listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)$'))
+                - message: "unknown key: `tidemill ROLE --help` lists the keys of a role"
+                  messageExpression: "'%s: unknown key: `tidemill ROLE --help` lists the keys of a role'.format([self.filter(k, !(!k.matches('^(meta|bookie|broker)[.]') || k.matches('^([a-z]+[.](log-format|color|config|metrics-token-file|server|context|connect-to|timeout|ca-file|token-file|cert-file|key-file|tls-server-name|listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)|meta[.](session-ttl-ms|raft-heartbeat-ms|raft-election-min-ms|raft-election-max-ms|tick-ms|snapshot-every|rebalance-after-ms|lost-after-ms|repair-grace-ms|compare-every-ms|repairs-per-bookie|purge-wait-ms)|bookie[.](segment-bytes|group-bytes|max-entry-bytes|add-queue-bytes|connection-add-bytes|read-in-flight-bytes|control-queue|index-cache-bytes|first-touch-reads|disk-read-only-percent|disk-read-write-percent|disk-reserve-bytes|disk-recovery-stop-percent|recent-bytes|scrub-interval-ms|scrub-bytes-per-second|rewrite-live-percent|rewrite-bytes-per-second|sort-segments|repair-bytes-per-second|gc-pass-ms)|broker[.](cors-origins|sqs-optional|sqs-public-url|kafka-auto-create-topics|kafka-optional|amqp-optional|amqp-management-optional|schema-registry-optional|auth-admin-token-file|memory-bytes|produce-wait-ms|stream-credit-bytes|partition-credit-bytes|max-message-bytes|max-copies|ensemble-change-delay-ms|ensemble-change-delay-restart-ms|roll-bytes|roll-ms|idle-close-ms|time-settle-ms|internal-partitions|retention-ms|offsets-retention-ms|group-lag-series|compacted-ledger-bytes|compaction-keys-bytes|compaction-bytes-per-second|offload-bytes-per-second|offload-cache-bytes|offload-catalog-ms|offload-deletion-lag-ms|offload-max-wait-ms|offload-min-free-bytes|restore-accept-gaps|offload-site|takeover-concurrency|console|drain-deadline-ms))$')))[0]])"
+                  rule: >-
+                    self.all(k, !k.matches('^(meta|bookie|broker)[.]') ||
+                    k.matches('^([a-z]+[.](log-format|color|config|metrics-token-file|server|context|connect-to|timeout|ca-file|token-file|cert-file|key-file|tls-server-name|listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)|meta[.](session-ttl-ms|raft-heartbeat-ms|raft-election-min-ms|raft-election-max-ms|tick-ms|snapshot-every|rebalance-after-ms|lost-after-ms|repair-grace-ms|compare-every-ms|repairs-per-bookie|purge-wait-ms)|bookie[.](segment-bytes|group-bytes|max-entry-bytes|add-queue-bytes|connection-add-bytes|read-in-flight-bytes|control-queue|index-cache-bytes|first-touch-reads|disk-read-only-percent|disk-read-write-percent|disk-reserve-bytes|disk-recovery-stop-percent|recent-bytes|scrub-interval-ms|scrub-bytes-per-second|rewrite-live-percent|rewrite-bytes-per-second|sort-segments|repair-bytes-per-second|gc-pass-ms)|broker[.](cors-origins|sqs-optional|sqs-public-url|kafka-auto-create-topics|kafka-optional|amqp-optional|amqp-management-optional|schema-registry-optional|auth-admin-token-file|memory-bytes|produce-wait-ms|stream-credit-bytes|partition-credit-bytes|max-message-bytes|max-copies|ensemble-change-delay-ms|ensemble-change-delay-restart-ms|roll-bytes|roll-ms|idle-close-ms|time-settle-ms|internal-partitions|retention-ms|offsets-retention-ms|group-lag-series|compacted-ledger-bytes|compaction-keys-bytes|compaction-bytes-per-second|offload-bytes-per-second|offload-cache-bytes|offload-catalog-ms|offload-deletion-lag-ms|offload-max-wait-ms|offload-min-free-bytes|restore-accept-gaps|offload-site|takeover-concurrency|console|drain-deadline-ms))$'))
+                - message: >-
+                    a key that takes a size, such as 512MiB, or a number of bytes must have one
+                    within its range
+                  messageExpression: "[{'bookie.segment-bytes':[2048,9223372036854775807],'bookie.group-bytes':[1,9223372036854775807],'bookie.max-entry-bytes':[1024,67108864],'bookie.add-queue-bytes':[1024,9223372036854775807],'bookie.connection-add-bytes':[1024,9223372036854775807],'bookie.read-in-flight-bytes':[1024,9223372036854775807],'bookie.index-cache-bytes':[0,9223372036854775807],'bookie.disk-reserve-bytes':[65536,9223372036854775807],'bookie.recent-bytes':[0,9223372036854775807],'bookie.scrub-bytes-per-second':[1,9223372036854775807],'bookie.rewrite-bytes-per-second':[1,9223372036854775807],'bookie.repair-bytes-per-second':[1,9223372036854775807],'broker.memory-bytes':[66584576,9223372036854775807],'broker.stream-credit-bytes':[1,1073741824],'broker.partition-credit-bytes':[1,1073741824],'broker.max-message-bytes':[1024,8323072],'broker.roll-bytes':[1048576,68719476736],'broker.compacted-ledger-bytes':[1048576,1073741824],'broker.compaction-keys-bytes':[1024,1099511627776],'broker.compaction-bytes-per-second':[1024,1099511627776],'broker.offload-bytes-per-second':[1024,9223372036854775807],'broker.offload-cache-bytes':[4194304,1099511627776],'broker.offload-min-free-bytes':[0,9223372036854775807]}].map(t, self.map(k, k in t && !(self[k].matches('(?i)^[0-9]{1,19}(([.][0-9]{1,9})? ?([kmgtpe]i?b?|b))?$') ? [double(self[k].find('[0-9.]+')) * {'':1.0,'k':1e3,'m':1e6,'g':1e9,'t':1e12,'p':1e15,'e':1e18,'ki':1024.0,'mi':1048576.0,'gi':1073741824.0,'ti':1099511627776.0,'pi':1125899906842624.0,'ei':1152921504606846976.0}[self[k].lowerAscii().find('[kmgtpe]i?')]].all(n, n >= double(t[k][0]) && n <= double(t[k][1]) || n == 0.0 && k in ['broker.offload-bytes-per-second','broker.offload-cache-bytes']) : self[k].matches(r'(?i)^\\s*([+]?[0-9]{1,20}|[0-9]*[.]?[0-9]+[.]?\\s*([kmgtpe]i?b?|b))\\s*$')), '%s must be a size, such as 512MiB, or a number of bytes from %d to %d'.format([k, t[k][0], t[k][1]]))[0])[0]"
+                  rule: "[{'bookie.segment-bytes':[2048,9223372036854775807],'bookie.group-bytes':[1,9223372036854775807],'bookie.max-entry-bytes':[1024,67108864],'bookie.add-queue-bytes':[1024,9223372036854775807],'bookie.connection-add-bytes':[1024,9223372036854775807],'bookie.read-in-flight-bytes':[1024,9223372036854775807],'bookie.index-cache-bytes':[0,9223372036854775807],'bookie.disk-reserve-bytes':[65536,9223372036854775807],'bookie.recent-bytes':[0,9223372036854775807],'bookie.scrub-bytes-per-second':[1,9223372036854775807],'bookie.rewrite-bytes-per-second':[1,9223372036854775807],'bookie.repair-bytes-per-second':[1,9223372036854775807],'broker.memory-bytes':[66584576,9223372036854775807],'broker.stream-credit-bytes':[1,1073741824],'broker.partition-credit-bytes':[1,1073741824],'broker.max-message-bytes':[1024,8323072],'broker.roll-bytes':[1048576,68719476736],'broker.compacted-ledger-bytes':[1048576,1073741824],'broker.compaction-keys-bytes':[1024,1099511627776],'broker.compaction-bytes-per-second':[1024,1099511627776],'broker.offload-bytes-per-second':[1024,9223372036854775807],'broker.offload-cache-bytes':[4194304,1099511627776],'broker.offload-min-free-bytes':[0,9223372036854775807]}].all(t, self.all(k, !(k in t) || (self[k].matches('(?i)^[0-9]{1,19}(([.][0-9]{1,9})? ?([kmgtpe]i?b?|b))?$') ? [double(self[k].find('[0-9.]+')) * {'':1.0,'k':1e3,'m':1e6,'g':1e9,'t':1e12,'p':1e15,'e':1e18,'ki':1024.0,'mi':1048576.0,'gi':1073741824.0,'ti':1099511627776.0,'pi':1125899906842624.0,'ei':1152921504606846976.0}[self[k].lowerAscii().find('[kmgtpe]i?')]].all(n, n >= double(t[k][0]) && n <= double(t[k][1]) || n == 0.0 && k in ['broker.offload-bytes-per-second','broker.offload-cache-bytes']) : self[k].matches(r'(?i)^\\s*([+]?[0-9]{1,20}|[0-9]*[.]?[0-9]+[.]?\\s*([kmgtpe]i?b?|b))\\s*$'))))"
+                - message: >-
+                    a key that takes a duration, such as 30s, or a number of milliseconds must have
+                    one within its range
+                  messageExpression: "[{'meta.session-ttl-ms':[100,600000],'meta.raft-heartbeat-ms':[1,300000],'meta.raft-election-min-ms':[2,600000],'meta.raft-election-max-ms':[3,600000],'meta.tick-ms':[1,600000],'meta.rebalance-after-ms':[1,600000],'meta.lost-after-ms':[1000,2592000000],'meta.repair-grace-ms':[100,3600000],'meta.compare-every-ms':[1000,31536000000],'meta.purge-wait-ms':[1,604800000],'bookie.scrub-interval-ms':[1,9223372036854775807],'bookie.gc-pass-ms':[1,9223372036854775807],'broker.produce-wait-ms':[0,600000],'broker.ensemble-change-delay-ms':[1,3162240000000],'broker.ensemble-change-delay-restart-ms':[1,3162240000000],'broker.roll-ms':[1000,3162240000000],'broker.idle-close-ms':[1,3162240000000],'broker.time-settle-ms':[1,3162240000000],'broker.retention-ms':[1,3162240000000],'broker.offsets-retention-ms':[1,3162240000000],'broker.offload-catalog-ms':[100,3162240000000],'broker.offload-deletion-lag-ms':[0,3162240000000],'broker.offload-max-wait-ms':[1000,3162240000000],'broker.drain-deadline-ms':[0,600000]}].map(t, self.map(k, k in t && !(self[k].matches('^[0-9]{1,19}(ms|[smhdw])?$') ? [double(self[k].find('[0-9]+')) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self[k].find('[a-z]+')]].all(n, n >= double(t[k][0]) && n <= double(t[k][1]) || n == 0.0 && k in ['broker.offload-bytes-per-second','broker.offload-cache-bytes']) : self[k].matches(r'(?i)^\\s*([+]?[0-9]{1,20}|([0-9][0-9.\\s]*([nuµm]?s(ec)?|nanos|millis|[mhdwy]|(sec|second|min|minute|hr|hour|day|wk|week|month|yr|year)s?)\\s*)+)\\s*$')), '%s must be a duration, such as 30s, or a number of milliseconds from %d to %d'.format([k, t[k][0], t[k][1]]))[0])[0]"
+                  rule: "[{'meta.session-ttl-ms':[100,600000],'meta.raft-heartbeat-ms':[1,300000],'meta.raft-election-min-ms':[2,600000],'meta.raft-election-max-ms':[3,600000],'meta.tick-ms':[1,600000],'meta.rebalance-after-ms':[1,600000],'meta.lost-after-ms':[1000,2592000000],'meta.repair-grace-ms':[100,3600000],'meta.compare-every-ms':[1000,31536000000],'meta.purge-wait-ms':[1,604800000],'bookie.scrub-interval-ms':[1,9223372036854775807],'bookie.gc-pass-ms':[1,9223372036854775807],'broker.produce-wait-ms':[0,600000],'broker.ensemble-change-delay-ms':[1,3162240000000],'broker.ensemble-change-delay-restart-ms':[1,3162240000000],'broker.roll-ms':[1000,3162240000000],'broker.idle-close-ms':[1,3162240000000],'broker.time-settle-ms':[1,3162240000000],'broker.retention-ms':[1,3162240000000],'broker.offsets-retention-ms':[1,3162240000000],'broker.offload-catalog-ms':[100,3162240000000],'broker.offload-deletion-lag-ms':[0,3162240000000],'broker.offload-max-wait-ms':[1000,3162240000000],'broker.drain-deadline-ms':[0,600000]}].all(t, self.all(k, !(k in t) || (self[k].matches('^[0-9]{1,19}(ms|[smhdw])?$') ? [double(self[k].find('[0-9]+')) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self[k].find('[a-z]+')]].all(n, n >= double(t[k][0]) && n <= double(t[k][1]) || n == 0.0 && k in ['broker.offload-bytes-per-second','broker.offload-cache-bytes']) : self[k].matches(r'(?i)^\\s*([+]?[0-9]{1,20}|([0-9][0-9.\\s]*([nuµm]?s(ec)?|nanos|millis|[mhdwy]|(sec|second|min|minute|hr|hour|day|wk|week|month|yr|year)s?)\\s*)+)\\s*$'))))"
+                - message: a key that takes a whole number must have one within its range
+                  messageExpression: "[{'meta.snapshot-every':[10,10000000],'meta.repairs-per-bookie':[1,1000],'bookie.control-queue':[1,9223372036854775807],'bookie.first-touch-reads':[1,9223372036854775807],'bookie.disk-read-only-percent':[1,99],'bookie.disk-read-write-percent':[0,98],'bookie.disk-recovery-stop-percent':[2,100],'bookie.rewrite-live-percent':[0,90],'broker.internal-partitions':[1,1024],'broker.group-lag-series':[0,100000],'broker.takeover-concurrency':[1,10000]}].map(t, self.map(k, k in t && !(self[k].matches('^[0-9]{1,19}$') ? [double(self[k])].all(n, n >= double(t[k][0]) && n <= double(t[k][1]) || n == 0.0 && k in ['broker.offload-bytes-per-second','broker.offload-cache-bytes']) : self[k].matches(r'^\\s*[0-9]{1,20}\\s*$')), '%s must be a whole number from %d to %d'.format([k, t[k][0], t[k][1]]))[0])[0]"
+                  rule: "[{'meta.snapshot-every':[10,10000000],'meta.repairs-per-bookie':[1,1000],'bookie.control-queue':[1,9223372036854775807],'bookie.first-touch-reads':[1,9223372036854775807],'bookie.disk-read-only-percent':[1,99],'bookie.disk-read-write-percent':[0,98],'bookie.disk-recovery-stop-percent':[2,100],'bookie.rewrite-live-percent':[0,90],'broker.internal-partitions':[1,1024],'broker.group-lag-series':[0,100000],'broker.takeover-concurrency':[1,10000]}].all(t, self.all(k, !(k in t) || (self[k].matches('^[0-9]{1,19}$') ? [double(self[k])].all(n, n >= double(t[k][0]) && n <= double(t[k][1]) || n == 0.0 && k in ['broker.offload-bytes-per-second','broker.offload-cache-bytes']) : self[k].matches(r'^\\s*[0-9]{1,20}\\s*$'))))"
+                - message: broker.max-copies must be one of 1, 2, 3, 4, 5, 6, 7
+                  rule: >-
+                    self.all(k, !k.endsWith('broker.max-copies') || self[k].trim().lowerAscii() in
+                    ['1','2','3','4','5','6','7',''])
+                - message: broker.console must be one of off, read-only, actions
+                  rule: >-
+                    self.all(k, !k.endsWith('broker.console') || self[k].trim().lowerAscii() in
+                    ['off','read-only','actions'])
+                - message: log-format must be one of text, json
+                  rule: >-
+                    self.all(k, !k.endsWith('log-format') || self[k].trim().lowerAscii() in
+                    ['text','json'])
+                - message: color must be one of auto, always, never
+                  rule: >-
+                    self.all(k, !k.endsWith('color') || self[k].trim().lowerAscii() in
+                    ['auto','always','never'])
+                - message: a switch must be true or false
+                  messageExpression: "'%s: a switch must be true or false'.format([self.filter(k, !(!(k in ['bookie.sort-segments','broker.sqs-optional','broker.kafka-auto-create-topics','broker.kafka-optional','broker.amqp-optional','broker.amqp-management-optional','broker.schema-registry-optional','broker.restore-accept-gaps']) || self[k].trim().lowerAscii() in ['true','false','on','off','yes','no','y','n','1','0']))[0]])"
+                  rule: >-
+                    self.all(k, !(k in
+                    ['bookie.sort-segments','broker.sqs-optional','broker.kafka-auto-create-topics','broker.kafka-optional','broker.amqp-optional','broker.amqp-management-optional','broker.schema-registry-optional','broker.restore-accept-gaps']) || self[k].trim().lowerAscii() in ['true','false','on','off','yes','no','y','n','1','0'])
+                - message: >-
+                    meta.raft-election-min-ms must be at least twice meta.raft-heartbeat-ms, and
+                    below meta.raft-election-max-ms
+                  rule: "['meta.raft-heartbeat-ms','meta.raft-election-min-ms','meta.raft-election-max-ms'].exists(k, k in self && !self[k].matches('^[0-9]{1,19}(ms|[smhdw])?$')) || [['meta.raft-heartbeat-ms','meta.raft-election-min-ms','meta.raft-election-max-ms'].map(k, k in self ? double(self[k].find('[0-9]+')) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self[k].find('[a-z]+')] : {'meta.raft-heartbeat-ms':150.0,'meta.raft-election-min-ms':500.0,'meta.raft-election-max-ms':1000.0}[k])].all(v, 2.0 * v[0] <= v[1] && v[1] < v[2])"
+                - message: >-
+                    bookie.disk-read-only-percent must be above bookie.disk-read-write-percent, and
+                    below bookie.disk-recovery-stop-percent
+                  rule: "['bookie.disk-read-write-percent','bookie.disk-read-only-percent','bookie.disk-recovery-stop-percent'].exists(k, k in self && !self[k].matches('^[0-9]{1,19}$')) || [['bookie.disk-read-write-percent','bookie.disk-read-only-percent','bookie.disk-recovery-stop-percent'].map(k, k in self ? double(self[k]) : {'bookie.disk-read-write-percent':90.0,'bookie.disk-read-only-percent':95.0,'bookie.disk-recovery-stop-percent':98.0}[k])].all(v, v[0] < v[1] && v[1] < v[2])"
+                - message: >-
+                    bookie.add-queue-bytes, bookie.connection-add-bytes and
+                    bookie.read-in-flight-bytes must each be at least bookie.max-entry-bytes
+                  rule: "['bookie.max-entry-bytes','bookie.add-queue-bytes','bookie.connection-add-bytes','bookie.read-in-flight-bytes'].exists(k, k in self && !self[k].matches('(?i)^[0-9]{1,19}(([.][0-9]{1,9})? ?([kmgtpe]i?b?|b))?$')) || [['bookie.max-entry-bytes','bookie.add-queue-bytes','bookie.connection-add-bytes','bookie.read-in-flight-bytes'].map(k, k in self ? double(self[k].find('[0-9.]+')) * {'':1.0,'k':1e3,'m':1e6,'g':1e9,'t':1e12,'p':1e15,'e':1e18,'ki':1024.0,'mi':1048576.0,'gi':1073741824.0,'ti':1099511627776.0,'pi':1125899906842624.0,'ei':1152921504606846976.0}[self[k].lowerAscii().find('[kmgtpe]i?')] : {'bookie.max-entry-bytes':8388608.0,'bookie.add-queue-bytes':67108864.0,'bookie.connection-add-bytes':67108864.0,'bookie.read-in-flight-bytes':33554432.0}[k])].all(v, v.all(n, n >= v[0]))"
+                - message: >-
+                    bookie.segment-bytes must be at least twice the sum of bookie.max-entry-bytes
+                    and bookie.group-bytes, of which at most 1MiB counts
+                  rule: "['bookie.segment-bytes','bookie.max-entry-bytes','bookie.group-bytes'].exists(k, k in self && !self[k].matches('(?i)^[0-9]{1,19}(([.][0-9]{1,9})? ?([kmgtpe]i?b?|b))?$')) || [['bookie.segment-bytes','bookie.max-entry-bytes','bookie.group-bytes'].map(k, k in self ? double(self[k].find('[0-9.]+')) * {'':1.0,'k':1e3,'m':1e6,'g':1e9,'t':1e12,'p':1e15,'e':1e18,'ki':1024.0,'mi':1048576.0,'gi':1073741824.0,'ti':1099511627776.0,'pi':1125899906842624.0,'ei':1152921504606846976.0}[self[k].lowerAscii().find('[kmgtpe]i?')] : {'bookie.segment-bytes':268435456.0,'bookie.max-entry-bytes':8388608.0,'bookie.group-bytes':4194304.0}[k])].all(v, v[0] >= 2.0 * (v[1] + (v[2] < 1048576.0 ? v[2] : 1048576.0)))"
+                - message: broker.sqs-public-url must be http://HOST[:PORT] or https://HOST[:PORT]
+                  rule: "!('broker.sqs-public-url' in self) || self['broker.sqs-public-url'].matches(r'^https?://[\\]\\[A-Za-z0-9._:-]+/?$')"
+                - message: >-
+                    broker.cors-origins must be a comma-separated list of http://HOST[:PORT] or
+                    https://HOST[:PORT]
+                  rule: "!('broker.cors-origins' in self) || self['broker.cors-origins'].matches(r'^(\\s*(https?://[\\]\\[A-Za-z0-9._:-]+/?)?\\s*(,|$))+$')"
               image:
                 description: Full image reference. Mutually exclusive with `version`.
                 maxLength: 512
                 minLength: 1
                 type: string
+                x-kubernetes-validations:
+                - message: must be an image reference, without spaces or a scheme
+                  rule: "!self.matches(r'\\s|://')"
               imagePullPolicy:
                 description: "Image pull policy: Always, IfNotPresent or Never."
                 maxLength: 12
@@ -651,6 +596,14 @@ spec:
                             `bootstrap` on the Service for any broker.
                           maxProperties: 64
                           type: object
+                          x-kubernetes-validations:
+                          - message: >-
+                              a key must be at most 63 letters, digits, dashes, underscores and dots, with an
+                              optional prefix such as example.com/
+                            messageExpression: "'%s: a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/'.format([self.filter(k, !(k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')))[0]])"
+                            rule: >-
+                              self.all(k,
+                              k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                         gateway:
                           description: >-
                             A Gateway that passes TLS through, for Kafka with ClusterIP. Each Service gets
@@ -703,6 +656,9 @@ spec:
                             maxLength: 43
                             minLength: 1
                             type: string
+                            x-kubernetes-validations:
+                            - message: must be an address range, such as 10.0.0.0/8
+                              rule: isCIDR(self.trim())
                           maxItems: 64
                           type: array
                         type:
@@ -771,11 +727,69 @@ spec:
                   - name
                   - port
                   type: object
+                  x-kubernetes-validations:
+                  - message: all listeners share one certificate, so use spec.tls instead of tls
+                    rule: "!has(self.tls)"
+                  - message: autoCreateTopics requires protocol Kafka
+                    rule: "!has(self.autoCreateTopics) || (has(self.protocol) && self.protocol == 'Kafka')"
+                  - message: managementPort requires protocol AMQP
+                    rule: "!has(self.managementPort) || (has(self.protocol) && self.protocol == 'AMQP')"
+                  - message: >-
+                      an external listener must not be named meta, bookie or broker, because Services
+                      with these names exist
+                    rule: "!(has(self.external) && self.name in ['meta','bookie','broker'])"
+                  - message: external.perBroker must be true, because Kafka clients connect to each broker
+                    rule: "!(has(self.external) && (has(self.protocol) && self.protocol == 'Kafka') && has(self.external.perBroker) && !self.external.perBroker)"
+                  - message: external.advertisedHost requires protocol Kafka
+                    rule: "!(has(self.external) && !(has(self.protocol) && self.protocol == 'Kafka') && has(self.external.advertisedHost))"
+                  - message: >-
+                      external.advertisedHost must be set and contain {id}, such as
+                      kafka-{id}.example.com
+                    rule: "!(has(self.external) && (has(self.protocol) && self.protocol == 'Kafka') && (self.external.type == 'LoadBalancer' || has(self.external.gateway)) && !(has(self.external.advertisedHost) && self.external.advertisedHost.contains('{id}')))"
+                  - message: external.nodePort is required, because brokers advertise their node ports
+                    rule: "!(has(self.external) && (has(self.protocol) && self.protocol == 'Kafka') && self.external.type == 'NodePort' && !has(self.external.nodePort))"
+                  - message: external.sourceRanges and external.loadBalancerClass require type LoadBalancer
+                    rule: "!(has(self.external) && !(self.external.type == 'LoadBalancer') && (has(self.external.loadBalancerClass) || has(self.external.sourceRanges) && size(self.external.sourceRanges) > 0))"
+                  - message: external.nodePort requires type NodePort or LoadBalancer
+                    rule: "!(has(self.external) && self.external.type == 'ClusterIP' && has(self.external.nodePort))"
+                  - message: external.advertisedHost is required with type ClusterIP
+                    rule: "!(has(self.external) && (has(self.protocol) && self.protocol == 'Kafka') && self.external.type == 'ClusterIP' && !has(self.external.advertisedHost))"
+                  - message: >-
+                      external.advertisedPort and external.gateway require protocol Kafka and type
+                      ClusterIP
+                    rule: "!(has(self.external) && !((has(self.protocol) && self.protocol == 'Kafka') && self.external.type == 'ClusterIP') && (has(self.external.advertisedPort) || has(self.external.gateway)))"
                 maxItems: 8
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+                x-kubernetes-validations:
+                - message: each port and managementPort must have another number
+                  rule: >-
+                    self.all(a, self.exists_one(b, b.port == a.port || has(b.managementPort) &&
+                    b.managementPort == a.port) && (!has(a.managementPort) || a.managementPort != a.port
+                    && self.exists_one(b, b.port == a.managementPort || has(b.managementPort) &&
+                    b.managementPort == a.managementPort)))
+                - message: >-
+                    the name grpc and the port 7450 belong to the default listener, unless a
+                    listener has protocol GRPC
+                  rule: >-
+                    self.exists(b, !has(b.protocol) || b.protocol == 'GRPC') || !self.exists(b,
+                    b.name == 'grpc' || b.port == 7450 || has(b.managementPort) && b.managementPort ==
+                    7450)
+                - message: the name NAME-management is used by the managementPort of the listener NAME
+                  rule: >-
+                    self.all(a, !has(a.managementPort) || self.all(b, b.name != a.name +
+                    '-management'))
+                - message: only one Kafka listener can be external
+                  rule: >-
+                    size(self.filter(l, has(l.external) && (has(l.protocol) && l.protocol ==
+                    'Kafka'))) <= 1
+                - message: each external.nodePort must have another number
+                  rule: >-
+                    self.all(a, !(has(a.external) && has(a.external.nodePort)) ||
+                    self.exists_one(b, has(b.external) && has(b.external.nodePort) && a.external.nodePort ==
+                    b.external.nodePort))
               meta:
                 default:
                   replicas: 3
@@ -804,6 +818,11 @@ spec:
                         description: Resource limits, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
+                        x-kubernetes-validations:
+                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
+                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
+                        - message: "memory must be at least 4Mi: write 512Mi, not 512 or 512m"
+                          rule: "!('memory' in self) || self['memory'] == '0' || !isQuantity('4Mi') || !isQuantity(self['memory']) || quantity('4Mi').compareTo(quantity(self['memory'])) <= 0"
                       requests:
                         additionalProperties:
                           maxLength: 24
@@ -812,7 +831,13 @@ spec:
                         description: Resource requests, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
+                        x-kubernetes-validations:
+                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
+                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
                     type: object
+                    x-kubernetes-validations:
+                    - message: a request must not exceed its limit
+                      rule: "!has(self.requests) || !has(self.limits) || self.requests.all(k, !(k in self.limits) || !isQuantity(self.requests[k]) || !isQuantity(self.limits[k]) || quantity(self.requests[k]).compareTo(quantity(self.limits[k])) <= 0)"
                   storage:
                     default:
                       size: 10Gi
@@ -822,6 +847,7 @@ spec:
                         description: Name of the StorageClass. Defaults to the default class. Immutable.
                         maxLength: 253
                         minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                       size:
                         description: >-
@@ -830,6 +856,9 @@ spec:
                         maxLength: 24
                         pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be a size of at least 64Mi, and below 8Ei
+                          rule: "!isQuantity(self) || quantity(self).compareTo(quantity('64Mi')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                     required:
                     - size
                     type: object
@@ -841,106 +870,27 @@ spec:
                   template:
                     description: Additions to the pods.
                     properties:
-                      affinity:
-                        description: Affinity, as in a pod. It applies together with the operator's own rules.
-                        type: object
-                        x-kubernetes-preserve-unknown-fields: true
-                      annotations:
-                        additionalProperties:
-                          maxLength: 1024
-                          type: string
-                        description: Additional pod annotations.
-                        maxProperties: 64
-                        type: object
-                      env:
-                        description: >-
-                          Additional environment variables of Tidemill's container, as in a pod. Use
-                          `spec.config` instead of `TIDEMILL_*` variables.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 64
-                        type: array
-                      fixedUser:
-                        description: >-
-                          Whether the pods run as user and group 65532, which is the default. Set it to
-                          false if the platform assigns them, as OpenShift does.
-                        type: boolean
-                      labels:
-                        additionalProperties:
-                          maxLength: 1024
-                          type: string
-                        description: Additional pod labels. They cannot override the operator's labels.
-                        maxProperties: 64
-                        type: object
-                      nodeSelector:
-                        additionalProperties:
-                          maxLength: 1024
-                          type: string
-                        description: Labels that a node must have to run the pods.
-                        maxProperties: 64
-                        type: object
-                      priorityClassName:
-                        description: Name of the pods' PriorityClass.
-                        maxLength: 253
-                        minLength: 1
-                        type: string
-                      sidecars:
-                        description: >-
-                          Additional containers, as in a pod. They start before Tidemill's container and
-                          stop after it.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 8
-                        type: array
-                      tolerations:
-                        description: Tolerations of the pods.
-                        items:
-                          description: A tolerated taint.
-                          properties:
-                            effect:
-                              description: "Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects."
-                              maxLength: 16
-                              pattern: ^(NoSchedule|PreferNoSchedule|NoExecute)$
-                              type: string
-                            key:
-                              description: Key of the taint. Omit it, with the operator Exists, to match all keys.
-                              maxLength: 316
-                              type: string
-                            operator:
-                              description: "How the value is compared: Exists or Equal."
-                              maxLength: 6
-                              pattern: ^(Exists|Equal)$
-                              type: string
-                            tolerationSeconds:
-                              description: How long a NoExecute taint is tolerated, in seconds.
-                              format: int64
-                              maximum: 31536000
-                              minimum: 0
-                              type: integer
-                            value:
-                              description: Value of the taint.
-                              maxLength: 63
-                              type: string
-                          type: object
-                        maxItems: 16
-                        type: array
-                      volumeMounts:
-                        description: Mounts of those volumes in Tidemill's container, as in a pod.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 32
-                        type: array
-                      volumes:
-                        description: Additional volumes, as in a pod.
-                        items:
-                          type: object
-                          x-kubernetes-preserve-unknown-fields: true
-                        maxItems: 32
-                        type: array
+                      affinity: *template-affinity
+                      annotations: *template-annotations
+                      env: *template-env
+                      fixedUser: *template-fixedUser
+                      labels: *template-labels
+                      nodeSelector: *template-nodeSelector
+                      priorityClassName: *template-priorityClassName
+                      sidecars: *template-sidecars
+                      tolerations: *template-tolerations
+                      volumeMounts: *template-volumeMounts
+                      volumes: *template-volumes
                     type: object
+                    x-kubernetes-validations:
+                    - message: each entry of volumeMounts must have the name of one of the template's volumes
+                      rule: "!has(self.volumeMounts) || self.volumeMounts.all(m, !has(m.name) || has(self.volumes) && self.volumes.exists(v, has(v.name) && v.name == m.name))"
+                    - message: each entry of a sidecar's volumeMounts must have the name of a volume of the pod
+                      rule: "!has(self.sidecars) || self.sidecars.all(s, !has(s.volumeMounts) || s.volumeMounts.all(m, !has(m.name) || has(self.volumes) && self.volumes.exists(v, has(v.name) && v.name == m.name) || m.name.matches('^(data|backups|tls|public-tls|metrics-token|kubernetes|oidc-ca|client-ca|offload|offload-ca|mirror-.*)$')))"
+                    - message: "sidecars must not use a name of the operator: meta"
+                      rule: "!has(self.sidecars) || !self.sidecars.exists(e, has(e.name) && e.name in ['meta'])"
+                    - message: "env must not use a name of the operator: POD_NAME, ZONE, NODE_NAME"
+                      rule: "!has(self.env) || !self.env.exists(e, has(e.name) && e.name in ['POD_NAME','ZONE','NODE_NAME'])"
                 type: object
                 x-kubernetes-validations:
                 - message: "the quorum can grow but not shrink: replicas can only increase from 1 to 3 to 5"
@@ -958,6 +908,9 @@ spec:
                         maxLength: 260
                         pattern: ^([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be HOST:PORT, with a port from 1 to 65535
+                          rule: "!self.matches(':[0-9]{1,5}$') || [double(self.find('[0-9]+$'))].all(port, port >= 1.0 && port <= 65535.0)"
                       maxItems: 32
                       minItems: 1
                       type: array
@@ -972,6 +925,9 @@ spec:
                             maxLength: 43
                             minLength: 1
                             type: string
+                            x-kubernetes-validations:
+                            - message: must be an address range, such as 10.0.0.0/8
+                              rule: isCIDR(self.trim())
                           maxItems: 64
                           type: array
                         loginCidrs:
@@ -980,6 +936,9 @@ spec:
                             maxLength: 43
                             minLength: 1
                             type: string
+                            x-kubernetes-validations:
+                            - message: must be an address range, such as 10.0.0.0/8
+                              rule: isCIDR(self.trim())
                           maxItems: 64
                           type: array
                         ports:
@@ -1034,6 +993,13 @@ spec:
                             `identityPoolId`.
                           maxProperties: 64
                           type: object
+                          x-kubernetes-validations:
+                          - message: >-
+                              must have at most 16 entries, with names of letters other than auth, and values
+                              of printable ASCII
+                            rule: >-
+                              size(self) <= 16 && self.all(k, k != 'auth' && k.matches('^[A-Za-z]+$') &&
+                              self[k].matches('^[ -~]+$'))
                         mechanism:
                           description: The SASL mechanism. Only SCRAM works without `tls` by default.
                           enum:
@@ -1083,6 +1049,9 @@ spec:
                               maxLength: 2048
                               pattern: ^https://
                               type: string
+                              x-kubernetes-validations:
+                              - message: must be an https URL without a user name or password
+                                rule: self.matches(r'^https://[^/?#@\s]+([/?#]|$)')
                           required:
                           - clientId
                           - tokenUrl
@@ -1118,6 +1087,10 @@ spec:
                         rule: has(self.secretRef) || has(self.aws)
                       - message: oauth and extensions are only for OAUTHBEARER
                         rule: "!(has(self.oauth) || has(self.extensions)) || self.mechanism == 'OAUTHBEARER'"
+                      - message: AWS_MSK_IAM takes no username
+                        rule: "!has(self.username) || self.mechanism != 'AWS_MSK_IAM'"
+                      - message: secretRef and aws.roleArn are mutually exclusive
+                        rule: "!(has(self.secretRef) && has(self.aws) && has(self.aws.roleArn))"
                     schemaRegistry:
                       description: >-
                         The source's schema registry, which its Mirrors copy with the same IDs. It does
@@ -1147,6 +1120,9 @@ spec:
                               maxLength: 256
                               minLength: 1
                               type: string
+                              x-kubernetes-validations:
+                              - message: must not contain a colon
+                                rule: "!self.contains(':')"
                           required:
                           - secretRef
                           type: object
@@ -1224,6 +1200,9 @@ spec:
                           maxLength: 2048
                           pattern: ^https?://[^@?# ]+$
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be an http or https URL with a host, in ASCII
+                            rule: self.matches('^[!-~]*$') && !self.matches('^https?://[/:]')
                       required:
                       - url
                       type: object
@@ -1336,6 +1315,30 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+                x-kubernetes-validations:
+                - message: brokers have one AWS identity, so every sasl.aws.roleArn must be the same
+                  rule: >-
+                    self.all(a, !has(a.sasl) || !has(a.sasl.aws) || !has(a.sasl.aws.roleArn) ||
+                    self.all(b, !has(b.sasl) || !has(b.sasl.aws) || !has(b.sasl.aws.roleArn) ||
+                    a.sasl.aws.roleArn == b.sasl.aws.roleArn))
+              nodeReplacement:
+                description: |-
+                  With `nodeReplacement: {}`, the operator replaces a bookie or quorum member whose volume is tied to a node that is gone or
+                  cordoned. It deletes one claim at a time, and never one that may hold the last replica of a record.
+                properties:
+                  after:
+                    description: >-
+                      How long a pod stays pending, with its node gone or cordoned, before its volume
+                      is given up. Defaults to 5m.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
+                    type: string
+                  drainFirst:
+                    description: >-
+                      Whether a bookie on a cordoned node is drained and moved. Until then, its
+                      disruption budget allows no eviction. Defaults to true.
+                    type: boolean
+                type: object
               offload:
                 description: >-
                   Object storage for closed ledgers. With it, topics are offloaded unless they
@@ -1346,6 +1349,11 @@ spec:
                     maxLength: 63
                     minLength: 3
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must consist of letters, digits, '.', '_', '-' and '=', without a scheme or a
+                        prefix
+                      rule: self.matches('^[A-Za-z0-9._=-]*$')
                   ca:
                     description: >-
                       CA certificates of a store with a private CA, which are trusted besides the
@@ -1361,6 +1369,7 @@ spec:
                         description: Name of the ConfigMap.
                         maxLength: 253
                         minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                     required:
                     - name
@@ -1387,6 +1396,7 @@ spec:
                             description: Name of the object.
                             maxLength: 253
                             minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                             type: string
                         required:
                         - name
@@ -1401,6 +1411,14 @@ spec:
                             description: Annotations of the ServiceAccount, such as `eks.amazonaws.com/role-arn`.
                             maxProperties: 64
                             type: object
+                            x-kubernetes-validations:
+                            - message: >-
+                                a key must be at most 63 letters, digits, dashes, underscores and dots, with an
+                                optional prefix such as example.com/
+                              messageExpression: "'%s: a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/'.format([self.filter(k, !(k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')))[0]])"
+                              rule: >-
+                                self.all(k,
+                                k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                         type: object
                     type: object
                   egress:
@@ -1414,6 +1432,9 @@ spec:
                           maxLength: 43
                           minLength: 1
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be an address range, such as 10.0.0.0/8
+                            rule: isCIDR(self.trim())
                         maxItems: 64
                         type: array
                       ports:
@@ -1431,6 +1452,9 @@ spec:
                     maxLength: 512
                     pattern: ^https?://
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be an http:// or https:// URL without a user name or a query
+                      rule: "!self.contains('://') || self.matches(r'^https?://[^/?#@\\s]+(/[^?#\\s]*)?$')"
                   kmsKey:
                     description: >-
                       ID, ARN or alias of the KMS key with which new objects are encrypted. Only for
@@ -1444,6 +1468,13 @@ spec:
                     maxLength: 256
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        each part between slashes must consist of letters, digits, '.', '_', '-' and
+                        '=', and must not be '.' or '..'
+                      rule: >-
+                        self.matches('^/*([A-Za-z0-9._=-]+/?)*/*$') &&
+                        !self.matches('(^|/)[.][.]?(/|$)')
                   provider:
                     description: Kind of object store.
                     enum:
@@ -1470,6 +1501,17 @@ spec:
                   rule: >-
                     self.bucket == oldSelf.bucket && has(self.prefix) == has(oldSelf.prefix) &&
                     (!has(self.prefix) || self.prefix == oldSelf.prefix)
+                - message: >-
+                    credentials must have exactly one of secretRef, workloadIdentity and
+                    instanceMetadata
+                  rule: >-
+                    has(self.credentials) && [has(self.credentials.secretRef),
+                    has(self.credentials.workloadIdentity), has(self.credentials.instanceMetadata) &&
+                    self.credentials.instanceMetadata].exists_one(set, set)
+                - message: storageAccount must be set for the provider Azure, and only for it
+                  rule: has(self.storageAccount) == (has(self.provider) && self.provider == 'Azure')
+                - message: "kmsKey is only for the provider S3: elsewhere, set the key as the default of the bucket"
+                  rule: "!has(self.kmsKey) || !has(self.provider) || self.provider == 'S3'"
               paused:
                 description: If true, the operator stops reconciling this Cluster. Its pods keep running.
                 type: boolean
@@ -1477,6 +1519,14 @@ spec:
                 default: {}
                 description: Pod placement.
                 properties:
+                  minZones:
+                    description: |-
+                      The number of zones that `zoneSpread: Required` expects. While fewer have nodes, each zone takes one new pod of the quorum and of each
+                      pool, and the others stay pending. Defaults to 3. A pool that lists fewer `zones` expects only those.
+                    format: int32
+                    maximum: 32
+                    minimum: 1
+                    type: integer
                   nodeSpread:
                     description: How strictly pods are spread.
                     enum:
@@ -1496,6 +1546,12 @@ spec:
                     maxLength: 316
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be at most 63 letters, digits, dashes, underscores and dots, with an
+                        optional prefix such as example.com/
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
                   zoneSpread:
                     description: How strictly pods are spread.
                     enum:
@@ -1558,6 +1614,7 @@ spec:
                         description: Name of the ConfigMap.
                         maxLength: 253
                         minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                     required:
                     - name
@@ -1576,6 +1633,8 @@ spec:
                           items:
                             maxLength: 300
                             minLength: 1
+                            pattern: >-
+                              ^((deny:)?(describe|read|write|manage|all|create|delete|alter|configure|inspect|full)(,(describe|read|write|manage|all|create|delete|alter|configure|inspect|full))*:(topic|group|queue|exchange|subject|transaction):([^*\p{Cc}]+[*]?|[*])|(describe|manage|all)(,(describe|manage|all))*:cluster(:[*])?|((describe|write|create|alter|configure|inspect|replicate|full)(,(describe|write|create|alter|configure|inspect|replicate|full))*|deny:(describe|write|create|alter|configure|inspect|replicate|full|all)(,(describe|write|create|alter|configure|inspect|replicate|full|all))*):cluster:self)$
                             type: string
                           maxItems: 64
                           type: array
@@ -1601,6 +1660,9 @@ spec:
                               maxLength: 24
                               pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                               type: string
+                              x-kubernetes-validations:
+                              - message: must be a size of at least 0, and below 8Ei
+                                rule: "!isQuantity(self) || quantity(self).compareTo(quantity('0')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                           type: object
                         namespace:
                           description: The namespace.
@@ -1615,11 +1677,17 @@ spec:
                               maxLength: 24
                               pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                               type: string
+                              x-kubernetes-validations:
+                              - message: must be a size of at least 1, and below 8Ei
+                                rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                             bytesOutPerSecond:
                               description: Bytes consumed per second, such as 50Mi.
                               maxLength: 24
                               pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                               type: string
+                              x-kubernetes-validations:
+                              - message: must be a size of at least 1, and below 8Ei
+                                rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                             connections:
                               description: Open connections.
                               format: int32
@@ -1633,6 +1701,16 @@ spec:
                               minimum: 1
                               type: integer
                           type: object
+                        usernames:
+                          description: |-
+                            Names that the namespace's Users may set in `spec.username`, besides those that start with `NAMESPACE.`. List a user here to move
+                            it into this namespace.
+                          items:
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          maxItems: 256
+                          type: array
                       required:
                       - grants
                       - namespace
@@ -1650,6 +1728,9 @@ spec:
                       maxLength: 43
                       minLength: 1
                       type: string
+                      x-kubernetes-validations:
+                      - message: must be an address range, such as 10.0.0.0/8
+                        rule: isCIDR(self.trim())
                     maxItems: 64
                     type: array
                   metricsToken:
@@ -1667,6 +1748,7 @@ spec:
                         description: Name of the Secret.
                         maxLength: 253
                         minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                     required:
                     - secretName
@@ -1713,6 +1795,7 @@ spec:
                             description: Name of the ConfigMap.
                             maxLength: 253
                             minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                             type: string
                         required:
                         - name
@@ -1729,6 +1812,9 @@ spec:
                     required:
                     - issuers
                     type: object
+                    x-kubernetes-validations:
+                    - message: the issuer of each entry in audiences must be in issuers
+                      rule: "!has(self.audiences) || self.audiences.all(a, a.issuer in self.issuers)"
                   openListeners:
                     description: >-
                       If true, clients may also connect in plain text, without credentials and with
@@ -1815,6 +1901,9 @@ spec:
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 10m to 365d
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 600000.0 && ms <= 31536000000.0)"
                   hosts:
                     description: >-
                       Additional DNS names and IP addresses in the brokers' certificate, such as
@@ -1824,6 +1913,9 @@ spec:
                       minLength: 1
                       pattern: ^([*][.])?[a-zA-Z0-9.:-]+$
                       type: string
+                      x-kubernetes-validations:
+                      - message: names that end in .tidemill.internal are reserved for roles
+                        rule: "!self.lowerAscii().endsWith('.tidemill.internal')"
                     maxItems: 64
                     type: array
                   internal:
@@ -1859,12 +1951,16 @@ spec:
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 0s to 30d
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 0.0 && ms <= 2592000000.0)"
                   secretName:
                     description: >-
                       Secret with the `tls.crt` and `tls.key` that clients see. By default, they see
                       a certificate of the Cluster's CA.
                     maxLength: 253
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                 type: object
                 x-kubernetes-validations:
@@ -1890,15 +1986,23 @@ spec:
                     maxLength: 24
                     pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a size of at least 1, and below 8Ei
+                      rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                   retentionTime:
                     description: How long records are kept, such as 7d.
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1ms to 36600d
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1.0 && ms <= 3162240000000.0)"
                 type: object
                 x-kubernetes-validations:
                 - message: ackQuorum must not exceed copies
                   rule: "!has(self.copies) || !has(self.ackQuorum) || self.copies >= self.ackQuorum"
+                - message: an ackQuorum above 3 requires copies, which defaults to 3
+                  rule: has(self.copies) || !has(self.ackQuorum) || self.ackQuorum <= 3
               updates:
                 default: {}
                 description: When and how rolling updates run.
@@ -1953,6 +2057,9 @@ spec:
                           maxLength: 32
                           pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be a duration from 1ms to 24h
+                            rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1.0 && ms <= 86400000.0)"
                         start:
                           description: Start time as HH:MM in UTC.
                           maxLength: 5
@@ -2048,7 +2155,7 @@ spec:
                                   How long a stream keeps messages, such as 7D. A policy with it matches only
                                   streams.
                                 maxLength: 20
-                                pattern: ^[0-9]+[YMDhms]$
+                                pattern: ^0*[1-9][0-9]*[YMDhms]$
                                 type: string
                               max-length:
                                 description: The most messages that may wait.
@@ -2074,6 +2181,11 @@ spec:
                                 pattern: ^(drop-head|reject-publish|reject-publish-dlx)$
                                 type: string
                             type: object
+                            x-kubernetes-validations:
+                            - message: >-
+                                an operator policy cannot set alternate-exchange, dead-letter-exchange,
+                                dead-letter-routing-key, consumer-timeout, max-age
+                              rule: "!has(self.alternate__dash__exchange) && !has(self.dead__dash__letter__dash__exchange) && !has(self.dead__dash__letter__dash__routing__dash__key) && !has(self.consumer__dash__timeout) && !has(self.max__dash__age)"
                           name:
                             description: Its name.
                             maxLength: 255
@@ -2096,6 +2208,9 @@ spec:
                         type: object
                       maxItems: 256
                       type: array
+                      x-kubernetes-validations:
+                      - message: each policy must have another name
+                        rule: "[0,1,2,3,4,5,6,7].all(i, i >= size(self) || [0,1,2,3,4,5,6,7].all(j, j >= i || self[i].name != self[j].name))"
                     policies:
                       description: >-
                         Settings for the queues and exchanges whose names match. Only the one with the
@@ -2150,7 +2265,7 @@ spec:
                                   How long a stream keeps messages, such as 7D. A policy with it matches only
                                   streams.
                                 maxLength: 20
-                                pattern: ^[0-9]+[YMDhms]$
+                                pattern: ^0*[1-9][0-9]*[YMDhms]$
                                 type: string
                               max-length:
                                 description: The most messages that may wait.
@@ -2198,6 +2313,9 @@ spec:
                         type: object
                       maxItems: 256
                       type: array
+                      x-kubernetes-validations:
+                      - message: each policy must have another name
+                        rule: "[0,1,2,3,4,5,6,7].all(i, i >= size(self) || [0,1,2,3,4,5,6,7].all(j, j >= i || self[i].name != self[j].name))"
                     tags:
                       description: Labels without effect.
                       items:
@@ -2224,6 +2342,54 @@ spec:
               rule: >-
                 has(self.restoreFrom) == has(oldSelf.restoreFrom) && (!has(self.restoreFrom) ||
                 self.restoreFrom == oldSelf.restoreFrom)
+            - fieldPath: .restoreFrom
+              message: >-
+                restoreFrom requires offload, which gives the endpoint, the credentials and a
+                new prefix
+              optionalOldSelf: true
+              rule: "(!has(self.restoreFrom) || has(self.offload)) || oldSelf.hasValue() && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload)) && (has(self.restoreFrom) ? has(oldSelf.value().restoreFrom) && self.restoreFrom == oldSelf.value().restoreFrom : !has(oldSelf.value().restoreFrom))"
+            - fieldPath: .restoreFrom
+              message: >-
+                restoreFrom must differ from the bucket and prefix of offload, and neither may
+                be inside the other
+              optionalOldSelf: true
+              rule: "(!has(self.restoreFrom) || !has(self.offload) || !((!has(self.offload.provider) || self.offload.provider == 'S3' ? 's3://' : self.offload.provider == 'GCS' ? 'gs://' : 'az://') + (self.offload.bucket + '/' + (has(self.offload.prefix) ? self.offload.prefix.find('[^/].*') : '')).find('.*[^/]') + '/').startsWith((self.restoreFrom.find('.*[^/]') + '/')) && !(self.restoreFrom.find('.*[^/]') + '/').startsWith(((!has(self.offload.provider) || self.offload.provider == 'S3' ? 's3://' : self.offload.provider == 'GCS' ? 'gs://' : 'az://') + (self.offload.bucket + '/' + (has(self.offload.prefix) ? self.offload.prefix.find('[^/].*') : '')).find('.*[^/]') + '/'))) || oldSelf.hasValue() && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload)) && (has(self.restoreFrom) ? has(oldSelf.value().restoreFrom) && self.restoreFrom == oldSelf.value().restoreFrom : !has(oldSelf.value().restoreFrom))"
+            - fieldPath: .backups.claimName
+              message: backups.claimName is required, because the Cluster has no offload
+              optionalOldSelf: true
+              rule: "(!has(self.backups) || has(self.backups.claimName) || has(self.offload)) || oldSelf.hasValue() && (has(self.backups) ? has(oldSelf.value().backups) && self.backups == oldSelf.value().backups : !has(oldSelf.value().backups)) && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload))"
+            - fieldPath: .restoreMetadata.backup
+              message: >-
+                a restore from a file or from latest requires backups.claimName, and one from
+                bucket requires offload
+              optionalOldSelf: true
+              rule: "(!has(self.restoreMetadata) || (self.restoreMetadata.backup == 'bucket' ? has(self.offload) : has(self.backups) && has(self.backups.claimName))) || oldSelf.hasValue() && (has(self.backups) ? has(oldSelf.value().backups) && self.backups == oldSelf.value().backups : !has(oldSelf.value().backups)) && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload)) && (has(self.restoreMetadata) ? has(oldSelf.value().restoreMetadata) && self.restoreMetadata == oldSelf.value().restoreMetadata : !has(oldSelf.value().restoreMetadata))"
+            - fieldPath: .tls.internal
+              message: >-
+                tls.internal cannot be false with security, tls.ca, tls.secretName or
+                tls.issuerRef
+              optionalOldSelf: true
+              rule: "(!has(self.tls) || !has(self.tls.internal) || self.tls.internal || !(has(self.security) || has(self.tls.ca) || has(self.tls.secretName) || has(self.tls.issuerRef))) || oldSelf.hasValue() && (has(self.security) ? has(oldSelf.value().security) && self.security == oldSelf.value().security : !has(oldSelf.value().security)) && (has(self.tls) ? has(oldSelf.value().tls) && self.tls == oldSelf.value().tls : !has(oldSelf.value().tls))"
+            - fieldPath: .config
+              message: "broker.kafka-auto-create-topics and a listener's autoCreateTopics are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!has(self.config) || !('broker.kafka-auto-create-topics' in self.config) || !has(self.listeners) || !self.listeners.exists(l, has(l.autoCreateTopics) && l.autoCreateTopics)) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.listeners) ? has(oldSelf.value().listeners) && self.listeners == oldSelf.value().listeners : !has(oldSelf.value().listeners))"
+            - fieldPath: .config
+              message: "metrics-token-file and security.metricsToken are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!has(self.config) || !has(self.security) || !has(self.security.metricsToken) || !self.config.exists(k, k.endsWith('.metrics-token-file'))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.security) ? has(oldSelf.value().security) && self.security == oldSelf.value().security : !has(oldSelf.value().security))"
+            - fieldPath: .listeners
+              message: external.gateway routes by the TLS server name, so set security or tls.internal
+              optionalOldSelf: true
+              rule: "(!has(self.listeners) || !self.listeners.exists(l, has(l.external) && has(l.external.gateway)) || has(self.security) || has(self.tls) && (has(self.tls.internal) && self.tls.internal || has(self.tls.ca) || has(self.tls.secretName) || has(self.tls.issuerRef))) || oldSelf.hasValue() && (has(self.listeners) ? has(oldSelf.value().listeners) && self.listeners == oldSelf.value().listeners : !has(oldSelf.value().listeners)) && (has(self.security) ? has(oldSelf.value().security) && self.security == oldSelf.value().security : !has(oldSelf.value().security)) && (has(self.tls) ? has(oldSelf.value().tls) && self.tls == oldSelf.value().tls : !has(oldSelf.value().tls))"
+            - fieldPath: .listeners
+              message: external.advertisedPort must leave a port up to 65535 for each broker
+              optionalOldSelf: true
+              rule: "(!has(self.listeners) || !self.listeners.exists(l, has(l.external) && l.external.type == 'ClusterIP' && has(l.external.advertisedHost) && !l.external.advertisedHost.contains('{id}') && (has(l.external.advertisedPort) ? l.external.advertisedPort : l.port) + self.brokers.replicas > 65535)) || oldSelf.hasValue() && (has(self.brokers) ? has(oldSelf.value().brokers) && self.brokers == oldSelf.value().brokers : !has(oldSelf.value().brokers)) && (has(self.listeners) ? has(oldSelf.value().listeners) && self.listeners == oldSelf.value().listeners : !has(oldSelf.value().listeners))"
+            - fieldPath: .mirrorSources
+              message: "brokers have one AWS identity, and offload uses another: omit sasl.aws.roleArn, and give that identity access"
+              optionalOldSelf: true
+              rule: "(!has(self.mirrorSources) || !(has(self.offload) && (!has(self.offload.provider) || self.offload.provider == 'S3') && has(self.offload.credentials) && has(self.offload.credentials.workloadIdentity)) || self.mirrorSources.all(a, !has(a.sasl) || !has(a.sasl.aws) || !has(a.sasl.aws.roleArn) || has(self.offload.credentials.workloadIdentity.annotations) && 'eks.amazonaws.com/role-arn' in self.offload.credentials.workloadIdentity.annotations && self.offload.credentials.workloadIdentity.annotations['eks.amazonaws.com/role-arn'] == a.sasl.aws.roleArn)) || oldSelf.hasValue() && (has(self.mirrorSources) ? has(oldSelf.value().mirrorSources) && self.mirrorSources == oldSelf.value().mirrorSources : !has(oldSelf.value().mirrorSources)) && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload))"
           status:
             default:
               conditions:
@@ -2352,8 +2518,8 @@ spec:
                 x-kubernetes-list-type: map
               metaVolumeSize:
                 description: >-
-                  Size with which the quorum's volumes are provisioned. `spec.meta.storage.size`
-                  cannot be decreased below it.
+                  Size that all of the quorum's volumes have reached, or 0 before one exists.
+                  `spec.meta.storage.size` cannot be decreased below it.
                 maxLength: 24
                 pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                 type: string
@@ -2424,8 +2590,8 @@ spec:
                       type: integer
                     volumeSize:
                       description: >-
-                        Size with which the pool's volumes are provisioned. Its `storage.size` cannot
-                        be decreased below it.
+                        Size that all of the pool's volumes have reached, or 0 before one exists. Its
+                        `storage.size` cannot be decreased below it.
                       maxLength: 24
                       pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                       type: string
@@ -2506,6 +2672,18 @@ spec:
             (has(oldSelf.status) && has(oldSelf.status.pools) && oldSelf.status.pools.exists(s, s.name
             == p.name && has(s.volumeSize) &&
             quantity(p.storage.size).compareTo(quantity(s.volumeSize)) >= 0)))
+        - message: >-
+            a Cluster name must not end in -meta, -broker or -bookie, or contain -bookie-,
+            because its objects could collide with those of another Cluster
+          optionalOldSelf: true
+          rule: >-
+            (!self.metadata.name.matches('-(meta|broker|bookie)$|-bookie-')) ||
+            oldSelf.hasValue()
+        - fieldPath: .spec.offload
+          message: >-
+            offload cannot be removed or get another provider, because records are stored
+            in its bucket
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.offloadUrl) || (has(self.spec.offload) && oldSelf.status.offloadUrl.startsWith((!has(self.spec.offload.provider) || self.spec.offload.provider == 'S3' ? 's3://' : self.spec.offload.provider == 'GCS' ? 'gs://' : 'az://'))) || !(has(oldSelf.spec.offload) && oldSelf.status.offloadUrl.startsWith((!has(oldSelf.spec.offload.provider) || oldSelf.spec.offload.provider == 'S3' ? 's3://' : oldSelf.spec.offload.provider == 'GCS' ? 'gs://' : 'az://')))"
     served: true
     storage: true
     subresources:

@@ -61,14 +61,23 @@ spec:
                       items:
                         maxLength: 260
                         minLength: 1
+                        pattern: ^[a-zA-Z0-9._-]+/0*[0-9]{1,5}$
                         type: string
                       maxItems: 1000
                       minItems: 1
                       type: array
+                      x-kubernetes-validations:
+                      - message: a partition must not be assigned more than once
+                        rule: "![1,2,3].exists(i, i < size(self) && [0,1,2].exists(j, j < i && self[i] in [self[j]]))"
                     description: >-
                       Fixed assignment from instance ID to partitions, each as TOPIC/PARTITION.
                       Partitions that are not listed are not consumed.
+                    maxProperties: 10000
                     type: object
+                    x-kubernetes-validations:
+                    - message: an instance ID must have 1 to 249 printable characters without spaces
+                      messageExpression: "'%s: an instance ID must have 1 to 249 printable characters without spaces'.format([self.filter(k, !(k.matches('^[!-~]{1,249}$')))[0]])"
+                      rule: self.all(k, k.matches('^[!-~]{1,249}$'))
                   strategy:
                     description: How partitions are spread over members.
                     enum:
@@ -77,6 +86,9 @@ spec:
                     - uniform
                     type: string
                 type: object
+                x-kubernetes-validations:
+                - message: strategy and static are mutually exclusive
+                  rule: "!has(self.strategy) || !has(self.static) || size(self.static) == 0"
               bindings:
                 description: >-
                   Messages that the queue gets from exchanges, for the modes Queue and FifoQueue
@@ -90,6 +102,9 @@ spec:
                       minLength: 1
                       pattern: ^[a-zA-Z0-9._-]+$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must not be '.' or '..'
+                        rule: "!(self in ['.','..'])"
                     headers:
                       additionalProperties:
                         maxLength: 1024
@@ -97,12 +112,18 @@ spec:
                       description: "For a headers exchange: the values that headers must have, by header name."
                       maxProperties: 64
                       type: object
+                      x-kubernetes-validations:
+                      - message: a name must have at most 255 bytes
+                        rule: self.all(k, size(k) <= 255)
                     key:
                       description: |-
                         The routing key for a direct exchange, or a pattern such as `orders.*.eu` for a topic exchange. Dots separate words; `*` matches
                         one word and `#` any number. For a consistent-hash exchange: the weight, such as "1".
                       maxLength: 255
                       type: string
+                      x-kubernetes-validations:
+                      - message: must have at most 255 bytes
+                        rule: size(bytes(self)) <= 255
                     match:
                       description: How many header conditions must hold.
                       enum:
@@ -112,6 +133,9 @@ spec:
                   required:
                   - exchange
                   type: object
+                  x-kubernetes-validations:
+                  - message: match requires headers
+                    rule: "!has(self.match) || has(self.headers) && size(self.headers) > 0"
                 maxItems: 1000
                 type: array
               clusterRef:
@@ -121,6 +145,7 @@ spec:
                     description: Name of the Cluster.
                     maxLength: 24
                     minLength: 1
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
                     description: |-
@@ -128,6 +153,7 @@ spec:
                       `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`. A Mirror cannot refer to another namespace.
                     maxLength: 63
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -157,6 +183,9 @@ spec:
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 0s to 12h
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 0.0 && ms <= 43200000.0)"
                   consumerTimeout:
                     description: >-
                       How long an AMQP consumer may hold a message before its channel is closed.
@@ -164,6 +193,9 @@ spec:
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1ms to 366d
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1.0 && ms <= 31622400000.0)"
                   deadLetterExchange:
                     description: |-
                       Instead of `deadLetterTopic`: the exchange that routes dead letters. An empty name is the default exchange, which takes the
@@ -171,6 +203,9 @@ spec:
                     maxLength: 249
                     pattern: ^[a-zA-Z0-9._-]*$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must not be '.' or '..'
+                      rule: "!(self in ['.','..'])"
                   deadLetterExpired:
                     description: >-
                       If true, expired messages become dead letters instead of being dropped.
@@ -182,18 +217,27 @@ spec:
                       keys.
                     maxLength: 255
                     type: string
+                    x-kubernetes-validations:
+                    - message: must have at most 255 bytes
+                      rule: size(bytes(self)) <= 255
                   deadLetterTopic:
                     description: Topic for messages that exceed `maxDeliveries`.
                     maxLength: 249
                     minLength: 1
                     pattern: ^[a-zA-Z0-9._-]+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must not be '.' or '..', or start with two underscores
+                      rule: "!(self in ['.','..']) && !(self.startsWith('__') && !self.startsWith('__debezium'))"
                   deadLetterVirtualHost:
                     description: >-
                       The AMQP virtual host in which the default exchange looks for that queue. An
                       empty name is the virtual host `/`.
                     maxLength: 255
                     type: string
+                    x-kubernetes-validations:
+                    - message: must have at most 255 bytes
+                      rule: size(bytes(self)) <= 255
                   dedupByContent:
                     description: If true, a message without a deduplication ID is deduplicated by its body.
                     type: boolean
@@ -210,11 +254,17 @@ spec:
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1s to 24h
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1000.0 && ms <= 86400000.0)"
                   delay:
                     description: Delay before the first delivery of a message that has no delay of its own.
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 0s to 366d
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 0.0 && ms <= 31622400000.0)"
                   exactTtl:
                     description: >-
                       If true, messages expire exactly at their `ttl`. Otherwise they expire up to a
@@ -225,11 +275,17 @@ spec:
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1s to 12h
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1000.0 && ms <= 43200000.0)"
                   maxBackoff:
                     description: If set, `backoff` doubles with each delivery up to this duration.
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 0s to 366d
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 0.0 && ms <= 31622400000.0)"
                   maxDeliveries:
                     description: Number of deliveries before a message moves to the dead-letter topic.
                     format: int32
@@ -253,6 +309,9 @@ spec:
                     maxLength: 24
                     pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a size of at least 0, and below 8Ei
+                      rule: "!isQuantity(self) || quantity(self).compareTo(quantity('0')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                   maxPriority:
                     description: >-
                       Highest priority of a message. Higher ones count as this, and 0 turns
@@ -278,7 +337,17 @@ spec:
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 0s to 366d
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 0.0 && ms <= 31622400000.0)"
                 type: object
+                x-kubernetes-validations:
+                - message: deadLetterExchange and deadLetterTopic are mutually exclusive
+                  rule: "!(has(self.deadLetterExchange) && has(self.deadLetterTopic))"
+                - message: deadLetterRoutingKey requires deadLetterExchange
+                  rule: has(self.deadLetterExchange) || !has(self.deadLetterRoutingKey)
+                - message: deadLetterVirtualHost requires deadLetterExchange
+                  rule: has(self.deadLetterExchange) || !has(self.deadLetterVirtualHost)
               filter:
                 description: >-
                   Selects the records that become messages, for the modes Queue and FifoQueue
@@ -291,6 +360,9 @@ spec:
                     description: Values that headers must have, by header name.
                     maxProperties: 64
                     type: object
+                    x-kubernetes-validations:
+                    - message: a name must not be empty
+                      rule: "!('' in self)"
                   keys:
                     description: >-
                       Key patterns, of which one must match, such as `orders.*.eu`. Words are
@@ -300,6 +372,9 @@ spec:
                       minLength: 1
                       pattern: ^[^,]+$
                       type: string
+                      x-kubernetes-validations:
+                      - message: "must have at most 255 bytes, and * and # must stand alone between dots"
+                        rule: size(bytes(self)) <= 255 && !self.matches('[^.][*#]|[*#][^.]')
                     maxItems: 64
                     type: array
                   match:
@@ -345,6 +420,9 @@ spec:
                 maxLength: 32
                 pattern: ^(Unlimited|([0-9]{1,12}(ms|s|m|h|d|w))+)$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a duration from 1ms to 999999999d
+                  rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1.0 && ms <= 86399999913600000.0)"
               paused:
                 description: If true, the operator stops reconciling this ConsumerGroup.
                 type: boolean
@@ -369,6 +447,9 @@ spec:
                     maxLength: 40
                     pattern: ^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a valid date and time, such as 2026-01-31T00:00:00Z
+                      rule: "!self.matches('^[0-9]') || self.matches('^[0-9]{4}-((0[1-9]|1[0-2])-(0[1-9]|[12][0-9])|(0[13-9]|1[0-2])-30|(0[13578]|1[02])-31)T([01][0-9]|2[0-3])(:?[0-5][0-9](:?([0-5][0-9]|60)([.][0-9]{1,9})?)?)?[Z+-]')"
                 required:
                 - id
                 - to
@@ -378,6 +459,9 @@ spec:
                 maxLength: 40
                 pattern: ^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a valid date and time, such as 2026-01-31T00:00:00Z
+                  rule: "!self.matches('^[0-9]') || self.matches('^[0-9]{4}-((0[1-9]|1[0-2])-(0[1-9]|[12][0-9])|(0[13-9]|1[0-2])-30|(0[13578]|1[02])-31)T([01][0-9]|2[0-3])(:?[0-5][0-9](:?([0-5][0-9]|60)([.][0-9]{1,9})?)?)?[Z+-]')"
               topics:
                 description: |-
                   Topics that the group reads, by their names in the Cluster. A queue without topics reads the topic with the group's name, and
@@ -386,6 +470,11 @@ spec:
                   maxLength: 249
                   minLength: 1
                   type: string
+                  x-kubernetes-validations:
+                  - message: >-
+                      a topic name must consist of a-z, A-Z, 0-9, '.', '_' and '-', and must not be
+                      '.' or '..'
+                    rule: self.matches('^[a-zA-Z0-9._-]*$') && !(self in ['.','..'])
                 maxItems: 256
                 type: array
             required:
@@ -402,6 +491,34 @@ spec:
               rule: self.mode != 'Stream' || !has(self.filter)
             - message: "bindings requires mode Queue or FifoQueue: bind the group's Topic instead"
               rule: self.mode != 'Stream' || !has(self.bindings)
+            - fieldPath: .assignment
+              message: assignment requires mode Stream
+              optionalOldSelf: true
+              rule: "(self.mode == 'Stream' || !has(self.assignment)) || oldSelf.hasValue() && (has(self.assignment) ? has(oldSelf.value().assignment) && self.assignment == oldSelf.value().assignment : !has(oldSelf.value().assignment)) && (has(self.mode) ? has(oldSelf.value().mode) && self.mode == oldSelf.value().mode : !has(oldSelf.value().mode))"
+            - fieldPath: .limits
+              message: limits requires mode Stream
+              optionalOldSelf: true
+              rule: "(self.mode == 'Stream' || !has(self.limits)) || oldSelf.hasValue() && (has(self.limits) ? has(oldSelf.value().limits) && self.limits == oldSelf.value().limits : !has(oldSelf.value().limits)) && (has(self.mode) ? has(oldSelf.value().mode) && self.mode == oldSelf.value().mode : !has(oldSelf.value().mode))"
+            - fieldPath: .offsetsRetention
+              message: offsetsRetention requires mode Stream
+              optionalOldSelf: true
+              rule: "(self.mode == 'Stream' || !has(self.offsetsRetention)) || oldSelf.hasValue() && (has(self.mode) ? has(oldSelf.value().mode) && self.mode == oldSelf.value().mode : !has(oldSelf.value().mode)) && (has(self.offsetsRetention) ? has(oldSelf.value().offsetsRetention) && self.offsetsRetention == oldSelf.value().offsetsRetention : !has(oldSelf.value().offsetsRetention))"
+            - fieldPath: .reset
+              message: reset requires mode Stream
+              optionalOldSelf: true
+              rule: "(self.mode == 'Stream' || !has(self.reset)) || oldSelf.hasValue() && (has(self.mode) ? has(oldSelf.value().mode) && self.mode == oldSelf.value().mode : !has(oldSelf.value().mode)) && (has(self.reset) ? has(oldSelf.value().reset) && self.reset == oldSelf.value().reset : !has(oldSelf.value().reset))"
+            - fieldPath: .assignment.static
+              message: each entry must be TOPIC/PARTITION, with a topic from spec.topics
+              optionalOldSelf: true
+              rule: "(!has(self.assignment) || !has(self.assignment.static) || self.assignment.static.all(m, size(self.assignment.static[m]) == 0 || has(self.topics) && self.assignment.static[m][0].find('[^/]*') in self.topics)) || oldSelf.hasValue() && (has(self.assignment) ? has(oldSelf.value().assignment) && self.assignment == oldSelf.value().assignment : !has(oldSelf.value().assignment)) && (has(self.topics) ? has(oldSelf.value().topics) && self.topics == oldSelf.value().topics : !has(oldSelf.value().topics))"
+            - fieldPath: .topics
+              message: a queue cannot read a topic whose name starts with two underscores
+              optionalOldSelf: true
+              rule: "(self.mode == 'Stream' || !has(self.topics) || !self.topics.exists(t, (t.startsWith('__') && !t.startsWith('__debezium')))) || oldSelf.hasValue() && (has(self.mode) ? has(oldSelf.value().mode) && self.mode == oldSelf.value().mode : !has(oldSelf.value().mode)) && (has(self.topics) ? has(oldSelf.value().topics) && self.topics == oldSelf.value().topics : !has(oldSelf.value().topics))"
+            - fieldPath: .delivery.deadLetterTopic
+              message: must not be a topic that the group reads
+              optionalOldSelf: true
+              rule: "(!has(self.delivery) || !has(self.delivery.deadLetterTopic) || !has(self.topics) || !(self.delivery.deadLetterTopic in self.topics)) || oldSelf.hasValue() && (has(self.delivery) ? has(oldSelf.value().delivery) && self.delivery == oldSelf.value().delivery : !has(oldSelf.value().delivery)) && (has(self.topics) ? has(oldSelf.value().topics) && self.topics == oldSelf.value().topics : !has(oldSelf.value().topics))"
           status:
             default:
               conditions:
@@ -529,6 +646,10 @@ spec:
         - spec
         title: ConsumerGroup
         type: object
+        x-kubernetes-validations:
+        - message: "a group name must have at most 249 characters: set a shorter one in spec.groupName"
+          optionalOldSelf: true
+          rule: "(has(self.spec.groupName) || self.metadata.name.size() <= 249) || oldSelf.hasValue() && (has(self.spec.groupName) ? has(oldSelf.value().spec.groupName) && self.spec.groupName == oldSelf.value().spec.groupName : !has(oldSelf.value().spec.groupName))"
     served: true
     storage: true
     subresources:

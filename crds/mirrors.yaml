@@ -74,6 +74,9 @@ spec:
                 maxLength: 24
                 pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a size of at least 1Ki, and below 8Ei
+                  rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1Ki')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
               clusterRef:
                 description: >-
                   The Cluster that the topics are copied to. It must be in this object's
@@ -83,6 +86,7 @@ spec:
                     description: Name of the Cluster.
                     maxLength: 24
                     minLength: 1
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
                     description: |-
@@ -90,6 +94,7 @@ spec:
                       `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`. A Mirror cannot refer to another namespace.
                     maxLength: 63
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -110,7 +115,7 @@ spec:
                     items:
                       maxLength: 250
                       minLength: 1
-                      pattern: ^[^*]*[*]?$
+                      pattern: ^[^*\p{Cc}]*[*]?$
                       type: string
                     maxItems: 1000
                     type: array
@@ -121,7 +126,7 @@ spec:
                     items:
                       maxLength: 250
                       minLength: 1
-                      pattern: ^[^*]*[*]?$
+                      pattern: ^[^*\p{Cc}]*[*]?$
                       type: string
                     maxItems: 1000
                     type: array
@@ -134,6 +139,9 @@ spec:
                 maxLength: 32
                 pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a duration from 1s to 999999999d
+                  rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1000.0 && ms <= 86399999913600000.0)"
               paused:
                 description: >-
                   If true, the operator stops reconciling this Mirror. The brokers continue to
@@ -158,7 +166,7 @@ spec:
                     items:
                       maxLength: 250
                       minLength: 1
-                      pattern: ^[^*]*[*]?$
+                      pattern: ^[^*\p{Cc}]*[*]?$
                       type: string
                     maxItems: 1000
                     type: array
@@ -173,6 +181,9 @@ spec:
                     maxLength: 128
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: must have at most 128 bytes, and no control characters
+                      rule: size(bytes(self)) <= 128 && !self.matches(r'\p{Cc}')
                   topics:
                     description: >-
                       Names of topics. Each must be a mirror topic that is not being promoted, or be
@@ -182,6 +193,9 @@ spec:
                       minLength: 1
                       pattern: ^[a-zA-Z0-9._-]+$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must not be '.' or '..', or start with two underscores
+                        rule: "!(self in ['.','..']) && (!self.startsWith('__') || self.startsWith('__debezium'))"
                     maxItems: 1000
                     type: array
                 required:
@@ -204,7 +218,7 @@ spec:
                     items:
                       maxLength: 250
                       minLength: 1
-                      pattern: ^[^*]*[*]?$
+                      pattern: ^[^*\p{Cc}]*[*]?$
                       type: string
                     maxItems: 1000
                     type: array
@@ -215,7 +229,7 @@ spec:
                     items:
                       maxLength: 250
                       minLength: 1
-                      pattern: ^[^*]*[*]?$
+                      pattern: ^[^*\p{Cc}]*[*]?$
                       type: string
                     maxItems: 1000
                     type: array
@@ -227,6 +241,11 @@ spec:
             - clusterRef
             - source
             type: object
+            x-kubernetes-validations:
+            - fieldPath: .resync.topics
+              message: each topic to resync must be one that spec.topics selects
+              optionalOldSelf: true
+              rule: "(!has(self.resync) || !has(self.resync.topics) || [0,1,2,3,4,5,6,7].all(i, i >= size(self.resync.topics) || self.topics.include.exists(p, p.endsWith('*') ? self.resync.topics[i].startsWith(p.substring(0, size(p) - 1)) : p == self.resync.topics[i]) && !(has(self.topics.exclude) && self.topics.exclude.exists(p, p.endsWith('*') ? self.resync.topics[i].startsWith(p.substring(0, size(p) - 1)) : p == self.resync.topics[i])))) || oldSelf.hasValue() && (has(self.resync) ? has(oldSelf.value().resync) && self.resync == oldSelf.value().resync : !has(oldSelf.value().resync)) && (has(self.topics) ? has(oldSelf.value().topics) && self.topics == oldSelf.value().topics : !has(oldSelf.value().topics))"
           status:
             default:
               conditions:

@@ -72,6 +72,7 @@ spec:
                     description: Name of the Cluster.
                     maxLength: 24
                     minLength: 1
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
                     description: |-
@@ -79,6 +80,7 @@ spec:
                       `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`. A Mirror cannot refer to another namespace.
                     maxLength: 63
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -129,18 +131,27 @@ spec:
                       maxLength: 512
                       minLength: 1
                       type: string
+                      x-kubernetes-validations:
+                      - message: must have at most 512 bytes, and no control characters
+                        rule: size(bytes(self)) <= 512 && !self.matches(r'\p{Cc}')
                     schemaRef:
                       description: >-
                         Name of a Schema in the same namespace and Cluster. The reference waits for it,
                         and follows its version.
                       maxLength: 253
                       minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                       type: string
                     subject:
                       description: A subject in the registry, instead of `schemaRef`.
                       maxLength: 512
                       minLength: 1
                       type: string
+                      x-kubernetes-validations:
+                      - message: must have at most 512 bytes, and no control characters
+                        rule: size(bytes(self)) <= 512 && !self.matches(r'\p{Cc}')
+                      - message: must not be *, or start with the :. of a context
+                        rule: self != '*' && !self.startsWith(':.')
                     version:
                       description: The version of `subject`.
                       format: int64
@@ -167,6 +178,11 @@ spec:
                 maxLength: 512
                 minLength: 1
                 type: string
+                x-kubernetes-validations:
+                - message: must have at most 512 bytes, and no control characters
+                  rule: size(bytes(self)) <= 512 && !self.matches(r'\p{Cc}')
+                - message: must not be *, or start with the :. of a context
+                  rule: self != '*' && !self.startsWith(':.')
               type:
                 description: The language of the definition.
                 enum:
@@ -286,6 +302,11 @@ spec:
         - spec
         title: Schema
         type: object
+        x-kubernetes-validations:
+        - fieldPath: .spec.references
+          message: a Schema cannot refer to itself
+          optionalOldSelf: true
+          rule: "(!has(self.spec.references) || self.spec.references.all(r, !has(r.schemaRef) || r.schemaRef != self.metadata.name)) || oldSelf.hasValue() && (has(self.spec.references) ? has(oldSelf.value().spec.references) && self.spec.references == oldSelf.value().spec.references : !has(oldSelf.value().spec.references))"
     served: true
     storage: true
     subresources:

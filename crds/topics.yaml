@@ -72,6 +72,9 @@ spec:
                       minLength: 1
                       pattern: ^[a-zA-Z0-9._-]+$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must not be '.' or '..'
+                        rule: "!(self in ['.','..'])"
                     headers:
                       additionalProperties:
                         maxLength: 1024
@@ -79,12 +82,18 @@ spec:
                       description: "For a headers exchange: the values that headers must have, by header name."
                       maxProperties: 64
                       type: object
+                      x-kubernetes-validations:
+                      - message: a name must have at most 255 bytes
+                        rule: self.all(k, size(k) <= 255)
                     key:
                       description: |-
                         The routing key for a direct exchange, or a pattern such as `orders.*.eu` for a topic exchange. Dots separate words; `*` matches
                         one word and `#` any number. For a consistent-hash exchange: the weight, such as "1".
                       maxLength: 255
                       type: string
+                      x-kubernetes-validations:
+                      - message: must have at most 255 bytes
+                        rule: size(bytes(self)) <= 255
                     match:
                       description: How many header conditions must hold.
                       enum:
@@ -94,6 +103,9 @@ spec:
                   required:
                   - exchange
                   type: object
+                  x-kubernetes-validations:
+                  - message: match requires headers
+                    rule: "!has(self.match) || has(self.headers) && size(self.headers) > 0"
                 maxItems: 1000
                 type: array
               cleanupPolicy:
@@ -113,6 +125,7 @@ spec:
                     description: Name of the Cluster.
                     maxLength: 24
                     minLength: 1
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
                     description: |-
@@ -120,6 +133,7 @@ spec:
                       `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`. A Mirror cannot refer to another namespace.
                     maxLength: 63
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -134,6 +148,56 @@ spec:
                 description: Additional topic configuration, such as `roll.bytes`.
                 maxProperties: 64
                 type: object
+                x-kubernetes-validations:
+                - message: "unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, fetch.merge.batches, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms"
+                  messageExpression: "'%s: unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, fetch.merge.batches, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms'.format([self.filter(k, !(k in ['dedup.window.ms','delete.on.ack','delete.retention.ms','fetch.merge.batches','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','cleanup.policy','copies','ackQuorum','retention.ms','retention.bytes','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.')))[0]])"
+                  rule: >-
+                    self.all(k, k in
+                    ['dedup.window.ms','delete.on.ack','delete.retention.ms','fetch.merge.batches','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','cleanup.policy','copies','ackQuorum','retention.ms','retention.bytes','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.'))
+                - message: set spec.schema instead
+                  messageExpression: "'%s: set spec.schema instead'.format([self.filter(k, !(!k.startsWith('schema.')))[0]])"
+                  rule: self.all(k, !k.startsWith('schema.'))
+                - message: "cleanup.policy: set spec.cleanupPolicy instead"
+                  rule: "!('cleanup.policy' in self)"
+                - message: "copies: set spec.replication.copies instead"
+                  rule: "!('copies' in self)"
+                - message: "ackQuorum: set spec.replication.ackQuorum instead"
+                  rule: "!('ackQuorum' in self)"
+                - message: "retention.ms: set spec.retention.time instead"
+                  rule: "!('retention.ms' in self)"
+                - message: "retention.bytes: set spec.retention.bytes instead"
+                  rule: "!('retention.bytes' in self)"
+                - message: "max.message.bytes: set spec.maxMessageBytes instead"
+                  rule: "!('max.message.bytes' in self)"
+                - message: a key that takes a whole number must have one within its range
+                  messageExpression: "[{'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'delete.retention.ms':[0,3162240000000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807],'dedup.window.ms':[1000,86400000],'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807]}].map(t, self.map(k, k in t && !(self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1])), '%s must be a whole number from %d to %d'.format([k, t[k][0], t[k][1]]))[0])[0]"
+                  rule: "[{'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'delete.retention.ms':[0,3162240000000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807],'dedup.window.ms':[1000,86400000],'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807]}].all(t, self.all(k, !(k in t) || (self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1]))))"
+                - message: read.only must be true or false
+                  rule: "!('read.only' in self) || self['read.only'].matches('^(true|false)?$')"
+                - message: offload.enabled must be true or false
+                  rule: "!('offload.enabled' in self) || self['offload.enabled'].matches('^(true|false)?$')"
+                - message: delete.on.ack must be true or false
+                  rule: "!('delete.on.ack' in self) || self['delete.on.ack'].matches('^(true|false)?$')"
+                - message: fetch.merge.batches must be true or false
+                  rule: "!('fetch.merge.batches' in self) || self['fetch.merge.batches'].matches('^(true|false)?$')"
+                - message: retention.overflow must be drop-oldest or reject
+                  rule: "!('retention.overflow' in self) || self['retention.overflow'].matches('^(drop-oldest|reject)?$')"
+                - message: message.timestamp.type must be CreateTime or LogAppendTime
+                  rule: "!('message.timestamp.type' in self) || self['message.timestamp.type'].matches('^(CreateTime|LogAppendTime)?$')"
+                - message: >-
+                    min.cleanable.dirty.ratio must be a number from 0 to 1 with at most three
+                    decimals
+                  rule: "!('min.cleanable.dirty.ratio' in self) || self['min.cleanable.dirty.ratio'].matches('^(0+[.]?|0*[.][0-9]{1,3}|0*1([.]0{0,3})?)?$')"
+                - message: placement.bookie.pools must be a comma-separated list of names
+                  rule: "!('placement.bookie.pools' in self) || self['placement.bookie.pools'].matches('^([A-Za-z0-9._-]+(,[A-Za-z0-9._-]+)*)?$')"
+                - message: placement.owner.zones must be a comma-separated list of names
+                  rule: "!('placement.owner.zones' in self) || self['placement.owner.zones'].matches('^([A-Za-z0-9._-]+(,[A-Za-z0-9._-]+)*)?$')"
+                - message: placement.owner.brokers must be a comma-separated list of names
+                  rule: "!('placement.owner.brokers' in self) || self['placement.owner.brokers'].matches('^([A-Za-z0-9._-]+(,[A-Za-z0-9._-]+)*)?$')"
+                - message: placement.owner.partitions must be a list such as broker-0:0,2;broker-1:1
+                  rule: "!('placement.owner.partitions' in self) || self['placement.owner.partitions'].matches('^([A-Za-z0-9._-]+:[0-9]+(,[0-9]+|;[A-Za-z0-9._-]+:[0-9]+)*)?$')"
+                - message: max.compaction.lag.ms must be at least min.compaction.lag.ms
+                  rule: "!['min.compaction.lag.ms','max.compaction.lag.ms'].all(k, k in self && self[k].matches('^[-+]?[0-9]{1,19}$')) || double(self['min.compaction.lag.ms']) <= double(self['max.compaction.lag.ms'])"
               dedupWindow:
                 description: >-
                   Period during which records with the same idempotency key or deduplication ID
@@ -141,6 +205,9 @@ spec:
                 maxLength: 32
                 pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a duration from 1s to 24h
+                  rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1000.0 && ms <= 86400000.0)"
               deleteOnAck:
                 description: >-
                   If true, records are deleted once every queue that reads the topic has settled
@@ -161,6 +228,12 @@ spec:
                 maxLength: 24
                 pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a size from 1Ki to 8128Ki, which is just below 8Mi
+                  rule: >-
+                    (!isQuantity('1Ki') || !isQuantity(self) ||
+                    quantity('1Ki').compareTo(quantity(self)) <= 0) && (!isQuantity(self) || !isQuantity('8128Ki') ||
+                    quantity(self).compareTo(quantity('8128Ki')) <= 0)
               offload:
                 description: Offload of closed ledgers to the Cluster's bucket.
                 properties:
@@ -177,6 +250,9 @@ spec:
                         maxLength: 32
                         pattern: ^(Unlimited|[0-9]{1,18}(\.[0-9]{1,9})?(Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?)$
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be a size of at least 0, and below 8Ei
+                          rule: "!isQuantity(self) || quantity(self).compareTo(quantity('0')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                       time:
                         description: Maximum age of a record, such as 7d, or Unlimited.
                         maxLength: 32
@@ -188,6 +264,9 @@ spec:
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1s to 999999999d
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1000.0 && ms <= 86399999913600000.0)"
                 type: object
               partitions:
                 default: 1
@@ -229,6 +308,9 @@ spec:
                       type: string
                     maxItems: 32
                     type: array
+                    x-kubernetes-validations:
+                    - message: must have at most 1024 characters in all
+                      rule: size(self.join(',')) <= 1024
                   zones:
                     description: Zones whose brokers should own the partitions.
                     items:
@@ -247,6 +329,9 @@ spec:
                 maxLength: 32
                 pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a duration from 0s to 3660d
+                  rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 0.0 && ms <= 316224000000.0)"
               readOnly:
                 description: |-
                   If true, the topic refuses writes. The Topic is Ready once every broker does so and no transaction is open, so set it before a
@@ -281,11 +366,17 @@ spec:
                     maxLength: 32
                     pattern: ^(Unlimited|[0-9]{1,18}(\.[0-9]{1,9})?(Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?)$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a size of at least 1, and below 8Ei
+                      rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                   time:
                     description: Maximum age of a record, such as 7d, or Unlimited.
                     maxLength: 32
                     pattern: ^(Unlimited|([0-9]{1,12}(ms|s|m|h|d|w))+)$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration from 1ms to 36600d
+                      rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 1.0 && ms <= 3162240000000.0)"
                 type: object
               retentionOverflow:
                 description: What a partition does at its size limit.
@@ -319,6 +410,9 @@ spec:
                         maxLength: 512
                         minLength: 1
                         type: string
+                        x-kubernetes-validations:
+                        - message: must have at most 512 bytes, and no control characters
+                          rule: size(bytes(self)) <= 512 && !self.matches(r'\p{Cc}')
                       validation:
                         description: What brokers check before they store a record.
                         enum:
@@ -353,6 +447,9 @@ spec:
                         maxLength: 512
                         minLength: 1
                         type: string
+                        x-kubernetes-validations:
+                        - message: must have at most 512 bytes, and no control characters
+                          rule: size(bytes(self)) <= 512 && !self.matches(r'\p{Cc}')
                       validation:
                         description: What brokers check before they store a record.
                         enum:
@@ -388,6 +485,50 @@ spec:
               rule: >-
                 has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) ||
                 self.topicName == oldSelf.topicName)
+            - fieldPath: .config
+              message: "read.only and spec.readOnly are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'read.only' in self.config && has(self.readOnly))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.readOnly) ? has(oldSelf.value().readOnly) && self.readOnly == oldSelf.value().readOnly : !has(oldSelf.value().readOnly))"
+            - fieldPath: .config
+              message: "retention.overflow and spec.retentionOverflow are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'retention.overflow' in self.config && has(self.retentionOverflow) && self.retentionOverflow == 'Reject')) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.retentionOverflow) ? has(oldSelf.value().retentionOverflow) && self.retentionOverflow == oldSelf.value().retentionOverflow : !has(oldSelf.value().retentionOverflow))"
+            - fieldPath: .config
+              message: "dedup.window.ms and spec.dedupWindow are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'dedup.window.ms' in self.config && has(self.dedupWindow))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.dedupWindow) ? has(oldSelf.value().dedupWindow) && self.dedupWindow == oldSelf.value().dedupWindow : !has(oldSelf.value().dedupWindow))"
+            - fieldPath: .config
+              message: "delete.on.ack and spec.deleteOnAck are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'delete.on.ack' in self.config && has(self.deleteOnAck))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.deleteOnAck) ? has(oldSelf.value().deleteOnAck) && self.deleteOnAck == oldSelf.value().deleteOnAck : !has(oldSelf.value().deleteOnAck))"
+            - fieldPath: .config
+              message: "offload.enabled and spec.offload.enabled are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'offload.enabled' in self.config && has(self.offload) && has(self.offload.enabled))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload))"
+            - fieldPath: .config
+              message: "offload.max.wait.ms and spec.offload.maxWait are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'offload.max.wait.ms' in self.config && has(self.offload) && has(self.offload.maxWait))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload))"
+            - fieldPath: .config
+              message: "local.retention.ms and spec.offload.localRetention.time are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'local.retention.ms' in self.config && has(self.offload) && has(self.offload.localRetention) && has(self.offload.localRetention.time))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload))"
+            - fieldPath: .config
+              message: "local.retention.bytes and spec.offload.localRetention.bytes are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'local.retention.bytes' in self.config && has(self.offload) && has(self.offload.localRetention) && has(self.offload.localRetention.bytes))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload))"
+            - fieldPath: .config
+              message: "placement.bookie.pools and spec.placement.bookiePools are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'placement.bookie.pools' in self.config && has(self.placement) && has(self.placement.bookiePools) && size(self.placement.bookiePools) > 0)) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.placement) ? has(oldSelf.value().placement) && self.placement == oldSelf.value().placement : !has(oldSelf.value().placement))"
+            - fieldPath: .config
+              message: "placement.owner.zones and spec.placement.zones are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'placement.owner.zones' in self.config && has(self.placement) && has(self.placement.zones) && size(self.placement.zones) > 0)) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.placement) ? has(oldSelf.value().placement) && self.placement == oldSelf.value().placement : !has(oldSelf.value().placement))"
+            - fieldPath: .config
+              message: "placement.owner.brokers and spec.placement.brokers are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'placement.owner.brokers' in self.config && has(self.placement) && has(self.placement.brokers) && size(self.placement.brokers) > 0)) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.placement) ? has(oldSelf.value().placement) && self.placement == oldSelf.value().placement : !has(oldSelf.value().placement))"
           status:
             default:
               conditions:

@@ -59,6 +59,9 @@ spec:
                 maxLength: 253
                 minLength: 1
                 type: string
+                x-kubernetes-validations:
+                - message: must have at most 253 bytes, and no control characters
+                  rule: size(bytes(self)) <= 253 && !self.matches(r'\p{Cc}')
               certificateSubject:
                 description: |-
                   Whole subject of the client certificates that authenticate as this user, such as `CN=app,O=shop`. Allowed only in the
@@ -66,6 +69,14 @@ spec:
                 maxLength: 500
                 minLength: 1
                 type: string
+                x-kubernetes-validations:
+                - message: must have at most 500 bytes, and no control characters
+                  rule: size(bytes(self)) <= 500 && !self.matches(r'\p{Cc}')
+                - message: >-
+                    must be a subject such as CN=app,O=shop, without spaces after commas, and with
+                    the keys CN, OU, O, L, ST, C, STREET, DC, UID or OIDs
+                  rule: >-
+                    self.matches(r'^(CN|OU|O|L|ST|C|STREET|DC|UID|[0-9]*[.][0-9.]*)=([^,+\\]|\\.)*([,+](CN|OU|O|L|ST|C|STREET|DC|UID|[0-9]*[.][0-9.]*)=([^,+\\]|\\.)*)*$')
               clusterRef:
                 description: The Cluster that the user belongs to. Immutable.
                 properties:
@@ -73,6 +84,7 @@ spec:
                     description: Name of the Cluster.
                     maxLength: 24
                     minLength: 1
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
                     description: |-
@@ -80,6 +92,7 @@ spec:
                       `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`. A Mirror cannot refer to another namespace.
                     maxLength: 63
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -87,6 +100,55 @@ spec:
                 x-kubernetes-validations:
                 - message: "clusterRef is immutable: create a new User instead"
                   rule: self == oldSelf
+              commonMetadata:
+                description: |-
+                  Labels and annotations of the User's Secret and ConfigMap. The operator cannot change a Secret without replacing its
+                  credential, so an existing Secret gets them with its next rotation.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: Additional annotations. They cannot override the operator's annotations.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a key must be at most 63 letters, digits, dashes, underscores and dots, with an
+                        optional prefix such as example.com/
+                      messageExpression: "'%s: a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/'.format([self.filter(k, !(k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')))[0]])"
+                      rule: >-
+                        self.all(k,
+                        k.matches('(?i)^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: this key is managed by the operator and cannot be set
+                      messageExpression: "'%s: this key is managed by the operator and cannot be set'.format([self.filter(k, !(!k.startsWith('tidemill.dev/')))[0]])"
+                      rule: self.all(k, !k.startsWith('tidemill.dev/'))
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must consist of letters, digits, '-', '_' and '.', and start and end with a
+                          letter or digit
+                        rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$')
+                    description: Additional labels. They cannot override the operator's labels.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a key must be at most 63 letters, digits, dashes, underscores and dots, with an
+                        optional prefix such as example.com/
+                      messageExpression: "'%s: a key must be at most 63 letters, digits, dashes, underscores and dots, with an optional prefix such as example.com/'.format([self.filter(k, !(k.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')))[0]])"
+                      rule: >-
+                        self.all(k,
+                        k.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: this key is managed by the operator and cannot be set
+                      messageExpression: "'%s: this key is managed by the operator and cannot be set'.format([self.filter(k, !(!k.startsWith('tidemill.dev/') && !k.matches('^app[.]kubernetes[.]io/(name|instance|managed-by|component)$')))[0]])"
+                      rule: >-
+                        self.all(k, !k.startsWith('tidemill.dev/') &&
+                        !k.matches('^app[.]kubernetes[.]io/(name|instance|managed-by|component)$'))
+                type: object
               grants:
                 description: |-
                   What the user may do, as PERMISSION:KIND:NAME, such as `write:topic:orders` or `read:group:billing-*`. Everything else is denied.
@@ -95,6 +157,14 @@ spec:
                   maxLength: 300
                   minLength: 1
                   type: string
+                  x-kubernetes-validations:
+                  - message: >-
+                      must be PERMISSION:KIND:NAME, such as write:topic:orders or
+                      read:group:billing-*, or manage:cluster. The permissions are describe, read, write, manage, all,
+                      create, delete, alter, configure, inspect and full, and the kinds are topic, group,
+                      queue, exchange, subject, transaction and cluster
+                    rule: >-
+                      self.matches(r'^((deny:)?(describe|read|write|manage|all|create|delete|alter|configure|inspect|full)(,(describe|read|write|manage|all|create|delete|alter|configure|inspect|full))*:(topic|group|queue|exchange|subject|transaction):([^*\p{Cc}]+[*]?|[*])|(describe|manage|all)(,(describe|manage|all))*:cluster(:[*])?|((describe|write|create|alter|configure|inspect|replicate|full)(,(describe|write|create|alter|configure|inspect|replicate|full))*|deny:(describe|write|create|alter|configure|inspect|replicate|full|all)(,(describe|write|create|alter|configure|inspect|replicate|full|all))*):cluster:self)$')
                 maxItems: 256
                 type: array
               oidc:
@@ -107,11 +177,17 @@ spec:
                     maxLength: 253
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: must have at most 253 bytes, and no control characters
+                      rule: size(bytes(self)) <= 253 && !self.matches(r'\p{Cc}')
                   subject:
                     description: The `sub` claim.
                     maxLength: 253
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: must have at most 253 bytes, and no control characters
+                      rule: size(bytes(self)) <= 253 && !self.matches(r'\p{Cc}')
                 required:
                 - issuer
                 - subject
@@ -146,11 +222,17 @@ spec:
                     maxLength: 24
                     pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a size of at least 1, and below 8Ei
+                      rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                   bytesOutPerSecond:
                     description: Bytes consumed per second, such as 50Mi.
                     maxLength: 24
                     pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a size of at least 1, and below 8Ei
+                      rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1')) >= 0 && quantity(self).compareTo(quantity('8Ei')) < 0"
                   connections:
                     description: Open connections.
                     format: int32
@@ -180,20 +262,32 @@ spec:
                 type: string
               username:
                 description: |-
-                  The name in the Cluster, if it is not that of this object. The grants of `*` apply to all users. Allowed only in the
-                  Cluster's namespace. Immutable.
+                  The name in the Cluster, which a renamed or moved User sets to keep its user. Outside the Cluster's namespace, it must start
+                  with `NAMESPACE.` or be in the delegation's `usernames`. The grants of `*` apply to all users. Immutable.
                 maxLength: 253
                 minLength: 1
                 type: string
                 x-kubernetes-validations:
                 - message: "username is immutable: create a new User instead"
                   rule: self == oldSelf
+                - message: >-
+                    must be *, or consist of letters, digits and . _ - @ and start with a letter or
+                    digit
+                  rule: self == '*' || self.matches('^[A-Za-z0-9][A-Za-z0-9._@-]*$')
             required:
             - clusterRef
             type: object
             x-kubernetes-validations:
             - message: "username is immutable: create a new User instead"
               rule: has(self.username) == has(oldSelf.username)
+            - fieldPath: .username
+              message: "* stands for all users, and can have only grants"
+              optionalOldSelf: true
+              rule: "(!has(self.username) || self.username != '*' || !(has(self.serviceAccountName) || has(self.secretName) || has(self.password) || has(self.oidc) || has(self.certificateCommonName) || has(self.certificateSubject) || has(self.quotas))) || oldSelf.hasValue() && (has(self.certificateCommonName) ? has(oldSelf.value().certificateCommonName) && self.certificateCommonName == oldSelf.value().certificateCommonName : !has(oldSelf.value().certificateCommonName)) && (has(self.certificateSubject) ? has(oldSelf.value().certificateSubject) && self.certificateSubject == oldSelf.value().certificateSubject : !has(oldSelf.value().certificateSubject)) && (has(self.oidc) ? has(oldSelf.value().oidc) && self.oidc == oldSelf.value().oidc : !has(oldSelf.value().oidc)) && (has(self.password) ? has(oldSelf.value().password) && self.password == oldSelf.value().password : !has(oldSelf.value().password)) && (has(self.quotas) ? has(oldSelf.value().quotas) && self.quotas == oldSelf.value().quotas : !has(oldSelf.value().quotas)) && (has(self.secretName) ? has(oldSelf.value().secretName) && self.secretName == oldSelf.value().secretName : !has(oldSelf.value().secretName)) && (has(self.serviceAccountName) ? has(oldSelf.value().serviceAccountName) && self.serviceAccountName == oldSelf.value().serviceAccountName : !has(oldSelf.value().serviceAccountName)) && (has(self.username) ? has(oldSelf.value().username) && self.username == oldSelf.value().username : !has(oldSelf.value().username))"
+            - fieldPath: .password
+              message: password and secretName are mutually exclusive
+              optionalOldSelf: true
+              rule: "(!(has(self.password) && has(self.secretName))) || oldSelf.hasValue() && (has(self.password) ? has(oldSelf.value().password) && self.password == oldSelf.value().password : !has(oldSelf.value().password)) && (has(self.secretName) ? has(oldSelf.value().secretName) && self.secretName == oldSelf.value().secretName : !has(oldSelf.value().secretName))"
           status:
             default:
               conditions:

@@ -69,6 +69,9 @@ spec:
                 minLength: 1
                 pattern: ^[a-zA-Z0-9._-]+$
                 type: string
+                x-kubernetes-validations:
+                - message: must not be '.' or '..'
+                  rule: "!(self in ['.','..'])"
               bindings:
                 description: >-
                   Messages that this exchange gets from other exchanges. Queues and topics list
@@ -82,6 +85,9 @@ spec:
                       minLength: 1
                       pattern: ^[a-zA-Z0-9._-]+$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must not be '.' or '..'
+                        rule: "!(self in ['.','..'])"
                     headers:
                       additionalProperties:
                         maxLength: 1024
@@ -89,12 +95,18 @@ spec:
                       description: "For a headers exchange: the values that headers must have, by header name."
                       maxProperties: 64
                       type: object
+                      x-kubernetes-validations:
+                      - message: a name must have at most 255 bytes
+                        rule: self.all(k, size(k) <= 255)
                     key:
                       description: |-
                         The routing key for a direct exchange, or a pattern such as `orders.*.eu` for a topic exchange. Dots separate words; `*` matches
                         one word and `#` any number. For a consistent-hash exchange: the weight, such as "1".
                       maxLength: 255
                       type: string
+                      x-kubernetes-validations:
+                      - message: must have at most 255 bytes
+                        rule: size(bytes(self)) <= 255
                     match:
                       description: How many header conditions must hold.
                       enum:
@@ -104,6 +116,9 @@ spec:
                   required:
                   - exchange
                   type: object
+                  x-kubernetes-validations:
+                  - message: match requires headers
+                    rule: "!has(self.match) || has(self.headers) && size(self.headers) > 0"
                 maxItems: 1000
                 type: array
               clusterRef:
@@ -113,6 +128,7 @@ spec:
                     description: Name of the Cluster.
                     maxLength: 24
                     minLength: 1
+                    pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
                     description: |-
@@ -120,6 +136,7 @@ spec:
                       `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`. A Mirror cannot refer to another namespace.
                     maxLength: 63
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -134,6 +151,9 @@ spec:
                 maxLength: 255
                 minLength: 1
                 type: string
+                x-kubernetes-validations:
+                - message: must have at most 255 bytes
+                  rule: size(bytes(self)) <= 255
               deletionPolicy:
                 default: Delete
                 description: >-
@@ -149,11 +169,17 @@ spec:
                 minLength: 1
                 pattern: ^[a-zA-Z0-9._-]+$
                 type: string
+                x-kubernetes-validations:
+                - message: must not be '.' or '..'
+                  rule: "!(self in ['.','..'])"
               hashHeader:
                 description: "For the type `ConsistentHash`: the name of a header to hash instead of the routing key."
                 maxLength: 255
                 minLength: 1
                 type: string
+                x-kubernetes-validations:
+                - message: must have at most 255 bytes
+                  rule: size(bytes(self)) <= 255
               internal:
                 description: >-
                   If true, clients cannot publish to the exchange. It gets only dead letters, and
@@ -195,6 +221,10 @@ spec:
               rule: >-
                 has(self.exchangeName) == has(oldSelf.exchangeName) && (!has(self.exchangeName)
                 || self.exchangeName == oldSelf.exchangeName)
+            - fieldPath: .hashHeader
+              message: hashHeader requires the type ConsistentHash
+              optionalOldSelf: true
+              rule: "(!has(self.hashHeader) || self.type == 'ConsistentHash') || oldSelf.hasValue() && (has(self.hashHeader) ? has(oldSelf.value().hashHeader) && self.hashHeader == oldSelf.value().hashHeader : !has(oldSelf.value().hashHeader)) && (has(self.type) ? has(oldSelf.value().type) && self.type == oldSelf.value().type : !has(oldSelf.value().type))"
           status:
             default:
               conditions:

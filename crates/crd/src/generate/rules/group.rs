@@ -1,6 +1,8 @@
 //! The rules of a ConsumerGroup.
 
-use super::{Rules, values::FIRST};
+use serde_json::json;
+
+use super::Rules;
 
 pub(super) fn add(rules: &mut Rules<'_>) {
     rules.across(
@@ -47,12 +49,11 @@ fn assignment(rules: &mut Rules<'_>) {
         "an instance ID must have 1 to 249 printable characters without spaces",
     );
     rules.pattern(&format!("{at}{{}}[]"), "^[a-zA-Z0-9._-]+/0*[0-9]{1,5}$");
-    // The budget covers only the first partitions of each member. The operator checks the others.
+    // The quorum stores no more. With so many members, the budget covers only their first partitions, and the operator checks the rest.
+    rules.set(at, "maxProperties", json!(10_000));
     rules.rule(
-        at,
-        &format!(
-            "self.all(a, size(self[a]) == 0 || self.exists_one(b, self[a][0] in self[b]) && {FIRST}.all(i, i >= size(self[a]) || {FIRST}.all(j, j >= i || self[a][i] != self[a][j])))"
-        ),
+        &format!("{at}{{}}"),
+        "![1,2,3].exists(i, i < size(self) && [0,1,2].exists(j, j < i && self[i] in [self[j]]))",
         "a partition must not be assigned more than once",
     );
     let partitions = "self.assignment.static[m]";
@@ -60,7 +61,7 @@ fn assignment(rules: &mut Rules<'_>) {
         "spec",
         "assignment.static",
         &format!(
-            "!has(self.assignment) || !has(self.assignment.static) || self.assignment.static.all(m, {FIRST}.all(i, i >= size({partitions}) || has(self.topics) && {partitions}[i].find('[^/]*') in self.topics))"
+            "!has(self.assignment) || !has(self.assignment.static) || self.assignment.static.all(m, size({partitions}) == 0 || has(self.topics) && {partitions}[0].find('[^/]*') in self.topics)"
         ),
         "each entry must be TOPIC/PARTITION, with a topic from spec.topics",
     );

@@ -12,7 +12,7 @@ All kinds are namespaced and have `apiVersion: tidemill.dev/v1alpha1`. `kubectl 
 Durations use the units `ms`, `s`, `m`, `h`, `d` and `w`, such as `1h30m`. Sizes are Kubernetes quantities written as strings, such as `10Gi`.
 A field marked as required must be set whenever its parent is.
 The API server enforces the validation rules, also in a dry run. An object that already breaks one can be changed and deleted, as long as the
-fields that the rule reads stay as they are. The rules about duplicates and members of very long lists check only the first eight entries,
+fields that the rule reads stay as they are. The rules about duplicates and members of very long lists check only their first entries,
 and those about `spec.config` compute only values with a single unit. The operator checks the rest.
 [Conditions and Events](../ops/kubernetes/conditions.md) explains the status reasons.
 ";
