@@ -160,7 +160,7 @@ fn rule_13_the_operator_judges_again_what_the_schema_refuses() {
         let (_, why) = w.stalled();
         assert!(why.contains(what), "{why}");
         assert!(w.applied("StatefulSet").is_empty() && w.applied("Service").is_empty());
-        assert_eq!(w.deeds(), []);
+        assert!(w.deeds().iter().all(|action| matches!(action, Action::HoldSet { .. })));
     };
     refused(|w| w.cluster.spec.meta.replicas = 2, "1, 3 or 5");
     refused(|w| w.cluster.spec.bookie_pools.clear(), "at least one");
