@@ -52,7 +52,7 @@ fn without_definitions() -> Result<String> {
 #[test]
 fn rule_14_an_operator_says_what_an_older_definition_lacks() -> Result<()> {
     const NAME: &str = "consumergroups.tidemill.dev";
-    const FIELD: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/limits";
+    const FIELD: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/paused";
     ensure!(
         std::env::var_os("TIDEMILL_E2E_XTASK").is_some(),
         "this test removes a field from a CRD, so it runs only on the cluster that `cargo xtask e2e` starts"
@@ -101,6 +101,6 @@ fn told() -> Result<String> {
         let line = said.lines().find(|line| line.contains("older than this operator"));
         Ok(Some(line.context(said.clone())?.to_owned()))
     })?;
-    ensure!(line.contains(".spec.limits") && line.contains("tidemill-crds"), "{line}");
+    ensure!(line.contains(".spec.paused") && line.contains("tidemill-crds"), "{line}");
     Ok(line.trim().to_owned())
 }
