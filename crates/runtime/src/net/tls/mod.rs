@@ -17,6 +17,7 @@ mod rejection;
 mod role;
 #[cfg(feature = "server")]
 mod small_records;
+#[cfg(feature = "server")]
 mod subject;
 #[cfg(test)]
 #[cfg(feature = "server")]
