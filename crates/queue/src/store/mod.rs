@@ -120,7 +120,7 @@ impl Store {
         records
     }
 
-    /// Whether the state under this name is that of a queue with another [ID](Options::id).
+    /// Whether the state under this name is that of a queue with another [ID](crate::Options::id).
     #[must_use]
     pub fn belongs_to_another(&self, name: &GroupName, queue_id: u64) -> bool {
         let first = self.queues.get(name).and_then(|queue| queue.partitions.values().next());
