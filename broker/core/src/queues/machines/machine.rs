@@ -1,35 +1,34 @@
 //! Connects the pure state of queues to the runner.
 
+mod changes;
+mod reconcile;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Weak},
+    sync::Arc,
 };
 
-use tidemill_meta_client::{Changed, MetaTable};
 use tidemill_partition_log::StoredBatch;
-use tidemill_queue::{Admission, Now, Options, PartitionQueue, RETIRED, Record, Store, keys};
-use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
+use tidemill_queue::{Admission, Now, Options, PartitionQueue, Record, Store, keys};
+use tidemill_record::Limits;
 use tidemill_types::{GroupName, GroupRecord, Offset, PartitionId, Revision, SessionId};
 use tokio::sync::watch;
 
+pub(crate) use self::changes::Changes;
 use super::{
     Machines,
     activity::Activities,
     ends::KnownEnds,
-    inherit::{Inherited, inherit},
     reports::{Report, Reports},
     sessions::Sessions,
     visits::Visits,
 };
 use crate::{
-    coordinator::machine::{Effects, Pieces, StateMachine},
+    coordinator::machine::{Pieces, StateMachine},
     limits,
     memory::{Pool, Share},
     metadata::Metadata,
-    queues::catalog::{
-        Catalog,
-        definition::{is_queue, topic_names},
-    },
+    queues::catalog::Catalog,
 };
 
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
@@ -39,59 +38,6 @@ const BATCH_BYTES: usize = 2 << 20;
 /// The limits of a partition's queue that uses `own`.
 fn memory_limits(pool: &Pool, own: tidemill_queue::Footprint) -> tidemill_queue::Footprint {
     tidemill_queue::Footprint { index: pool.limit(own.index), deliveries: pool.limit(own.deliveries) }
-}
-
-/// Records to append, the queues whose waiting requests must be checked, and reports for other parts.
-#[derive(Default)]
-pub(crate) struct Changes {
-    pub(in crate::queues) records: Vec<Record>,
-    pub(in crate::queues) touched: Vec<GroupName>,
-    /// They are passed on once the records are durable.
-    pub(in crate::queues) reports: Vec<(GroupName, Report)>,
-}
-
-impl Changes {
-    /// Those of an operation on one queue.
-    pub(in crate::queues) fn of(records: Vec<Record>, queue: GroupName) -> Self {
-        Self { records, touched: vec![queue], reports: Vec::new() }
-    }
-}
-
-impl Effects for Changes {
-    type Key = GroupName;
-
-    fn merge(&mut self, later: Self) {
-        self.records.extend(later.records);
-        self.reports.extend(later.reports);
-        for name in later.touched {
-            if self.touched.last() != Some(&name) {
-                self.touched.push(name);
-            }
-        }
-    }
-
-    fn size(&self) -> usize {
-        self.records.iter().map(Record::size).sum()
-    }
-
-    /// Any prefix of the records is a valid state, so a batch may end anywhere.
-    fn encode(&self, now_ms: i64) -> Result<Vec<Batch>, String> {
-        let (mut batches, mut builder) = (Vec::new(), BatchBuilder::new(LIMITS));
-        for (i, record) in self.records.iter().enumerate() {
-            let value = record.encode().map_err(|e| e.to_string())?;
-            builder.append(now_ms, None, Some(&value), &[]).map_err(|e| e.to_string())?;
-            if builder.size() >= BATCH_BYTES || i + 1 == self.records.len() {
-                let mut full = std::mem::replace(&mut builder, BatchBuilder::new(LIMITS));
-                let bytes = full.finish(Compression::None, None).map_err(|e| e.to_string())?;
-                batches.push(Batch { header: BatchHeader::parse(&bytes).map_err(|e| e.to_string())?, bytes });
-            }
-        }
-        Ok(batches)
-    }
-
-    fn touched(&self) -> impl Iterator<Item = &GroupName> {
-        self.touched.iter()
-    }
 }
 
 pub(in crate::queues) fn queue_time(now: tidemill_group::Now) -> Now {
@@ -104,15 +50,6 @@ pub(in crate::queues) struct Opening {
     pub(in crate::queues) queue_id: u64,
     pub(in crate::queues) fifo: bool,
     pub(in crate::queues) revision: u64,
-}
-
-/// Why a partition's state is no longer needed.
-#[derive(Clone, Copy)]
-enum Departure {
-    QueueDeleted,
-    TopicDeleted,
-    /// The queue no longer lists the topic.
-    TopicRemoved,
 }
 
 /// The queues of one partition of the state topic, or the temporary queues of this broker.
@@ -223,36 +160,6 @@ impl QueueMachine {
         !self.is_temporary && self.catalog.is_mirrored(id.topic)
     }
 
-    /// [`Self::reconcile`], which includes this queue in any case.
-    pub(in crate::queues) fn recheck(&mut self, name: &GroupName) -> Changes {
-        self.unchecked.insert(name.clone());
-        self.reconcile()
-    }
-
-    /// The queues whose definitions or topics may have changed since the last call.
-    fn take_changed(&mut self, table: &MetaTable) -> BTreeSet<GroupName> {
-        let mut names = std::mem::take(&mut self.unchecked);
-        if self.is_temporary {
-            names.extend(self.catalog.hosted().take_ended());
-            return names;
-        }
-        let since = self.reconciled.replace(table.revision().0);
-        let Some(changes) = since.and_then(|since| table.changed_since(Revision(since))) else {
-            return self.store.queues().map(|(name, _)| name.clone()).collect();
-        };
-        let is_own = |name: &GroupName| self.store.queue(name).is_some();
-        for changed in changes {
-            match changed {
-                Changed::Group(name) => names.extend(is_own(name).then(|| name.clone())),
-                // A deletion takes partitions from a queue, and an adoption or a promotion pauses or resumes it.
-                Changed::Topic(_, topic) => {
-                    names.extend(self.metadata.all_readers(table, topic.as_str()).into_iter().filter(is_own));
-                }
-            }
-        }
-        names
-    }
-
     /// Whether a deletion is checking the queue's conditions, so that it must take no new consumer.
     pub(in crate::queues) fn is_closing(&self, name: &GroupName) -> bool {
         let table = self.metadata.mirror().table();
@@ -301,119 +208,6 @@ impl QueueMachine {
                 hosted.messages.lock().free(partition, &likely);
             }
         }
-    }
-
-    /// Counts the records that the queue has not read in a deleted partition as dropped.
-    fn count_unread(&mut self, name: &GroupName, id: PartitionId) {
-        let Some(end) = self.ends.get(id) else { return };
-        if let Some(partition) = self.store.partition_mut(name, id).filter(|p| p.cursor() < end) {
-            // The partition is closed next, so no timer depends on the time.
-            partition.trim(end, Now { mono: std::time::Duration::ZERO, wall_ms: 0 });
-        }
-    }
-
-    fn interrupt_waits(&self, name: &GroupName) {
-        let activity = self.active.lock().get(name).and_then(Weak::upgrade);
-        if let Some(activity) = activity {
-            activity.reopened.send_replace(());
-        }
-    }
-
-    /// Gives state from before a rebuild to the queue with its name. Returns true if there is no such queue yet.
-    fn waits_for_definition(&mut self, table: &MetaTable, name: &GroupName, changes: &mut Changes) -> bool {
-        match inherit(&mut self.store, table, name, self.metadata.revision_offset()) {
-            Inherited::Waiting => {
-                if self.undefined.insert(name.clone()) {
-                    tracing::warn!(queue = %name, "the queue's definition was lost with the metadata; create it again to continue where it was");
-                }
-                return true;
-            }
-            Inherited::Taken(records) => {
-                changes.records.extend(records);
-                self.sessions.are_applied = false;
-            }
-            Inherited::No => {}
-        }
-        self.undefined.remove(name);
-        false
-    }
-
-    /// Reads changed options, and forgets the partitions that no longer belong to a queue, or belong to an earlier one
-    /// with its name. A queue that continues keeps their counts.
-    pub(in crate::queues) fn reconcile(&mut self) -> Changes {
-        let metadata = self.metadata.clone();
-        let table = metadata.mirror().table();
-        let (revision, changed) =
-            (metadata.revision_offset() + table.revision().0, self.take_changed(&table));
-        let mut gone: Vec<(GroupName, PartitionId, Departure)> = Vec::new();
-        let mut changes = Changes::default();
-        for name in &changed {
-            if self.waits_for_definition(&table, name, &mut changes) {
-                continue;
-            }
-            let Some(queue) = self.store.queue(name) else { continue };
-            let record = match self.is_temporary {
-                true => self.catalog.hosted().get(name).map(|hosted| hosted.record()),
-                false => table.group(name).filter(|record| is_queue(record)).cloned(),
-            };
-            match &record {
-                Some(record) if self.options.get(name).is_some_and(|(old, _)| Arc::ptr_eq(old, record)) => {}
-                Some(record) => {
-                    self.options
-                        .insert(name.clone(), (record.clone(), Options::stored(&record.config.settings)));
-                }
-                None => drop(self.options.remove(name)),
-            }
-            let departure = |id: PartitionId, queue_id: u64| {
-                let Some((_, options)) = self.options.get(name).filter(|(_, options)| options.id == queue_id)
-                else {
-                    return Some(Departure::QueueDeleted);
-                };
-                // A tombstone counts as a topic, because it can be restored.
-                match table.topic(id.topic).filter(|topic| !topic.deleting) {
-                    None if id == RETIRED || self.is_temporary => None,
-                    None => Some(Departure::TopicDeleted),
-                    Some(topic) if topic_names(name, options).any(|listed| listed == topic.name.as_str()) => {
-                        None
-                    }
-                    Some(_) => Some(Departure::TopicRemoved),
-                }
-            };
-            // A mirror that is behind may not know the queue yet.
-            if queue.partitions.values().any(|p| p.revision() > revision) {
-                self.unchecked.insert(name.clone());
-            }
-            let known = queue.partitions.iter().filter(|(_, p)| p.revision() <= revision);
-            gone.extend(
-                known.filter_map(|(id, p)| departure(*id, p.queue_id()).map(|why| (name.clone(), *id, why))),
-            );
-        }
-        drop(table);
-        for name in &changed {
-            // This also makes the next tick visit it, which serves its consumers and starts an expiry that it has just been given.
-            if self.apply_pause(name) {
-                self.interrupt_waits(name);
-                changes.touched.push(name.clone());
-            }
-        }
-        for (name, id, departure) in gone {
-            match departure {
-                Departure::QueueDeleted => changes.records.extend(self.store.close(&name, id)),
-                Departure::TopicDeleted => {
-                    self.count_unread(&name, id);
-                    changes.records.extend(self.store.retire(&name, id, true));
-                }
-                Departure::TopicRemoved => changes.records.extend(self.store.retire(&name, id, false)),
-            }
-            self.interrupt_waits(&name);
-            self.active.lock().remove(&name);
-            if self.store.queue(&name).is_none() {
-                self.options.remove(&name);
-                self.visits.note(&name, 0, None);
-            }
-            changes.touched.push(name);
-        }
-        changes
     }
 }
 
