@@ -6,6 +6,7 @@
 pub mod boots;
 pub mod classic;
 pub mod explore;
+pub mod fifo;
 pub mod forced;
 pub mod gc;
 pub mod group;

@@ -2,6 +2,7 @@
 
 mod boots;
 mod classic_model;
+mod fifo;
 mod gc;
 mod group_model;
 mod holds;

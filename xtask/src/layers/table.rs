@@ -61,6 +61,7 @@ impl Layer {
             | "tidemill-placement"
             | "tidemill-transaction"
             | "tidemill-queue"
+            | "tidemill-fifo"
             | "tidemill-routing"
             | "tidemill-schema"
             | "tidemill-kafka-wire"

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+pub use tidemill_fifo::FifoReceipt;
 use uuid::Uuid;
 
 use super::{
@@ -38,15 +39,6 @@ pub struct FifoEnvelope {
     pub end: Bytes,
     /// The only header of the record that stays.
     pub kept_header: String,
-}
-
-/// How a FIFO topic has accepted a message. A duplicate gets the receipt of the original.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FifoReceipt {
-    /// The message's ID.
-    pub id: Uuid,
-    /// It increases in the order of delivery.
-    pub sequence: u64,
 }
 
 /// A sequence as clients see it. It has 20 digits, like a queue's sequence number.

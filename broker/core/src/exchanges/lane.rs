@@ -17,13 +17,13 @@ use std::{
 use parking_lot::Mutex;
 use tidemill_types::{ErrorCode, TopicId, exchange::Destination, trace::TraceContext};
 
-use super::{Exchanges, progress::Progress, retry::is_refusal};
+use super::{Exchanges, fifo::Owed, progress::Progress, retry::is_refusal};
 use crate::{
     access::RequestContext,
     api::{Header, Record, exchanges::CopyHook},
     deadline::Deadline,
     error::RequestError,
-    queues::sends::{copies::Target, once::Position},
+    queues::sends::copies::Target,
 };
 
 /// A batch takes no further copy after this many bytes.
@@ -51,8 +51,8 @@ pub(super) struct Accepted {
     pub(super) skips_refusals: bool,
     /// Whether it has a [`Deduplication`](crate::api::exchanges::Deduplication).
     pub(super) is_deduplicated: bool,
-    /// Its place in the journal of a FIFO topic.
-    pub(super) position: Option<Position>,
+    /// Set if it comes from the journal of a FIFO topic.
+    pub(super) owed: Option<Arc<Owed>>,
     /// The topics whose schemas it is already known to match.
     pub(super) checked: Vec<TopicId>,
     /// Added to each copy that has room for it. It takes no part in routing.
@@ -70,8 +70,14 @@ struct Waiting {
 impl Waiting {
     /// Whether its destination misses it because of `error`, without an error for the publisher.
     fn is_skipped(&self, error: &RequestError, has_waited: bool) -> bool {
-        self.target.stop().is_some()
+        (self.target.stop().is_some() && error.code() != ErrorCode::NotWritten)
             || ((self.message.skips_refusals || self.target.is_optional()) && is_refusal(error, has_waited))
+    }
+
+    /// Its message, if a FIFO topic has routed it here and it has a fallback.
+    fn divertible(&self) -> Option<&Owed> {
+        let has_fallback = || self.target.routes().any(|route| Target::fallback_of(route).is_some());
+        self.message.owed.as_deref().filter(|_| self.is_in_order && has_fallback())
     }
 }
 

@@ -9,6 +9,7 @@ use tokio::{sync::mpsc, time::Instant};
 
 use super::{
     BLOCKED_AFTER, Exchanges,
+    fifo::Owed,
     lane::{Accepted, Lanes},
     message,
     progress::Progress,
@@ -20,7 +21,7 @@ use crate::{
     error::{RequestError, quoted},
     memory::{Charge, Holder},
     produce::trace,
-    queues::sends::{copies::Target, once::Position},
+    queues::sends::copies::Target,
     routing::BACKOFF,
 };
 
@@ -40,8 +41,8 @@ pub struct Publisher {
     accepted: u64,
     is_told: bool,
     skips_refusals: bool,
-    /// The place of the next message in its FIFO topic.
-    pub(super) position: Option<Position>,
+    /// Set if the next message comes from the journal of a FIFO topic.
+    pub(super) owed: Option<Arc<Owed>>,
 }
 
 /// What a [`Publisher`] reports. Read or drop it, because events wait here without a limit.
@@ -71,7 +72,7 @@ impl Exchanges {
                 accepted: 0,
                 is_told: true,
                 skips_refusals: false,
-                position: None,
+                owed: None,
             },
             PublishEvents(events),
         )
@@ -168,7 +169,7 @@ impl Publisher {
                 is_told,
                 skips_refusals,
                 is_deduplicated,
-                position: self.position.take(),
+                owed: self.owed.take(),
                 checked,
                 trace,
             };

@@ -1,52 +1,30 @@
 //! The records of the journal. Each has no key, and its value is a version and one [`Change`] in postcard.
 
-use std::sync::Arc;
-
-use serde::{Deserialize, Serialize};
+use tidemill_fifo::{Change, FifoTopic};
 use tidemill_partition_log::StoredBatch;
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
 use tidemill_types::Offset;
 
-use super::journal::{Entry, FifoTopic, ID_BYTES, Original, size_of_message};
-use crate::{coordinator::machine::Effects, limits};
+use crate::{api::fifo::FifoMessage, coordinator::machine::Effects, limits};
 
 const VERSION: u8 = 1;
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
 /// Only a batch with a single record is larger.
 const BATCH_BYTES: usize = 2 << 20;
 
-/// The order of the variants and of their fields is the format.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Change {
-    /// A message, which also starts the window of its deduplication ID.
-    Accepted(Arc<Entry>),
-    /// The topic's messages up to this sequence are delivered.
-    Delivered(FifoTopic, u64),
-    /// In a snapshot: a deduplication key.
-    Remembered(u128, Original),
-    /// In a snapshot: the greatest sequence so far.
-    Reached(u64),
+fn encode(change: &Change<FifoMessage>) -> Result<Vec<u8>, String> {
+    postcard::to_extend(change, vec![VERSION]).map_err(|e| e.to_string())
 }
 
-impl Change {
-    pub(super) fn size(&self) -> usize {
-        if let Self::Accepted(entry) = self { size_of_message(&entry.message) } else { ID_BYTES }
-    }
-
-    pub(super) fn encode(&self) -> Result<Vec<u8>, String> {
-        postcard::to_extend(self, vec![VERSION]).map_err(|e| e.to_string())
-    }
-
-    pub(super) fn decode(value: &[u8]) -> Result<Self, String> {
-        let fields = value.strip_prefix(&[VERSION]).ok_or("a record has an unknown version")?;
-        let (change, rest) = postcard::take_from_bytes(fields).map_err(|e| e.to_string())?;
-        if rest.is_empty() { Ok(change) } else { Err("bytes follow a record's fields".to_owned()) }
-    }
+fn decode(value: &[u8]) -> Result<Change<FifoMessage>, String> {
+    let fields = value.strip_prefix(&[VERSION]).ok_or("a record has an unknown version")?;
+    let (change, rest) = postcard::take_from_bytes(fields).map_err(|e| e.to_string())?;
+    if rest.is_empty() { Ok(change) } else { Err("bytes follow a record's fields".to_owned()) }
 }
 
 /// Changes in order. Each is complete in itself, so a batch may end anywhere.
 #[derive(Default)]
-pub(crate) struct Changes(pub(super) Vec<Change>);
+pub(crate) struct Changes(pub(super) Vec<Change<FifoMessage>>);
 
 impl Changes {
     /// Those of a batch whose offsets are at least `from`.
@@ -56,7 +34,7 @@ impl Changes {
         for record in tidemill_record::records(&batch.bytes, &LIMITS).map_err(|e| e.to_string())? {
             let record = record.map_err(|e| e.to_string())?;
             if batch.base_offset.0 + i64::from(record.offset_delta) >= from.0 {
-                changes.push(Change::decode(record.value.as_deref().unwrap_or_default())?);
+                changes.push(decode(record.value.as_deref().unwrap_or_default())?);
             }
         }
         Ok(Self(changes))
@@ -77,7 +55,7 @@ impl Effects for Changes {
     fn encode(&self, now_ms: i64) -> Result<Vec<Batch>, String> {
         let (mut batches, mut builder) = (Vec::new(), BatchBuilder::new(LIMITS));
         for (i, change) in self.0.iter().enumerate() {
-            builder.append(now_ms, None, Some(&change.encode()?), &[]).map_err(|e| e.to_string())?;
+            builder.append(now_ms, None, Some(&encode(change)?), &[]).map_err(|e| e.to_string())?;
             if self.0.get(i + 1).is_none_or(|next| builder.size() + next.size() > BATCH_BYTES) {
                 let mut full = std::mem::replace(&mut builder, BatchBuilder::new(LIMITS));
                 let bytes = full.finish(Compression::None, None).map_err(|e| e.to_string())?;
@@ -91,5 +69,53 @@ impl Effects for Changes {
         self.0
             .iter()
             .filter_map(|change| if let Change::Delivered(topic, _) = change { Some(topic) } else { None })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_fifo::{Journal, Original};
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::api::{Record, exchanges::Deduplication, fifo::FifoEnvelope};
+
+    #[test]
+    fn the_stored_form_is_stable() {
+        let topic = FifoTopic { name: "t".to_owned(), id: "i".to_owned() };
+        let message = FifoMessage {
+            id: Uuid::nil(),
+            record: Record { key: Some("g".into()), value: Some("b".into()), ..Record::default() },
+            routing_headers: Vec::new(),
+            deduplication: Deduplication { scope: "s".to_owned(), id: Some("d".to_owned()) },
+            envelope: FifoEnvelope {
+                raw_argument: "r".to_owned(),
+                start: "{".into(),
+                end: "}".into(),
+                kept_header: "k".to_owned(),
+            },
+        };
+        let mut log = Vec::new();
+        let receipt = Journal::<FifoMessage>::default().accept(&topic, message, 0, &mut log);
+        log.extend([
+            Change::Delivered(topic.clone(), 1),
+            Change::Remembered(5, Original { receipt, accepted_ms: 1 }),
+            Change::Reached(3),
+            Change::Diverted(topic, 1, 9),
+        ]);
+        let id = [&[16_u8][..], &[0; 16]].concat();
+        let fields: &[u8] = b"\x01\x01g\x01\x01b\0\0\0\x01s\x01\x01d\x01r\x01{\x01}\x01k";
+        let expected = [
+            [&b"\x01\0\x01t\x01i\x01\0"[..], &id, fields].concat(),
+            b"\x01\x01\x01t\x01i\x01".to_vec(),
+            [&[1_u8, 2, 5][..], &id, &[1, 2]].concat(),
+            vec![1, 3, 3],
+            b"\x01\x04\x01t\x01i\x01\x09".to_vec(),
+        ];
+        assert_eq!(log.iter().map(|change| encode(change).unwrap()).collect::<Vec<_>>(), expected);
+        for bytes in expected {
+            assert_eq!(encode(&decode(&bytes).unwrap()).unwrap(), bytes);
+        }
+        assert!(decode(&[2, 3, 3]).is_err());
     }
 }

@@ -1,16 +1,24 @@
 //! Connects the journal to the runner, limits its memory, and starts the delivery of what is durable.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
 
+use tidemill_fifo::{Change, Cursor, FifoTopic, ID_BYTES, Journal, Message, Pending};
 use tidemill_group::Now;
 use tidemill_partition_log::StoredBatch;
 use tidemill_types::{Offset, PartitionId};
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::{
+    sync::{mpsc, oneshot},
+    task::JoinSet,
+};
 
 use super::{
-    changes::{Change, Changes},
+    changes::Changes,
     deliver,
-    journal::{Cursor, Entry, FifoTopic, ID_BYTES, Journal, size_of_message},
+    owed::{Owed, Report},
 };
 use crate::{
     api::fifo::{FifoMessage, FifoReceipt},
@@ -27,21 +35,22 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The FIFO topics of one partition of the journal.
 pub(crate) struct FifoMachine {
-    pub(super) journal: Journal,
+    pub(super) journal: Journal<FifoMessage>,
     exchanges: Arc<Exchanges>,
     partition: PartitionId,
-    /// The greatest sequence that is durable. No later message may leave this broker.
-    durable: u64,
     /// The inbox of the task that delivers each topic's messages.
-    deliveries: BTreeMap<FifoTopic, mpsc::UnboundedSender<Arc<Entry>>>,
+    deliveries: BTreeMap<FifoTopic, mpsc::UnboundedSender<Arc<Owed>>>,
     /// They stop with this coordinator, and the next one starts them again.
     tasks: JoinSet<()>,
-    reporter: mpsc::UnboundedSender<(FifoTopic, u64)>,
-    reports: mpsc::UnboundedReceiver<(FifoTopic, u64)>,
-    /// How far the tasks have come, until the journal has it.
-    reported: BTreeMap<FifoTopic, u64>,
+    reporter: mpsc::UnboundedSender<Report>,
+    reports: mpsc::UnboundedReceiver<Report>,
+    /// Reports that the journal does not have yet.
+    reported: Vec<Report>,
+    /// Who waits for each [`Change::Diverted`] that is not durable yet, in the order of the log.
+    diverting: VecDeque<oneshot::Sender<()>>,
     next_expiry: Duration,
-    message_memory: Share,
+    /// Each topic with undelivered messages has its own share, so those that cannot deliver leave memory for the others.
+    message_memory: BTreeMap<FifoTopic, Share>,
     id_memory: Share,
 }
 
@@ -50,16 +59,16 @@ impl FifoMachine {
         let (reporter, reports) = mpsc::unbounded_channel();
         Self {
             journal: Journal::default(),
-            message_memory: Share::new(exchanges.node.pools().fifo_topics.clone()),
+            message_memory: BTreeMap::new(),
             id_memory: Share::new(exchanges.node.pools().deduplication.clone()),
             exchanges,
             partition,
-            durable: 0,
             deliveries: BTreeMap::new(),
             tasks: JoinSet::new(),
             reporter,
             reports,
-            reported: BTreeMap::new(),
+            reported: Vec::new(),
+            diverting: VecDeque::new(),
             next_expiry: Duration::ZERO,
         }
     }
@@ -73,26 +82,28 @@ impl FifoMachine {
     ) -> (Changes, Result<Vec<FifoReceipt>, RequestError>) {
         let (mut changes, count) = (Changes::default(), messages.len());
         let receipts = self.check_room(topic, &messages, now).map(|()| {
-            let accept = |message| self.journal.accept(topic, message, now.wall_ms, &mut changes);
+            let accept = |message| self.journal.accept(topic, message, now.wall_ms, &mut changes.0);
             messages.into_iter().map(accept).collect::<Vec<_>>()
         });
         if receipts.is_ok() {
             self.exchanges.node.metrics().queues.duplicates.inc_by((count - changes.0.len()) as u64);
         }
-        self.count_memory();
+        self.count_memory(topic);
         (changes, receipts)
     }
 
     fn check_room(&self, topic: &FifoTopic, messages: &[FifoMessage], now: Now) -> Result<(), RequestError> {
         let new =
             messages.iter().filter(|message| self.journal.original(topic, message, now.wall_ms).is_none());
-        let (count, bytes) =
-            new.fold((0, 0), |(count, bytes), message| (count + 1, bytes + size_of_message(message)));
+        let (count, bytes) = new.fold((0, 0), |(count, bytes), message| (count + 1, bytes + message.size()));
         if count == 0 {
             return Ok(());
         }
         let backlog = self.journal.backlogs().get(topic).copied().unwrap_or(0);
-        let has_memory = self.journal.pending_bytes() == 0 || self.message_memory.can_add(bytes as u64);
+        let has_memory = match self.message_memory.get(topic) {
+            Some(share) => share.can_add(bytes as u64),
+            None => self.journal.pending_bytes() == 0 || self.empty_share().can_add(bytes as u64),
+        };
         let why = if backlog + bytes > MAX_BACKLOG_BYTES || !has_memory {
             "too many messages wait for their queues"
         } else if !self.id_memory.can_add((ID_BYTES * count) as u64) {
@@ -103,24 +114,33 @@ impl FifoMachine {
         Err(RequestError::overloaded(format!("FIFO topic {} takes no messages: {why}", topic.name)))
     }
 
-    fn count_memory(&mut self) {
-        self.message_memory.set(self.journal.pending_bytes() as u64);
+    fn empty_share(&self) -> Share {
+        Share::new(self.exchanges.node.pools().fifo_topics.clone())
+    }
+
+    /// Call it after each change of a topic.
+    fn count_memory(&mut self, topic: &FifoTopic) {
         self.id_memory.set(self.journal.id_bytes() as u64);
+        let share = self.message_memory.remove(topic);
+        if let Some(bytes) = self.journal.backlogs().get(topic).copied() {
+            let mut share = share.unwrap_or_else(|| self.empty_share());
+            share.set(bytes as u64);
+            self.message_memory.insert(topic.clone(), share);
+        }
+    }
+
+    fn send(&self, inbox: &mpsc::UnboundedSender<Arc<Owed>>, pending: Pending<FifoMessage>) {
+        // If the task has failed, the next tick starts another.
+        drop(inbox.send(Owed::new(pending, self.partition, self.reporter.clone())));
     }
 
     /// Starts a task at the topic's first undelivered message.
     fn start_delivery(&mut self, topic: &FifoTopic) {
-        let (inbox, entries) = mpsc::unbounded_channel();
-        for entry in self.journal.pending(topic).take_while(|entry| entry.sequence <= self.durable) {
-            // The receiver is still here.
-            drop(inbox.send(entry.clone()));
+        let (inbox, messages) = mpsc::unbounded_channel();
+        for pending in self.journal.deliverable(topic) {
+            self.send(&inbox, pending.clone());
         }
-        self.tasks.spawn(deliver::run(
-            self.exchanges.clone(),
-            self.partition,
-            entries,
-            self.reporter.clone(),
-        ));
+        self.tasks.spawn(deliver::run(self.exchanges.clone(), topic.name.clone(), messages));
         self.deliveries.insert(topic.clone(), inbox);
     }
 
@@ -130,6 +150,7 @@ impl FifoMachine {
             |topic: &&FifoTopic| self.deliveries.get(*topic).is_none_or(mpsc::UnboundedSender::is_closed);
         let stopped: Vec<FifoTopic> = self.journal.backlogs().keys().filter(is_stopped).cloned().collect();
         for topic in &stopped {
+            self.count_memory(topic);
             self.start_delivery(topic);
         }
     }
@@ -144,13 +165,12 @@ impl StateMachine for FifoMachine {
         let changes =
             Changes::read(batch, from).map_err(|e| format!("batch at offset {}: {e}", batch.base_offset))?;
         for change in &changes.0 {
-            self.journal.apply(change);
+            self.journal.replay(change);
         }
         Ok(())
     }
 
     fn start(&mut self, now: Now) -> Changes {
-        self.durable = self.journal.last();
         self.tick(now, false)
     }
 
@@ -161,17 +181,29 @@ impl StateMachine for FifoMachine {
     }
 
     fn apply_input(&mut self, _now: Now) -> Changes {
-        while let Ok((topic, sequence)) = self.reports.try_recv() {
-            self.reported.insert(topic, sequence);
+        while let Ok(report) = self.reports.try_recv() {
+            self.reported.push(report);
         }
-        let mut changes = Changes::default();
-        for (topic, sequence) in std::mem::take(&mut self.reported) {
-            self.journal.record(Change::Delivered(topic.clone(), sequence), &mut changes);
+        let (mut changes, mut delivered) = (Changes::default(), BTreeMap::new());
+        for report in std::mem::take(&mut self.reported) {
+            match report {
+                Report::Delivered(topic, sequence) => {
+                    delivered.insert(topic, sequence);
+                }
+                Report::Diverted(topic, sequence, lane, done) => {
+                    self.journal.record(Change::Diverted(topic.clone(), sequence, lane), &mut changes.0);
+                    self.diverting.push_back(done);
+                    self.count_memory(&topic);
+                }
+            }
+        }
+        for (topic, sequence) in delivered {
+            self.journal.record(Change::Delivered(topic.clone(), sequence), &mut changes.0);
+            self.count_memory(&topic);
             if !self.journal.backlogs().contains_key(&topic) {
                 self.deliveries.remove(&topic);
             }
         }
-        self.count_memory();
         changes
     }
 
@@ -185,7 +217,7 @@ impl StateMachine for FifoMachine {
         if now.mono >= self.next_expiry {
             self.next_expiry = now.mono + EXPIRY_INTERVAL;
             self.journal.forget_old_ids(now.wall_ms);
-            self.count_memory();
+            self.id_memory.set(self.journal.id_bytes() as u64);
         }
         Changes::default()
     }
@@ -196,12 +228,21 @@ impl StateMachine for FifoMachine {
 
     fn durable(&mut self, changes: &Changes) {
         for change in &changes.0 {
-            let Change::Accepted(entry) = change else { continue };
-            self.durable = entry.sequence;
-            match self.deliveries.get(&entry.topic) {
-                // If the task has failed, the next tick starts another.
-                Some(inbox) => drop(inbox.send(entry.clone())),
-                None => self.start_delivery(&entry.topic),
+            match change {
+                Change::Accepted(entry) => {
+                    self.journal.mark_durable(entry.sequence);
+                    match self.deliveries.get(&entry.topic) {
+                        Some(inbox) => {
+                            self.send(inbox, Pending { entry: entry.clone(), diverted: BTreeSet::new() })
+                        }
+                        None => self.start_delivery(&entry.topic),
+                    }
+                }
+                Change::Diverted(..) => {
+                    // A send fails only if the lane has stopped waiting.
+                    let _waits = self.diverting.pop_front().is_some_and(|done| done.send(()).is_ok());
+                }
+                Change::Delivered(..) | Change::Remembered(..) | Change::Reached(_) => {}
             }
         }
     }
@@ -216,6 +257,6 @@ impl StateMachine for FifoMachine {
         max_bytes: usize,
     ) -> (Pieces<'_, Changes>, Option<Cursor>) {
         let (part, next) = self.journal.snapshot_part(after, max_bytes);
-        (Box::new(std::iter::once(part)), next)
+        (Box::new(std::iter::once(Changes(part))), next)
     }
 }

@@ -8,24 +8,25 @@
 
 mod changes;
 mod deliver;
-mod journal;
 mod machine;
+mod message;
+mod owed;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use tidemill_fifo::{FifoTopic, Message};
 use tidemill_record::partition_for_key;
 use tidemill_types::{
     BookieState, CleanupPolicy, Epoch, ErrorCode, MemberRole, PartitionId, exchange::ExchangeRecord,
 };
 
-use self::journal::FifoTopic;
-pub(super) use self::machine::FifoMachine;
-use super::Exchanges;
+pub(super) use self::{machine::FifoMachine, owed::Owed};
+use super::{Exchanges, unknown_exchange};
 use crate::{
     access::RequestContext,
-    api::fifo::{FifoMessage, FifoReceipt},
+    api::fifo::{FIFO_TOPIC_ID, FifoMessage, FifoReceipt},
     coordinator,
     error::RequestError,
     limits,
@@ -68,6 +69,11 @@ declare_requests! {
     { Box::pin(exchanges.order_here(ctx, partition, topic, messages)).await }
 }
 
+fn topic_of(exchange: &ExchangeRecord) -> FifoTopic {
+    let id = exchange.config.settings.get(FIFO_TOPIC_ID).unwrap_or_default();
+    FifoTopic { name: exchange.name.to_string(), id: id.to_owned() }
+}
+
 impl Exchanges {
     /// Whether the feature level allows [`Self::publish_fifo`].
     ///
@@ -94,18 +100,18 @@ impl Exchanges {
     ) -> BoxFuture<'a, Result<Vec<FifoReceipt>, RequestError>> {
         Box::pin(async move {
             RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
-            let bytes: usize = messages.iter().map(journal::size_of_message).sum();
+            let bytes: usize = messages.iter().map(Message::size).sum();
             if bytes > MAX_REQUEST_BYTES {
                 let why = format!("with their envelopes they take {bytes} bytes");
                 let allowed = format!("at most {MAX_REQUEST_BYTES} bytes");
                 return Err(RequestError::field(ErrorCode::MessageTooLarge, "messages", &why, &allowed));
             }
-            let (ctx, topic) = (&with_retry_deadline(ctx), &FifoTopic::of(exchange));
+            let (ctx, topic) = (&with_retry_deadline(ctx), &topic_of(exchange));
             let (publisher, _events) = self.publisher();
             for message in &mut messages {
                 message.deduplication.id =
                     Some(once::id_of(&message.record, message.deduplication.id.take()));
-                publisher.admit(ctx, &deliver::routed(topic, message)).await?;
+                publisher.admit(ctx, &message::routed(topic, message)).await?;
             }
             let attempt = |_: bool| self.order(ctx, topic, &messages);
             RETRIES.run(ctx.deadline, self.node.stopping(), attempt).await
@@ -139,6 +145,9 @@ impl Exchanges {
     ) -> Result<Vec<FifoReceipt>, RequestError> {
         let journal = self.metadata.topic(JOURNAL.name).map_err(|_| JOURNAL.being_created())?;
         self.check_disks(&journal)?;
+        if !self.has_fifo_topic(ctx, &topic).await? {
+            return Err(unknown_exchange(&topic.name));
+        }
         let id = journal.partition(partition.index)?;
         let log = self.ownership.ready_log(&journal, id, Epoch(0), ctx.deadline).await?;
         let handle = self.fifo_topics.get(&log, &name_of(&journal, id), ctx.deadline).await?;
@@ -147,14 +156,32 @@ impl Exchanges {
         let receipts = accepted.await??;
         // A duplicate waits for its original.
         let last = receipts.iter().map(|receipt| receipt.sequence).max().unwrap_or(0);
+        let key = topic.clone();
         let delivered = handle
-            .park(topic.clone(), move |machine| machine.journal.has_delivered(&topic, last).then_some(()));
-        match ctx.deadline.bound(delivered).await {
-            Ok(Ok(())) => Ok(receipts),
-            _ => Err(RequestError::outcome_unknown(
+            .park(topic.clone(), move |machine| machine.journal.has_delivered(&key, last).then_some(()));
+        if !matches!(ctx.deadline.bound(delivered).await, Ok(Ok(()))) {
+            return Err(RequestError::outcome_unknown(
                 "the topic has the messages, but not every queue has them yet",
-            )),
+            ));
         }
+        // The journal also finishes the messages of a deleted topic, which may have reached no queue.
+        if !self.knows_fifo_topic(&topic) {
+            return Err(RequestError::outcome_unknown("the topic was deleted during the delivery"));
+        }
+        Ok(receipts)
+    }
+
+    fn knows_fifo_topic(&self, topic: &FifoTopic) -> bool {
+        self.stored_exchange(&topic.name).is_some_and(|record| topic_of(&record) == *topic)
+    }
+
+    /// Whether the topic exists, even if it was created through another broker a moment ago.
+    async fn has_fifo_topic(&self, ctx: &RequestContext, topic: &FifoTopic) -> Result<bool, RequestError> {
+        if self.knows_fifo_topic(topic) {
+            return Ok(true);
+        }
+        Box::pin(self.metadata.refresh_metadata(ctx)).await?;
+        Ok(self.knows_fifo_topic(topic))
     }
 
     /// An internal topic may use the headroom of full disks, which is not meant for new messages.
@@ -204,12 +231,13 @@ pub(super) fn run(exchanges: &Arc<Exchanges>) -> BoxFuture<'_, ()> {
 mod tests {
     use tidemill_types::TopicId;
 
-    use super::{journal::tests::topic, *};
+    use super::*;
 
     #[test]
     fn the_request_keeps_its_bytes() {
         let partition = PartitionId { topic: TopicId(7), index: 2 };
-        let request = Scoped((), Order { partition, topic: topic("t"), messages: Vec::new() });
+        let topic = FifoTopic { name: "t".to_owned(), id: "i".to_owned() };
+        let request = Scoped((), Order { partition, topic, messages: Vec::new() });
         assert_eq!(request.encode(None).unwrap(), [1, 64, 0, 7, 2, 1, b't', 1, b'i', 0]);
     }
 }

@@ -12,7 +12,10 @@ use crate::{
     exchanges::progress::CopyResult,
     names::is_generated_queue_name,
     produce::trace,
-    queues::sends::copies::{Sink, Writer},
+    queues::sends::{
+        copies::{Sink, Writer},
+        once,
+    },
     routing::leaves_doubt,
 };
 
@@ -35,6 +38,11 @@ impl Lanes {
         for copy in batch {
             if !sink.takes(&copy.target) {
                 results.push(copy.target.stop().cloned().map_or(Ok(false), Err));
+                continue;
+            }
+            let is_diverted = copy.message.owed.as_ref().is_some_and(|owed| owed.is_diverted(destination));
+            if is_diverted && copy.divertible().is_some() {
+                results.push(Err(once::missed()));
                 continue;
             }
             // No copy may overtake one whose validation will be repeated.
@@ -81,9 +89,9 @@ impl Lanes {
         if let Some((hook, route)) = message.hook.as_ref().zip(target.route()) {
             hook(&route.binding.arguments, &mut record);
         }
-        if let Some(position) = &message.position {
+        if let Some(owed) = &message.owed {
             sink.use_own_deduplication(&mut record);
-            record.headers.extend(is_in_order.then(|| position.header(target.destination())));
+            record.headers.extend(is_in_order.then(|| owed.position.header(target.destination())));
         }
         let writer = message.sender.as_ref().map_or(Writer::Binding, Writer::Sender);
         let mut record = self.exchanges.sends.complete_copy(

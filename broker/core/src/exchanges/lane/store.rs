@@ -10,7 +10,7 @@ use tidemill_types::{BookieState, ErrorCode, MemberRole, exchange::Destination};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{LINGER, Lanes, WRITE_TIMEOUT, Waiting, is_missing};
+use super::{LINGER, Lanes, WRITE_TIMEOUT, Waiting, divert, is_missing};
 use crate::{
     access::RequestContext,
     deadline::Deadline,
@@ -64,15 +64,22 @@ impl Lanes {
     }
 
     /// Whether a FIFO topic still has to deliver the copy. Its destination recognizes it, so it is repeated after any failure.
+    /// That spares the other destinations a repetition, which they recognize only within their window.
     fn is_owed(&self, copy: &Waiting) -> bool {
-        let Some(route) = copy.target.route().filter(|_| copy.message.position.is_some()) else {
+        if copy.message.owed.is_none() {
             return false;
-        };
+        }
         let table = self.exchanges.metadata.mirror().table();
-        // A repeated delivery would not reach a fallback if the subscribed queue has taken a later message.
-        let is_fallback = matches!(copy.target, Target::Fallback(_));
-        let source = table.routing().exchange(route.binding.source.as_str());
-        source.is_some_and(|source| is_fallback || source.has_binding(&route.binding))
+        let routing = table.routing();
+        match &copy.target {
+            Target::Fallback(route) => routing.exchange(route.binding.source.as_str()).is_some(),
+            // A subscription whose attributes have changed is another binding.
+            target => target.routes().any(|route| {
+                let (source, to) =
+                    (routing.exchange(route.binding.source.as_str()), &route.binding.destination);
+                source.is_some_and(|source| source.bindings(Some(to), None).next().is_some())
+            }),
+        }
     }
 
     /// Reports a result for every copy of the batch, or passes the copy to another lane.
@@ -89,11 +96,19 @@ impl Lanes {
             }
             let mut ctx = RequestContext::system(Deadline::within(WRITE_TIMEOUT));
             let give_up = ctx.give_up.insert(CancellationToken::new()).clone();
-            let results = tokio::select! {
+            let mut results = tokio::select! {
                 biased;
                 results = self.attempt(&ctx, destination, &batch, has_refreshed) => results,
                 never = self.supervise(ctx.deadline, &batch, &give_up) => match never {},
             };
+            let has_waited = start.elapsed() >= BLOCKED_AFTER;
+            let is_skipped = |copy: &Waiting, error: &RequestError| {
+                (has_refreshed || !is_missing(error)) && copy.is_skipped(error, has_waited)
+            };
+            let missed = divert::missed(&batch, &mut results, is_skipped);
+            if !missed.is_empty() {
+                Box::pin(self.prepare_diversion(destination, &batch, &missed, &mut results)).await;
+            }
             let (mut finished, mut again, mut is_stale) =
                 (Vec::with_capacity(batch.len()), Vec::new(), false);
             let (mut dropped, mut has_skipped) = (None, false);
@@ -119,12 +134,15 @@ impl Lanes {
                 };
                 let follows_retry =
                     (has_skipped || !again.is_empty()) && error.code() == ErrorCode::NotWritten;
-                let is_certain = has_refreshed || !is_missing(&error);
-                if is_certain && copy.is_skipped(&error, start.elapsed() >= BLOCKED_AFTER) {
+                if is_skipped(&copy, &error) {
                     has_skipped = true;
                     if !self.divert(&copy, copy.target.destinations()) {
                         dropped.get_or_insert((0, error)).0 += 1;
                     }
+                    finished.push((copy.message.sequence, Ok(false)));
+                } else if copy.message.owed.is_some() && !self.is_owed(&copy) {
+                    // Its subscription or its topic has been deleted.
+                    has_skipped = true;
                     finished.push((copy.message.sequence, Ok(false)));
                 } else if follows_retry || self.waits(destination, &copy, &error) {
                     if error.code() == ErrorCode::DiskFull || start.elapsed() >= BLOCKED_AFTER {

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_fifo::{Lanes, Place};
 use tidemill_partition_log::{PartitionLog, ProduceError};
 use tidemill_queue::MAX_DEDUP_WINDOW_MS;
 use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, Limits, Provenance};
@@ -12,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{
     Sends,
-    window::{Window, parse_key, parse_position},
+    window::{Window, parse_key},
 };
 use crate::{
     access::RequestContext,
@@ -35,6 +36,9 @@ const MAX_WAITING: usize = 4_096;
 const ENTRY_BYTES: usize = 4 << 20;
 /// Longest wait for this broker to finish taking the partition over.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Stands for the offset of a FIFO topic's copy that the partition neither has nor takes.
+pub(super) const MISSED: u64 = u64::MAX;
 
 /// For each record its offset, and whether it was a duplicate.
 type Outcome = Result<Vec<(u64, bool)>, RequestError>;
@@ -127,24 +131,11 @@ impl Sends {
     }
 }
 
-/// The sequence that each lane of a FIFO topic reaches with the records of one append.
-#[derive(Default)]
-struct Lanes(BTreeMap<u128, u64>);
-
-impl Lanes {
-    /// Returns false if the record has a [position](super::once::Position) that its lane has passed.
-    fn advance(&mut self, window: &Window, record: &Record) -> bool {
-        let header = record.headers.iter().rfind(|h| h.key == headers::POSITION);
-        let Some((lane, sequence)) = header.and_then(|h| parse_position(h.value.as_deref()?)) else {
-            return true;
-        };
-        let reached = self.0.get(&lane).copied().or_else(|| window.find(lane, i64::MIN));
-        let is_later = reached.is_none_or(|reached| sequence > reached);
-        if is_later {
-            self.0.insert(lane, sequence);
-        }
-        is_later
-    }
+/// Whether a record with a new key is stored. One with a [position](super::once::Position) must advance its lane.
+fn admit(lanes: &mut Lanes, window: &Window, record: &Record) -> bool {
+    let header = record.headers.iter().rfind(|h| h.key == headers::POSITION);
+    let place = header.and_then(|h| Place::parse(std::str::from_utf8(h.value.as_deref()?).ok()?));
+    place.is_none_or(|place| lanes.admit(place, window.find(place.lane, i64::MIN)))
 }
 
 struct Appender {
@@ -233,9 +224,8 @@ impl Appender {
                     placed.push((offset, true, false));
                 } else if let Some(position) = positions.get(key) {
                     placed.push((*position, true, true));
-                } else if job.provenance == Provenance::Broker && !lanes.advance(window, record) {
-                    // Nobody uses the offset of a routed copy.
-                    placed.push((0, true, false));
+                } else if job.provenance == Provenance::Broker && !admit(&mut lanes, window, record) {
+                    placed.push((MISSED, false, false));
                 } else {
                     positions.insert(*key, new.len() as u64);
                     placed.push((new.len() as u64, false, true));
@@ -243,7 +233,7 @@ impl Appender {
                 }
             }
         }
-        let mut base = 0;
+        let (mut base, mut appended_ms) = (0, now_ms);
         if !new.is_empty() {
             self.sends.writes.check_storage(topic)?;
             if !window.accepts(new.len(), now_ms.saturating_sub_unsigned(length_ms)) {
@@ -266,18 +256,17 @@ impl Appender {
                     return Err(error);
                 }
             };
-            base = unsigned(written.base_offset);
-            positions.into_iter().for_each(|(key, at)| window.insert(key, base + at, written.append_time_ms));
-            lanes
-                .0
-                .into_iter()
-                .for_each(|(lane, sequence)| window.insert(lane, sequence, written.append_time_ms));
+            (base, appended_ms) = (unsigned(written.base_offset), written.append_time_ms);
+            positions.into_iter().for_each(|(key, at)| window.insert(key, base + at, appended_ms));
             self.sends.node.metrics().produce_records.inc_by(new.len() as u64);
             self.sends.node.metrics().produce_bytes.inc_by(bytes);
             self.sends.node.metrics().write_latencies.count(started.elapsed());
         }
+        // A withdrawal advances its lane without an append.
+        lanes.into_reached().for_each(|(lane, sequence)| window.insert(lane, sequence, appended_ms));
         self.sends.writes.check_still_wanted(topic)?;
-        self.sends.node.metrics().queues.duplicates.inc_by((placed.len() - new.len()) as u64);
+        let duplicates = placed.iter().filter(|(_, duplicate, _)| *duplicate).count();
+        self.sends.node.metrics().queues.duplicates.inc_by(duplicates as u64);
         Ok(placed
             .into_iter()
             .map(|(at, duplicate, is_new)| (at + if is_new { base } else { 0 }, duplicate))
@@ -320,9 +309,15 @@ mod tests {
             Record { headers, ..Record::default() }
         };
         let (mut window, mut lanes) = (Window::new(100, Share::new(Pool::fixed(1 << 20))), Lanes::default());
-        assert_eq!([5, 5, 4, 7].map(|n| lanes.advance(&window, &copy("q", n))), [true, false, false, true]);
-        lanes.0.into_iter().for_each(|(lane, sequence)| window.insert(lane, sequence, 0));
+        assert_eq!(
+            [5, 5, 4, 7].map(|n| admit(&mut lanes, &window, &copy("q", n))),
+            [true, false, false, true]
+        );
+        lanes.into_reached().for_each(|(lane, sequence)| window.insert(lane, sequence, 0));
         let later = [copy("q", 6), copy("other", 6), Record::default(), copy("q", 8)];
-        assert_eq!(later.map(|record| Lanes::default().advance(&window, &record)), [false, true, true, true]);
+        assert_eq!(
+            later.map(|record| admit(&mut Lanes::default(), &window, &record)),
+            [false, true, true, true]
+        );
     }
 }

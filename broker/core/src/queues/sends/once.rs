@@ -1,11 +1,14 @@
 //! Stores the copies of a routed message once, however often it is published. See [`Deduplication`].
 
 use sha2::{Digest, Sha256};
-use tidemill_types::exchange::Destination;
+use tidemill_fifo::Place;
+use tidemill_queue::Overflow;
+use tidemill_types::{ErrorCode, exchange::Destination};
 
 use super::{
     Sends,
     copies::Sink,
+    dedup::MISSED,
     send::{Placed, dedup_key, digest, queue_key},
 };
 use crate::{
@@ -47,10 +50,25 @@ pub(crate) struct Position {
 
 impl Position {
     /// Destinations that share a partition get their copies independently, so each has its own order.
-    pub(crate) fn header(&self, destination: &Destination) -> Header {
-        let lane = digest(5, self.source.as_bytes(), destination.to_string().as_bytes());
-        header(headers::POSITION, &format!("{lane:032x} {}", self.sequence))
+    pub(crate) fn lane(&self, destination: &Destination) -> u128 {
+        digest(5, self.source.as_bytes(), destination.to_string().as_bytes())
     }
+
+    fn place(&self, destination: &Destination) -> Place {
+        Place { lane: self.lane(destination), sequence: self.sequence, is_withdrawn: false }
+    }
+
+    pub(crate) fn header(&self, destination: &Destination) -> Header {
+        header(headers::POSITION, &self.place(destination))
+    }
+}
+
+/// F3: the refusal of a copy that its destination does not have, and can no longer store in order.
+pub(crate) fn missed() -> RequestError {
+    RequestError::new(
+        ErrorCode::InvalidArgument,
+        "the destination has missed this message of a FIFO topic before",
+    )
 }
 
 impl Sink {
@@ -81,25 +99,74 @@ fn as_shortage(error: RequestError) -> RequestError {
 }
 
 impl Sends {
+    /// F4: makes a destination refuse the copies of these [marked](mark) records from now on. For each, it returns whether the
+    /// destination has stored it before. A refusal does not tell that, because limits are checked before duplicates.
+    pub(crate) async fn withdraw_copies(
+        &self,
+        ctx: &RequestContext,
+        destination: &Destination,
+        copies: &[(&Record, &Position)],
+    ) -> Vec<Result<bool, RequestError>> {
+        // Such a queue writes what it refuses too, to make it a dead letter of its own.
+        let writes_refusals = |sink: &Sink| {
+            sink.queue
+                .as_ref()
+                .is_some_and(|queue| queue.options.on_overflow() == Some(Overflow::DeadLetterNew))
+        };
+        let sink = match self.find_sink(ctx, destination).await {
+            Ok(Some(sink)) if !sink.is_temporary() && !writes_refusals(&sink) => sink,
+            Ok(_) => return vec![Ok(false); copies.len()],
+            Err(error) => return vec![Err(error); copies.len()],
+        };
+        let mut records = Vec::with_capacity(copies.len());
+        for (record, position) in copies {
+            let mut marks = record.headers.clone();
+            marks.retain(|h| h.key == headers::DEDUP_ID || h.key == headers::DEDUP_KEY);
+            marks.push(header(
+                headers::POSITION,
+                &Place { is_withdrawn: true, ..position.place(destination) },
+            ));
+            let mut withdrawal = Record { key: record.key.clone(), headers: marks, ..Record::default() };
+            sink.use_own_deduplication(&mut withdrawal);
+            records.push(withdrawal);
+        }
+        match self.append_marked(ctx, &sink.topic, records, LengthCheck::Done).await {
+            Ok(results) => results,
+            Err(error) => vec![Err(error); copies.len()],
+        }
+    }
+
     /// Appends the copies of newly published messages, of which all or none are [marked](mark).
     pub(super) async fn append_copies(
         &self,
         ctx: &RequestContext,
         topic: &Topic,
-        mut records: Vec<Record>,
+        records: Vec<Record>,
         check: LengthCheck,
     ) -> Result<Vec<Result<(), RequestError>>, RequestError> {
         if !records.first().is_some_and(|first| first.headers.iter().any(|h| h.key == headers::DEDUP_KEY)) {
             let published = self.messages.publish_with(ctx, &topic.name, records, check).await?;
             return Ok(published.into_iter().map(|copy| copy.offset.map(drop)).collect());
         }
+        let stored = self.append_marked(ctx, topic, records, check).await?;
+        Ok(stored.into_iter().map(|is_stored| is_stored?.then_some(()).ok_or_else(missed)).collect())
+    }
+
+    /// Returns for each record whether the topic has it afterwards.
+    async fn append_marked(
+        &self,
+        ctx: &RequestContext,
+        topic: &Topic,
+        mut records: Vec<Record>,
+        check: LengthCheck,
+    ) -> Result<Vec<Result<bool, RequestError>>, RequestError> {
         for record in &mut records {
             // The partition's owner expects the key last.
             record.headers.sort_by_key(|h| h.key == headers::DEDUP_KEY);
         }
         let append = self.append_once(ctx, (topic, None), FIFO_WINDOW_MS, records, FromClient(false), check);
         let placed = Box::pin(append).await;
-        let result = |(_, at): Placed| at.map(drop).map_err(as_shortage);
+        let result = |(_, at): Placed| at.map(|(offset, _)| offset != MISSED).map_err(as_shortage);
         Ok(placed.map_err(as_shortage)?.into_iter().map(result).collect())
     }
 }

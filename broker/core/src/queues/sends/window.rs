@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use tidemill_fifo::Place;
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
 use tidemill_types::Offset;
 
@@ -41,12 +42,6 @@ struct Generation {
 
 pub(super) fn parse_key(value: &[u8]) -> Option<u128> {
     u128::from_str_radix(std::str::from_utf8(value).ok()?, 16).ok()
-}
-
-/// The lane and the sequence in a [`Position`](super::once::Position)'s header.
-pub(super) fn parse_position(value: &[u8]) -> Option<(u128, u64)> {
-    let (lane, sequence) = std::str::from_utf8(value).ok()?.split_once(' ')?;
-    parse_key(lane.as_bytes()).zip(sequence.parse().ok())
 }
 
 /// Reads up to the high watermark: an open transaction of another producer must not hide a key.
@@ -94,10 +89,8 @@ impl Window {
                     {
                         window.insert(key, offset, chunk.append_ms);
                     }
-                    if let Some((lane, sequence)) =
-                        headers::text(&record, headers::POSITION).and_then(|p| parse_position(p.as_bytes()))
-                    {
-                        window.insert(lane, sequence, chunk.append_ms);
+                    if let Some(place) = headers::text(&record, headers::POSITION).and_then(Place::parse) {
+                        window.insert(place.lane, place.sequence, chunk.append_ms);
                     }
                 }
                 window.shed();

@@ -1,0 +1,69 @@
+//! What the journal sees of a published message, and how that is routed.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use tidemill_fifo::{Entry, FifoTopic, Message};
+use tidemill_routing::SUBSCRIPTION_ARGUMENT;
+use tidemill_types::Settings;
+use uuid::Uuid;
+
+use crate::{
+    api::{
+        Record,
+        exchanges::{CopyHook, Deduplication, PublishTarget, RoutedMessage},
+        fifo::{FifoMessage, fifo_sequence_number},
+    },
+    queues::{FIFO_WINDOW_MS, RESERVED_PREFIX, sends::once},
+};
+
+/// Covers the fixed fields of a message, and the names and IDs, which have limits.
+const ENTRY_BYTES: usize = 1_536;
+
+impl Message for FifoMessage {
+    const WINDOW_MS: u64 = FIFO_WINDOW_MS;
+
+    fn id(&self) -> Uuid {
+        self.id
+    }
+
+    fn key(&self, topic: &FifoTopic) -> u128 {
+        let scope = format!("{} {} {}", topic.name, topic.id, self.deduplication.scope);
+        once::topic_key(&scope, self.deduplication.id.as_deref().unwrap_or_default())
+    }
+
+    fn size(&self) -> usize {
+        let matched =
+            self.routing_headers.iter().map(|h| 64 + h.key.len() + h.value.as_ref().map_or(0, Bytes::len));
+        let envelope = self.envelope.start.len() + self.envelope.end.len();
+        ENTRY_BYTES + self.record.memory() + matched.sum::<usize>() + envelope
+    }
+}
+
+/// The message as exchanges route it, without its envelope.
+pub(super) fn routed(topic: &FifoTopic, message: &FifoMessage) -> RoutedMessage {
+    // The topic has removed duplicates, so a destination only has to recognize this very message.
+    let deduplication = Deduplication { scope: message.id.to_string(), id: message.deduplication.id.clone() };
+    RoutedMessage {
+        routing_headers: Some(message.routing_headers.clone()),
+        deduplication: Some(deduplication),
+        ..RoutedMessage::new(PublishTarget::Exchange(topic.name.clone()), message.record.clone())
+    }
+}
+
+/// All copies share one envelope.
+pub(super) fn add_envelope(entry: Arc<Entry<FifoMessage>>) -> CopyHook {
+    let body: OnceLock<Bytes> = OnceLock::new();
+    Arc::new(move |arguments: &Settings, copy: &mut Record| {
+        let envelope = &entry.message.envelope;
+        if arguments.get(SUBSCRIPTION_ARGUMENT).is_none() || arguments.get(&envelope.raw_argument).is_some() {
+            return;
+        }
+        let complete = || {
+            let number = fifo_sequence_number(entry.sequence);
+            Bytes::from([&envelope.start[..], number.as_bytes(), &envelope.end[..]].concat())
+        };
+        copy.value = Some(body.get_or_init(complete).clone());
+        copy.headers.retain(|h| h.key == envelope.kept_header || h.key.starts_with(RESERVED_PREFIX));
+    })
+}
