@@ -136,7 +136,7 @@ def test_an_import_keeps_the_schemas_that_a_registration_would_refuse(cluster, a
     money = f"{name}-money"
     order = protobuf("message Order { Money total = 1; }", money=(money, 2), line=(f"{name}-line", 1))
     option = protobuf('message User { string id = 1 [(scalapb.field).type = "Id"]; }')
-    edition = {"schemaType": "PROTOBUF", "schema": 'edition = "2023"; message E { int32 e = 1; }'}
+    edition = {"schemaType": "PROTOBUF", "schema": 'edition = "2099"; message E { int32 e = 1; }'}
     kept = {9004: order, 9005: option, 9006: edition}
     with foreign_registry() as source:
         source.add(money, 1, 9001, protobuf("message Money {}"))
@@ -145,7 +145,7 @@ def test_an_import_keeps_the_schemas_that_a_registration_would_refuse(cluster, a
         for schema_id, body in kept.items():
             source.add(f"{name}{schema_id}-value", 1, schema_id, body)
         (problem,) = imported(cluster, source.url)["problems"]
-        assert (problem["kind"], "editions" in problem["message"]) == ("Warning", True)
+        assert (problem["kind"], "the edition must be" in problem["message"]) == ("Warning", True)
         assert imported(cluster, source.url)["added"] == 0
     for schema_id, body in kept.items():
         assert api(f"GET /schemas/ids/{schema_id}")["schema"] == body["schema"]

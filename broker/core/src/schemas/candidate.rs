@@ -14,6 +14,9 @@ use crate::{
     },
 };
 
+/// Brokers of an earlier level serve the text of a Protobuf edition, but cannot parse it.
+const EDITIONS_LEVEL: u32 = 17;
+
 /// A schema in a request.
 pub(super) struct Submission<'a> {
     pub(super) subject: &'a str,
@@ -44,6 +47,7 @@ pub(super) struct Candidate {
     pub(super) record: SchemaRecord,
     /// The stored schemas that count as the same.
     ids: BTreeSet<SchemaId>,
+    uses_editions: bool,
 }
 
 impl Candidate {
@@ -107,11 +111,13 @@ impl Schemas {
                 };
                 let heir = inherited.map(|metadata| record(SchemaContent { metadata, ..content.clone() }));
                 let own = record(content);
-                Ok((own.fingerprint, heir.unwrap_or(own), parsed.err()))
+                let uses_editions = parsed.as_ref().is_ok_and(|forms| forms.uses_editions);
+                Ok((own.fingerprint, heir.unwrap_or(own), uses_editions, parsed.err()))
             };
-            let (fingerprint, record, problem) =
+            let (fingerprint, record, uses_editions, problem) =
                 self.parsing.run(ctx, input_bytes(&source), Box::new(job)).await?;
-            let mut new = Candidate { ids: table.ids_of(fingerprint).collect(), table, source, record };
+            let ids = table.ids_of(fingerprint).collect();
+            let mut new = Candidate { table, source, record, ids, uses_editions };
             if is_imported || new.find(subject, Imported::default(), false).is_some() {
                 return Ok(new);
             }
@@ -124,6 +130,14 @@ impl Schemas {
                 _ => Ok(new),
             }
         })
+    }
+
+    /// Checks that every broker can use a new version. An import skips this, because records need its ids in any case.
+    pub(super) async fn check_level_for(&self, ctx: &RequestContext, new: &Candidate) -> Result<()> {
+        if new.uses_editions {
+            self.metadata.check_level(ctx, "Protobuf editions", EDITIONS_LEVEL).await?;
+        }
+        Ok(())
     }
 
     fn admit_submission(

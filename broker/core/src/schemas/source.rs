@@ -56,6 +56,7 @@ pub(super) fn unparsed_record(parser: &dyn SchemaParser, content: &SchemaContent
         canonical: format!("\0{}", content.text),
         text: content.text.clone(),
         serialized: String::new(),
+        uses_editions: false,
     };
     record(parser, content.clone(), &forms)
 }

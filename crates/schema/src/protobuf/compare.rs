@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use protox::prost_reflect::{Cardinality, FieldDescriptor, Kind, MessageDescriptor};
 
 use super::Parsed;
+use super::editions::Features;
 use super::field::{real_oneof, type_name};
 use crate::Direction;
 use crate::finding::Findings;
@@ -21,8 +22,19 @@ pub(crate) fn compare(new: &Parsed, earlier: &Parsed, direction: Direction, find
         );
         return;
     }
-    let mut comparison = Comparison { direction, findings, seen: BTreeSet::new(), pending: VecDeque::new() };
-    let (reader, writer) = comparison.pick((&new.file, &earlier.file), (&earlier.file, &new.file));
+    let (reader, writer) = match direction {
+        Direction::Backward => (new, earlier),
+        Direction::Forward => (earlier, new),
+    };
+    let mut comparison = Comparison {
+        direction,
+        findings,
+        reader: &reader.features,
+        writer: &writer.features,
+        seen: BTreeSet::new(),
+        pending: VecDeque::new(),
+    };
+    let (reader, writer) = (&reader.file, &writer.file);
     let declared = writer.parent_pool().all_messages().filter(|message| message.parent_file() == *writer);
     for written in declared.filter(|message| !message.is_map_entry()) {
         match reader.parent_pool().get_message_by_name(written.full_name()) {
@@ -47,6 +59,8 @@ pub(crate) fn compare(new: &Parsed, earlier: &Parsed, direction: Direction, find
 struct Comparison<'a> {
     direction: Direction,
     findings: &'a mut Findings,
+    reader: &'a Features,
+    writer: &'a Features,
     seen: BTreeSet<(String, String)>,
     /// The reader's and the writer's version of each message to compare. A chain of messages can be of any length.
     pending: VecDeque<(MessageDescriptor, MessageDescriptor)>,
@@ -78,26 +92,27 @@ impl Comparison<'_> {
         for read in reader.fields() {
             match writer.get_field(read.number()) {
                 Some(written) => self.field(&read, &written),
-                None if is_required(&read) => self.report(read.full_name(), added, removed),
+                None if is_required(self.reader, &read) => self.report(read.full_name(), added, removed),
                 None => {}
             }
         }
-        for written in writer.fields().filter(is_required) {
-            if reader.get_field(written.number()).is_none() {
+        for written in writer.fields() {
+            if is_required(self.writer, &written) && reader.get_field(written.number()).is_none() {
                 self.report(written.full_name(), removed, added);
             }
         }
     }
 
     fn field(&mut self, read: &FieldDescriptor, written: &FieldDescriptor) {
-        let (new, old) = self.pick((read, written), (written, read));
+        let (reader, writer) = ((self.reader, read), (self.writer, written));
+        let ((new_features, new), (old_features, old)) = self.pick((reader, writer), (writer, reader));
         // Only numbers are packed. A single string or message is encoded like a list of one.
         let is_number = !matches!(read.kind(), Kind::String | Kind::Bytes | Kind::Message(_));
         if !self.same_encoding(read, written) || (is_number && read.is_list() != written.is_list()) {
-            let change =
-                format!("field {} changed from `{}` to `{}`", new.number(), describe(old), describe(new));
+            let (before, after) = (describe(old_features, old), describe(new_features, new));
+            let change = format!("field {} changed from `{before}` to `{after}`", new.number());
             self.findings.add(new.full_name(), change, NEW_NUMBER);
-        } else if is_required(read) && !is_required(written) {
+        } else if is_required(self.reader, read) && !is_required(self.writer, written) {
             self.report(
                 new.full_name(),
                 ("the field became required", "keep its label"),
@@ -112,7 +127,8 @@ impl Comparison<'_> {
             (Kind::Message(reader), Kind::Message(writer)) => {
                 // An entry is named after its field, which may be renamed.
                 let same = (read.is_map() && written.is_map())
-                    || (reader.full_name() == writer.full_name() && read.is_group() == written.is_group());
+                    || (reader.full_name() == writer.full_name()
+                        && is_group(self.reader, read) == is_group(self.writer, written));
                 if same {
                     self.enqueue(reader, writer);
                 }
@@ -185,14 +201,19 @@ fn encoding(kind: Kind) -> Kind {
     }
 }
 
-fn is_required(field: &FieldDescriptor) -> bool {
-    field.cardinality() == Cardinality::Required
+fn is_required(features: &Features, field: &FieldDescriptor) -> bool {
+    features.of(field.full_name()).map_or(field.cardinality() == Cardinality::Required, |own| own.is_required)
 }
 
-fn describe(field: &FieldDescriptor) -> String {
+fn is_group(features: &Features, field: &FieldDescriptor) -> bool {
+    features.of(field.full_name()).map_or(field.is_group(), |own| own.is_delimited)
+}
+
+fn describe(features: &Features, field: &FieldDescriptor) -> String {
     if field.is_map() {
         return "map".to_owned();
     }
     let label = if field.is_list() { "repeated " } else { "" };
-    format!("{label}{}", type_name(field.field_descriptor_proto()).trim_start_matches('.'))
+    let delimited = if is_group(features, field) && !field.is_group() { "delimited " } else { "" };
+    format!("{label}{delimited}{}", type_name(field.field_descriptor_proto()).trim_start_matches('.'))
 }

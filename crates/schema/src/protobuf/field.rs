@@ -1,9 +1,10 @@
 //! What the printer needs to know about a field or an extension. The library has unrelated types for them.
 
+use prost::Message;
 use prost_types::FieldDescriptorProto;
 use prost_types::field_descriptor_proto::{Label, Type};
 use protox::prost_reflect::{
-    DynamicMessage, ExtensionDescriptor, FieldDescriptor, MessageDescriptor, OneofDescriptor, Value,
+    DynamicMessage, ExtensionDescriptor, FieldDescriptor, Kind, MessageDescriptor, OneofDescriptor, Value,
 };
 
 use super::options::scalar;
@@ -20,6 +21,24 @@ impl Field {
             Self::Member(field) => field.field_descriptor_proto(),
             Self::Extension(field) => field.field_descriptor_proto(),
         }
+    }
+
+    pub(super) fn full_name(&self) -> &str {
+        match self {
+            Self::Member(field) => field.full_name(),
+            Self::Extension(field) => field.full_name(),
+        }
+    }
+
+    pub(super) fn kind(&self) -> Kind {
+        match self {
+            Self::Member(field) => field.kind(),
+            Self::Extension(field) => field.kind(),
+        }
+    }
+
+    pub(super) fn is_map(&self) -> bool {
+        matches!(self, Self::Member(field) if field.is_map())
     }
 
     pub(super) fn options(&self) -> DynamicMessage {
@@ -65,16 +84,24 @@ impl Field {
     }
 
     /// Whether writing this field as a group or a map declares exactly `message`, which is its type.
-    pub(super) fn declares(&self, message: &MessageDescriptor) -> bool {
+    pub(super) fn declares(&self, message: &MessageDescriptor, is_edition: bool) -> bool {
         let (proto, entry) = (self.proto(), message.descriptor_proto());
         if proto.r#type() == Type::Group {
             return true;
         }
-        let is_plain =
-            |field: &FieldDescriptorProto| field.options.is_none() && field.json_name() == field.name();
-        matches!(self, Self::Member(field) if field.is_map())
+        // In an edition, the key and the value have the features of the map.
+        let inherits = |field: &FieldDescriptor| {
+            let mut options = field.options();
+            options.take_field_by_name("features") == self.options().take_field_by_name("features")
+                && options.encoded_len() == 0
+        };
+        let is_plain = |field: FieldDescriptor| {
+            let has_no_options = field.field_descriptor_proto().options.is_none();
+            field.json_name() == field.name() && (if is_edition { inherits(&field) } else { has_no_options })
+        };
+        self.is_map()
             && message.name() == camel_case(proto.name(), true) + "Entry"
-            && entry.field.iter().all(is_plain)
+            && message.fields().all(is_plain)
             && entry.oneof_decl.is_empty()
     }
 }

@@ -6,6 +6,7 @@ use prost::Message;
 use prost_types::FileDescriptorProto;
 use protox::prost_reflect::{DescriptorPool, FileDescriptor};
 
+use super::editions::{Edition, Features};
 use super::source::{Source, at_line, replace_header};
 use super::validate::Validator;
 use super::{MAX_NAME_BYTES, built_in, undeclared};
@@ -20,6 +21,10 @@ pub(super) struct Linked {
     pub(super) file: FileDescriptor,
     /// The imports as they were declared. In `file`, public imports are expanded.
     pub(super) header: FileDescriptorProto,
+    pub(super) edition: Option<Edition>,
+    pub(super) features: Features,
+    /// Whether it or one of its imports is of an edition, or defines features for one.
+    pub(super) uses_editions: bool,
 }
 
 pub(super) fn link(
@@ -32,13 +37,16 @@ pub(super) fn link(
         Some(replacement) => source = replacement,
         None => linker.validator.file(&source)?,
     }
-    let header = source.header(ROOT);
+    let (header, edition) = (source.header(ROOT), source.edition.clone());
     linker.add(ROOT, source)?;
     let file = linker
         .pool
         .get_file_by_name(ROOT)
         .ok_or_else(|| SchemaError::invalid("the schema was not linked"))?;
-    Ok(Linked { file, header })
+    let feature_set = linker.pool.get_message_by_name("google.protobuf.FeatureSet");
+    let uses_editions =
+        linker.has_edition || feature_set.is_some_and(|set| set.extensions().next().is_some());
+    Ok(Linked { file, header, edition, features: linker.features, uses_editions })
 }
 
 #[derive(Default)]
@@ -47,6 +55,8 @@ struct Linker<'a> {
     strictness: Strictness,
     pool: DescriptorPool,
     validator: Validator,
+    features: Features,
+    has_edition: bool,
     /// The files that importing a file makes visible, or nothing while its own imports are being added.
     exports: BTreeMap<String, Option<BTreeSet<String>>>,
 }
@@ -58,7 +68,16 @@ impl Linker<'_> {
         // The library misses chains of public imports and can take exponential time on them, so it sees none.
         let mut visible = BTreeSet::new();
         let mut exports = BTreeSet::from([name.to_owned()]);
+        let option_imports = source.edition.as_ref().map(|edition| edition.option_imports(&source.file));
+        let option_imports: BTreeSet<_> = option_imports.into_iter().flatten().collect();
+        if source.edition.as_ref().is_some_and(|edition| edition.may_set_features) {
+            self.import(built_in::DESCRIPTOR)?;
+        }
         for (index, import) in (0..).zip(&source.file.dependency) {
+            // Records do not depend on such a file, so another registry may lack it.
+            if self.strictness == Strictness::Stored && option_imports.contains(import) && !self.has(import) {
+                continue;
+            }
             let imported = self.import(import)?;
             if source.file.public_dependency.contains(&index) {
                 exports.extend(imported.iter().cloned());
@@ -76,7 +95,12 @@ impl Linker<'_> {
         header.dependency = visible.into_iter().collect();
         header.public_dependency.clear();
         header.weak_dependency.clear();
-        let Source { mut file, encoded } = source;
+        let Source { mut file, encoded, mut edition } = source;
+        if self.strictness == Strictness::New
+            && let Some(deviation) = edition.as_mut().and_then(|edition| edition.deviation.take())
+        {
+            return Err(deviation);
+        }
         let encoded = encoded.unwrap_or_else(|| {
             header.source_code_info = file.source_code_info.take();
             if self.strictness == Strictness::Stored {
@@ -87,7 +111,18 @@ impl Linker<'_> {
         drop(file);
         self.pool
             .decode_file_descriptor_proto(replace_header(&encoded, &header)?.as_slice())
-            .map_err(|error| at_line(error.line().map(|line| line + 1), &error))
+            .map_err(|error| at_line(error.line().map(|line| line + 1), &error))?;
+        if edition.is_some()
+            && let Some(file) = self.pool.get_file_by_name(name)
+        {
+            self.has_edition = true;
+            self.features.add(&file)?;
+        }
+        Ok(())
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.references.iter().any(|reference| reference.name == name) || built_in::is_built_in(name)
     }
 
     fn import(&mut self, name: &str) -> Result<BTreeSet<String>, SchemaError> {
@@ -109,7 +144,10 @@ impl Linker<'_> {
                 "an import path may have at most {MAX_NAME_BYTES} bytes"
             )));
         }
-        if let Some(source) = built_in::well_known(name) {
+        if let Some(mut source) = built_in::well_known(name) {
+            if name == built_in::DESCRIPTOR {
+                built_in::update_features(&mut source.file)?;
+            }
             return Ok(source);
         }
         let reference = self.references.iter().find(|reference| reference.name == name);

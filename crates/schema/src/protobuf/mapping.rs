@@ -3,6 +3,7 @@
 use prost_types::FileDescriptorSet;
 use protox::prost_reflect::DescriptorPool;
 
+use super::editions::Features;
 use super::records::{Codec, Tables};
 use crate::{DataError, Message, SchemaError};
 
@@ -19,7 +20,7 @@ impl JsonMapping {
         let pool = DescriptorPool::from_file_descriptor_set(files)
             .map_err(|error| SchemaError::invalid(error.to_string()))?;
         let file = pool.files().last().ok_or_else(|| SchemaError::invalid("the set has no file"))?;
-        Ok(Self(Tables::new(&file)))
+        Ok(Self(Tables::new(&file, &Features::default())))
     }
 
     /// Encodes the message with this full name.

@@ -5,6 +5,7 @@
 
 mod built_in;
 mod compare;
+mod editions;
 mod field;
 mod link;
 mod mapping;
@@ -32,6 +33,7 @@ pub use mapping::JsonMapping;
 pub(crate) use names::message_names;
 pub(crate) use records::{framed_to_json, validate_framed};
 
+use self::editions::Features;
 use self::link::Linked;
 use self::print::Style;
 use self::records::{Codec, Tables};
@@ -45,6 +47,8 @@ const MAX_NAME_BYTES: usize = 512;
 /// A linked file and its forms.
 pub(crate) struct Parsed {
     file: FileDescriptor,
+    features: Features,
+    uses_editions: bool,
     tables: Tables,
     canonical: String,
     text: String,
@@ -64,13 +68,17 @@ impl Parsed {
         &self.serialized
     }
 
+    pub(crate) fn uses_editions(&self) -> bool {
+        self.uses_editions
+    }
+
     pub(crate) fn codec(&self, message: &Message<'_>) -> Result<Codec<'_>, DataError> {
         Codec::select(&self.tables, message)
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let forms = self.canonical.capacity() + self.text.capacity() + self.serialized.capacity();
-        forms + memory::estimate(self.file.parent_pool())
+        forms + self.features.memory_bytes() + memory::estimate(self.file.parent_pool())
     }
 }
 
@@ -123,12 +131,11 @@ pub(crate) fn parse(
 
 fn finish(linked: Linked, text: String) -> Result<Parsed, SchemaError> {
     let canonical = print::print(&linked, Style::Canonical)?;
-    let serialized = STANDARD.encode(source::replace_header(&linked.file.encode_to_vec(), &linked.header)?);
-    Ok(Parsed { tables: Tables::new(&linked.file), file: linked.file, canonical, text, serialized })
-}
-
-fn editions_refused() -> SchemaError {
-    SchemaError::invalid(
-        r#"Protobuf editions are not supported; use `syntax = "proto3"` or `syntax = "proto2"`"#,
-    )
+    let Linked { file, header, edition, features, uses_editions } = linked;
+    let serialized = STANDARD.encode(match edition {
+        Some(edition) => edition.serialize(&file, &header)?,
+        None => source::replace_header(&file.encode_to_vec(), &header)?,
+    });
+    let tables = Tables::new(&file, &features);
+    Ok(Parsed { file, features, uses_editions, tables, canonical, text, serialized })
 }

@@ -4,8 +4,7 @@ use super::{MAX_NAME_BYTES, scan};
 
 /// The full names of the messages, including nested ones.
 pub(crate) fn message_names(text: &str) -> Vec<String> {
-    // The scan refuses an edition only as the first statement.
-    let Ok(text) = scan::prepare(&format!(";{text}")) else { return Vec::new() };
+    let Ok(text) = scan::prepare(text) else { return Vec::new() };
     let (mut package, mut names) = ("", Vec::new());
     // The name of each open block that is a message.
     let mut scopes: Vec<Option<String>> = Vec::new();
@@ -17,7 +16,8 @@ pub(crate) fn message_names(text: &str) -> Vec<String> {
         } else if matches!(character, '"' | '\'') {
             quote = Some(character);
         } else if matches!(character, ';' | '{' | '}') {
-            let mut words = text[start..at].split_whitespace();
+            let mut words = text[start..at].split_whitespace().peekable();
+            words.next_if(|word| matches!(*word, "export" | "local"));
             start = at + 1;
             match (character, words.next(), words.next(), words.next()) {
                 (';', Some("package"), Some(name), None) if scopes.is_empty() => package = name,

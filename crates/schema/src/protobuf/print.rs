@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost_types::{FileDescriptorProto, field_descriptor_proto::Type};
-use protox::prost_reflect::{EnumDescriptor, FileDescriptor, MessageDescriptor, ServiceDescriptor};
+use protox::prost_reflect::{
+    DynamicMessage, EnumDescriptor, FileDescriptor, MessageDescriptor, ServiceDescriptor,
+};
 
 use super::built_in::is_built_in;
+use super::editions::{Edition, Features, remove_source_features};
 use super::field::{Field, type_name};
 use super::link::Linked;
 use super::options;
@@ -28,8 +31,10 @@ pub(super) enum Style {
 }
 
 pub(super) fn print(linked: &Linked, style: Style) -> Result<String, SchemaError> {
-    let Linked { file, header } = linked;
+    let Linked { file, header, edition, features, .. } = linked;
     let mut printer = Printer {
+        edition: edition.as_ref(),
+        features,
         out: Output::new(if style == Style::Source { MAX_SCHEMA_BYTES } else { MAX_TOTAL_BYTES }),
         style,
         proto3: header.syntax() == "proto3",
@@ -43,8 +48,10 @@ pub(super) fn print(linked: &Linked, style: Style) -> Result<String, SchemaError
 
 /// The canonical form with the imported declarations, in the order of their names, in place of the imports.
 pub(super) fn resolved(linked: &Linked, entries_first: bool) -> Result<String, SchemaError> {
-    let Linked { file, header } = linked;
+    let Linked { file, header, edition, features, .. } = linked;
     let mut printer = Printer {
+        edition: edition.as_ref(),
+        features,
         out: Output::new(2 * MAX_TOTAL_BYTES),
         style: Style::Canonical,
         proto3: header.syntax() == "proto3",
@@ -54,7 +61,7 @@ pub(super) fn resolved(linked: &Linked, entries_first: bool) -> Result<String, S
     printer.header(file, &FileDescriptorProto::default())?;
     printer.declarations(file)?;
     // No record names an imported message by its index.
-    (printer.entries_first, printer.range_options) = (true, RangeOptions::new());
+    (printer.entries_first, printer.range_options, printer.edition) = (true, RangeOptions::new(), None);
     let imports: Vec<_> =
         file.parent_pool().files().filter(|one| one != file && !is_built_in(one.name())).collect();
     let is_proto3 = |file: FileDescriptor| file.file_descriptor_proto().syntax() == "proto3";
@@ -71,10 +78,16 @@ pub(super) fn resolved(linked: &Linked, entries_first: bool) -> Result<String, S
     }
     let extensions = imports.iter().flat_map(FileDescriptor::extensions);
     printer.scope(Vec::new(), Vec::new(), extensions.map(Field::Extension).collect())?;
+    // An imported field inherits features from its file, whose options are not printed.
+    for (name, resolved) in features.fields() {
+        printer.out.put(&format!("{name} {resolved:?}\n"))?;
+    }
     Ok(printer.out.finish())
 }
 
-struct Printer {
+struct Printer<'a> {
+    edition: Option<&'a Edition>,
+    features: &'a Features,
     out: Output,
     style: Style,
     proto3: bool,
@@ -86,7 +99,7 @@ struct Printer {
 /// The groups and map entries of a scope that are not printed yet, by the name of the field that declares each.
 type Inline = BTreeMap<String, MessageDescriptor>;
 
-impl Printer {
+impl Printer<'_> {
     fn ordered<T, K: Ord>(&self, items: impl IntoIterator<Item = T>, key: impl FnMut(&T) -> K) -> Vec<T> {
         let mut items: Vec<_> = items.into_iter().collect();
         if self.style == Style::Canonical {
@@ -95,17 +108,45 @@ impl Printer {
         items
     }
 
+    fn shown(&self, mut options: DynamicMessage) -> Result<DynamicMessage, SchemaError> {
+        self.features.check_options(&options)?;
+        if self.style == Style::Canonical {
+            remove_source_features(&mut options);
+        }
+        Ok(options)
+    }
+
+    fn option_statements(&mut self, options: DynamicMessage) -> Written {
+        let shown = self.shown(options)?;
+        options::statements(&mut self.out, &shown)
+    }
+
+    fn option_list(&mut self, leading: &[String], options: DynamicMessage) -> Written {
+        let shown = self.shown(options)?;
+        options::list(&mut self.out, leading, &shown)
+    }
+
+    fn visibility(&self, path: &[i32]) -> &'static str {
+        self.edition.map_or("", |edition| edition.visibility_keyword(path))
+    }
+
     fn header(&mut self, file: &FileDescriptor, header: &FileDescriptorProto) -> Written {
-        self.out.put(&format!("syntax = \"proto{}\";\n", if self.proto3 { 3 } else { 2 }))?;
+        self.out.put(&match self.edition {
+            Some(edition) => format!("edition = \"{}\";\n", edition.name),
+            None => format!("syntax = \"proto{}\";\n", if self.proto3 { 3 } else { 2 }),
+        })?;
         if !file.package_name().is_empty() {
             self.out.put(&format!("package {};\n", file.package_name()))?;
         }
+        let option_imports = self.edition.map(|edition| edition.option_imports(header));
+        let option_imports: BTreeSet<_> = option_imports.into_iter().flatten().collect();
         for (index, name) in self.ordered((0..).zip(&header.dependency), |(_, name)| *name) {
             let public = if header.public_dependency.contains(&index) { "public " } else { "" };
             let weak = if header.weak_dependency.contains(&index) { "weak " } else { "" };
-            self.out.put(&format!("import {public}{weak}{};\n", quote(name)))?;
+            let option = if option_imports.contains(name) { "option " } else { "" };
+            self.out.put(&format!("import {public}{weak}{option}{};\n", quote(name)))?;
         }
-        options::statements(&mut self.out, &file.options())
+        self.option_statements(file.options())
     }
 
     fn declarations(&mut self, file: &FileDescriptor) -> Written {
@@ -142,7 +183,7 @@ impl Printer {
                     if let Some(&index) = indexes.get(proto.type_name().trim_start_matches('.'))
                         && index >= next
                         && !owners.contains_key(&index)
-                        && field.declares(&messages[index])
+                        && field.declares(&messages[index], self.edition.is_some())
                     {
                         next = index + 1;
                         owners.insert(index, (queue, proto.name().to_owned()));
@@ -160,7 +201,8 @@ impl Printer {
                     self.statement(&field, &mut inline, &mut oneofs)?;
                 }
             } else {
-                self.message(&format!("message {}", message.name()), &message)?;
+                let heading = format!("{}message {}", self.visibility(message.path()), message.name());
+                self.message(&heading, &message)?;
             }
         }
         queues.iter().flatten().try_for_each(|field| self.statement(field, &mut inline, &mut oneofs))
@@ -178,7 +220,7 @@ impl Printer {
             return Ok(());
         }
         self.out.open(&format!("oneof {}", oneof.name()))?;
-        options::statements(&mut self.out, &oneof.options())?;
+        self.option_statements(oneof.options())?;
         for member in self.ordered(oneof.fields().map(Field::Member), |member| member.proto().number) {
             self.field(&member, inline)?;
         }
@@ -187,7 +229,7 @@ impl Printer {
 
     fn field(&mut self, field: &Field, inline: &mut Inline) -> Written {
         let proto = field.proto();
-        let label = field.label(self.proto3);
+        let label = field.label(self.proto3 || self.edition.is_some());
         let (start, group) = match inline.remove(proto.name()) {
             Some(group) if proto.r#type() == Type::Group => {
                 (format!("{label}group {}", group.name()), Some(group))
@@ -199,7 +241,7 @@ impl Printer {
             None => (format!("{label}{} {}", type_name(proto), proto.name()), None),
         };
         self.out.put(&format!("{start} = {}", proto.number()))?;
-        options::list(&mut self.out, &field.pseudo_options(), &field.options())?;
+        self.option_list(&field.pseudo_options(), field.options())?;
         match group {
             Some(group) => self.message("", &group),
             None => self.out.put(";\n"),
@@ -209,7 +251,7 @@ impl Printer {
     fn message(&mut self, heading: &str, message: &MessageDescriptor) -> Written {
         let proto = message.descriptor_proto();
         self.out.open(heading)?;
-        options::statements(&mut self.out, &message.options())?;
+        self.option_statements(message.options())?;
         let declared = proto.field.iter().filter_map(|field| message.get_field_by_name(field.name()));
         let mut nested: Vec<_> = message.child_messages().collect();
         if self.entries_first {
@@ -229,8 +271,8 @@ impl Printer {
             self.ordered(proto.extension_range.iter().enumerate(), |(_, range)| range.start)
         {
             self.out.put(&format!("extensions {}", range(numbers.start(), numbers.end() - 1, max)))?;
-            if let Some(found) = self.range_options.get(&(message.full_name().to_owned(), index)) {
-                options::list(&mut self.out, &[], found)?;
+            if let Some(found) = self.range_options.get(&(message.full_name().to_owned(), index)).cloned() {
+                self.option_list(&[], found)?;
             }
             self.out.put(";\n")?;
         }
@@ -242,11 +284,12 @@ impl Printer {
     fn enums(&mut self, enums: impl Iterator<Item = EnumDescriptor>) -> Written {
         for item in self.ordered(enums, |item| item.name().to_owned()) {
             let proto = item.enum_descriptor_proto();
-            self.out.open(&format!("enum {}", item.name()))?;
-            options::statements(&mut self.out, &item.options())?;
+            let heading = format!("{}enum {}", self.visibility(item.path()), item.name());
+            self.out.open(&heading)?;
+            self.option_statements(item.options())?;
             for value in proto.value.iter().filter_map(|value| item.get_value_by_name(value.name())) {
                 self.out.put(&format!("{} = {}", value.name(), value.number()))?;
-                options::list(&mut self.out, &[], &value.options())?;
+                self.option_list(&[], value.options())?;
                 self.out.put(";\n")?;
             }
             let ranges = proto.reserved_range.iter().map(|range| (range.start(), range.end()));
@@ -259,14 +302,17 @@ impl Printer {
     fn reserved(&mut self, ranges: Vec<(i32, i32)>, max: i32, names: &[String]) -> Written {
         let ranges =
             self.ordered(ranges, |range| *range).into_iter().map(|(first, last)| range(first, last, max));
-        let names = self.ordered(names, |name| *name).into_iter().map(quote);
+        // The canonical form has quotes, so it differs from that of the text if a name is no identifier.
+        let is_bare = self.edition.is_some() && self.style == Style::Source;
+        let names = self.ordered(names, |name| *name).into_iter();
+        let names = names.map(|name| if is_bare { name.clone() } else { quote(name) });
         ranges.chain(names).try_for_each(|item| self.out.put(&format!("reserved {item};\n")))
     }
 
     fn service(&mut self, service: &ServiceDescriptor) -> Written {
         let stream = |streaming| if streaming { "stream " } else { "" };
         self.out.open(&format!("service {}", service.name()))?;
-        options::statements(&mut self.out, &service.options())?;
+        self.option_statements(service.options())?;
         for method in service.methods() {
             let proto = method.method_descriptor_proto();
             let input = format!("{}{}", stream(proto.client_streaming()), proto.input_type());
@@ -276,7 +322,7 @@ impl Printer {
                 self.out.put(&format!("{heading};\n"))?;
             } else {
                 self.out.open(&heading)?;
-                options::statements(&mut self.out, &method.options())?;
+                self.option_statements(method.options())?;
                 self.out.close()?;
             }
         }

@@ -1,6 +1,6 @@
 //! One pass over `.proto` text, without recursion, that makes it safe for the parser.
 
-use super::{MAX_NAME_BYTES, editions_refused};
+use super::MAX_NAME_BYTES;
 use crate::SchemaError;
 use crate::limits::{MAX_DEPTH, MAX_SCHEMA_BYTES};
 
@@ -94,10 +94,8 @@ impl Scanner {
 
     fn word(&mut self, rest: &str) -> Result<usize, SchemaError> {
         let word = &rest[..rest.find(|character| !is_word(character)).unwrap_or(rest.len())];
-        match (word, self.previous) {
-            ("edition", None) => return Err(editions_refused()),
-            ("extensions", _) => self.ranges = Some(0),
-            _ => {}
+        if word == "extensions" {
+            self.ranges = Some(0);
         }
         if !matches!(self.previous, Some('.' | '(')) {
             (self.name_bytes, self.name_dots) = (0, 0);

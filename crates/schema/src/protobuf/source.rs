@@ -6,7 +6,8 @@ use prost::Message;
 use prost_types::FileDescriptorProto;
 use protox::prost_reflect::{DynamicMessage, ReflectMessage};
 
-use super::{editions_refused, scan};
+use super::editions::{Edition, copy_map_features, rewrite_as_proto2};
+use super::scan;
 use crate::SchemaError;
 
 /// Source locations give the linker's errors a line, but it searches all of them for each option and each error.
@@ -20,6 +21,8 @@ pub(super) struct Source {
     pub(super) file: FileDescriptorProto,
     /// The descriptor, if the file came as one. Unlike `file`, it has the custom options.
     pub(super) encoded: Option<Vec<u8>>,
+    /// With an edition, `file` is read as proto2.
+    pub(super) edition: Option<Edition>,
 }
 
 impl Source {
@@ -31,30 +34,38 @@ impl Source {
         }
         let encoded =
             STANDARD_NO_PAD.decode(trimmed.replace('\n', "").trim_end_matches('=')).map_err(malformed)?;
-        let file = FileDescriptorProto::decode(encoded.as_slice()).map_err(malformed)?;
+        let mut file = FileDescriptorProto::decode(encoded.as_slice()).map_err(malformed)?;
         if encoded.len() > file.encoded_len() + MAX_OPTION_BYTES {
             return Err(SchemaError::limit(format!(
                 "the descriptor has more than {MAX_OPTION_BYTES} bytes of custom options"
             )));
         }
-        match file.syntax() {
-            "" | "proto2" | "proto3" => Ok(Self { file, encoded: Some(encoded) }),
-            "editions" => Err(editions_refused()),
+        let edition = match file.syntax() {
+            "" | "proto2" | "proto3" => None,
+            "editions" => Some(Edition::from_descriptor(&encoded, &mut file)?),
             other => {
-                Err(SchemaError::invalid(format!("the syntax must be `proto2` or `proto3`, not `{other}`")))
+                return Err(SchemaError::invalid(format!(
+                    "the syntax must be `proto2`, `proto3` or `editions`, not `{other}`"
+                )));
             }
-        }
+        };
+        Ok(Self { file, encoded: Some(encoded), edition })
     }
 
     pub(super) fn from_text(text: &str) -> Result<Self, SchemaError> {
-        let parsed = protox::file::File::from_source("", &scan::prepare(text)?).map_err(|error| {
+        let text = scan::prepare(text)?;
+        let (rewritten, edition) = rewrite_as_proto2(&text)?.unzip();
+        let parsed = protox::file::File::from_source("", &rewritten.unwrap_or(text)).map_err(|error| {
             // Only the debug form has the position, as `file:line:column: message`.
             let line = format!("{error:?}").split(':').nth(1).and_then(|line| line.parse().ok());
             at_line(line, &error)
         })?;
         let mut file = FileDescriptorProto::from(parsed);
         file.source_code_info.take_if(|info| info.location.len() > MAX_LOCATIONS);
-        Ok(Self { file, encoded: None })
+        if edition.is_some() {
+            copy_map_features(&mut file.message_type);
+        }
+        Ok(Self { file, encoded: None, edition })
     }
 
     /// The syntax and the imports, under the file name `name`.
@@ -99,7 +110,7 @@ pub(super) fn at_line(line: Option<usize>, error: &dyn std::error::Error) -> Sch
     SchemaError::invalid(format!("{line}{message}{cause}"))
 }
 
-fn malformed(error: impl std::fmt::Display) -> SchemaError {
+pub(super) fn malformed(error: impl std::fmt::Display) -> SchemaError {
     // A decoding error starts with a path, which can be long.
     let error = error.to_string();
     let parts = error.split(": ").filter(|part| !part.contains("Proto."));

@@ -240,6 +240,6 @@ fn map_entry(name: &str, message: &DescriptorProto) -> Result<(), SchemaError> {
     )
 }
 
-fn require(holds: bool, name: &str, problem: &str) -> Result<(), SchemaError> {
+pub(super) fn require(holds: bool, name: &str, problem: &str) -> Result<(), SchemaError> {
     if holds { Ok(()) } else { Err(SchemaError::invalid(format!("`{name}`: {problem}"))) }
 }

@@ -13,6 +13,7 @@ mod json_records;
 mod offline;
 mod protobuf;
 mod protobuf_changes;
+mod protobuf_editions;
 mod protobuf_limits;
 mod protobuf_records;
 mod tree_mutations;

@@ -27,7 +27,7 @@ pub(crate) fn assert_refused(definition: &str, expected: &str) {
     assert!(error.contains(expected), "{error}");
 }
 
-fn sample(name: &str) -> Vec<u8> {
+pub(crate) fn sample(name: &str) -> Vec<u8> {
     std::fs::read(format!("{}/../../fuzz/corpus/protobuf_schema/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
@@ -144,15 +144,6 @@ fn references_can_be_descriptors_and_can_export_their_imports() {
         let error = parse(middle).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
-}
-
-#[test]
-fn editions_are_refused() {
-    assert_refused("// New\nedition = \"2023\"; message A {}", "editions are not supported");
-    assert_refused(
-        &changed("message A {}", |file| file.syntax = Some("editions".into())),
-        "editions are not supported",
-    );
 }
 
 #[test]

@@ -261,6 +261,7 @@ fn the_memory_estimate_is_close_to_the_allocations() {
     for definition in [
         "message M { optional int32 a = 1; }".to_owned(),
         "import 'confluent/meta.proto'; import 'google/type/datetime.proto';".to_owned(),
+        format!("edition = '2023'; message M {{ {} }}", many(|n| format!("int32 f{n} = {n};"))),
         format!("message M {{ {} }}", many(|n| format!("optional int32 f{n} = {n} [deprecated = true];"))),
         format!(
             "import 'confluent/meta.proto'; option (confluent.file_meta) = {{ {} }};",

@@ -86,7 +86,7 @@ fn value(
     }
     let value = reader.value(field.number, wire_type, depth)?;
     match field.kind {
-        Type::String if !value.is_ascii() => wire::text(value).map(drop),
+        Type::String if !value.is_ascii() && !field.allows_invalid_utf8 => wire::text(value).map(drop),
         Type::Message => message(tables, &tables.messages[field.target], value, deeper(depth)?),
         _ => Ok(()),
     }

@@ -8,6 +8,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use protox::prost_reflect::{EnumDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
 use super::well_known::WellKnown;
+use crate::protobuf::editions::{Features, FieldFeatures};
 
 /// Each reading of an invalid record costs a validation.
 const MAX_MOVED_READINGS: usize = 16;
@@ -46,6 +47,7 @@ pub(super) struct Field {
     /// The wire type of one value.
     pub(super) wire_type: WireType,
     pub(super) shape: Shape,
+    pub(super) allows_invalid_utf8: bool,
     pub(super) oneof: Option<i32>,
     pub(super) name: String,
     pub(super) json_name: String,
@@ -72,7 +74,7 @@ pub(super) struct EnumType {
 }
 
 impl Tables {
-    pub(crate) fn new(file: &FileDescriptor) -> Self {
+    pub(crate) fn new(file: &FileDescriptor, features: &Features) -> Self {
         let pool = file.parent_pool();
         let mut tables = Self {
             messages: Vec::new(),
@@ -82,7 +84,7 @@ impl Tables {
             top_level: Vec::new(),
         };
         tables.top_level = file.messages().map(|one| tables.message_names[one.full_name()]).collect();
-        tables.messages = pool.all_messages().map(|one| tables.message(&one, file)).collect();
+        tables.messages = pool.all_messages().map(|one| tables.message(&one, file, features)).collect();
         tables.require_map_values();
         tables
     }
@@ -146,7 +148,12 @@ impl Tables {
         matches!(field.kind, Type::Message | Type::Group).then(|| &self.messages[field.target])
     }
 
-    fn message(&self, descriptor: &MessageDescriptor, file: &FileDescriptor) -> MessageType {
+    fn message(
+        &self,
+        descriptor: &MessageDescriptor,
+        file: &FileDescriptor,
+        features: &Features,
+    ) -> MessageType {
         let mut fields = Vec::with_capacity(descriptor.fields().len() + descriptor.extensions().len());
         for one in descriptor.fields() {
             let mut field =
@@ -154,11 +161,12 @@ impl Tables {
             if field.shape == Shape::Optional && !one.supports_presence() {
                 field.shape = Shape::Implicit;
             }
-            fields.push(field);
+            fields.push(field.with(features.of(one.full_name())));
         }
         for one in descriptor.extensions() {
             let field =
                 self.field(one.field_descriptor_proto(), &one.kind(), one.json_name(), one.is_packed());
+            let field = field.with(features.of(one.full_name()));
             fields.push(Field { name: field.json_name.clone(), oneof: None, ..field });
         }
         fields.sort_by_key(|field| field.number);
@@ -222,6 +230,7 @@ impl Tables {
                         .unwrap_or(is_packed),
                 },
             },
+            allows_invalid_utf8: false,
             oneof: declared.oneof_index,
             name: declared.name().to_owned(),
             json_name: json_name.to_owned(),
@@ -241,6 +250,22 @@ impl MessageType {
 }
 
 impl Field {
+    /// Applies the features of a field in an edition, which was linked as proto2.
+    fn with(mut self, features: Option<FieldFeatures>) -> Self {
+        let Some(features) = features else { return self };
+        self.shape = match self.shape {
+            Shape::Repeated { .. } => Shape::Repeated { is_packed: !features.is_expanded },
+            _ if features.is_required => Shape::Required(0),
+            _ if features.is_implicit => Shape::Implicit,
+            other => other,
+        };
+        if features.is_delimited {
+            (self.kind, self.wire_type) = (Type::Group, WireType::StartGroup);
+        }
+        self.allows_invalid_utf8 = features.allows_invalid_utf8;
+        self
+    }
+
     pub(super) fn is_repeated(&self) -> bool {
         matches!(self.shape, Shape::Repeated { .. })
     }
