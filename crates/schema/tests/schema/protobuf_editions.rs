@@ -57,6 +57,15 @@ fn the_canonical_form_does_not_change() {
 }
 
 #[test]
+fn the_text_of_confluents_go_serializer_is_the_same_schema() {
+    let printed = r#"syntax = "editions"; option features = { field_presence: IMPLICIT };
+        message M { reserved "b"; optional int32 a = 1; }"#;
+    let written =
+        edition("option features.field_presence = IMPLICIT; message M { int32 a = 1; reserved b; }");
+    assert_eq!(parse(printed).canonical(), parse(&written).canonical());
+}
+
+#[test]
 fn records_follow_the_features() {
     let schema = parse(&source());
     assert_eq!(schema.to_json(&First, RECORD).unwrap(), JSON);

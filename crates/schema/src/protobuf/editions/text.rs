@@ -11,20 +11,28 @@ use crate::protobuf::scan::is_word;
 
 const QUOTES: [char; 2] = ['"', '\''];
 
+/// Confluent's Go serializer prints an edition like this, with the labels and quotes of proto2. It loses the edition's
+/// number, but both editions encode records alike.
+const GO_START: &str = r#"syntax = "editions""#;
+
 /// Takes the output of the scan. Returns nothing if it is not of an edition.
 pub(crate) fn rewrite_as_proto2(text: &str) -> Result<Option<(String, Edition)>, SchemaError> {
-    if text.trim_start().strip_prefix("edition").is_none_or(|rest| rest.starts_with(is_word)) {
+    let start = text.trim_start();
+    let is_from_go = start.starts_with(GO_START);
+    if !is_from_go && start.strip_prefix("edition").is_none_or(|rest| rest.starts_with(is_word)) {
         return Ok(None);
     }
     let edition = Edition { may_set_features: text.contains("features"), ..Edition::default() };
     let mut rewriter = Rewriter { output: String::new(), edition, scopes: Vec::new() };
-    let tokens = tokens(text);
+    let text = if is_from_go { text.replacen(GO_START, "edition = '2023'", 1) } else { text.to_owned() };
+    let tokens = tokens(&text);
     let mut rest = tokens.as_slice();
     while !rest.is_empty() {
         let (statement, after) = rest.split_at(statement_length(rest));
         rewriter.statement(statement)?;
         rest = after;
     }
+    rewriter.edition.deviation.take_if(|_| is_from_go);
     Ok(Some((rewriter.output, rewriter.edition)))
 }
 
