@@ -16,7 +16,7 @@ from support import BINARY, CLIENTS, Queue
 
 
 def pytest_addoption(parser):
-    parser.addoption("--full", action="store_true", help="include kombu's tests that depend on timing")
+    parser.addoption("--full", action="store_true", help="include slow checks, and kombu's tests that depend on timing")
 
 
 @contextmanager
