@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
+pub use tidemill_kafka_client::schema_import::LATEST_VERSION;
 pub use tidemill_metadata::schema_rules::{EffectiveSettings, SchemaSource, WhichSchema};
 pub use tidemill_types::schema::{
     Compatibility, MAX_NUMBER, MAX_SCHEMA_BYTES, SchemaContent, SchemaId, SchemaRecord, SchemaReference,
@@ -88,9 +89,6 @@ pub struct SchemaIdentity {
     /// Whether the definition is in the form of Confluent's Java serializer, which loses those positions.
     pub lacks_entry_positions: bool,
 }
-
-/// In a request, the number by which a reference names its subject's latest version.
-pub const LATEST_VERSION: u32 = u32::MAX;
 
 /// What a new version gets if its request has no metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use super::{
     memory::Part,
     subject::{ITEM_BYTES, Outline},
 };
-use crate::schema_import::{ImportProblemKind::Warning, RegistrySnapshot, positive};
+use crate::schema_import::{ImportProblemKind::Warning, LATEST_VERSION, RegistrySnapshot, positive};
 
 /// Apicurio's default limit for a list of subjects.
 const APICURIO_SUBJECTS: usize = 1_000;
@@ -44,6 +44,16 @@ pub struct Index {
 
 fn listed_version(item: &Value) -> Option<(&str, u32, u32)> {
     Some((item["subject"].as_str()?, item["version"].as_u64()?.try_into().ok()?, positive(&item["id"])?))
+}
+
+/// Replaces [`LATEST_VERSION`], which a registry can return as it was registered. If the subject has no latest version, the
+/// reference names its first.
+fn number_references(snapshot: &mut RegistrySnapshot, outlines: &Outlines) {
+    let references = snapshot.versions.values_mut().flat_map(|version| &mut version.content.references);
+    for key in references.map(|r| &mut r.version).filter(|key| key.number == LATEST_VERSION) {
+        let current = outlines.get(&key.subject).and_then(|outline| outline.current(&key.subject));
+        key.number = current.map_or(1, |(latest, _)| latest.number);
+    }
 }
 
 impl Registry {
@@ -127,6 +137,7 @@ impl Registry {
                 }
                 names.retain(|name| !done.contains(name));
             }
+            number_references(&mut snapshot, &outlines);
             Ok((snapshot, outlines))
         })
     }

@@ -7,7 +7,7 @@ use tidemill_types::schema::{
 };
 use uuid::Uuid;
 
-use super::SourceVersion;
+use super::{LATEST_VERSION, SourceVersion};
 
 /// The level with this name.
 #[must_use]
@@ -63,7 +63,8 @@ fn reference(value: &Value) -> Option<SchemaReference> {
     let name = |field: &str| value[field].as_str().filter(|name| is_valid_name(name));
     let subject = name("subject")?;
     let subject = subject.strip_prefix(":.:").unwrap_or(subject).into();
-    let version = VersionKey { subject, number: positive(&value["version"])? };
+    let number = if value["version"] == -1 { LATEST_VERSION } else { positive(&value["version"])? };
+    let version = VersionKey { subject, number };
     Some(SchemaReference { name: name("name")?.to_owned(), version })
 }
 

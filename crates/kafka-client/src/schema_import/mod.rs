@@ -19,6 +19,8 @@ pub use self::{
 pub const MAX_IMPORT_ITEMS: usize = 1_000;
 /// A cluster that follows a registry leaves it at least this many further ids.
 pub const RESERVED_IDS: u32 = 1_000_000;
+/// The number by which a reference names its subject's latest version, until it is resolved.
+pub const LATEST_VERSION: u32 = u32::MAX;
 
 /// A version in another registry.
 #[derive(Clone, Debug, PartialEq, Eq)]

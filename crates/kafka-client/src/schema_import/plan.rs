@@ -61,6 +61,15 @@ impl RegistrySnapshot {
         ordered
     }
 
+    /// Whether the source has permanently deleted the version `key` that `referrer` references. Confluent allows that once the
+    /// referrer is deleted. For a live one, the version may only be hidden, or newer than the read of its subject.
+    #[must_use]
+    pub fn has_lost(&self, referrer: &SourceVersion, key: &VersionKey) -> bool {
+        referrer.version.state != VersionState::Live
+            && !self.versions.contains_key(key)
+            && !self.problems.iter().any(|problem| problem.blocks() && problem.key.subject == key.subject)
+    }
+
     /// The problems of an import into an empty registry. It blocks while it parses.
     #[must_use]
     pub fn check(&self, validate: &dyn Fn(&SchemaSource) -> Result<(), String>) -> Vec<ImportProblem> {
@@ -114,8 +123,12 @@ impl<'a> Plan<'a> {
     }
 
     /// Plans a version. `unparsed` says why its text cannot be parsed, which does not keep it from being copied.
-    pub fn add(&mut self, version: &SourceVersion, record: SchemaRecord, unparsed: Option<&str>) {
+    pub fn add(&mut self, version: &SourceVersion, mut record: SchemaRecord, unparsed: Option<&str>) {
         let key = &version.version.key;
+        // A stored reference must lead to a version.
+        record.content.references.retain(|r| {
+            self.table.version(&r.version).is_some() || !self.snapshot.has_lost(version, &r.version)
+        });
         self.store(version, Some(Arc::new(record)));
         if let Some(why) = unparsed.filter(|_| !self.missing.contains(key)) {
             let effect = "its id is kept, but Tidemill cannot decode its records or validate their payloads";

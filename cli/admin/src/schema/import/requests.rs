@@ -42,7 +42,9 @@ pub(super) fn split(
     });
     for (key, in_use) in groups {
         let mut group = snapshot.in_reference_order(in_use.iter().chain([key]).collect());
-        let mut references = group.iter().flat_map(|version| &version.content.references);
+        let mut references = group.iter().flat_map(|&version| {
+            version.content.references.iter().filter(move |r| !snapshot.has_lost(version, &r.version))
+        });
         if let Some(missing) = references.find(|r| !snapshot.versions.contains_key(&r.version)) {
             let why = format!("it references {}, which is not copied", missing.version);
             problems.insert(Unsupported.at(&key.subject, key.number, &why));
