@@ -299,6 +299,6 @@ impl<'a> Parser<'a> {
     }
 }
 
-fn split_fragment(url: &str) -> (&str, &str) {
+pub(super) fn split_fragment(url: &str) -> (&str, &str) {
     url.split_once('#').unwrap_or((url, ""))
 }

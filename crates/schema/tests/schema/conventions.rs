@@ -115,6 +115,28 @@ fn a_json_schema_is_the_same_with_a_document_in_place_of_its_reference() {
 }
 
 #[test]
+fn a_json_schema_is_the_same_with_a_part_of_a_document_in_place_of_its_reference() {
+    let of = |target: &str, used: &str| {
+        identity(Format::Json, &format!(r#"{{"items":{{"$ref":"{target}"}}}}"#), &[("a.json", used)])
+    };
+    let whole = identity(Format::Json, r#"{"items":{"properties":{"enum":{"type":"integer"}}}}"#, &[]);
+    let money = r#"{"$id":"urn:money","properties":{"enum":{"type":"integer"}}}"#;
+    for target in ["./a.json", "a.json#", "urn:money"] {
+        assert_eq!(of(target, money), whole, "{target}");
+    }
+    let parts = r##"{"$defs":{"C":{"type":"integer"},"M":{"properties":{"enum":{"$ref":"#/$defs/C"}}}}}"##;
+    assert_eq!(of("a.json#/$defs/M", parts), whole);
+    for (old, new) in [
+        ("integer", "string"),
+        (r#"{"$defs""#, r#"{"$schema":"http://json-schema.org/draft-04/schema#","$defs""#),
+        (r#""M":{"#, r#""M":{"$id":"urn:inner","#),
+    ] {
+        assert_ne!(of("a.json#/$defs/M", &parts.replace(old, new)), whole, "{new}");
+    }
+    assert_ne!(of("a.json", r#"{"const":{"$id":"a"}}"#), of("a.json", r#"{"const":{"$id":"b"}}"#));
+}
+
+#[test]
 fn a_protobuf_schema_is_the_same_with_other_files_for_its_imports() {
     let (a, b) = ("message A { optional int32 a = 1; }", "enum B { X = 0; }");
     let root = "message M { optional A a = 1; optional B b = 2; }";
