@@ -163,6 +163,25 @@ def test_an_import_keeps_the_schemas_that_a_registration_would_refuse(cluster, a
     assert api.register(name, edition | {"id": 9007})["id"] == 9007
 
 
+def test_an_import_keeps_schemas_whose_references_are_the_latest_or_gone(cluster, api, name):
+    with foreign_registry() as source:
+        for version, field in enumerate("ab", 1):
+            source.add(name, version, 9100 + version, avro(field))
+        source.add(f"{name}-latest", 1, 9103, using(name, -1))
+        source.add(f"{name}-orphan", 1, 9104, using(f"{name}-gone"), deleted=True)
+        (problem,) = imported(cluster, source.url)["problems"]
+        assert (problem["kind"], f"{name}-gone" in problem["message"]) == ("Warning", True)
+        assert imported(cluster, source.url)["added"] == 0
+    assert api("GET /schemas/ids/9103")["references"] == using(name, 2)["references"]
+    assert api("GET /schemas/ids/9104")["schema"] == using(name)["schema"]
+
+
+def test_a_record_type_can_be_named_value(cluster, api, name):
+    cluster.create(name, **SWITCH, **strategy("TopicRecordName"))
+    own = api.register(f"{name}-value", avro(name="value"))["id"]
+    assert not Writer(cluster, name).reason(framed(own, b"", b""))
+
+
 @pytest.mark.parametrize("kind", ["TopicRecordName", "RecordName"])
 def test_a_topic_accepts_the_subjects_of_its_strategy(cluster, api, sh, name, kind):
     cluster.create(name, **SWITCH, **strategy(kind))

@@ -28,15 +28,15 @@ impl RecordSubjects {
     /// The topics for which this is a subject of the form `TOPIC-RECORD_NAME`.
     pub(super) fn topics<'a>(&self, table: &SchemaTable, version: &'a SubjectVersion) -> Vec<&'a str> {
         let subject = &*version.key.subject;
-        let starts = if subject.contains('-') { self.starts(table, version) } else { Vec::new() };
+        // Such a subject belongs to the topic before its ending, whatever its schema declares.
+        let has_part = subject.ends_with("-value") || subject.ends_with("-key");
+        let starts =
+            if subject.contains('-') && !has_part { self.starts(table, version) } else { Vec::new() };
         starts.into_iter().filter_map(|start| subject[..start].strip_suffix('-')).collect()
     }
 
     fn starts(&self, table: &SchemaTable, version: &SubjectVersion) -> Vec<usize> {
         let subject = &version.key.subject;
-        if subject.ends_with("-value") || subject.ends_with("-key") {
-            return Vec::new();
-        }
         let key = (version.id, subject.clone());
         self.starts.get(table, &key).unwrap_or_else(|| {
             let names = table.schema(version.id).map(|record| self.parser.record_names(&record.content));
