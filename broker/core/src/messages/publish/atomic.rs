@@ -26,7 +26,7 @@ use crate::{
 
 /// Atomic requests that a broker runs at the same time. Each needs its own transactional id.
 const SLOTS: usize = 64;
-/// If this broker dies, `read_committed` consumers wait this long for its open transactions to be aborted.
+/// If this broker dies, `read_committed` consumers wait at most this long for its open transactions to be aborted.
 const TIMEOUT_MS: u32 = 15_000;
 /// A producer that was idle for longer is initialised again, because its id may have been forgotten. It is below
 /// [`tidemill_transaction::MIN_IDLE_MS`].
@@ -106,7 +106,7 @@ async fn transact(
             let init = InitTransactions {
                 id: id.clone(),
                 flow: Flow::Implicit,
-                timeout_ms: Some(TIMEOUT_MS),
+                timeout_ms: Some(TIMEOUT_MS.min(messages.transactions.max_timeout_ms())),
                 current: None,
             };
             let attempt = |_: bool| messages.transactions.init_transactions(&ctx, init.clone());

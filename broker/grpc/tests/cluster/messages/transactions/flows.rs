@@ -108,3 +108,22 @@ async fn atomic_requests_are_all_or_nothing_when_their_broker_dies() {
     assert!(confirmed.iter().all(|n| sizes.contains_key(n)), "{confirmed:?} {sizes:?}");
     t.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_low_limit_also_shortens_the_timeouts_that_the_broker_chooses() {
+    let cluster = Cluster::start(3).await;
+    let config =
+        BrokerConfig { transaction_max_timeout_ms: 14_000, internal_partitions: 1, ..cluster.config("a") };
+    let b = cluster.start_broker(config).await;
+    within("a broker", b.sup.health().ready()).await;
+    b.control().raise_feature_level(v1::RaiseFeatureLevelRequest::default()).await.unwrap();
+    b.create(TOPIC, 1, &[]).await;
+
+    let atomic = v1::PublishRequest { atomic: true, ..to_topic(TOPIC, numbered(0..2)) };
+    retried(async || stub(&b).publish(atomic.clone()).await).await.unwrap();
+    assert_eq!(committed(&b, TOPIC).await, [0, 1]);
+    init(&b, "default", 0).await.unwrap();
+    assert_eq!(field(&init(&b, "long", 14_001).await.unwrap_err()).0, "timeout_ms");
+    b.kill().await;
+    cluster.stop().await;
+}
