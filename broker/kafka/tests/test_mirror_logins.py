@@ -185,3 +185,24 @@ def test_a_command_finds_a_source_in_the_configuration_of_a_broker(source, trust
         monkeypatch.setenv("TIDEMILL_MIRROR_SOURCES", json.dumps(sources))
         assert check("--source=old").stdout == direct.stdout
         assert 'has only ["old"]' in check("--source=typo").stderr
+
+
+def test_a_check_names_the_flag_of_credentials_that_it_cannot_use(source, trusted, tmp_path):
+    empty, secret = tmp_path / "empty", tmp_path / "secret"
+    empty.touch()
+    secret.write_text("secret")
+    with gateway(source, tls(trusted)) as kafka:
+        oauth = [f"--mirror-oauth-token-url=https://{kafka.address}/token", "--mirror-oauth-client-id=app"]
+        oauth += [f"--mirror-oauth-client-secret-file={secret}", f"--mirror-ca-file={trusted}"]
+        for flags in [
+            [f"--mirror-ca-file={tmp_path / 'missing'}"],
+            [f"--mirror-ca-file={secret}"],
+            [f"--mirror-pinned-file={secret}"],
+            [f"--mirror-key-file={secret}", f"--mirror-cert-file={trusted}", f"--mirror-ca-file={trusted}"],
+            ["--mirror-tls-server-name=a b", f"--mirror-ca-file={trusted}"],
+            [f"--mirror-password-file={empty}", "--mirror-username=app"],
+            [f"--mirror-token-file={empty}", f"--mirror-ca-file={trusted}"],
+            [f"--mirror-oauth-ca-file={secret}", *oauth],
+        ]:
+            result = without_cluster("check", f"--from={kafka.address}", *flags)
+            assert result.returncode in (1, 3) and flags[0].partition("=")[0] in result.stderr, result

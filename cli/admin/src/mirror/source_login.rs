@@ -74,9 +74,11 @@ pub struct SourceLoginArgs {
 }
 
 /// A broker starts without these files, but here a missing one is most likely a typing mistake.
-pub(super) fn existing(path: Option<&Path>) -> Result<Option<PathBuf>, CliError> {
+pub(super) fn existing(flag: &str, path: Option<&Path>) -> Result<Option<PathBuf>, CliError> {
     let absolute = |path| {
-        std::fs::metadata(path).and_then(|_| std::path::absolute(path)).map_err(|e| unreadable(path, &e))
+        std::fs::metadata(path)
+            .and_then(|_| std::path::absolute(path))
+            .map_err(|e| unreadable(path, &e).help(format!("check {flag}")))
     };
     path.map(absolute).transpose()
 }
@@ -116,10 +118,10 @@ impl SourceLoginArgs {
 
     fn tls(&self) -> Result<Option<SourceTls>, CliError> {
         let tls = SourceTls {
-            ca_file: existing(self.mirror_ca_file.as_deref())?,
-            pinned_file: existing(self.mirror_pinned_file.as_deref())?,
-            certificate_file: existing(self.mirror_cert_file.as_deref())?,
-            key_file: existing(self.mirror_key_file.as_deref())?,
+            ca_file: existing("--mirror-ca-file", self.mirror_ca_file.as_deref())?,
+            pinned_file: existing("--mirror-pinned-file", self.mirror_pinned_file.as_deref())?,
+            certificate_file: existing("--mirror-cert-file", self.mirror_cert_file.as_deref())?,
+            key_file: existing("--mirror-key-file", self.mirror_key_file.as_deref())?,
             server_name: self.mirror_tls_server_name.clone(),
         };
         Ok((self.mirror_tls || self.mirror_aws_region.is_some() || tls != SourceTls::default())
@@ -142,8 +144,8 @@ impl SourceLoginArgs {
         }
         Ok(Some(SourceSasl {
             username: self.mirror_username.clone(),
-            password_file: existing(self.mirror_password_file.as_deref())?,
-            token_file: existing(self.mirror_token_file.as_deref())?,
+            password_file: existing("--mirror-password-file", self.mirror_password_file.as_deref())?,
+            token_file: existing("--mirror-token-file", self.mirror_token_file.as_deref())?,
             oauth,
             extensions,
             aws: self.mirror_aws_region.clone().map(|region| MskLogin { region, ..MskLogin::default() }),
@@ -179,11 +181,14 @@ impl SourceLoginArgs {
         let login = OauthLogin {
             token_url: String::new(),
             client_id: self.mirror_oauth_client_id.clone().unwrap_or_default(),
-            client_secret_file: existing(self.mirror_oauth_client_secret_file.as_deref())?
-                .unwrap_or_default(),
+            client_secret_file: existing(
+                "--mirror-oauth-client-secret-file",
+                self.mirror_oauth_client_secret_file.as_deref(),
+            )?
+            .unwrap_or_default(),
             scope: self.mirror_oauth_scope.clone(),
             audience: self.mirror_oauth_audience.clone(),
-            ca_file: existing(self.mirror_oauth_ca_file.as_deref())?,
+            ca_file: existing("--mirror-oauth-ca-file", self.mirror_oauth_ca_file.as_deref())?,
         };
         match self.mirror_oauth_token_url.clone() {
             Some(token_url) => Ok(Some(OauthLogin { token_url, ..login })),

@@ -53,13 +53,19 @@ impl SourceRegistryArgs {
         let Some(url) = self.mirror_registry.clone() else { return Ok(source) };
         let login = RegistryLogin {
             url,
-            ca_file: existing(self.mirror_registry_ca_file.as_deref())?,
-            certificate_file: existing(self.mirror_registry_cert_file.as_deref())?,
-            key_file: existing(self.mirror_registry_key_file.as_deref())?,
+            ca_file: existing("--mirror-registry-ca-file", self.mirror_registry_ca_file.as_deref())?,
+            certificate_file: existing(
+                "--mirror-registry-cert-file",
+                self.mirror_registry_cert_file.as_deref(),
+            )?,
+            key_file: existing("--mirror-registry-key-file", self.mirror_registry_key_file.as_deref())?,
             username: self.mirror_registry_username.clone(),
             username_file: None,
-            password_file: existing(self.mirror_registry_password_file.as_deref())?,
-            token_file: existing(self.mirror_registry_token_file.as_deref())?,
+            password_file: existing(
+                "--mirror-registry-password-file",
+                self.mirror_registry_password_file.as_deref(),
+            )?,
+            token_file: existing("--mirror-registry-token-file", self.mirror_registry_token_file.as_deref())?,
             allow_plaintext: self.mirror_registry_allow_plaintext,
         };
         login.check().map_err(|why| CliError::usage("invalid --mirror-registry", why).help(REGISTRY_HELP))?;

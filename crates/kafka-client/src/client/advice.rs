@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 
 use tidemill_runtime::net::tls::Rejection;
 
-use crate::config::SourceConfig;
+use crate::config::{SourceConfig, SourceSasl, SourceTls};
 
 pub(super) const NO_SASL: &str = "this listener does not offer SASL; use the address of one that does, or remove \
                                   --mirror-username and the other login flags, or the source's sasl";
@@ -41,6 +41,32 @@ pub(super) fn refused(config: &SourceConfig) -> &'static str {
             "check --mirror-token-file and --mirror-sasl-extension, or the source's sasl"
         }
         _ => "check --mirror-username, --mirror-password-file and --mirror-sasl, or the source's sasl",
+    }
+}
+
+/// A certificate, a key or the server's name cannot be used.
+pub(super) fn unusable_tls(tls: &SourceTls) -> String {
+    let flags = [
+        (tls.pinned_file.is_none(), "--mirror-ca-file"),
+        (tls.pinned_file.is_some(), "--mirror-pinned-file"),
+        (tls.certificate_file.is_some(), "--mirror-cert-file, --mirror-key-file"),
+        (tls.server_name.is_some(), "--mirror-tls-server-name"),
+    ];
+    let set: Vec<&str> = flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect();
+    format!("check {}, or the source's tls", set.join(", "))
+}
+
+/// The password or token cannot be read, or its issuer gives none.
+pub(super) fn no_secret(sasl: &SourceSasl) -> &'static str {
+    if sasl.aws.is_some() {
+        "check --mirror-aws-region and the AWS credentials"
+    } else if sasl.oauth.is_some() {
+        "check --mirror-oauth-token-url, --mirror-oauth-client-id and --mirror-oauth-client-secret-file, and for a \
+         private CA --mirror-oauth-ca-file, or the source's sasl"
+    } else if sasl.token_file.is_some() {
+        "check --mirror-token-file, or the source's sasl"
+    } else {
+        "check --mirror-password-file, or the source's sasl"
     }
 }
 

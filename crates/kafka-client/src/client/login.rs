@@ -42,13 +42,14 @@ pub(super) async fn prepare(source: &Source) -> Result<(Dialer, Option<Secret>),
     let config = source.config.clone();
     let read = work::blocking(move || read_files(&config)).await;
     let (dialer, mut secret) = read.map_err(|e| SourceError::Credentials(e.to_string()))??;
-    let request = match &source.config.sasl {
-        Some(SourceSasl { oauth: Some(oauth), .. }) => Some(oauth.token()),
-        Some(SourceSasl { aws: Some(aws), .. }) => Some(aws.token()),
+    let Some(sasl) = &source.config.sasl else { return Ok((dialer, secret)) };
+    let request = match sasl {
+        SourceSasl { oauth: Some(oauth), .. } => Some(oauth.token()),
+        SourceSasl { aws: Some(aws), .. } => Some(aws.token()),
         _ => None,
     };
     if let Some((secret, request)) = secret.as_mut().zip(request) {
-        secret.text = source.tokens.get(request).await.map_err(SourceError::Credentials)?;
+        secret.text = source.tokens.get(request).await.map_err(|why| no_secret(sasl, &why))?;
     }
     Ok((dialer, secret))
 }
@@ -67,12 +68,13 @@ fn read_files(config: &SourceConfig) -> Result<(Dialer, Option<Secret>), SourceE
 fn dialer(tls: &SourceTls) -> Result<Dialer, SourceError> {
     let [ca, pins, certificate, key] = [&tls.ca_file, &tls.pinned_file, &tls.certificate_file, &tls.key_file]
         .map(|path| path.clone().map(Pem::File));
-    let tls = ClientTls { ca, certificate: certificate.zip(key), server_name: tls.server_name.clone() };
-    pins.map_or_else(|| Dialer::with_tls(&tls), |pins| Dialer::with_pinned_tls(&tls, &pins))
-        .map_err(|e| SourceError::Credentials(e.to_string()))
+    let client = ClientTls { ca, certificate: certificate.zip(key), server_name: tls.server_name.clone() };
+    pins.map_or_else(|| Dialer::with_tls(&client), |pins| Dialer::with_pinned_tls(&client, &pins))
+        .map_err(|e| SourceError::Credentials(format!("{e}; {}", advice::unusable_tls(tls))))
 }
 
 fn secret(sasl: &SourceSasl) -> Result<Secret, SourceError> {
+    let read_line = |path: &Path| read_secret(path).map_err(|why| no_secret(sasl, &why));
     let user = sasl.username_file.as_deref().map(read_line).transpose()?.or_else(|| sasl.username.clone());
     let text = sasl.password_file.as_deref().or(sasl.token_file.as_deref()).map(read_line).transpose()?;
     Ok(Secret {
@@ -83,8 +85,8 @@ fn secret(sasl: &SourceSasl) -> Result<Secret, SourceError> {
     })
 }
 
-fn read_line(path: &Path) -> Result<String, SourceError> {
-    read_secret(path).map_err(SourceError::Credentials)
+fn no_secret(sasl: &SourceSasl, why: &str) -> SourceError {
+    SourceError::Credentials(format!("{why}; {}", advice::no_secret(sasl)))
 }
 
 /// Returns how long the source accepts the login, if that is limited.
