@@ -10,6 +10,7 @@ from confluent_kafka import TopicPartition
 from helpers import WAIT, retried, start_secure
 from mirroring import partitions
 from programs import TOOLS, kafka, run
+from registries import avro, start_registries
 from secured_kafka import add_acls, as_user, login_flags, secured_kafka, without_cluster, write_error
 
 STRIMZI = Path(__file__).with_name("strimzi.yaml")
@@ -93,6 +94,19 @@ def test_check_lists_what_applications_will_meet(source):
     assert "--transaction-max-timeout-ms to at least 7200000" in found["warning", "TransactionTimeout", "nightly"]
     assert ("note", "TransactionNotCopied", "nightly") in found
     assert "--passwords-without-tls" in found["warning", "LoginMechanism", "SASL_PLAINTEXT"]
+    assert "do not log in" in found["warning", "LoginMechanism", "PLAINTEXT"]
+
+
+def test_check_names_the_subjects_that_an_import_does_not_grant(source, tmp_path):
+    with start_registries(tmp_path / "data") as cluster:
+        (registry,) = cluster.registries
+        for subject in ("orders-value", "later-key", "orders-shop.Order", "shop.Order", "shop-types.proto"):
+            registry.register(subject, avro("a"))
+        flag = f"--mirror-registry=http://{registry.address}"
+        named = {subject for _, reason, subject in check(source, flag) if reason == "SubjectsNotGranted"}
+        assert named == {"shop.Order", "shop-types.proto"}
+        open_source = without_cluster("check", f"--from={cluster.kafka}", flag).stdout
+        assert "checked schema versions: 5" in open_source and "SubjectsNotGranted" not in open_source
 
 
 def test_a_check_that_cannot_log_in_names_the_flag(source, target):

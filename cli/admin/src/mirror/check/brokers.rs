@@ -21,7 +21,11 @@ const RULES: [(&str, &[&str], &str); 11] = [
         &["10080"],
         "set the brokers' --offsets-retention-ms, which is 7 days by default",
     ),
-    ("super.users", &[""], "super users have no ACLs to import; give them --allow manage:cluster"),
+    (
+        "super.users",
+        &[""],
+        "super users have no ACLs to import; give them --allow manage:cluster, and note that denials apply to them here",
+    ),
     ("allow.everyone.if.no.acl.found", &["false"], "whatever has no ACL is denied here"),
     (
         "authorizer.class.name",
@@ -36,7 +40,7 @@ const RULES: [(&str, &[&str], &str); 11] = [
     (
         "ssl.principal.mapping.rules",
         &["DEFAULT"],
-        "give each imported user its certificate's name as an identity",
+        "give each imported user its certificate's name, with `tidemill user alter NAME --certificate COMMON_NAME`",
     ),
     (
         "principal.builder.class",

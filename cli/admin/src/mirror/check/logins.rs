@@ -21,6 +21,21 @@ fn items<'a>(settings: &'a BTreeMap<String, BrokerSetting>, key: &'a str) -> imp
     values.flat_map(|value| value.split(',')).map(str::trim).filter(|item| !item.is_empty())
 }
 
+/// The security protocols of the listeners that clients can use.
+fn protocols(settings: &BTreeMap<String, BrokerSetting>) -> BTreeSet<String> {
+    let names = items(settings, "listeners").filter_map(|listener| Some(listener.split_once("://")?.0));
+    let is_controller = |name: &str| {
+        items(settings, "controller.listener.names").any(|other| other.eq_ignore_ascii_case(name))
+    };
+    let protocol = |name: &str| {
+        let mut mapped =
+            items(settings, "listener.security.protocol.map").filter_map(|item| item.split_once(':'));
+        let found = mapped.find(|(listener, _)| listener.trim().eq_ignore_ascii_case(name));
+        found.map_or(name, |(_, protocol)| protocol.trim()).to_ascii_uppercase()
+    };
+    names.filter(|name| !is_controller(name)).map(protocol).collect()
+}
+
 /// `offered` has the mechanisms of the listener in `source`. `settings` show the other listeners, unless they are hidden.
 pub(super) fn check(
     source: &SourceConfig,
@@ -63,7 +78,13 @@ pub(super) fn check(
         };
         findings.add(severity, REASON, name, message);
     }
-    if source.sasl.is_some() && source.tls.is_none() {
+    let protocols = protocols(settings);
+    if protocols.contains("PLAINTEXT") && protocols.len() > 1 {
+        let message = "applications on this listener do not log in, which a secure cluster requires; create their users \
+                       with `tidemill user create NAME --allow GRANT`, and give them a login";
+        findings.add(Warning, REASON, "PLAINTEXT", message);
+    }
+    if protocols.contains("SASL_PLAINTEXT") || (source.sasl.is_some() && source.tls.is_none()) {
         let message = "a secure cluster requires TLS, unless you set --passwords-without-tls kafka, or the brokers' \
                        auth-passwords-without-tls";
         findings.add(Warning, REASON, "SASL_PLAINTEXT", message);
@@ -109,6 +130,35 @@ mod tests {
             let found: Vec<String> =
                 findings.0.iter().map(|f| format!("{:?} {}", f.severity, f.subject)).collect();
             assert_eq!(found.join(", "), expected);
+        }
+    }
+
+    #[test]
+    fn listeners_without_tls_are_reported_whichever_one_the_check_uses() {
+        let source = SourceConfig {
+            name: "old".to_owned(),
+            bootstrap_servers: Vec::new(),
+            tls: Some(SourceTls::default()),
+            sasl: None,
+            schema_registry: None,
+        };
+        for (listeners, expected) in [
+            ("QUORUM://:1,SASL_SSL://:2", ""),
+            ("QUORUM://:1,PLAINTEXT://:2", ""),
+            ("SASL_SSL://:1, apps://:2", "LoginMechanism SASL_PLAINTEXT"),
+            ("SASL_SSL://:1,PLAINTEXT://[::1]:2", "LoginMechanism PLAINTEXT"),
+        ] {
+            let settings = [
+                ("listeners", listeners),
+                ("controller.listener.names", "QUORUM"),
+                ("listener.security.protocol.map", "QUORUM:PLAINTEXT,APPS:SASL_PLAINTEXT"),
+            ]
+            .map(|(key, value)| {
+                (key.to_owned(), BrokerSetting { value: Some(value.to_owned()), is_explicit: true })
+            });
+            let mut findings = Findings::default();
+            check(&source, &[], &settings.into(), &mut findings);
+            assert_eq!(findings.brief().concat(), expected, "{listeners}");
         }
     }
 }

@@ -101,8 +101,6 @@ async fn examine(source: SourceConfig, global: &Global, args: &CheckArgs) -> Res
         (filter(&args.topics, &args.exclude_topics), filter(&args.groups, &args.exclude_groups));
     let found = survey.topics(topic_filter.clone()).await?;
     topics::check_all(&found, &topic_filter, &mut findings);
-    let schemas =
-        schemas::check(survey, source.schema_registry.as_ref(), &found.selected, &mut findings).await?;
 
     // A group that is merely not included may have been forgotten.
     let candidates = NameFilter { exclude: group_filter.exclude.clone(), ..NameFilter::all() };
@@ -114,6 +112,8 @@ async fn examine(source: SourceConfig, global: &Global, args: &CheckArgs) -> Res
     logins::check(&source, &survey.mechanisms(), &settings, &mut findings);
     let rules = survey.access().await?;
     let users = plan::users(&rules, &mut findings);
+    let (registry, has_users) = (source.schema_registry.as_ref(), !users.is_empty() || source.sasl.is_some());
+    let schemas = schemas::check(survey, registry, &found.selected, has_users, &mut findings).await?;
     let producers = survey.transactional_ids().await?;
     transactions::check(&producers, rules.acls.as_deref().unwrap_or_default(), &settings, &mut findings);
     match &rules.acls {

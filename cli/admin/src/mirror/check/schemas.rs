@@ -1,12 +1,14 @@
 //! Checks the source's schema registry.
 
+use std::collections::BTreeSet;
+
 use tidemill_auth::login::RegistryLogin;
 use tidemill_kafka_client::{
     client::SourceFailure, listing::SourceTopic, settings::SourceSetting, survey::Survey,
 };
 use tidemill_metadata::schema_rules::SchemaSource;
 use tidemill_schema::{Reference, Schema};
-use tidemill_types::topic_schema::PREFIX;
+use tidemill_types::{schema::VersionState, topic_schema::PREFIX};
 
 use crate::{
     mirror::{
@@ -35,11 +37,27 @@ fn needs_schemas(SourceSetting { key, value, is_explicit }: &SourceSetting) -> b
         || (key.contains(".schema.") && key.ends_with(".validation") && value == "true")
 }
 
-/// Returns the number of versions that were checked.
+/// Reports the subjects that an import's grants do not cover, such as those of `RecordNameStrategy` and imported files.
+fn check_grants(subjects: &BTreeSet<&str>, topics: &BTreeSet<&str>, findings: &mut Findings) {
+    for subject in subjects {
+        let is_covered = subject
+            .rsplit_once('-')
+            .is_some_and(|(topic, part)| matches!(part, "key" | "value") || topics.contains(topic));
+        if !is_covered {
+            let message = "it is named after no selected topic, so imported users cannot change it, and can read it only \
+                           if their topic's schema or settings refer to it; use `tidemill user alter NAME --allow \
+                           write:subject:SUBJECT` for its producers, and read for its consumers";
+            findings.add(Severity::Warning, "SubjectsNotGranted", subject, message);
+        }
+    }
+}
+
+/// Returns the number of versions that were checked. Only a source that `has_users` needs grants.
 pub(super) async fn check(
     survey: &Survey,
     login: Option<&RegistryLogin>,
     topics: &[SourceTopic],
+    has_users: bool,
     findings: &mut Findings,
 ) -> Result<usize, SourceFailure> {
     let Some(login) = login else {
@@ -54,6 +72,13 @@ pub(super) async fn check(
     match import::read(login).await {
         Ok(snapshot) => {
             snapshot.check(&validate).iter().for_each(|problem| findings.add_schema_problem(problem));
+            if has_users {
+                let live =
+                    snapshot.versions.iter().filter(|(_, found)| found.version.state == VersionState::Live);
+                let subjects: BTreeSet<&str> = live.map(|(key, _)| &*key.subject).collect();
+                let names: BTreeSet<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+                check_grants(&subjects, &names, findings);
+            }
             Ok(snapshot.versions.len())
         }
         Err(error) => {
