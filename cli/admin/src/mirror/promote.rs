@@ -72,7 +72,8 @@ pub(super) fn named(topics: &[&str]) -> String {
 pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliError> {
     let mirrors = &client.mirrors();
     let PromoteArgs { name, topics, force, cancel, wait, no_wait, confirm } = args;
-    let topics = if topics.is_empty() { vec!["*".to_owned()] } else { topics };
+    let names_none = topics.is_empty();
+    let topics = if names_none { vec!["*".to_owned()] } else { topics };
     Names::Topics.warn(&topics);
     let mut scope = Scope::new(&topics, force);
     let before = look_up(mirrors, &name).await?;
@@ -93,6 +94,7 @@ pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliErr
     mirrors.promote(request).await?;
     let chosen: BTreeSet<&str> = chosen.iter().map(|topic| topic.name.as_str()).collect();
     if cancel {
+        let chosen = if names_none { cancellable(&before, chosen) } else { chosen };
         return report_cancellation(&before, &mirrors.describe(&name).await?, &chosen);
     }
     if chosen.is_empty() && !no_wait {
@@ -139,6 +141,16 @@ fn cancellation(topic: &str, was_requested: bool) -> String {
         format!("promotion of topic {topic} cancelled\n")
     } else {
         format!("topic {topic} is not being promoted; nothing to cancel\n")
+    }
+}
+
+/// While a request waits, a cancellation that names no topic does not mean the topics of earlier promotions.
+fn cancellable<'a>(status: &'a v1::MirrorStatus, all: BTreeSet<&'a str>) -> BTreeSet<&'a str> {
+    let open = || status.topics.iter().filter(|topic| topic.state != PROMOTED);
+    if open().any(|topic| !topic.promotion.is_empty()) {
+        open().map(|topic| topic.name.as_str()).collect()
+    } else {
+        all
     }
 }
 
@@ -325,6 +337,15 @@ mod tests {
         };
         assert_eq!(waiting("Planned").len(), 3);
         assert_eq!(waiting(FORCED), ["topic a: why"]);
+    }
+
+    #[test]
+    fn an_earlier_promotion_does_not_fail_the_cancellation_of_a_later_one() {
+        for (promotion, expected) in [("Planned", vec!["b"]), ("", vec!["a", "b"])] {
+            let topics = vec![topic("a", PROMOTED, "Planned"), topic("b", "Mirroring", promotion)];
+            let status = v1::MirrorStatus { topics, ..Default::default() };
+            assert_eq!(Vec::from_iter(cancellable(&status, BTreeSet::from(["a", "b"]))), expected);
+        }
     }
 
     #[test]
