@@ -1,15 +1,18 @@
 //! Data in the formats of feature level 17 opens whole: the users at the upgrade, the terms of owners, a stored user `admin`, sets
-//! of policies, policies and RabbitMQ's permissions with any regular expression, topics whose batches are not merged, the headers
-//! of ledgers, and the record of a rebuild.
+//! of policies, policies and RabbitMQ's permissions with any regular expression, topics whose batches are not merged, subject name
+//! strategies, [FIFO topics](fifo_topics), and [ledger headers and rebuilds](rebuild).
 //!
 //! The fixture continues that of level 16, because only an upgraded cluster has users from before. It adds the same objects twice.
 //! One set is in the snapshot of the metadata, and the other only in the log after it.
+
+mod fifo_topics;
+mod rebuild;
 
 use std::net::SocketAddr;
 
 use anyhow::Result;
 use serde_json::json;
-use tidemill_e2e::Cluster;
+use tidemill_e2e::{Cluster, security::SecureCluster};
 
 use super::{
     fixture::{self, Fixture, options, options_with},
@@ -22,11 +25,31 @@ use super::{
 const FIXTURE: Fixture = Fixture {
     level: 17,
     prefixes: [IN_SNAPSHOT, "second"],
-    in_snapshot: &["first-reader/", "first-rabbit/", "user:admin/", "fetch.merge.batches"],
+    in_snapshot: &[
+        "first-reader/",
+        "first-rabbit/",
+        "user:admin/",
+        "fetch.merge.batches",
+        "schema.key.strategy",
+        "schema.value.strategy",
+        "first-returning",
+        "restore.settings",
+    ],
     only_in_log: "second-reader",
 };
 const IN_SNAPSHOT: &str = "first";
 const PASSWORD: &str = "not the token";
+/// The bucket is kept in the data directory.
+const BUCKET: &str = "bucket";
+/// The configuration of the topic `@typed`.
+const STRATEGIES: [(&str, &str); 2] =
+    [("schema.key.strategy", "RecordName"), ("schema.value.strategy", "TopicRecordName")];
+
+/// Gives the next start the bucket. The site is fixed, so the bucket's `writer` object fits wherever the directory is.
+fn add_bucket(secure: &mut SecureCluster) {
+    let offload = format!("broker.offload={}", secure.cluster.data().join(BUCKET).display());
+    secure.cluster.options_mut().set.extend([offload, "broker.offload-site=fixture".to_owned()]);
+}
 
 /// The objects of level 16 whose owner was deleted after the upgrade, at the same time as this set was added.
 fn older<'a>(set: &Set<'a>) -> Set<'a> {
@@ -46,7 +69,9 @@ fn check_routes(set: &Set<'_>) -> Result<()> {
 
 #[test]
 fn data_of_feature_level_17_opens_whole() -> Result<()> {
-    let mut secure = FIXTURE.start(with_three_bookies(options()))?;
+    let mut secure = FIXTURE.open(with_three_bookies(options()))?;
+    add_bucket(&mut secure);
+    secure.cluster.up()?;
     for set in FIXTURE.sets(&secure) {
         check_routes(&set)?;
         set.run("exchange publish @-events message")?;
@@ -58,11 +83,16 @@ fn data_of_feature_level_17_opens_whole() -> Result<()> {
         assert_eq!(set.run_as(token.trim(), "queue receive @-q1 --wait 30s -o value", "")?, "message\n");
         assert!(set.run_as(token.trim(), "queue receive @-qx", "").is_err());
         assert_eq!(set.json("topic describe @unmerged")?["config"]["fetch.merge.batches"], "false");
+        let typed = set.json("topic describe @typed")?;
+        for (key, value) in STRATEGIES {
+            assert_eq!(typed["config"][key], value, "{typed}");
+        }
+        fifo_topics::check(&set)?;
+        rebuild::check_chains(&set)?;
     }
     Kafka::login(&secure, "admin", PASSWORD)?;
     let set = Set { secure: &secure, prefix: IN_SNAPSHOT };
-    let status = format!("admin rebuild status --tls-dir {}", secure.cluster.data().join("tls").display());
-    assert_eq!(set.json(&status)?["state"], "complete");
+    rebuild::check(&set)?;
     set.run("user alter admin --deny read:topic:@of-admin")?;
     assert!(routes(&set, "admin --stopped")?.contains(&"queue @of-admin -> topic @dead".to_owned()));
     secure.cluster.kill_all()
@@ -98,6 +128,10 @@ fn record(set: &Set<'_>, management: SocketAddr) -> Result<()> {
     set.run_as(manager.trim(), "queue create @managed --dead-letter @dead", "")?;
     record_rabbitmq(set, management)?;
     set.run("topic create @unmerged --config fetch.merge.batches=false")?;
+    let strategies = STRATEGIES.map(|(key, value)| format!("{key}={value}")).join(",");
+    set.run(&format!("topic create @typed --config {strategies}"))?;
+    fifo_topics::create(set)?;
+    rebuild::record_chains(set)?;
     older(set).run("user delete @team --yes")?;
     check_routes(set)
 }
@@ -110,33 +144,25 @@ fn record_stored_admin(set: &Set<'_>) -> Result<()> {
     set.run(&format!("user alter admin --password-file {}", file.display())).map(drop)
 }
 
-/// Loses the quorum, and restores it from a backup.
-fn record_rebuild(recording: &mut Recording) -> Result<()> {
-    let data = recording.secure.cluster.data();
-    let backup = recording.secure.cluster.root().join("backup").display().to_string();
-    recording
-        .set()
-        .run(&format!("admin metadata export {backup} --tls-dir {}", data.join("tls").display()))?;
-    let cluster = &mut recording.secure.cluster;
-    cluster.stop()?;
-    std::fs::remove_dir_all(data.join("meta-0"))?;
-    cluster.set_args(&["--secure", "--restore-metadata", &backup]);
-    cluster.up()?;
-    cluster.set_args(&["--secure"]);
-    Ok(())
-}
-
 #[test]
 #[ignore = "writes e2e/fixtures/level-17.tar.gz, which must not change once the level is released"]
 fn record_feature_level_17() -> Result<()> {
     let management = tidemill_e2e::free()?;
     let options = snapshot_often(with_three_bookies(options_with([logins::setting(management)])));
-    let mut recording = Recording::new(FIXTURE, level_16::FIXTURE.start(options)?)?;
-    record_rebuild(&mut recording)?;
+    let mut recording = Recording::new(FIXTURE, level_16::FIXTURE.open(options)?)?;
+    std::fs::create_dir(recording.secure.cluster.data().join(BUCKET))?;
+    add_bucket(&mut recording.secure);
+    recording.secure.cluster.up()?;
+    rebuild::record(&mut recording.secure)?;
     record(&recording.set(), management)?;
     record_stored_admin(&recording.set())?;
 
+    // One bookie is stopped at the end.
+    let options = recording.secure.cluster.options_mut();
+    (options.processes, options.restart) = (true, false);
     recording.restart(Cluster::stop)?;
     record(&recording.set(), management)?;
-    recording.finish(&["bookie-1", "bookie-2"])
+    rebuild::record_decisions(&recording.secure)?;
+    fifo_topics::record(&recording.secure)?;
+    recording.finish(&["bookie-1", "bookie-2", BUCKET])
 }

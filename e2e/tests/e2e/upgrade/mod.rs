@@ -7,6 +7,7 @@ mod commands;
 mod data;
 mod features;
 mod fixture;
+mod https;
 mod kafka;
 mod level_10;
 mod level_11;

@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::symlink;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use tidemill_e2e::free;
 
 use super::{data::KEEP_OFFSETS, releases_dir, unpacked::Unpacked};
@@ -31,7 +31,21 @@ fn features_that_wait_for_the_level_are_named_until_it_is_raised() -> Result<()>
         USUAL,
         &[("FeatureLevelTooLow", "broker broker-0"), ("ListenersNotAdvertised", "feature level")],
     )?;
+    cluster.ok("topic create plain")?;
+    let mut changes = Vec::new();
+    for key in ["schema.key.strategy", "schema.value.strategy"] {
+        for command in [format!("topic create {key}"), "topic alter plain".to_owned()] {
+            let change = format!("{command} --config {key}=RecordName");
+            let refused = cluster.attempt(&change, "")?;
+            let names_both = refused.stderr.contains(key) && refused.stderr.contains("need feature level 17");
+            ensure!(refused.code != Some(0) && names_both, "{refused:?}");
+            changes.push(change);
+        }
+    }
 
     cluster.ok("admin feature-level raise --yes")?;
+    for change in &changes {
+        cluster.eventually(change)?;
+    }
     cluster.becomes_healthy()
 }

@@ -1,15 +1,12 @@
 //! Schemas of each type with their fingerprints, references, settings, deletions, imports and grants.
 
-use std::{
-    io::{BufRead, BufReader, Read, Write},
-    net::SocketAddr,
-};
+use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
-use tidemill_e2e::security::tls_stream;
 
 use super::Set;
+use crate::upgrade::https::Request;
 
 const SCHEMAS: [(&str, &str); 3] = [
     ("AVRO", r#"{"type": "enum", "name": "Size", "symbols": ["S"]}"#),
@@ -25,15 +22,7 @@ pub(super) fn setting(registry: SocketAddr) -> String {
 /// Sends a request that must succeed. `@` stands for the prefix of the set.
 fn send(set: &Set<'_>, registry: SocketAddr, line: &str, body: &Value) -> Result<Value> {
     let [line, body] = [line, &body.to_string()].map(|text| text.replace('@', &format!("{}-", set.prefix)));
-    let mut stream = tls_stream(registry, &set.secure.ca_file())?;
-    let headers = format!("Authorization: Bearer {}\r\nContent-Length: {}", set.secure.admin, body.len());
-    write!(stream, "{line} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n\r\n{body}")?;
-    let (mut reader, mut head) = (BufReader::new(stream), String::new());
-    while reader.read_line(&mut head)? > 2 {}
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).context("no length")?;
-    let response: Value = serde_json::from_reader(reader.take(length.parse()?))?;
-    anyhow::ensure!(head.starts_with("HTTP/1.1 200"), "{line}: {response}");
-    Ok(response)
+    Request::send(set.secure, registry, &line, &body)?.json().context(line)
 }
 
 fn with_reference() -> Value {
