@@ -32,5 +32,6 @@ mod server;
 mod share_sessions;
 mod topic_config;
 mod turn_away;
+mod warnings;
 
 pub use server::{DEFAULT_PORT, external_front, front};

@@ -261,6 +261,13 @@ pub(crate) fn annotate(
     }
 }
 
+/// The `min.insync.replicas` that a topic shows.
+pub(crate) fn min_in_sync(config: &TopicConfig) -> u8 {
+    let current = stored_value(config, MIN_IN_SYNC).unwrap_or_default();
+    let text = annotations::read(config, &format!("{ANNOTATED}{MIN_IN_SYNC}"), &current);
+    text.and_then(|text| text.trim().parse::<u8>().ok()).unwrap_or(1)
+}
+
 /// A topic's keys, from its stored configuration and the core's effective values.
 pub(crate) fn describe(stored: &TopicConfig, effective: &HashMap<String, String>) -> BTreeMap<String, Entry> {
     let mut entries = without_annotations(stored, effective);

@@ -113,3 +113,18 @@ def test_a_configuration_that_is_written_back_stays_the_same(cluster, name, kind
     key = {"topic": "max.message.bytes", "group": "share.partition.max.record.locks"}[kind]
     succeed(cluster.admin.alter_configs([ConfigResource(kind, name, everything | {key: "4096"})]))
     assert [changed for changed, entry in described().items() if entry != before[changed]] == [key]
+
+
+def test_replicas_that_the_cluster_cannot_give_cause_a_warning(cluster, name):
+    key, wide = "tidemill.warning", f"{name}-wide"
+    succeed(cluster.admin.create_topics([NewTopic(wide, 1, 7)]))
+    warning = config(cluster, wide)[key]
+    assert "asks for 7 replicas and has 1" in warning
+    # A tool may copy the key to another topic.
+    succeed(cluster.admin.create_topics([NewTopic(name, 1, 1, config={key: warning})]))
+    succeed(alter(cluster, name, key, warning))
+    assert key not in config(cluster, name)
+    succeed(alter(cluster, wide, "min.insync.replicas", "2"))
+    assert "min.insync.replicas is 2, but a write waits for only 1" in config(cluster, wide)[key]
+    succeed(alter(cluster, wide, "min.insync.replicas", "1"))
+    assert config(cluster, wide)[key] == warning

@@ -92,6 +92,12 @@ impl Admin {
         topic_config::effective(config, self.node.config())
     }
 
+    /// The replicas that a topic's new records get. They are fewer than its replication factor if the cluster lacks bookies.
+    #[must_use]
+    pub fn available_replicas(&self, config: &TopicConfig) -> u8 {
+        self.metadata.available_replicas(config.replication)
+    }
+
     /// Validates changes to a topic's configuration without applying them, and returns the configuration that they would give.
     ///
     /// # Errors

@@ -6,6 +6,7 @@ mod internal;
 mod last_topic;
 mod listing;
 mod readers;
+mod replicas;
 mod requests;
 pub(crate) mod streams;
 #[cfg(test)]

@@ -18,6 +18,7 @@ use crate::{
     codes::{self, Refusal},
     names,
     topic_config::{self, Entry},
+    warnings,
 };
 
 /// Kinds of resources.
@@ -47,7 +48,9 @@ const BROKER_DEFAULTS: [(&str, &str); 8] = [
 ];
 
 fn topic_entries(call: &Call, config: &TopicConfig) -> BTreeMap<String, Entry> {
-    topic_config::describe(config, &call.broker.admin().effective_topic_config(config))
+    let mut entries = topic_config::describe(config, &call.broker.admin().effective_topic_config(config));
+    entries.extend(warnings::of(call, config).map(|text| (warnings::KEY.to_owned(), Entry::fixed(text))));
+    entries
 }
 
 async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
@@ -217,7 +220,8 @@ async fn alter_one(
         .iter()
         .filter(|(key, e)| replaces && e.is_set && !e.read_only && !repeated.contains(key.as_str()));
     let mut given: Vec<(String, Option<String>)> = reset.map(|(key, _)| (key.clone(), None)).collect();
-    for change in resource.configs.iter().filter(|change| !repeated.contains(change.name.as_str())) {
+    let has_effect = |key: &str| !repeated.contains(key) && key != warnings::KEY;
+    for change in resource.configs.iter().filter(|change| has_effect(&change.name)) {
         let old = entries.get(&change.name).map_or("", |e| e.value.as_str());
         given.push((change.name.clone(), new_value(change, old)?));
     }
@@ -226,9 +230,10 @@ async fn alter_one(
     let after = admin.validate_topic_changes(current.clone(), &changes)?;
     topic_config::annotate(&mut changes, &given, &after, &admin.effective_topic_config(&after));
     annotations::drop_unsupported(call, &mut changes).await?;
-    admin.validate_topic_changes(current, &changes)?;
+    let after = admin.validate_topic_changes(current.clone(), &changes)?;
     if !validate_only && !changes.is_empty() {
         admin.alter_topic(&call.ctx, &resource.name, None, &changes).await?;
+        warnings::log(call, &resource.name, Some(&current), &after);
     }
     Ok(())
 }

@@ -18,6 +18,7 @@ use crate::{
     call::Call,
     codes::{self, Refusal},
     replicas::{self, Replicas},
+    warnings,
 };
 
 /// Attempts to change a topic that others change at the same time.
@@ -84,7 +85,12 @@ async fn reassign(
         }
         let changes = changes(call, &topic, &brokers, &lists)?;
         match admin.change_placement(&call.ctx, &topic.topic, &changes).await {
-            Ok(()) => return Ok(refused),
+            Ok(()) => {
+                let before = &topic.topic.config;
+                let after = admin.validate_topic_changes(before.clone(), &changes)?;
+                warnings::log(call, &wanted.name, Some(before), &after);
+                return Ok(refused);
+            }
             Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}
             Err(e) if e.code() == ErrorCode::InvalidArgument => return Err(replicas::invalid(e.to_string())),
             Err(e) if e.code() == ErrorCode::FeatureLevelTooLow => {

@@ -14,7 +14,7 @@ use crate::{
     failures::Failed,
     names,
     replicas::{self, Replicas},
-    topic_config,
+    topic_config, warnings,
 };
 
 /// The partition count of a topic that is created without one, as in Kafka.
@@ -130,7 +130,8 @@ async fn definition(call: &Call, topic: NewTopic) -> Result<(u32, HashMap<String
     if assignments.iter().zip(0_i32..).any(|(a, index)| a.index != index) {
         return Err(replicas::invalid("expected one replica list for each partition from 0 on"));
     }
-    let given: Vec<_> = configs.into_iter().map(|c| (c.name, c.value)).collect();
+    let given: Vec<_> =
+        configs.into_iter().filter(|c| c.name != warnings::KEY).map(|c| (c.name, c.value)).collect();
     let defaults = TopicConfig::default();
     let mut config = topic_config::translate(&given, &defaults)?;
     let factor = match u8::try_from(replication_factor) {
@@ -168,6 +169,7 @@ async fn create_one(call: &Call, topic: NewTopic, validate_only: bool) -> Result
     if !validate_only {
         let info = call.broker.admin().create_topic(&call.ctx, &asked, partitions, &config, false).await?;
         created.id = names::topic_uuid(&call.broker, info.topic.id);
+        warnings::log(call, &asked, None, &stored);
     } else if !call.broker.admin().current_topics(&call.ctx, &[name]).await?.is_empty() {
         return Err(Refusal(Code::TOPIC_ALREADY_EXISTS, format!("topic {asked} already exists")));
     } else {
