@@ -11,7 +11,10 @@ use tidemill_broker_core::{
     api::{
         QueueInfo,
         exchanges::{ExchangeDeletion, RoutingDone},
-        policies::{HostAction, HostChange, InvalidPolicy, QueueType, VirtualHostConfig, VirtualHostRecord},
+        policies::{
+            HostAction, HostChange, InvalidPolicy, PROTECTED_TAG, QueueType, VirtualHostConfig,
+            VirtualHostRecord, is_protected,
+        },
     },
 };
 use tidemill_types::ErrorCode;
@@ -28,7 +31,7 @@ use crate::{Topology, VirtualHost};
 
 const PATH: &[&str] = &["vhosts/{vhost}"];
 /// The field that prevents deleting a virtual host with its queues. It is stored as a tag of the same name.
-const PROTECTED: &str = "protected_from_deletion";
+const PROTECTED: &str = PROTECTED_TAG;
 
 pub(super) const ROUTES: &[Route] = &[
     Route::list("ListVhosts", &["vhosts"], |call, _| Box::pin(list(call))),
@@ -40,10 +43,6 @@ pub(super) const ROUTES: &[Route] = &[
 /// RabbitMQ writes the settings of a virtual host at the top or under `metadata`.
 fn setting<'a>(fields: &'a Value, name: &str) -> &'a Value {
     Some(&fields["metadata"][name]).filter(|value| !value.is_null()).unwrap_or(&fields[name])
-}
-
-fn is_protected(config: &VirtualHostConfig) -> bool {
-    config.tags.iter().any(|tag| tag == PROTECTED)
 }
 
 /// Protects `config` from deletion if the `old` settings are.
@@ -211,12 +210,16 @@ async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
         return Err(ApiError::bad_request("vhost '/' cannot be deleted: it has the queues of all protocols"));
     }
     let change = HostChange::new(vhost.name(), HostAction::Delete { with_operator_policies: false });
-    broker.policies().change(ctx, change.clone(), true).await?;
-    if is_protected(&find(call, vhost).await?.config) {
+    let checked = broker.policies().change(ctx, change.clone(), true).await;
+    if checked.as_ref().is_err_and(|error| error.code() == ErrorCode::WrongState)
+        && is_protected(&find(call, vhost).await?.config)
+    {
         let reason =
             format!("vhost '{}' is protected from deletion: first set {PROTECTED} to false", vhost.name());
         return Err(ApiError::new(StatusCode::PRECONDITION_FAILED, reason));
     }
+    checked?;
+    find(call, vhost).await?;
     let mut exchanges = broker.exchanges().list_exchanges(ctx).await?;
     exchanges.retain(|x| x.record.name.as_str().starts_with(vhost.prefix()));
     if let Some((name, claim)) =

@@ -3,7 +3,10 @@
 use serde_json::{Value, json};
 use tidemill_amqp_wire::{Table, methods::*};
 use tidemill_broker::BrokerConfig;
-use tidemill_types::{Replication, TopicName};
+use tidemill_types::{
+    ErrorCode, Replication, TopicName,
+    policy::{HostAction, HostChange},
+};
 use tokio::runtime::Runtime;
 
 use crate::{
@@ -70,12 +73,16 @@ fn a_dead_letter_without_a_route_waits_for_one_only_with_at_least_once() {
 }
 
 #[test]
-fn a_new_queue_gets_the_replicas_that_it_asks_for_as_far_as_there_are_bookies() {
+fn a_queue_gets_the_replicas_that_it_asks_for_as_far_as_there_are_bookies() {
     let mut cluster = Cluster::start(Runtime::new().unwrap());
     cluster.add_bookies(3);
     let node = cluster.broker_with(BrokerConfig { max_copies: None, ..cluster.config("a") });
     let mut client = node.connect();
     client.ok(queue_with("earlier", quorum()));
+    client.fill("earlier", &["kept"]);
+    client.ok(queue("mirrored"));
+    let policy = json!({ "pattern": "^mirrored$", "definition": { "ha-mode": "exactly", "ha-params": 4 } });
+    assert_eq!(send(&node, "PUT /api/policies/%2F/mirrors", &policy), 201);
     let policy = json!({ "pattern": "^(earlier|later)$", "definition": { "target-group-size": 4 } });
     assert_eq!(send(&node, "PUT /api/policies/%2F/wide", &policy), 201);
     let stream = Table::default().with("x-queue-type", "stream").with("x-initial-cluster-size", 4_i32);
@@ -93,12 +100,13 @@ fn a_new_queue_gets_the_replicas_that_it_asks_for_as_far_as_there_are_bookies() 
         let Replication { copies, ack_quorum } = topics[0].0.config.replication;
         (copies, ack_quorum)
     };
-    assert_eq!(["earlier", "one"].map(replication), [(3, 2); 2]);
-    assert_eq!(["later", "five", "stream"].map(replication), [(4, 3); 3]);
+    assert_eq!(["mirrored", "one"].map(replication), [(3, 2); 2]);
+    assert_eq!(["earlier", "later", "five", "stream"].map(replication), [(4, 3); 4]);
+    assert_eq!(client.drain("earlier"), "kept");
     client.fill("five", &["a"]);
     assert_eq!(client.drain("five"), "a");
-    assert_eq!(["later", "one", "stream"].map(|name| warnings(&node, name)), ["null"; 3]);
-    assert!(warnings(&node, "earlier").contains("asks for 4 replicas and has 3"));
+    assert_eq!(["earlier", "later", "one", "stream"].map(|name| warnings(&node, name)), ["null"; 4]);
+    assert!(warnings(&node, "mirrored").contains("asks for 4 replicas and has 3"));
     assert!(warnings(&node, "five").contains("asks for 5 replicas and has 4"));
 
     client.ok(QueueDeclare { durable: false, auto_delete: true, ..queue_with("memory", quorum()) });
@@ -107,7 +115,7 @@ fn a_new_queue_gets_the_replicas_that_it_asks_for_as_far_as_there_are_bookies() 
 
 #[test]
 fn a_protected_virtual_host_is_deleted_only_after_a_request_lifts_the_protection() {
-    let (_cluster, node) = start();
+    let (cluster, node) = start();
     let file = json!({
         "vhosts": [{ "name": "bank", "metadata": { "tags": ["eu"], "protected_from_deletion": true } }],
         "queues": [{ "vhost": "bank", "name": "payments" }],
@@ -118,6 +126,10 @@ fn a_protected_virtual_host_is_deleted_only_after_a_request_lifts_the_protection
     import(&node, "/api/definitions", &json!({ "vhosts": [{ "name": "bank" }] }));
     assert_eq!(send(&node, "PUT /api/vhosts/bank", &json!({ "description": "new" })), 204);
     assert_eq!(request(&node, "DELETE /api/vhosts/bank", GUEST, "").0, 412);
+    // This is what `tidemill vhost delete` does.
+    let deletion = HostChange::new("bank", HostAction::Delete { with_operator_policies: false });
+    let refusal = cluster.run(node.core.policies().change(&node.ctx, deletion, false)).unwrap_err();
+    assert_eq!(refusal.code(), ErrorCode::WrongState, "{refusal}");
     assert_eq!(get(&node, "/api/queues/bank/payments")["name"], "payments");
     assert_eq!(get(&node, "/api/definitions/bank")["metadata"]["protected_from_deletion"], true);
 

@@ -10,6 +10,15 @@ pub use tidemill_types::policy::{
 
 use crate::error::RequestError;
 
+/// The tag of a virtual host that no request may delete. It has the name of RabbitMQ's field.
+pub const PROTECTED_TAG: &str = "protected_from_deletion";
+
+/// Whether a virtual host has the [`PROTECTED_TAG`].
+#[must_use]
+pub fn is_protected(config: &VirtualHostConfig) -> bool {
+    config.tags.iter().any(|tag| tag == PROTECTED_TAG)
+}
+
 /// How new policies would let an existing queue or stream lose more messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyEffect {

@@ -71,6 +71,7 @@ impl Policies {
     async fn apply_each<'a>(&'a self, ctx: &'a RequestContext, names: &'a [GroupName]) -> Vec<Failure<'a>> {
         let streams = failures(names, &|name| self.queues.streams().apply_policies(ctx, name)).await;
         let mut all = failures(names, &|name| self.queues.configs().apply_policies(ctx, name)).await;
+        all.extend(failures(names, &|name| self.queues.configs().apply_target_size(ctx, name)).await);
         all.extend(streams);
         all
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use tidemill_routing::policy::{VirtualHosts, changed_host, host_prefix};
 use tidemill_types::{
-    GroupName,
+    ErrorCode, GroupName,
     meta::{RoutingChange, RoutingDone},
     policy::POLICIES_LEVEL,
     user::ResourceKind,
@@ -22,7 +22,10 @@ use tidemill_types::{
 pub(crate) use self::follow::run;
 use crate::{
     access::{Permission, RequestContext, Resource, Work, permits, require_caller},
-    api::policies::{HostAction, HostChange, Pattern, Policy, PolicyRecord, QueueType, VirtualHostRecord},
+    api::policies::{
+        HostAction, HostChange, PROTECTED_TAG, Pattern, Policy, PolicyRecord, QueueType, VirtualHostRecord,
+        is_protected,
+    },
     error::RequestError,
     exchanges::Exchanges,
     metadata::Metadata,
@@ -61,6 +64,16 @@ fn touched_by(hosts: &VirtualHosts, change: &HostChange) -> VirtualHosts {
     let mut touched = VirtualHosts::default();
     touched.set(&change.host, Some(Arc::new(record)));
     touched
+}
+
+/// Refuses to delete a protected virtual host. A manifest is exempt, because it deletes only what it has declared itself.
+fn check_protection(hosts: &VirtualHosts, action: &str, change: &HostChange) -> Result<(), RequestError> {
+    let is_deletion = matches!(change.action, HostAction::Delete { .. }) && change.managed_by.is_none();
+    if is_deletion && hosts.get(&change.host).is_some_and(|host| is_protected(&host.config)) {
+        let why = format!("{action}: it is protected from deletion; first remove its tag {PROTECTED_TAG}");
+        return Err(RequestError::new(ErrorCode::WrongState, why));
+    }
+    Ok(())
 }
 
 /// Checks the fields of a change, and the caller's grants.
@@ -129,8 +142,9 @@ impl Policies {
     /// it would do. The caller becomes the owner of a policy that it sets, unless it repeats one that works.
     ///
     /// # Errors
-    /// An invalid field, a length limit that would drop messages, `FEATURE_LEVEL_TOO_LOW`, or `TOPIC_CLAIMED` if a manifest manages
-    /// the object. If the change is stored despite `OUTCOME_UNKNOWN`, the brokers complete it.
+    /// An invalid field, a length limit that would drop messages, `FEATURE_LEVEL_TOO_LOW`, `WRONG_STATE` for a protected virtual
+    /// host, or `TOPIC_CLAIMED` if a manifest manages the object. If the change is stored despite `OUTCOME_UNKNOWN`, the brokers
+    /// complete it.
     pub fn change<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -185,6 +199,7 @@ impl Policies {
         let mut hosts = self.queues.catalog().virtual_hosts();
         let changed = changed_host(hosts.get(&change.host).map(AsRef::as_ref), change);
         let (record, _) = changed.map_err(|rejection| RequestError::rejected(action, &rejection))?;
+        check_protection(&hosts, action, change)?;
         let touched = touched_by(&hosts, change);
         hosts.set(&change.host, record.map(Arc::new));
         let (names, system) = (self.affected(&host_prefix(&change.host), &touched), &ctx.elevated());

@@ -22,7 +22,9 @@ const STRATEGY: &str = "dead-letter-strategy";
 /// The arguments and policy keys that ask for a number of replicas. They take effect when a queue or stream is created.
 const REPLICA_ARGUMENTS: [&str; 3] =
     ["x-quorum-initial-group-size", "x-quorum-target-group-size", "x-initial-cluster-size"];
-const REPLICA_KEYS: [&str; 2] = ["target-group-size", "initial-cluster-size"];
+const REPLICA_KEYS: [&str; 2] = [TARGET_SIZE, "initial-cluster-size"];
+/// The policy key that also raises the replicas of existing queues.
+const TARGET_SIZE: &str = "target-group-size";
 /// The number of mirrors of a classic queue. RabbitMQ 4 ignores it too, so it only causes a warning.
 const MIRRORS: &str = "ha-params";
 
@@ -59,7 +61,16 @@ fn raised_replication(requested: u64, bookies: usize) -> Option<Replication> {
     (copies > Replication::default().copies).then_some(Replication { copies, ack_quorum: copies / 2 + 1 })
 }
 
+fn topic_keys(Replication { copies, ack_quorum }: Replication) -> Vec<(String, String)> {
+    vec![("copies".to_owned(), copies.to_string()), ("ackQuorum".to_owned(), ack_quorum.to_string())]
+}
+
 impl Catalog {
+    fn writable_bookies(&self) -> usize {
+        let table = self.metadata.mirror().table();
+        table.members_of(MemberRole::Bookie).filter(|bookie| bookie.state == BookieState::Rw).count()
+    }
+
     /// Whether a dead letter that its exchange routes nowhere stays in the queue instead of being dropped.
     pub(in crate::queues) fn keeps_dead_letters(&self, queue: &Definition) -> bool {
         let (hosts, name, settings) = (self.virtual_hosts(), queue.name(), &queue.record.config.settings);
@@ -78,12 +89,29 @@ impl Catalog {
     ) -> Vec<(String, String)> {
         let definition = resolve(&self.virtual_hosts(), name, settings).applied().definition;
         let requested = requested_replicas(settings, &definition);
-        let table = self.metadata.mirror().table();
-        let bookies = table.members_of(MemberRole::Bookie).filter(|bookie| bookie.state == BookieState::Rw);
-        let Some(Replication { copies, ack_quorum }) = raised_replication(requested, bookies.count()) else {
-            return Vec::new();
-        };
-        vec![("copies".to_owned(), copies.to_string()), ("ackQuorum".to_owned(), ack_quorum.to_string())]
+        raised_replication(requested, self.writable_bookies()).map(topic_keys).unwrap_or_default()
+    }
+
+    /// The keys that raise the topic of the stored queue `name` to the target size of its policies. There are none if it has that
+    /// size, or a manifest manages it.
+    pub(in crate::queues) fn target_config(&self, name: &GroupName) -> Vec<(String, String)> {
+        self.target_replication(name).map(topic_keys).unwrap_or_default()
+    }
+
+    fn target_replication(&self, name: &GroupName) -> Option<Replication> {
+        // Most clusters have no bookies to spare, and need not match the policies again.
+        let bookies =
+            Some(self.writable_bookies()).filter(|n| *n > usize::from(Replication::default().copies))?;
+        let queue = self.stored_definition(name).ok()?;
+        let definition =
+            resolve(&self.virtual_hosts(), name, &queue.record.config.settings).applied().definition;
+        let target =
+            self.node.config().clamp(raised_replication(definition.parse::<u64>(TARGET_SIZE)?, bookies)?);
+        let (id, table) = (queue.topics.first()?.id, self.metadata.mirror().table());
+        let current = table.topic(id)?.config.replication;
+        let is_claimed = table.topic_control(id).is_some_and(|control| control.claim.is_some());
+        let raised = Replication { ack_quorum: target.ack_quorum.max(current.ack_quorum), ..target };
+        (target.copies > current.copies && !is_claimed).then_some(raised)
     }
 
     /// One sentence for each protection that a queue or stream has asked for and does not have.
@@ -103,7 +131,7 @@ impl Catalog {
         let requested = requested_replicas(settings, definition).max(definition.parse(MIRRORS).unwrap_or(0));
         let replicas = queue.topics.first().and_then(|topic| {
             let asked = self.metadata.mirror().table().topic(topic.id)?.config.replication;
-            Some(self.node.config().clamp(asked).copies)
+            Some(self.metadata.available_replicas(asked))
         });
         if let Some(replicas) = replicas.filter(|replicas| u64::from(*replicas) < requested) {
             warnings.push(format!(

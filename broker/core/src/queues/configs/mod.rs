@@ -4,6 +4,7 @@ pub(super) mod change;
 pub(super) mod checks;
 mod groups;
 mod policies;
+mod replicas;
 mod take_over;
 
 use std::sync::Arc;
