@@ -105,10 +105,12 @@ impl PartitionMover<'_> {
     /// Notes an error for the next retry, and for the health check if it lasts.
     pub(super) fn report(&self, error: &RequestError) {
         self.failures.note(error);
-        if is_refusal(error) {
-            self.mover.stuck_moves.note(&self.activity.name, self.activity.queue_id, error);
+        let (name, id) = (&self.activity.name, self.activity.queue_id);
+        // A dead letter can wait for days, and is retried at every change of the metadata.
+        if is_refusal(error) && self.mover.stuck_moves.note(name, id, error) {
+            tracing::warn!(queue = %name, %error, "cannot move messages; they stay in the queue");
         } else {
-            tracing::debug!(queue = %self.activity.name, %error, "cannot move messages; retrying");
+            tracing::debug!(queue = %name, %error, "cannot move messages; retrying");
         }
     }
 

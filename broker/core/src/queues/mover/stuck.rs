@@ -17,8 +17,10 @@ const VALIDITY: Duration = Duration::from_secs(25);
 pub(super) struct StuckMoves(Mutex<BTreeMap<GroupName, (u64, RequestError, Instant)>>);
 
 impl StuckMoves {
-    pub(super) fn note(&self, name: &GroupName, queue_id: u64, error: &RequestError) {
-        self.0.lock().insert(name.clone(), (queue_id, error.clone(), Instant::now()));
+    /// Returns whether that is new: the queue was not stuck until now.
+    pub(super) fn note(&self, name: &GroupName, queue_id: u64, error: &RequestError) -> bool {
+        let earlier = self.0.lock().insert(name.clone(), (queue_id, error.clone(), Instant::now()));
+        earlier.is_none_or(|(id, _, seen)| id != queue_id || seen.elapsed() >= VALIDITY)
     }
 
     pub(super) fn clear(&self, name: &GroupName) {
@@ -39,5 +41,21 @@ impl Mover {
         let mut all = self.stuck_moves.current();
         all.retain(|(name, id, _)| self.catalog.definition(name).is_ok_and(|queue| queue.options.id == *id));
         all.into_iter().map(|(name, _, error)| (name, error)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::ErrorCode;
+
+    use super::*;
+
+    #[test]
+    fn a_queue_is_newly_stuck_only_once_until_its_messages_move() {
+        let (stuck, name) = (StuckMoves::default(), GroupName::new("q").unwrap());
+        let error = RequestError::new(ErrorCode::UnknownTopic, "no destination");
+        assert_eq!([1, 1, 2, 2].map(|id| stuck.note(&name, id, &error)), [true, false, true, false]);
+        stuck.clear(&name);
+        assert!(stuck.note(&name, 2, &error));
     }
 }

@@ -43,23 +43,17 @@ impl Mover {
         let (failures, mut retry_at) = (Failures::default(), None);
         let mut pass = self.pass(activity, queue, &failures, true).await;
         loop {
-            let refusal = failures.refusal();
-            activity.moves_blocked.send_replace(refusal.is_some());
+            let is_blocked = failures.refusal().is_some();
+            activity.moves_blocked.send_replace(is_blocked);
             if failures.has_transient() {
                 return tokio::time::sleep(RETRY_DELAY).await;
             }
-            let continues = match refusal {
-                Some(error) => {
-                    if retry_at.is_none() {
-                        tracing::warn!(queue = %activity.name, %error, "cannot move messages; they stay in the queue");
-                    }
-                    let retry_at = *retry_at.get_or_insert_with(|| Deadline::within(BLOCKED_DELAY));
-                    !retry_at.passed() && self.wait_for_others(activity, queue, &pass, retry_at).await
-                }
-                None => {
-                    self.stuck_moves.clear(&activity.name);
-                    pass.has_more
-                }
+            let continues = if is_blocked {
+                let retry_at = *retry_at.get_or_insert_with(|| Deadline::within(BLOCKED_DELAY));
+                !retry_at.passed() && self.wait_for_others(activity, queue, &pass, retry_at).await
+            } else {
+                self.stuck_moves.clear(&activity.name);
+                pass.has_more
             };
             if !continues || self.catalog.is_replaced(queue) {
                 return;
