@@ -36,7 +36,8 @@ def test_a_client_can_ask_for_json(cluster, create, topic, headers, asking):
     assert message["Attributes"] == [{"Name": "ApproximateReceiveCount", "Value": "1"}]
     assert result("DeleteMessage", ReceiptHandle=message["ReceiptHandle"]) is None
     assert result("ListQueues", QueueNamePrefix=queue.name) == {"queueUrls": [queue.url], "NextToken": None}
-    assert result("GetTopicAttributes", Version="2010-03-31", TopicArn=topic)["Attributes"]["TopicArn"] == topic
+    attributes = result("GetTopicAttributes", Version="2010-03-31", TopicArn=topic)["Attributes"]
+    assert (attributes["TopicArn"], attributes["SubscriptionsConfirmed"]) == (topic, "0")
 
     status, _, text = post(cluster, headers, Action="GetQueueUrl", QueueName="missing", **asking)
     error = json.loads(text)["Error"]

@@ -144,7 +144,7 @@ pub(super) async fn get_attributes(call: &Call, params: &mut Params) -> Result<V
     let mut all = Value::Object(attributes::of_topic(&record.config.settings));
     all["TopicArn"] = call.endpoint.topic_arn(record.name.as_str()).into();
     all["Owner"] = ACCOUNT.into();
-    all["SubscriptionsConfirmed"] = bindings.into();
+    all["SubscriptionsConfirmed"] = bindings.to_string().into();
     all["SubscriptionsPending"] = "0".into();
     all["SubscriptionsDeleted"] = "0".into();
     if let Some((name, text)) = warnings::attribute(&unenforced::warnings(&record.config.settings)) {
