@@ -175,7 +175,14 @@ run_console() {
     fi
     rm -rf "$build/console/assets"
     cp -r broker/console/assets broker/console/tests/*.js "$build/console/"
-    (cd "$build/console" && node_modules/.bin/eslint . && TIDEMILL_BIN=$tidemill node --test console.test.js)
+    # Chromium aborts its requests, even to loopback, whenever a network interface changes. Other steps create and delete
+    # interfaces, and a user who may do that can also give the browser a network of its own.
+    local isolated=()
+    if unshare --net ip link set lo up 2>/dev/null; then
+        isolated=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
+    fi
+    (cd "$build/console" && node_modules/.bin/eslint . &&
+        TIDEMILL_BIN=$tidemill ${isolated[@]+"${isolated[@]}"} node --test console.test.js)
 }
 
 run_docs() {

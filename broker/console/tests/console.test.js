@@ -98,6 +98,16 @@ test("empty pages and errors say what to do", async () => {
   await see("does not exist");
 });
 
+test("a page whose script did not arrive says what to do", async () => {
+  await page.route("**/assets/topics.js", (route) => route.abort());
+  await page.goto(`${cluster.url}topics`);
+  await see("reload it");
+  await page.unrouteAll({ behavior: "wait" });
+  await page.reload();
+  await page.getByRole("heading", { name: "Topics" }).waitFor();
+  assert.equal(await page.getByText("reload it").count(), 0);
+});
+
 test("a backlog leads to a dead letter, its error, and a redrive", async () => {
   cli(["queue", "create", "jobs", "--max-deliveries=2", "--dead-letter=jobs-dead"]);
   cli(["queue", "send", "jobs", '{"image":"broken.png"}']);
