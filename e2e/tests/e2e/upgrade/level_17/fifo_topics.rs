@@ -12,6 +12,8 @@ use crate::upgrade::{data, https::Request, set::Set, wait_until};
 
 const TOPIC: &str = "arn:aws:sns:us-east-1:000000000000";
 const QUEUE: &str = "arn:aws:sqs:us-east-1:000000000000";
+/// The queues that need every bookie.
+const HELD: [&str; 2] = ["@waiting", "@diverted"];
 
 /// Starts an action of SNS. `@` stands for the prefix of the set.
 fn send(set: &Set<'_>, action: &str) -> Result<Request> {
@@ -59,25 +61,39 @@ pub(super) fn check(set: &Set<'_>) -> Result<()> {
     }
     let messages = delivered(set, "@returning")?;
     assert!(matches!(&messages[..], [only] if only.text == "new"), "{messages:?}");
+
+    // The queue takes messages again, so only the journal tells that the old one belongs to its dead-letter queue.
+    let messages = delivered(set, "@refusing")?;
+    assert!(matches!(&messages[..], [only] if only.text == "new"), "{messages:?}");
+    let diverted: Value = serde_json::from_str(&set.run("consume @diverted --until-end")?)?;
+    assert_eq!(diverted["Message"], "old");
     Ok(())
 }
 
-/// The queue `@waiting` needs every bookie.
 pub(super) fn create(set: &Set<'_>) -> Result<()> {
     set.create("@delivered", " --fifo")?;
-    set.run("topic create @waiting --retention unlimited --config ackQuorum=3")?;
-    set.run("queue create @waiting --topic @waiting")?;
+    set.create("@refusing", "")?;
+    for queue in HELD {
+        set.run(&format!("topic create {queue} --retention unlimited --config ackQuorum=3"))?;
+        set.run(&format!("queue create {queue} --topic {queue}"))?;
+    }
     set.run("queue create @returning")?;
     for topic in ["@delivered", "@waiting", "@filler"] {
         let fifo = "Attributes.entry.1.key=FifoTopic&Attributes.entry.1.value=true";
         send(set, &format!("CreateTopic&Name={topic}.fifo&{fifo}"))?.json()?;
     }
-    for (topic, queue) in
-        [("@delivered", "@delivered"), ("@delivered", "@returning"), ("@waiting", "@waiting")]
-    {
-        send(set, &format!("Subscribe&TopicArn={TOPIC}:{topic}.fifo&Protocol=sqs&Endpoint={QUEUE}:{queue}"))?
-            .json()?;
+    let policy = format!(r#"{{"deadLetterTargetArn":"{QUEUE}:@diverted"}}"#);
+    let redrive = format!("&Attributes.entry.1.key=RedrivePolicy&Attributes.entry.1.value={policy}");
+    for (topic, queue, attributes) in [
+        ("@delivered", "@delivered", ""),
+        ("@delivered", "@returning", ""),
+        ("@waiting", "@waiting", ""),
+        ("@waiting", "@refusing", redrive.as_str()),
+    ] {
+        let ends = format!("TopicArn={TOPIC}:{topic}.fifo&Protocol=sqs&Endpoint={QUEUE}:{queue}");
+        send(set, &format!("Subscribe&{ends}{attributes}"))?.json()?;
     }
+    set.run("topic alter @refusing --config read.only=true")?;
     set.run("queue delete @returning --yes").map(drop)
 }
 
@@ -107,14 +123,17 @@ pub(super) fn record(secure: &SecureCluster) -> Result<()> {
         publish(&set, "@delivered", "old", "old")?.json()?;
         let (start, end) = journal_range(&set)?;
         let _unanswered = publish(&set, "@waiting", "old", "old")?;
-        wait_until("the message in the journal", || Ok(journal_range(&set)?.1 > end))?;
+        wait_until("the message and its diversion in the journal", || Ok(journal_range(&set)?.1 >= end + 2))?;
+        set.run("topic alter @refusing --config read.only=false")?;
         ensure!(journal_range(&set)?.0 == start, "a snapshot has replaced the records");
         if set.prefix == IN_SNAPSHOT {
             force_snapshot(&set)?;
         }
-        let partition = set.json("admin partition describe @waiting 0")?;
-        let has_none = partition["chain"].as_array().is_some_and(Vec::is_empty);
-        ensure!(has_none, "the queue may have the message; record again: {partition}");
+        for queue in HELD {
+            let partition = set.json(&format!("admin partition describe {queue} 0"))?;
+            let has_none = partition["chain"].as_array().is_some_and(Vec::is_empty);
+            ensure!(has_none, "the queue may have the message; record again: {partition}");
+        }
     }
     Ok(())
 }
