@@ -1,12 +1,13 @@
 //! Data in the formats of feature level 17 opens whole: the users at the upgrade, the terms of owners, a stored user `admin`, sets
 //! of policies, policies and RabbitMQ's permissions with any regular expression, topics whose batches are not merged, subject name
-//! strategies, [FIFO topics](fifo_topics), and [ledger headers and rebuilds](rebuild).
+//! strategies, Protobuf editions, FIFO topics, ledger headers and rebuilds.
 //!
 //! The fixture continues that of level 16, because only an upgraded cluster has users from before. It adds the same objects twice.
 //! One set is in the snapshot of the metadata, and the other only in the log after it.
 
 mod fifo_topics;
 mod rebuild;
+mod schemas;
 
 use std::net::SocketAddr;
 
@@ -41,9 +42,6 @@ const IN_SNAPSHOT: &str = "first";
 const PASSWORD: &str = "not the token";
 /// The bucket is kept in the data directory.
 const BUCKET: &str = "bucket";
-/// The configuration of the topic `@typed`.
-const STRATEGIES: [(&str, &str); 2] =
-    [("schema.key.strategy", "RecordName"), ("schema.value.strategy", "TopicRecordName")];
 
 /// Gives the next start the bucket. The site is fixed, so the bucket's `writer` object fits wherever the directory is.
 fn add_bucket(secure: &mut SecureCluster) {
@@ -83,10 +81,7 @@ fn data_of_feature_level_17_opens_whole() -> Result<()> {
         assert_eq!(set.run_as(token.trim(), "queue receive @-q1 --wait 30s -o value", "")?, "message\n");
         assert!(set.run_as(token.trim(), "queue receive @-qx", "").is_err());
         assert_eq!(set.json("topic describe @unmerged")?["config"]["fetch.merge.batches"], "false");
-        let typed = set.json("topic describe @typed")?;
-        for (key, value) in STRATEGIES {
-            assert_eq!(typed["config"][key], value, "{typed}");
-        }
+        schemas::check(&set)?;
         fifo_topics::check(&set)?;
         rebuild::check_chains(&set)?;
     }
@@ -128,8 +123,7 @@ fn record(set: &Set<'_>, management: SocketAddr) -> Result<()> {
     set.run_as(manager.trim(), "queue create @managed --dead-letter @dead", "")?;
     record_rabbitmq(set, management)?;
     set.run("topic create @unmerged --config fetch.merge.batches=false")?;
-    let strategies = STRATEGIES.map(|(key, value)| format!("{key}={value}")).join(",");
-    set.run(&format!("topic create @typed --config {strategies}"))?;
+    schemas::create(set)?;
     fifo_topics::create(set)?;
     rebuild::record_chains(set)?;
     older(set).run("user delete @team --yes")?;
