@@ -233,7 +233,7 @@ impl StateMachine for FifoMachine {
                     self.journal.mark_durable(entry.sequence);
                     match self.deliveries.get(&entry.topic) {
                         Some(inbox) => {
-                            self.send(inbox, Pending { entry: entry.clone(), diverted: BTreeSet::new() })
+                            self.send(inbox, Pending { entry: entry.clone(), diverted: BTreeSet::new() });
                         }
                         None => self.start_delivery(&entry.topic),
                     }

@@ -89,7 +89,7 @@ impl Lanes {
             match is_stored {
                 Ok(true) => results[index] = Ok(true),
                 Err(error) if !is_missing(&error) && !is_refusal(&error, true) => {
-                    results[index] = postponed(&error)
+                    results[index] = postponed(&error);
                 }
                 Ok(false) | Err(_) => {
                     indexes.push(index);
