@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Result, ensure};
+use serde_json::Value;
 use tidemill_e2e::{Options, security::SecureCluster};
 
 use super::{archive, data, set::Set};
@@ -57,7 +58,7 @@ impl Fixture {
         archive::unpack(&File::open(self.path())?, folder)
     }
 
-    /// A stopped cluster with the fixture's data, and with new certificates.
+    /// A stopped cluster with the fixture's data, and with new certificates and ports.
     pub(super) fn open(self, options: Options) -> Result<SecureCluster> {
         let bookies = (0..options.bookies).map(|n| format!("bookie-{n}"));
         let mut secure = SecureCluster::start(options)?;
@@ -66,7 +67,13 @@ impl Fixture {
         for member in bookies.chain(["meta-0".to_owned()]) {
             fs::remove_dir_all(data.join(member))?;
         }
+        // Tests that run at the same time can have the same recorded ports, so each keeps those that it has just chosen.
+        let layout = data.join("up.json");
+        let mut own: Value = serde_json::from_slice(&fs::read(&layout)?)?;
         self.unpack(&data)?;
+        let mut recorded: Value = serde_json::from_slice(&fs::read(&layout)?)?;
+        recorded["ports"] = own["ports"].take();
+        fs::write(&layout, recorded.to_string())?;
         self.check_snapshot(&data)?;
         Ok(secure)
     }
