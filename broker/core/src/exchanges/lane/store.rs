@@ -82,6 +82,24 @@ impl Lanes {
         }
     }
 
+    /// Whether the copy comes from a FIFO topic, and its subscription or its topic has been deleted.
+    fn is_released(&self, copy: &Waiting) -> bool {
+        copy.message.owed.is_some() && !self.is_owed(copy)
+    }
+
+    /// Finishes the released copies that wait for a failing destination. Otherwise each batch would wait for its own timeout.
+    fn finish_released(&self, destination: &Destination) {
+        let mut finished = Vec::new();
+        if let Some(lane) = self.waiting.lock().get_mut(destination) {
+            lane.retain(|copy| {
+                let is_released = self.is_released(copy);
+                finished.extend(is_released.then_some((copy.message.sequence, Ok(false))));
+                !is_released
+            });
+        }
+        self.progress.finish(finished);
+    }
+
     /// Reports a result for every copy of the batch, or passes the copy to another lane.
     pub(super) async fn store(self: &Arc<Self>, destination: &Destination, mut batch: Vec<Waiting>) {
         let (mut blocked, mut has_refreshed) = (None, false);
@@ -111,7 +129,7 @@ impl Lanes {
             }
             let (mut finished, mut again, mut is_stale) =
                 (Vec::with_capacity(batch.len()), Vec::new(), false);
-            let (mut dropped, mut has_skipped) = (None, false);
+            let (mut dropped, mut has_skipped, mut has_released) = (None, false, false);
             for (copy, result) in batch.into_iter().zip(results) {
                 let error = match result {
                     Err(error) => error,
@@ -140,9 +158,8 @@ impl Lanes {
                         dropped.get_or_insert((0, error)).0 += 1;
                     }
                     finished.push((copy.message.sequence, Ok(false)));
-                } else if copy.message.owed.is_some() && !self.is_owed(&copy) {
-                    // Its subscription or its topic has been deleted.
-                    has_skipped = true;
+                } else if self.is_released(&copy) {
+                    (has_skipped, has_released) = (true, true);
                     finished.push((copy.message.sequence, Ok(false)));
                 } else if follows_retry || self.waits(destination, &copy, &error) {
                     if error.code() == ErrorCode::DiskFull || start.elapsed() >= BLOCKED_AFTER {
@@ -174,6 +191,9 @@ impl Lanes {
                 self.failed.lock().insert(destination.clone());
             }
             self.progress.finish(finished);
+            if has_released {
+                self.finish_released(destination);
+            }
             if again.is_empty() {
                 return;
             }
