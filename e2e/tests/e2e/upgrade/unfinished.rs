@@ -49,3 +49,22 @@ fn features_that_wait_for_the_level_are_named_until_it_is_raised() -> Result<()>
     }
     cluster.becomes_healthy()
 }
+
+#[test]
+fn a_protobuf_edition_is_registered_only_at_level_17() -> Result<()> {
+    // This release has schemas, and they need no bookie.
+    let release = Unpacked::new(&releases_dir().join("b9d16b2e"))?;
+    let mut cluster = Members::new()?;
+    symlink(release.path("data").join("meta-0"), cluster.path("meta-0"))?;
+    cluster.start(&["meta-0"], &[])?;
+    cluster.ok(&format!("admin metadata readdress --meta {}", cluster.quorum()))?;
+    cluster.start(&["broker-0"], &[])?;
+    let file = cluster.path("edition.proto");
+    std::fs::write(&file, r#"edition = "2023"; message A { int32 a = 1; }"#)?;
+    let register = format!("schema register edition-value {}", file.display());
+    let refused = cluster.attempt(&register, "")?;
+    ensure!(refused.stderr.contains("Protobuf editions need feature level 17"), "{refused:?}");
+
+    cluster.ok("admin feature-level raise --yes")?;
+    cluster.eventually(&register).map(drop)
+}
