@@ -26,7 +26,9 @@ def run_verifiable_clients(cluster, folder, until):
             member = ["--group-id", protocol, "--group-protocol", protocol, "--verbose"]
             command = kafka(f"{TOOLS}.VerifiableConsumer", *common, *member)
             consumers[protocol] = stack.enter_context(background(folder / protocol, command))
-        command = kafka(f"{TOOLS}.VerifiableProducer", *common, "--throughput", 50, "--command-config", config)
+        # Without keys, the producer can leave a partition empty, and the groups then commit no offset for it.
+        load = ["--throughput", 50, "--repeating-keys", 30]
+        command = kafka(f"{TOOLS}.VerifiableProducer", *common, *load, "--command-config", config)
         producer = stack.enter_context(background(folder / "producer", command))
         for consumer in consumers.values():
             consumer.wait_until("records", lambda c=consumer: verifiable.count(c, "record_data") >= 200)
