@@ -14,6 +14,9 @@ use crate::kills::STALL;
 use crate::volumes::{noted, replace};
 
 const LIMIT: Duration = Duration::from_secs(300);
+/// What producers may wait for a broken node. If it had a broker and the quorum's leader, the partitions move only after an
+/// election (2 seconds) and the end of the broker's session (3 seconds).
+const BROKEN_NODE_STALL: Duration = STALL.saturating_add(Duration::from_secs(2 + 3));
 
 #[test]
 #[ignore = "minutes: cargo xtask e2e --full"]
@@ -136,7 +139,7 @@ fn broken(namespace: &Namespace, node: &str, bookie: &str, load: Load) -> Result
         "{node} killed with its kubelet, pods and the disk of {bookie}: {says}; declared lost and retired; 2 000 records from before and \
          2 000 from after are there; {carried}"
     ))?;
-    goal("the slowest acknowledgement while a node breaks", carried.slowest, STALL)
+    goal("the slowest acknowledgement while a node breaks", carried.slowest, BROKEN_NODE_STALL)
 }
 
 pub(super) fn node_of(ns: &str, pod: &str) -> Result<String> {
