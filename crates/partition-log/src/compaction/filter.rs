@@ -82,17 +82,23 @@ impl<S: BuildHasher> Filter<S> {
             return Ok(Filtered { batch: None, kept: 0, dropped: count, horizon_ms: None });
         }
         let (keys, bounds) = (&self.keys, self.bounds);
+        let mut keeps_tombstone = false;
         let left = self.compactor.compact(
             &batch.bytes,
             batch.base_offset,
             bounds.horizon_ms,
             &self.limits,
-            |h, r| stays(keys, &bounds, h, r, batch.base_offset),
+            |h, r| {
+                let keeps = stays(keys, &bounds, h, r, batch.base_offset);
+                keeps_tombstone |= keeps && r.key.is_some() && r.value.is_none();
+                keeps
+            },
         )?;
         Ok(match left {
             Compacted::Empty => Filtered { batch: None, kept: 0, dropped: count, horizon_ms: None },
             Compacted::Batch { bytes, kept, dropped } => {
-                let horizon_ms = BatchHeader::parse(&bytes)?.delete_horizon();
+                // The header keeps its horizon after the last tombstone has gone, and that must not make another pass due.
+                let horizon_ms = BatchHeader::parse(&bytes)?.delete_horizon().filter(|_| keeps_tombstone);
                 Filtered { batch: Some(StoredBatch { bytes, ..*batch }), kept, dropped, horizon_ms }
             }
         })

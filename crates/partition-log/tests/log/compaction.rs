@@ -16,7 +16,7 @@ use tidemill_types::{
     meta::{Command, ControlAction, ControlCommand},
 };
 
-use crate::cluster::{Broker, Cluster, NOW_MS, tick_until};
+use crate::cluster::{Broker, Cluster, NOW_MS, tick_until, until};
 
 pub(crate) type Map = BTreeMap<Bytes, Bytes>;
 
@@ -301,6 +301,42 @@ async fn tombstones_live_for_the_horizon_from_their_first_compaction() {
     assert!(!has(&seen));
     assert_eq!(map_of(&seen), map);
     assert!(gaps.contains(&(GapKind::Compacted, 0, seen[0].0)), "{gaps:?}");
+}
+
+/// The batch keeps its delete horizon after the tombstone has expired or has been replaced.
+#[tokio::test(start_paused = true)]
+async fn a_batch_that_outlives_its_tombstone_causes_no_further_pass() {
+    for (deleted_key, expected_passes) in [("never-again", 1), ("key-0", 0)] {
+        let c = cluster(|c| c.delete_horizon = Duration::from_mins(1));
+        let b = c.broker(1);
+        let log = c.serve(&b).await;
+        log.set_config(Arc::new(config(CleanupPolicy::Compact)));
+        let batch = keyed(&[("stays", Some("1")), (deleted_key, None)], None);
+        log.produce(vec![batch]).await.unwrap();
+        let mut map = Map::from([("stays".into(), "1".into())]);
+        let rest = || until(&log, "no more maintenance", || !b.visit(&log, Duration::from_secs(1)));
+        let count = || log.describe().compaction.unwrap().passes;
+        // A pass has to set the horizon before `key-0` is written again.
+        let open = log.describe().open_ledger;
+        for _ in 0..12 {
+            put(&log, "filler", Some(&"x".repeat(40))).await;
+        }
+        map.insert("filler".into(), "x".repeat(40).into());
+        tick_until(&b, &log, "a roll", || log.describe().open_ledger.is_some_and(|now| Some(now) != open))
+            .await;
+        put(&log, "stays-too", Some("2")).await;
+        map.insert("stays-too".into(), "2".into());
+        passes(&b, &log, 1).await;
+        fill(&b, &log, 3, 5, &mut map).await;
+        rest().await;
+        let before = count();
+        b.meta.confirmed.store(NOW_MS + 86_400_000, Ordering::SeqCst);
+        rest().await;
+        assert_eq!(count() - before, expected_passes, "{deleted_key}");
+        let (seen, _) = read_all(&log, Offset(0), 1).await;
+        assert!(seen.iter().all(|record| record.2.is_some()), "{deleted_key}");
+        assert_eq!(map_of(&seen), map);
+    }
 }
 
 #[tokio::test(start_paused = true)]
