@@ -4,6 +4,7 @@ import gzip
 import json
 import struct
 
+from cluster import wait_until
 from confluent_kafka import KafkaError
 from helpers import WAIT
 from test_protocol import PRODUCE, Partition, crc32c
@@ -62,11 +63,27 @@ class Writer(Partition, Flexible):
     REQUEST = ("str", "h", "i", [("str", [("i", "bytes")])])
     RESPONSE = ([("str", [("i", "h", "q", "q", "q", [("i", "str")], "str")])], "i")
 
+    def __init__(self, cluster, topic):
+        super().__init__(cluster, topic)
+        self.cluster = cluster
+
     def reason(self, *values, compressed=False):
         """Write one batch. Return the index of its invalid record with the reason, or an empty text."""
         topics = [(self.topic, [(0, encode_batch(values, compressed))])]
-        response = self.request((PRODUCE, 9, self.REQUEST, self.RESPONSE), None, -1, WAIT * 1000, topics)
-        _, code, *_, errors, message = response[0][0][1][0]
+        results = []
+
+        def reaches_the_owner():
+            response = self.request((PRODUCE, 9, self.REQUEST, self.RESPONSE), None, -1, WAIT * 1000, topics)
+            results.append(response[0][0][1][0])
+            if results[-1][1] != KafkaError.NOT_LEADER_FOR_PARTITION:
+                return True
+            # A rebalance can move the partition at any time.
+            self.socket.close()
+            Partition.__init__(self, self.cluster, self.topic)
+            return False
+
+        wait_until("the partition's owner", reaches_the_owner)
+        _, code, *_, errors, message = results[-1]
         assert code == (KafkaError.INVALID_RECORD if errors else 0), message
         return "".join(f"{index}: {why}" for index, why in errors)
 
