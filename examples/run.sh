@@ -71,6 +71,12 @@ check_failover() {
     python3 examples/check/failover.py --tidemill "$tidemill" --publish "$1" --consume "$2"
 }
 
+# Takes the commands of the guides' programs, each quoted as one argument.
+check_guides() {
+    python3 examples/check/guides.py --tidemill "$tidemill" \
+        --cafe "$1" --worker "$2" --transfer "$3" --request-reply "$4" --dead-letters "$5"
+}
+
 make_venv() {
     local requirements=examples/python/requirements.txt
     if ! cmp -s "$requirements" "$target/venv/installed.txt" || [[ ! -x $python ]]; then
@@ -139,7 +145,8 @@ run_go() {
     grep -Fx "invoice for book" <<<"$printed" || fail "quickstart did not finish its job: $printed"
     stop_cluster
     check_failover "${build@Q}/go/publish" "${build@Q}/go/consume"
-    python3 examples/check/jobs.py "$tidemill" "$build/go/worker"
+    check_guides "${build@Q}/go/"{cafe,worker,transfer,requestreply,deadletters}
+    TIDEMILL_BIN=$tidemill go -C examples/go test -buildvcs=false -vet=off -count=1 ./integration
 }
 
 run_java() {
@@ -150,13 +157,24 @@ run_java() {
     # Classes of an earlier build may belong to another version of the library.
     rm -rf "$build/java"
     MAVEN_OPTS="${MAVEN_OPTS:-$options}" mvn --quiet --batch-mode -f examples/java/pom.xml -Doutput.directory="$build/java" compile
-    CLASSPATH="$build/java/classes:$build/java/lib/*" check_failover "java $options example.Publish" "java $options example.Consume"
+    export CLASSPATH="$build/java/classes:$build/java/lib/*"
+    check_failover "java $options example."{Publish,Consume}
+    # sdk/java/check.sh runs OrdersTest, because it has JUnit.
+    check_guides "java $options example."{Cafe,Worker,Transfer,RequestReply,DeadLetters}
 }
 
 run_node() {
     require npm node
     sdk/typescript/package.sh "$build/node"
-    NODE_PATH=$build/node/node_modules check_failover "node examples/node/publish.js" "node examples/node/consume.js"
+    # A copy of the sources is compiled beside the installed package, with the library's own compiler.
+    local tools=$PWD/sdk/typescript/node_modules dist=$build/node/src/dist
+    rm -rf "$build/node/src"
+    mkdir "$build/node/src"
+    cp examples/node/*.ts examples/node/tsconfig.json "$build/node/src/"
+    node "$tools/typescript-native/bin/tsc" -p "$build/node/src" --typeRoots "$tools/@types"
+    check_failover "node ${dist@Q}/"{publish,consume}.js
+    check_guides "node ${dist@Q}/"{cafe,worker,transfer,request-reply,dead-letters}.js
+    TIDEMILL_BIN=$tidemill node --test "$dist/orders.test.js"
 }
 
 run_monitoring() {
@@ -193,7 +211,7 @@ run_docs() {
         # The guides in the order of the index, and then any that it lacks.
         local guides
         mapfile -t guides < <({ grep -o 'guides/[a-z-]*\.md' docs/README.md; (cd docs && ls guides/*.md); } | awk '!seen[$0]++')
-        set -- README.md docs/client.md examples/messages.md examples/mirror-maker/README.md "${guides[@]/#/docs/}"
+        set -- README.md docs/client.md examples/mirror-maker/README.md "${guides[@]/#/docs/}"
     fi
     "$python" examples/check/docs.py --tidemill "$tidemill" "$@"
 }

@@ -108,7 +108,7 @@ def provoke(cluster: Cluster, source: Cluster, prometheus: str, folder: Path) ->
     spread_alerts = ("TidemillNodeHoldsQuorum", "TidemillZoneHoldsQuorum")
     for alert in spread_alerts:
         wait_until(f"{alert} for a single bookie", partial(fires, alert, "full"))
-    for alert in (*cluster_alerts, *mirror_alerts, *spread_alerts):
+    for alert in (*cluster_alerts, *mirror_alerts, *spread_alerts, "TidemillClockSkew"):
         wait_until(f"{alert} to be quiet on a healthy cluster", partial(is_quiet, alert))
     if fires("TidemillQueueLostMessages", "demo"):
         raise CheckError("TidemillQueueLostMessages fires although the queue has lost nothing")

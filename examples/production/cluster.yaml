@@ -68,6 +68,9 @@ spec:
       - days: [Mon, Tue, Wed, Thu]
         start: "02:00"
         duration: 3h
+  # No client or manifest can delete a Topic's records by mistake, unless that Topic sets deletionProtection: false.
+  topicDefaults:
+    deletionProtection: true
   storagePolicy:
     whenDeleted: Retain
   access:

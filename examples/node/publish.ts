@@ -1,9 +1,9 @@
 // Publishes key:value lines from standard input as they arrive.
-const { createInterface } = require("node:readline");
-const { connect } = require("tidemill");
+import { createInterface } from "node:readline";
+import { connect } from "tidemill";
+import { fail } from "./program.js";
 
-// begin
-async function publish(server, topic, lines) {
+async function publish(server: string, topic: string, lines: AsyncIterable<string>): Promise<void> {
   const client = connect({ server });
   for await (const line of lines) {
     const { key, value } = parse(line);
@@ -13,19 +13,13 @@ async function publish(server, topic, lines) {
   }
   await client.close(); // Waits for all records.
 }
-// end
 
-function parse(line) {
+function parse(line: string): { key: string; value: string } {
   const colon = line.indexOf(":");
   if (colon < 0) throw new Error(`expected key:value, got ${JSON.stringify(line)}`);
   return { key: line.slice(0, colon), value: line.slice(colon + 1) };
 }
 
-function fail(error) {
-  console.error(error.message);
-  process.exit(1);
-}
-
 const args = process.argv.slice(2);
-if (args.length !== 2) fail(new Error("usage: publish.js SERVER TOPIC"));
-publish(...args, createInterface({ input: process.stdin, crlfDelay: Infinity })).catch(fail);
+if (args.length !== 2) fail("usage: publish.js SERVER TOPIC");
+publish(args[0], args[1], createInterface({ input: process.stdin, crlfDelay: Infinity })).catch(fail);
