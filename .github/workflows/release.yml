@@ -28,6 +28,8 @@ jobs:
           apt-get install -y --no-install-recommends crossbuild-essential-arm64 libc6:arm64 libgcc-s1:arm64
           rustup toolchain install
           rustup target add aarch64-unknown-linux-gnu
+      - name: Install the tools that build the client libraries
+        run: apt-get install -y --no-install-recommends python3-venv default-jdk-headless maven nodejs npm
       - run: cargo xtask dist --architectures amd64,arm64 --repository "$IMAGE_REPOSITORY" --output target/release-files
         env:
           IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY || 'tidemill' }}

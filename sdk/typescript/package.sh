@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Builds the package as build/tidemill.tgz, unless its sources are unchanged, and installs it in a project in DIR.
-# check.sh, the conformance program and the examples all use this script, so that they share one build.
+# Builds the package as build/tidemill.tgz, unless its sources are unchanged, and installs it in a project in DIR if that is given.
+# check.sh, the conformance program, the examples and `cargo xtask dist` all use this script, so that they share one build.
 set -euo pipefail
-project=$(mkdir -p "${1:?usage: package.sh DIR}" && cd "$1" && pwd)
+project=${1:+$(mkdir -p "$1" && cd "$1" && pwd)}
 cd "$(dirname "${BASH_SOURCE[0]}")"
 export npm_config_audit=false npm_config_fund=false npm_config_update_notifier=false npm_config_loglevel=error
 export npm_config_prefer_offline=true
@@ -46,6 +46,8 @@ install_package() {
 }
 
 when_changed node_modules/.stamp install_tools package-lock.json
-when_changed build/package.stamp pack src ../../proto/tidemill/v1 ../../proto/google package*.json tsconfig*.json buf.gen.yaml
+when_changed build/package.stamp pack src ../../proto/tidemill/v1 ../../proto/google package*.json tsconfig*.json buf.gen.yaml \
+    LICENSE README.md
+[[ -n $project ]] || exit 0
 when_changed build/programs.stamp compile_programs build/tidemill.tgz conformance test
 when_changed "$project/tidemill.stamp" install_package build/tidemill.tgz

@@ -26,7 +26,7 @@ enum Command {
     E2e(e2e::Args),
     /// Build the container image
     Image(image::Args),
-    /// Build the files of a release: image, binary archive, charts, install.yaml, manual and checksums
+    /// Build the files of a release: image, binary archive, charts, libraries, manual, bills of materials and checksums
     Dist(dist::Args),
     /// Build the manual as a static site with search, in target/site
     Site(site::Args),

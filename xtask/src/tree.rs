@@ -22,20 +22,10 @@ pub(crate) fn resolve(
     selection: &[&str],
     edges: &str,
 ) -> anyhow::Result<BTreeSet<Node>> {
-    resolve_for(workspace, "host-tuple", selection, edges)
-}
-
-/// Like [`resolve`], for the Rust target `target`.
-pub(crate) fn resolve_for(
-    workspace: &Workspace,
-    target: &str,
-    selection: &[&str],
-    edges: &str,
-) -> anyhow::Result<BTreeSet<Node>> {
     // Without an explicit target, cargo prints a package only once if the build scripts and the product use it with equal
     // features, and omits one of its two subtrees.
     let args =
-        ["tree", "--locked", "--target", target, "--prefix=none", "--format={p}|{f}|", "--edges", edges];
+        ["tree", "--locked", "--target=host-tuple", "--prefix=none", "--format={p}|{f}|", "--edges", edges];
     let output = workspace.cargo(&args).args(selection).output().context("cannot start cargo")?;
     ensure!(output.status.success(), "cargo tree: {}", String::from_utf8_lossy(&output.stderr).trim());
     parse(&String::from_utf8_lossy(&output.stdout))

@@ -8,6 +8,7 @@ mod archive;
 mod binary;
 #[cfg(test)]
 mod containerfile;
+mod crates;
 mod libraries;
 mod root;
 mod sbom;
@@ -18,12 +19,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use flate2::Compression;
 
-use crate::workspace::Workspace;
+use crate::workspace::{FEATURES, Workspace};
 pub(crate) use architecture::Architecture;
 use archive::Image;
-pub(crate) use archive::full_name;
+pub(crate) use archive::{full_name, sha256};
 pub(crate) use binary::{binary_archive, folder_archive};
 pub(crate) use root::{compile, single};
+pub(crate) use sbom::of_binaries as bills_of_binaries;
 
 /// Above this size an image is not what a node should have to fetch.
 const LARGEST: u64 = 40 * 1024 * 1024;
@@ -76,6 +78,12 @@ impl Build {
     /// Cargo's `--target`. A build for this machine has none, so that it reuses what other commands have compiled.
     fn cross_target(self) -> Option<String> {
         (self.architecture != Architecture::HOST).then(|| self.architecture.rust_target())
+    }
+
+    /// Cargo's arguments that select the packages. With the workspace's feature set, a development build reuses what the tests have built.
+    fn selection(self) -> impl Iterator<Item = &'static str> {
+        let features = (self.profile == Profile::Dev && self.cross_target().is_none()).then_some(FEATURES);
+        features.into_iter().chain(root::BINARIES).flat_map(|name| ["--package", name])
     }
 
     /// Where cargo puts the binaries.

@@ -8,12 +8,11 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 
 use super::archive::Image;
-use super::libraries::{self, Package};
-use super::{Architecture, Build, Profile, sbom};
+use super::{Architecture, Build, Profile, libraries, sbom};
 use crate::workspace::Workspace;
 
 /// The binaries, as packages and programs are called alike.
-const BINARIES: [&str; 2] = ["tidemill", "tidemill-operator"];
+pub(super) const BINARIES: [&str; 2] = ["tidemill", "tidemill-operator"];
 
 /// A file or a folder.
 pub(crate) struct Entry {
@@ -43,7 +42,7 @@ pub(super) const TEST_CLIENT: &str = "tidemill-e2e-client";
 
 /// Everything that goes into the image. The binaries must be built.
 pub(super) fn entries(workspace: &Workspace, build: Build) -> anyhow::Result<Vec<Entry>> {
-    let (mut entries, mut packages) = programs(workspace, build, &BINARIES)?;
+    let mut entries = programs(workspace, build, &BINARIES)?;
     // A new Docker volume takes the mode of its mount point, and would otherwise be writable only by root.
     entries.push(Entry { mode: 0o1777, ..Entry::folder("data") });
     // Brokers verify the object store's certificate.
@@ -51,23 +50,22 @@ pub(super) fn entries(workspace: &Workspace, build: Build) -> anyhow::Result<Vec
     let copyright = format!("usr/share/doc/{}/copyright", package.name);
     entries.push(Entry::file("etc/ssl/certs/ca-certificates.crt", bundle));
     entries.push(Entry::file(&copyright, read(&Path::new("/").join(&copyright))?));
-    packages.push(package);
-    let list = sbom::cyclone_dx(workspace, build.architecture, &BINARIES, &packages)?;
+    let binaries: Vec<(&str, &[u8])> = entries
+        .iter()
+        .filter_map(|entry| Some((entry.path.strip_prefix("usr/bin/")?, entry.bytes.as_slice())))
+        .collect();
+    let list = sbom::of_image(workspace, build, &binaries, &package)?;
     entries.push(Entry::file("usr/share/tidemill/sbom.cdx.json", list));
     Ok(with_parents(entries))
 }
 
 /// The files of the test client's image. It must be built.
 pub(super) fn test_client_entries(workspace: &Workspace) -> anyhow::Result<Vec<Entry>> {
-    Ok(with_parents(programs(workspace, Profile::Dev.on_host(), &[TEST_CLIENT])?.0))
+    Ok(with_parents(programs(workspace, Profile::Dev.on_host(), &[TEST_CLIENT])?))
 }
 
-/// The named programs with the files that they need to run, and the packages that their libraries come from.
-fn programs(
-    workspace: &Workspace,
-    build: Build,
-    names: &[&str],
-) -> anyhow::Result<(Vec<Entry>, Vec<Package>)> {
+/// The named programs with the files that they need to run.
+fn programs(workspace: &Workspace, build: Build, names: &[&str]) -> anyhow::Result<Vec<Entry>> {
     let folder = build.folder(workspace)?;
     let built: Vec<PathBuf> = names.iter().map(|name| folder.join(name)).collect();
     for path in &built {
@@ -96,7 +94,7 @@ fn programs(
         entries.push(Entry::file(&format!("usr/share/doc/{}/copyright", package.name), read(&from)?));
     }
     entries.push(Entry::file("usr/share/doc/tidemill/LICENSE", read(&workspace.root().join("LICENSE"))?));
-    Ok((entries, packages))
+    Ok(entries)
 }
 
 /// Writes the files into an empty folder.
@@ -140,11 +138,8 @@ pub(crate) fn compile(workspace: &Workspace, build: Build) -> anyhow::Result<()>
     if let Some(target) = build.cross_target() {
         let linker = format!("--config=target.{target}.linker='{}'", build.architecture.tool("gcc"));
         cargo.args(["--target", &target, &linker]);
-    } else if build.profile == Profile::Dev {
-        // With the workspace's feature set, cargo reuses what the tests have built.
-        cargo.args(["--package", "tidemill-features"]);
     }
-    let status = cargo.args(BINARIES.iter().flat_map(|name| ["--package", name])).status()?;
+    let status = cargo.args(build.selection()).status()?;
     ensure!(status.success(), "the binaries did not build");
     Ok(())
 }

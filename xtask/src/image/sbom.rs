@@ -1,123 +1,228 @@
-//! The list of everything in the image: CycloneDX 1.6, from cargo's own resolution.
+//! Bills of materials in CycloneDX 1.6: one for each binary, and one for the image.
+//!
+//! They have no time and no serial number, so that equal input gives equal bytes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
-use cargo_metadata::{MetadataCommand, Package as Crate};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::Architecture;
-use super::libraries::Package;
-use crate::tree::{self, Node};
+use super::crates::{Crate, Graph, Id};
+use super::libraries::{self, Library, Package};
+use super::root::{BINARIES, read, stripped};
+use super::{Build, sha256, version};
+use crate::kube::output;
 use crate::workspace::Workspace;
 
-/// The document. It has no time and no serial number: equal input gives an equal list.
-pub(super) fn cyclone_dx(
+/// The licences of the files that the image takes from Debian, by the start of their package's name.
+const DEBIAN_LICENSES: [(&str, &str); 3] = [
+    ("ca-certificates", "MPL-2.0"),
+    ("libc6", "LGPL-2.1-or-later"),
+    ("libgcc-s1", "GPL-3.0-or-later WITH GCC-exception-3.1"),
+];
+
+/// Returns the name and the bill of each binary. The binaries must be built.
+pub(crate) fn of_binaries(
     workspace: &Workspace,
-    architecture: Architecture,
-    binaries: &[&str],
-    packages: &[Package],
-) -> anyhow::Result<Vec<u8>> {
-    let platform = architecture.rust_target();
-    let options = ["--locked", "--filter-platform", &platform].map(String::from);
-    let all = MetadataCommand::new()
-        .current_dir(workspace.root())
-        .other_options(options)
-        .exec()
-        .context("cargo metadata")?;
-    // What only builds or tests need is not in the image.
-    let selection: Vec<&str> = binaries.iter().flat_map(|binary| ["--package", binary]).collect();
-    document(
-        &all.packages,
-        &tree::resolve_for(workspace, &platform, &selection, "normal")?,
-        binaries,
-        packages,
-    )
+    build: Build,
+) -> anyhow::Result<Vec<(&'static str, Vec<u8>)>> {
+    let (graph, rust) = (Graph::resolve(workspace, build)?, rust_version(workspace)?);
+    let bill = |name| {
+        let checksum = sha256(&stripped(&build.folder(workspace)?.join(name), build.architecture)?);
+        let mut bill = Bill::default();
+        let binary = bill.add_binary(&graph, &rust, name, &checksum)?;
+        bill.add_libraries(&binary, &shared_libraries(workspace, build, name)?)?;
+        Ok((name, bill.document(&binary)?))
+    };
+    BINARIES.into_iter().map(bill).collect()
 }
 
-fn document(
-    crates: &[Crate],
-    linked: &BTreeSet<Node>,
-    binaries: &[&str],
-    packages: &[Package],
+/// Returns the bill of an image with these `binaries`, by name and contents, and with the root `certificates`.
+pub(super) fn of_image(
+    workspace: &Workspace,
+    build: Build,
+    binaries: &[(&str, &[u8])],
+    certificates: &Package,
 ) -> anyhow::Result<Vec<u8>> {
-    let is_linked = |part: &&Crate| {
-        linked
-            .iter()
-            .any(|node| node.name == part.name.as_str() && node.version == format!("v{}", part.version))
-    };
-    let mut components: Vec<(String, serde_json::Value)> = Vec::new();
-    let mut version = String::new();
-    for part in crates.iter().filter(is_linked) {
-        if part.name.as_str() == binaries[0] {
-            version = part.version.to_string();
-        }
-        let url = format!("pkg:cargo/{}@{}", part.name, part.version);
-        let mut component = json!({
-            "type": if binaries.contains(&part.name.as_str()) { "application" } else { "library" },
-            "bom-ref": url,
-            "name": part.name,
-            "version": part.version,
-            "purl": url,
-        });
-        if let Some(license) = &part.license {
-            // Old manifests part alternatives by a slash.
-            component["licenses"] = json!([{ "expression": license.replace('/', " OR ") }]);
-        }
-        if part.source.is_none() {
-            component["group"] = json!("tidemill");
-        }
-        components.push((url, component));
+    let (graph, rust) = (Graph::resolve(workspace, build)?, rust_version(workspace)?);
+    let mut bill = Bill::default();
+    let image = json!({ "type": "container", "name": "tidemill", "version": version(workspace)? });
+    let image = bill.add("image".to_owned(), image);
+    for (name, bytes) in binaries {
+        let binary = bill.add_binary(&graph, &rust, name, &sha256(bytes))?;
+        bill.add_libraries(&binary, &shared_libraries(workspace, build, name)?)?;
+        bill.link(&image, binary);
     }
-    for package in packages {
-        let url = format!("pkg:deb/debian/{}@{}", package.name, package.version.replace('+', "%2B"));
-        let component = json!({
-            "type": "library", "bom-ref": url, "name": package.name, "version": package.version, "purl": url,
-        });
-        components.push((url, component));
+    let certificates = bill.add_package(certificates);
+    bill.link(&image, certificates);
+    bill.document(&image)
+}
+
+fn shared_libraries(workspace: &Workspace, build: Build, binary: &str) -> anyhow::Result<Vec<Library>> {
+    libraries::of(&[build.folder(workspace)?.join(binary)], build.architecture)
+}
+
+fn rust_version(workspace: &Workspace) -> anyhow::Result<String> {
+    let line = output(&mut workspace.program("rustc", &["--version"], "."))?;
+    Ok(line.split(' ').nth(1).with_context(|| format!("unexpected output of rustc: {line}"))?.to_owned())
+}
+
+/// Components and what each depends on, by their references. A package's reference is its package URL.
+#[derive(Default)]
+struct Bill {
+    components: BTreeMap<String, Value>,
+    dependencies: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Bill {
+    /// Adds a component unless it is there already, and returns its reference.
+    fn add(&mut self, reference: String, mut component: Value) -> String {
+        component["bom-ref"] = json!(reference);
+        self.components.entry(reference.clone()).or_insert(component);
+        reference
     }
-    components.sort_by(|a, b| a.0.cmp(&b.0));
-    components.dedup_by(|a, b| a.0 == b.0);
-    let components: Vec<serde_json::Value> = components.into_iter().map(|(_, component)| component).collect();
-    let document = json!({
-        "bomFormat": "CycloneDX",
-        "specVersion": "1.6",
-        "version": 1,
-        "metadata": { "component": { "type": "container", "bom-ref": "image", "name": "tidemill", "version": version } },
-        "components": components,
-    });
-    Ok(serde_json::to_vec_pretty(&document)?)
+
+    fn link(&mut self, from: &str, to: String) {
+        self.dependencies.entry(from.to_owned()).or_default().insert(to);
+    }
+
+    /// Adds a binary with everything that is linked into it.
+    fn add_binary(
+        &mut self,
+        graph: &Graph,
+        rust: &str,
+        name: &str,
+        checksum: &str,
+    ) -> anyhow::Result<String> {
+        let (id, root) = graph.member(name)?;
+        let mut component = crate_component(id, root);
+        component["type"] = json!("application");
+        component["hashes"] = hashes(checksum);
+        let binary = self.add(crate_url(id), component);
+        for (id, part) in graph.below(root).into_iter().chain([(id, root)]) {
+            let reference = self.add(crate_url(id), crate_component(id, part));
+            self.dependencies.entry(reference).or_default().extend(part.dependencies.iter().map(crate_url));
+        }
+        let standard = library("generic", "rust-std", rust, Some("MIT OR Apache-2.0"));
+        let standard = self.add(url("generic", "rust-std", rust), standard);
+        self.link(&binary, standard);
+        Ok(binary)
+    }
+
+    /// Adds the packages of the libraries that `binary` loads, with the checksum of each file.
+    fn add_libraries(&mut self, binary: &str, libraries: &[Library]) -> anyhow::Result<()> {
+        for library in libraries {
+            let package = self.add_package(&library.package);
+            let name = library.path.rsplit('/').next().unwrap_or(&library.path);
+            let file =
+                json!({ "type": "file", "name": name, "hashes": hashes(&sha256(&read(&library.real)?)) });
+            let file = self.add(name.to_owned(), file);
+            self.link(&package, file);
+            self.link(binary, package);
+        }
+        Ok(())
+    }
+
+    fn add_package(&mut self, Package { name, version }: &Package) -> String {
+        let license = DEBIAN_LICENSES.iter().find(|(start, _)| name.starts_with(start));
+        let component = library("deb/debian", name, version, license.map(|(_, license)| *license));
+        self.add(url("deb/debian", name, version), component)
+    }
+
+    /// The document that describes the component `subject`.
+    fn document(mut self, subject: &str) -> anyhow::Result<Vec<u8>> {
+        let subject = self.components.remove(subject).context("the bill lacks its subject")?;
+        let dependencies = self.dependencies.iter().map(|(from, to)| json!({ "ref": from, "dependsOn": to }));
+        let document = json!({
+            "bomFormat": "CycloneDX",
+            "specVersion": "1.6",
+            "version": 1,
+            "metadata": { "component": subject },
+            "components": self.components.values().collect::<Vec<_>>(),
+            "dependencies": dependencies.collect::<Vec<_>>(),
+        });
+        Ok(serde_json::to_vec_pretty(&document)?)
+    }
+}
+
+fn crate_component((name, version): &Id, part: &Crate) -> Value {
+    let mut component = library("cargo", name, version, Some(&part.license));
+    match &part.checksum {
+        Some(checksum) => component["hashes"] = hashes(checksum),
+        None => component["group"] = json!("tidemill"),
+    }
+    component
+}
+
+fn library(kind: &str, name: &str, version: &str, license: Option<&str>) -> Value {
+    let mut component =
+        json!({ "type": "library", "name": name, "version": version, "purl": url(kind, name, version) });
+    if let Some(license) = license {
+        component["licenses"] = json!([{ "expression": license }]);
+    }
+    component
+}
+
+fn crate_url((name, version): &Id) -> String {
+    url("cargo", name, version)
+}
+
+fn url(kind: &str, name: &str, version: &str) -> String {
+    format!("pkg:{kind}/{name}@{version}").replace('+', "%2B")
+}
+
+fn hashes(sha256: &str) -> Value {
+    json!([{ "alg": "SHA-256", "content": sha256 }])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn what_is_linked_is_listed_and_nothing_else() {
-        let known = [("tidemill", "1.0.0"), ("a", "2.0.0"), ("b", "3.0.0"), ("b", "2.0.0"), ("x", "4.0.0")];
-        let crates = known.map(|(name, version)| {
-            let package = json!({
-                "name": name, "id": name, "version": version, "license": "MIT/Apache-2.0",
-                "manifest_path": "Cargo.toml", "targets": [], "features": {}, "dependencies": [],
-            });
-            serde_json::from_value(package).unwrap()
+    const TREE: &str = "0|server v1.0.0 (/home/someone/server)|Apache-2.0|\n\
+                        1|a v2.0.0|MIT / Apache-2.0|\n\
+                        2|b v3.0.0+c.1|MIT|\n\
+                        1|b v2.0.0|MIT|\n\n\
+                        0|tool v1.0.0 (/home/someone/tool)|Apache-2.0|\n\
+                        1|a v2.0.0|MIT / Apache-2.0| (*)\n";
+
+    fn bill_of_tool(libraries: &[Library]) -> Value {
+        let lock = [("a", "2.0.0"), ("b", "2.0.0"), ("b", "3.0.0+c.1")].map(|(name, version)| {
+            format!("[[package]]\nname = {name:?}\nversion = {version:?}\nchecksum = \"{name}{version}\"\n")
         });
-        let linked = tree::parse("tidemill v1.0.0 (/cli)||\na v2.0.0|std|\nb v3.0.0||").unwrap();
-        let packages = [Package { name: "libc6".to_owned(), version: "2.36+1".to_owned() }];
-        let made = document(&crates, &linked, &["tidemill"], &packages).unwrap();
-        let made: serde_json::Value = serde_json::from_slice(&made).unwrap();
-        let urls: Vec<&str> =
-            made["components"].as_array().unwrap().iter().map(|c| c["purl"].as_str().unwrap()).collect();
-        assert_eq!(
-            urls,
-            [
-                "pkg:cargo/a@2.0.0",
-                "pkg:cargo/b@3.0.0",
-                "pkg:cargo/tidemill@1.0.0",
-                "pkg:deb/debian/libc6@2.36%2B1"
-            ]
-        );
-        assert_eq!(made["components"][0]["licenses"][0]["expression"], "MIT OR Apache-2.0");
+        let mut bill = Bill::default();
+        let graph = Graph::parse(TREE, &lock.concat()).unwrap();
+        let binary = bill.add_binary(&graph, "1.95.0", "tool", "0f").unwrap();
+        bill.add_libraries(&binary, libraries).unwrap();
+        serde_json::from_slice(&bill.document(&binary).unwrap()).unwrap()
+    }
+
+    fn references(bill: &Value) -> Vec<&str> {
+        bill["components"].as_array().unwrap().iter().map(|c| c["bom-ref"].as_str().unwrap()).collect()
+    }
+
+    #[test]
+    fn a_bill_has_what_its_binary_links_and_nothing_of_the_other_binary() {
+        let bill = bill_of_tool(&[]);
+        let expected = ["pkg:cargo/a@2.0.0", "pkg:cargo/b@3.0.0%2Bc.1", "pkg:generic/rust-std@1.95.0"];
+        assert_eq!(references(&bill), expected);
+        assert_eq!(bill["components"][0]["licenses"][0]["expression"], "MIT OR Apache-2.0");
+        assert_eq!(bill["components"][1]["hashes"], hashes("b3.0.0+c.1"));
+        assert_eq!(bill["dependencies"][0], json!({ "ref": expected[0], "dependsOn": [expected[1]] }));
+        let subject = &bill["metadata"]["component"];
+        assert_eq!((&subject["type"], &subject["hashes"]), (&json!("application"), &hashes("0f")));
+        assert!(!bill.to_string().contains("someone"), "{bill}");
+    }
+
+    #[test]
+    fn a_shared_library_is_listed_with_its_package_and_its_checksum() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let package = Package { name: "libc6".to_owned(), version: "2.36+1".to_owned() };
+        let library = Library { path: "/lib/libc.so.6".to_owned(), real: file.path().to_owned(), package };
+        let bill = bill_of_tool(&[library]);
+        let found = references(&bill);
+        assert_eq!((found[0], found[3]), ("libc.so.6", "pkg:deb/debian/libc6@2.36%2B1"));
+        assert_eq!(bill["components"][0]["hashes"], hashes(&sha256(b"")));
+        assert_eq!(bill["components"][3]["licenses"][0]["expression"], "LGPL-2.1-or-later");
     }
 }

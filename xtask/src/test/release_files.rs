@@ -1,8 +1,10 @@
 //! Tries `cargo xtask dist` on the development build, and uses its files as someone without a checkout would.
 
 use std::env::consts::ARCH;
+use std::fs;
+use std::path::Path;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 
 use super::job::Job;
 use crate::image;
@@ -18,6 +20,17 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     job.exec(&job.workspace.program("tar", &unpack, dir))?;
     let name = format!("tidemill-{version}-linux-{ARCH}");
     job.exec(&job.workspace.program("tar", &["-xzf", &format!("{name}.tar.gz")], dir))?;
+    let bill: serde_json::Value = serde_json::from_slice(&fs::read(format!("{dir}/{name}.cdx.json"))?)?;
+    ensure!(
+        bill["metadata"]["component"]["hashes"][0]["content"]
+            == image::sha256(&fs::read(format!("{dir}/{name}/tidemill"))?),
+        "{name}.cdx.json does not have the checksum of the binary in the archive"
+    );
+    // Another program must be able to read the archive that xtask writes itself.
+    let module = format!("tidemill-{version}-go.zip");
+    job.exec(&job.workspace.program("python3", &["-m", "zipfile", "--extract", &module, "."], dir))?;
+    let manifest = format!("tidemill.dev/sdk/go@v{version}/go.mod");
+    ensure!(Path::new(dir).join(&manifest).is_file(), "{module} lacks {manifest}");
     let readme = format!("{dir}/{name}/README.md");
     let mut quickstart = job.workspace.program("examples/run.sh", &["docs", &readme], ".");
     job.exec(quickstart.env("TIDEMILL_BIN", format!("{dir}/{name}/tidemill")).env_remove("TIDEMILL_FULL"))

@@ -1,12 +1,14 @@
 //! `cargo xtask dist`: the files of a release, and their checksums.
 
+mod libraries;
+mod zip;
+
 use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, ensure};
-use sha2::{Digest, Sha256};
 
 use crate::image::{self, Architecture, Build, Profile};
 use crate::kube::{self, Tools};
@@ -59,11 +61,12 @@ impl Args {
 
 /// Runs the command.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
-    // Helm and the manual come first, so that a missing prerequisite or a broken link is reported before the long build.
+    // Helm, the manual and the libraries come first, so that a missing prerequisite or a broken link is reported before the long build.
     let helm = Tools::new(workspace)?.helm()?;
     let version = image::version(workspace)?;
     let manual_folder = format!("tidemill-{version}-manual");
     let manual = site::archive(workspace, &args.site, &manual_folder)?;
+    let libraries = libraries::packages(workspace, &version)?;
     let builds = args.builds();
     if !args.prebuilt {
         builds.iter().try_for_each(|build| build.architecture.require_compilers(workspace))?;
@@ -88,6 +91,11 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         let archive = format!("{folder}.tar.gz");
         write(&archive, &image::binary_archive(workspace, build, &folder)?)?;
         files.extend([format!("{stem}.tar"), format!("{stem}.cdx.json"), archive]);
+        for (binary, bill) in image::bills_of_binaries(workspace, build)? {
+            let file = format!("{binary}-{version}-linux-{}.cdx.json", build.architecture);
+            write(&file, &bill)?;
+            files.push(file);
+        }
     }
     if builds.len() > 1 {
         let archive = format!("tidemill-{version}-image.tar");
@@ -98,6 +106,11 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let archive = format!("{manual_folder}.tar.gz");
     write(&archive, &manual)?;
     files.push(archive);
+
+    for (file, package) in libraries {
+        write(&file, &package)?;
+        files.push(file);
+    }
 
     let copy = tempfile::tempdir()?;
     kube::output(Command::new("cp").arg("-RL").arg(workspace.root().join("charts")).arg(copy.path()))?;
@@ -151,10 +164,8 @@ fn checksums(dir: &Path, files: &[String]) -> anyhow::Result<String> {
     let mut lines = String::new();
     for file in files {
         let path = dir.join(file);
-        for byte in Sha256::digest(fs::read(&path).with_context(|| path.display().to_string())?) {
-            write!(lines, "{byte:02x}")?;
-        }
-        writeln!(lines, "  {file}")?;
+        let bytes = fs::read(&path).with_context(|| path.display().to_string())?;
+        writeln!(lines, "{}  {file}", image::sha256(&bytes))?;
     }
     Ok(lines)
 }
