@@ -29,6 +29,7 @@ fn period(ns: &str) -> Result<Value> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn rule_16_pods_keep_the_form_that_another_operator_gave_them() -> Result<()> {
     let namespace = Namespace::with_cluster("forms", Size::SMALL)?;
     let ns = namespace.name();

@@ -98,6 +98,7 @@ fn the_quorum_grows_from_one_to_three_to_five_under_load() -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn an_autoscaler_owns_the_number_of_brokers() -> Result<()> {
     // A manifest that does not name brokers at all (rule 22).
     let unnamed = merged(&cluster(Size::SMALL), &json!({ "spec": { "brokers": null } }));

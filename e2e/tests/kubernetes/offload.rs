@@ -65,6 +65,7 @@ fn produce(ns: &str, numbers: std::ops::Range<u32>) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn a_deleted_namespace_is_restored_from_the_bucket() -> Result<()> {
     let count = if full() { LONG_RECORDS } else { SHORT_RECORDS };
     Operator::installed()?;

@@ -18,6 +18,7 @@ fn pool(name: &str, replicas: u8, size: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn topics_are_placed_while_a_volume_cannot_grow() -> Result<()> {
     Operator::installed()?;
     let class = json!({

@@ -175,6 +175,7 @@ persistentvolumeclaims,pods,topics.tidemill.dev,clusters.tidemill.dev,leases";
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn rule_17_a_dead_cluster_does_not_hold_up_the_topics_of_a_live_one() -> Result<()> {
     let dead = Namespace::with_cluster("dead", Size::SMALL)?;
     let live = Namespace::with_cluster("live", Size::SMALL)?;

@@ -79,6 +79,7 @@ fn records_move_to_a_new_pool_and_the_old_one_goes() -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn a_scale_in_that_is_not_safe_waits_and_says_so() -> Result<()> {
     let namespace = Namespace::with_cluster("unsafe", Size::SMALL)?;
     let ns = namespace.name();
@@ -99,6 +100,7 @@ fn a_scale_in_that_is_not_safe_waits_and_says_so() -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn a_pool_that_cannot_start_is_taken_back() -> Result<()> {
     let namespace = Namespace::with_cluster("typo", Size::SMALL)?;
     let ns = namespace.name();

@@ -1,6 +1,7 @@
 //! Schedules steps, so that those that mostly wait overlap with those that keep the CPUs busy.
 
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Condvar, Mutex, OnceLock, PoisonError};
 use std::thread;
 
 use super::steps::Step;
@@ -9,9 +10,9 @@ use super::summary::Outcome;
 /// The steps of one lane run in order.
 ///
 /// ```text
-/// First ─┬─ Code ───────────────────
-///        └─ Pods ─┬─ Clusters ──────
-///                 └─ Clients ───────
+/// First ─┬─ Code ───────────────────────────
+///        ├─ Pods ──┬─ Clusters ── Either ───
+///        └─ Tools ─┴─ Clients ─── Either ───
 /// ```
 ///
 /// Tests with timeouts do not run beside Kubernetes, which leaves them too little CPU time on a small machine.
@@ -21,18 +22,26 @@ pub(super) enum Lane {
     First,
     /// CPU-bound and without timeouts, so it can use whatever CPU time the other lanes leave.
     Code,
+    /// Installs, builds and lints what is not written in Rust. It has no timeouts, and [`Lane::Clusters`] does not wait for it.
+    Tools,
     /// Mostly waits for pods.
     Pods,
     /// Rust tests that wait for servers.
     Clusters,
-    /// Tests against local clusters that need other programs or root.
+    /// Tests against local clusters that need other programs or root. They share folders, so only one runs at a time.
     Clients,
+    /// Tests against local clusters that share no folder with another step. Each runs after whichever of the two lanes is free first.
+    Either,
 }
 
 impl Lane {
     /// The niceness of the lane's steps while other lanes run.
     pub(super) fn niceness(self) -> u8 {
-        if self == Self::Code { 15 } else { 0 }
+        match self {
+            Self::Code => 15,
+            Self::Tools => 8,
+            _ => 0,
+        }
     }
 }
 
@@ -72,14 +81,28 @@ pub(super) fn run(
     if parallel {
         let of = |lane| steps.iter().copied().filter(|step| step.lane == lane).collect::<Vec<_>>();
         run_in_order(&of(Lane::First), false);
-        let lanes = [Lane::Code, Lane::Pods, Lane::Clusters, Lane::Clients].map(of);
-        let shared = lanes.iter().filter(|lane| !lane.is_empty()).count() > 1;
-        let [code, pods, clusters, clients] = &lanes;
+        let lanes = [Lane::Code, Lane::Tools, Lane::Pods, Lane::Clusters, Lane::Clients].map(of);
+        let either = of(Lane::Either);
+        let shared = lanes.iter().filter(|lane| !lane.is_empty()).count() + either.len() > 1;
+        let [code, tools, pods, clusters, clients] = &lanes;
+        let (tools_ended, next) = (OnceLock::new(), AtomicUsize::new(0));
+        let run_either = || {
+            tools_ended.wait();
+            while let Some(&step) = either.get(next.fetch_add(1, Ordering::Relaxed)) {
+                run_in_order(&[step], shared);
+            }
+        };
         thread::scope(|scope| {
             scope.spawn(|| run_in_order(code, shared));
+            scope.spawn(|| tools_ended.get_or_init(|| run_in_order(tools, shared)));
             run_in_order(pods, shared);
-            scope.spawn(|| run_in_order(clients, shared));
+            scope.spawn(|| {
+                tools_ended.wait();
+                run_in_order(clients, shared);
+                run_either();
+            });
             run_in_order(clusters, shared);
+            run_either();
         });
     } else {
         run_in_order(steps, false);
@@ -125,12 +148,29 @@ mod tests {
     }
 
     #[test]
+    fn the_lane_that_is_free_first_takes_the_shared_steps() {
+        for busy in ["console", "e2e"] {
+            let barrier = Barrier::new(2);
+            let outcomes = run(&all(), true, false, |step, _| {
+                if [busy, "crowd"].contains(&step.name) {
+                    barrier.wait();
+                }
+                outcome(step, "")
+            });
+            assert_eq!(outcomes.len(), STEPS.len());
+        }
+    }
+
+    #[test]
     fn tests_with_timeouts_start_after_kubernetes_and_after_their_build() {
         let ended = Mutex::new(Vec::new());
         run(&all(), true, false, |step, _| {
             let mut ended = ended.lock().unwrap();
-            if matches!(step.lane, Lane::Clusters | Lane::Clients) {
+            if matches!(step.lane, Lane::Clusters | Lane::Clients | Lane::Either) {
                 assert!(ended.contains(&"kubernetes"), "{}", step.name);
+            }
+            if matches!(step.lane, Lane::Clients | Lane::Either) {
+                assert!(ended.contains(&"build-clients"), "{}", step.name);
             }
             assert!(step.after.iter().all(|name| ended.contains(name)), "{}", step.name);
             ended.push(step.name);

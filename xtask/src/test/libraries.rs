@@ -1,4 +1,4 @@
-//! The steps for the client libraries in `sdk`. Both work in the same folder for each language, so that they share its downloads.
+//! The steps for the client libraries in `sdk`. They work in the same folder for each language, so that they share its downloads.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, ensure};
 
 use super::job::Job;
+use super::long;
 use super::suites::{CONFORMANCE, built_binary};
 
 const LANGUAGES: [&str; 4] = ["go", "python", "java", "typescript"];
@@ -15,11 +16,17 @@ pub(super) fn check(job: &Job<'_>) -> anyhow::Result<()> {
     run_script(job, "check.sh")
 }
 
+/// Builds each library's package and its conformance program, unless they are up to date.
+pub(super) fn build(job: &Job<'_>) -> anyhow::Result<()> {
+    run_script(job, "conformance/build.sh")
+}
+
 pub(super) fn conformance(job: &Job<'_>) -> anyhow::Result<()> {
-    run_script(job, "conformance/build.sh")?;
+    build(job)?;
     let binary = built_binary(job.workspace, CONFORMANCE)?;
     // The scenarios mostly wait, but more of them at once would starve the clusters of the other lane.
     let mut driver = job.workspace.program(&binary, &["--test-threads=2"], "e2e");
+    driver.args(long::skip_args(job, "e2e/tests/conformance")?);
     job.exec_tests(driver.env("TIDEMILL_PROGRAMS", programs(job)?).env_remove("TIDEMILL_LANGUAGES"))
 }
 

@@ -1,6 +1,7 @@
 //! `cargo xtask test`: every check and every test, as a table of named steps.
 
 mod binaries;
+mod clients;
 mod clippy;
 mod cpu;
 mod groups;
@@ -8,9 +9,11 @@ mod job;
 mod lanes;
 mod libraries;
 mod lints;
+mod long;
 mod needs;
 mod output;
 mod release_files;
+mod simulation;
 mod steps;
 mod suites;
 mod summary;
@@ -35,10 +38,10 @@ pub(crate) struct Args {
     /// With --package: run only tests whose name contains one of these strings
     #[arg(requires = "package", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Also run the simulation, the benchmarks' tests, all tests with real processes, and the steps that need other programs or root
+    /// Also run the simulation, the tests with real processes, and the steps that need other programs or root
     #[arg(long)]
     all: bool,
-    /// Like --all, with rustdoc and the long form of each suite that has one
+    /// Like --all, with the slow steps, the long tests and the long form of each suite that has one
     #[arg(long)]
     full: bool,
     /// Run one step at a time and stop at the first failure
@@ -107,7 +110,7 @@ fn added_by_all() -> String {
     let added = STEPS.iter().filter(|step| !step.is_default() && !step.is_long());
     let names: Vec<&str> = added.map(|step| step.name).collect();
     format!(
-        "`cargo xtask test --all` adds the simulation, the benchmarks' tests, the other tests with real processes, \
+        "`cargo xtask test --all` adds the simulation, the other tests with real processes, \
          the client suites, Kubernetes and more checks.\nIts further steps, which `--list` describes: {}.",
         names.join(", ")
     )
@@ -170,21 +173,18 @@ mod tests {
     #[test]
     fn a_default_run_names_the_steps_that_all_adds() {
         let note = added_by_all();
-        assert!(
-            ["models,", "simulation,", "bench-tests,", " e2e,"].iter().all(|name| note.contains(name)),
-            "{note}"
-        );
+        assert!(["models,", "simulation,", " e2e,"].iter().all(|name| note.contains(name)), "{note}");
         assert!(["workspace", "rustdoc"].iter().all(|name| !note.contains(name)), "{note}");
     }
 
     #[test]
-    fn full_runs_every_step_and_all_leaves_out_only_rustdoc() {
+    fn full_runs_every_step_and_all_leaves_out_only_the_long_ones() {
         let run = |args| names(&Plan::new(&select(&args).unwrap(), |_| Vec::new()).runnable);
         let mut full = run(Args { full: true, ..Args::default() });
         assert_eq!(full.len(), STEPS.len());
         let all = run(Args { all: true, ..Args::default() });
         full.retain(|name| !all.contains(name));
-        assert_eq!(full, ["rustdoc"]);
+        assert_eq!(full, ["release-features", "rustdoc", "bench-tests", "crowd"]);
     }
 
     #[test]

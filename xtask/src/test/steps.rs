@@ -8,7 +8,7 @@ use super::needs::{
     ROOT, RUSTFMT,
 };
 use super::suites::{ARGOCD, BUCKET, CHECKOUT, INSTRUCTIONS, PRIVILEGED, TERMINAL};
-use super::{clippy, libraries, lints, release_files, suites};
+use super::{clients, clippy, libraries, lints, release_files, simulation, suites};
 use crate::build_size;
 
 /// One entry of the table.
@@ -20,7 +20,7 @@ pub(super) struct Step {
     pub(super) lane: Lane,
     /// The step is skipped if one of these is missing.
     pub(super) needs: &'static [&'static Need],
-    /// Steps that must pass first: earlier ones, of the first lane, of the code lane or of this step's lane.
+    /// Steps that must pass first: earlier ones, of the first lane, the code lane, the tools lane or this step's lane.
     pub(super) after: &'static [&'static str],
     pub(super) run: fn(&Job<'_>) -> anyhow::Result<()>,
 }
@@ -32,9 +32,9 @@ impl Step {
             .contains(&self.name)
     }
 
-    /// Whether only `--full` runs the step, because it analyses all of our crates once more.
+    /// Whether only `--full` runs the step, because it is slow and rarely finds anything.
     pub(super) fn is_long(&self) -> bool {
-        self.name == "rustdoc"
+        ["release-features", "rustdoc", "bench-tests", "crowd"].contains(&self.name)
     }
 }
 
@@ -99,7 +99,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "venv",
         about: "the Python environment in the target folder is up to date",
-        lane: Lane::Clients,
+        lane: Lane::Tools,
         needs: &[&BASH, &PYTHON],
         after: &[],
         run: |job| job.examples(&["venv"]),
@@ -107,7 +107,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "ruff",
         about: "Python code passes ruff",
-        lane: Lane::Clients,
+        lane: Lane::Tools,
         needs: &[&BASH, &PYTHON],
         after: &["venv"],
         run: lints::ruff,
@@ -123,10 +123,26 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "mypy",
         about: "Python code other than tests passes mypy",
-        lane: Lane::Clients,
+        lane: Lane::Tools,
         needs: &[&BASH, &PYTHON],
         after: &["venv"],
         run: lints::mypy,
+    },
+    Step {
+        name: "go-vet",
+        about: "the Go examples pass go vet; --full adds the Go test programs",
+        lane: Lane::Tools,
+        needs: &[&BASH, &PYTHON, &GO],
+        after: &["venv"],
+        run: lints::go_vet,
+    },
+    Step {
+        name: "build-clients",
+        about: "the four libraries build, and the clients of the Kafka, SQS and AMQP suites are installed",
+        lane: Lane::Tools,
+        needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE],
+        after: &[],
+        run: clients::prepare,
     },
     Step {
         name: "build-tests",
@@ -215,8 +231,7 @@ pub(super) static STEPS: &[Step] = &[
         lane: Lane::Code,
         needs: &[],
         after: &[],
-        // Seeds 1 to 4 include each workload that the seed's number selects in `sim/cluster/src/plan.rs`.
-        run: |job| job.xtask(&["sim", "--seeds", if job.args.full { "200" } else { "4" }]),
+        run: simulation::run,
     },
     Step {
         name: "e2e",
@@ -291,14 +306,6 @@ pub(super) static STEPS: &[Step] = &[
         run: |job| job.examples(&["go"]),
     },
     Step {
-        name: "go-vet",
-        about: "the Go examples pass go vet; --full adds the Go test programs",
-        lane: Lane::Clients,
-        needs: &[&BASH, &PYTHON, &GO],
-        after: &["venv"],
-        run: lints::go_vet,
-    },
-    Step {
         name: "examples-java",
         about: "the Java examples against a cluster",
         lane: Lane::Clients,
@@ -326,7 +333,7 @@ pub(super) static STEPS: &[Step] = &[
         name: "release-files",
         about: "the files of a release, and the quickstart in the unpacked archive",
         lane: Lane::Clients,
-        needs: &[&BASH, &PYTHON, &KCAT, &NODE_TOOLS, &MICROMAMBA],
+        needs: &[&BASH, &PYTHON, &KCAT, &JAVA, &NODE, &NODE_TOOLS, &MICROMAMBA],
         after: &["build", "venv"],
         run: release_files::run,
     },
@@ -346,44 +353,35 @@ pub(super) static STEPS: &[Step] = &[
         after: &["build"],
         run: libraries::conformance,
     },
-    Step {
-        name: "sqs-clients",
-        about: "the SQS listener with the AWS SDKs for Python, Java and JavaScript, Celery and kombu",
-        lane: Lane::Clients,
-        needs: &[&BASH, &PYTHON, &JAVA, &NODE],
-        after: &["build"],
-        run: |job| {
-            let args: &[&str] = if job.args.full { &["--full"] } else { &[] };
-            job.exec(&job.workspace.program("broker/sqs/tests/run.sh", args, "."))
-        },
-    },
+    // The longest steps of this lane come first, so that the two lanes that share them end at about the same time.
     Step {
         name: "kafka-clients",
         about: "the Kafka listener with kcat, confluent-kafka and kafkajs, and a mirror of Kafka; --full adds Java and Go suites",
-        lane: Lane::Clients,
+        lane: Lane::Either,
         needs: &[&BASH, &PYTHON, &NODE, &KCAT, &JAVA],
         after: &["build"],
-        run: |job| {
-            let args: &[&str] = if job.args.full { &["--full"] } else { &[] };
-            job.exec(&job.workspace.program("broker/kafka/tests/run.sh", args, "."))
-        },
+        run: |job| clients::run(job, clients::KAFKA),
+    },
+    Step {
+        name: "sqs-clients",
+        about: "the SQS listener with the AWS SDKs for Python, Java and JavaScript, Celery and kombu",
+        lane: Lane::Either,
+        needs: &[&BASH, &PYTHON, &JAVA, &NODE],
+        after: &["build"],
+        run: |job| clients::run(job, clients::SQS),
     },
     Step {
         name: "amqp-clients",
         about: "the AMQP listener with the Go client, kombu, Celery and Flower; --full adds applications and RabbitMQ",
-        lane: Lane::Clients,
+        lane: Lane::Either,
         needs: &[&BASH, &PYTHON, &GO],
         after: &["build"],
-        run: |job| {
-            let args: &[&str] = if job.args.full { &["--full"] } else { &[] };
-            job.exec(&job.workspace.program("broker/amqp/tests/run.sh", args, "."))
-        },
+        run: |job| clients::run(job, clients::AMQP),
     },
-    // These mostly wait, so they run beside `workspace` instead of before it.
     Step {
         name: "e2e-root",
         about: "clusters of real processes, with full disks and cut network links",
-        lane: Lane::Clients,
+        lane: Lane::Either,
         needs: PRIVILEGED.needs,
         after: &["build"],
         run: |job| PRIVILEGED.run(job),
@@ -391,7 +389,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "e2e-terminal",
         about: "the CLI on a terminal",
-        lane: Lane::Clients,
+        lane: Lane::Either,
         needs: TERMINAL.needs,
         after: &["build"],
         run: |job| TERMINAL.run(job),
@@ -399,16 +397,16 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "e2e-minio",
         about: "tiered storage on MinIO",
-        lane: Lane::Clients,
+        lane: Lane::Either,
         needs: BUCKET.needs,
         after: &["build"],
         run: |job| BUCKET.run(job),
     },
-    // Last in its lane, because it needs about one CPU and most other steps have ended by then.
+    // Last, because it needs about one CPU and most other steps have ended by then.
     Step {
         name: "crowd",
         about: "about 200 clients of all protocols on three brokers with little memory",
-        lane: Lane::Clients,
+        lane: Lane::Either,
         needs: &[&BASH, &PYTHON],
         after: &["build", "venv"],
         run: |job| job.exec(&job.workspace.program("e2e/crowd/run.sh", &[], ".")),
@@ -435,7 +433,7 @@ mod tests {
             for name in step.after {
                 let before = earlier(name).unwrap_or_else(|| panic!("{name} is not before {}", step.name));
                 assert!(
-                    [Lane::First, Lane::Code, step.lane].contains(&before.lane),
+                    [Lane::First, Lane::Code, Lane::Tools, step.lane].contains(&before.lane),
                     "{} after {name}",
                     step.name
                 );

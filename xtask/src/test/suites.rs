@@ -7,10 +7,10 @@ use std::{env, fs, thread};
 use anyhow::{Context, ensure};
 use cargo_metadata::{Message, Package};
 
-use super::binaries;
 use super::groups::{self, Group};
 use super::job::Job;
 use super::needs::{self, GIT, LUA, MINIO, NETWORK_TOOLS, Need, ROOT, SCRIPT, VALGRIND};
+use super::{binaries, long};
 use crate::workspace::{FEATURES, Workspace};
 
 const E2E: &str = "tidemill-e2e";
@@ -54,9 +54,6 @@ pub(super) const CHECKOUT: Special = Special {
 };
 
 const SPECIAL: [Special; 6] = [BUCKET, PRIVILEGED, TERMINAL, INSTRUCTIONS, ARGOCD, CHECKOUT];
-
-/// Tests that only `--full` runs, because other tests show the same.
-const FULL_ONLY: [&str; 2] = ["two_seeds_are_two_runs", "a_lost_cluster_is_not_called_clean"];
 
 impl Special {
     pub(super) fn run(&self, job: &Job<'_>) -> anyhow::Result<()> {
@@ -112,11 +109,13 @@ pub(super) fn build_default(job: &Job<'_>) -> anyhow::Result<()> {
 /// Runs the tests of a group's packages, except those that have a step of their own.
 pub(super) fn group(job: &Job<'_>, group: Group) -> anyhow::Result<()> {
     let members = group.members(job.workspace)?;
-    let mut skip: Vec<&str> =
-        SPECIAL.iter().filter(|tests| tests.package != E2E).flat_map(Special::skip_args).collect();
-    if !job.args.full {
-        skip.extend(FULL_ONLY.iter().flat_map(|&name| ["--skip", name]));
+    let mut long = Vec::new();
+    for folder in members.iter().filter_map(|member| member.manifest_path.parent()) {
+        long.extend(long::skip_args(job, folder.strip_prefix(job.workspace.root())?.as_str())?);
     }
+    let special = SPECIAL.iter().filter(|tests| tests.package != E2E).flat_map(Special::skip_args);
+    let mut skip: Vec<&str> = special.collect();
+    skip.extend(long.iter().map(String::as_str));
     if !job.nextest {
         return binaries::run(job, &members, &skip);
     }
@@ -205,7 +204,7 @@ fn built_e2e_tests(job: &Job<'_>) -> anyhow::Result<Command> {
         package_selection(job.workspace, E2E)?
     };
     let mut command = tests(job, &selection);
-    command.args(e2e_harness_args(job));
+    command.args(e2e_harness_args(job)).args(long::skip_args(job, "e2e/tests/e2e")?);
     Ok(command)
 }
 

@@ -50,6 +50,7 @@ fn without_definitions() -> Result<String> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn rule_14_an_operator_says_what_an_older_definition_lacks() -> Result<()> {
     const NAME: &str = "consumergroups.tidemill.dev";
     const FIELD: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/paused";

@@ -32,6 +32,7 @@ fn written(ns: &str, name: &str) -> Result<(Value, Value)> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn consumer_groups_are_quiet_under_traffic() -> Result<()> {
     let _alone = Turn::alone()?;
     let namespace = Namespace::with_cluster("quiet", Size::SMALL)?;

@@ -74,6 +74,7 @@ fn random(below: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn an_operator_that_stands_by_goes_on_when_the_leader_dies() -> Result<()> {
     let _alone = Turn::alone()?;
     Operator::installed()?;

@@ -150,6 +150,7 @@ fn look(ns: &str, right: (&str, &str)) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn rule_18_a_denied_verb_is_a_clear_condition_and_not_a_loop() -> Result<()> {
     let _alone = Turn::alone()?;
     let namespace = Namespace::with_cluster("rights", Size::SMALL)?;

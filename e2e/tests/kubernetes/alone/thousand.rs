@@ -15,6 +15,7 @@ const LIMIT: Duration = Duration::from_secs(1_200);
 const PARTS: usize = 4;
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn a_hundred_topics_are_ready_and_quiet_afterwards() -> Result<()> {
     ready_and_quiet(100, 128).map(drop)
 }

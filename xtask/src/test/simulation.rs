@@ -1,0 +1,43 @@
+//! The `simulation` step.
+
+use super::job::Job;
+
+/// The arguments of `cargo xtask sim` without `--full`. A seed takes 10 to 20 CPU seconds, so each scenario gets only a few.
+const SHORT: &[&[&str]] = &[
+    // Seeds 1 to 4 include each workload that the seed's number selects in `sim/cluster/src/plan.rs`.
+    &["--seed", "1"],
+    &["--seed", "2"],
+    &["--seed", "3"],
+    &["--seed", "4"],
+    // The fixed seeds of these two must reach certain situations together, so all of them run.
+    &["--mixed", "--seeds", "0"],
+    &["--deletion", "--seeds", "0"],
+    &["--mirror", "--seed", "1"],
+    &["--overload", "--seed", "1"],
+    &["--rebuild", "--seed", "1"],
+];
+
+pub(super) fn run(job: &Job<'_>) -> anyhow::Result<()> {
+    if job.args.full {
+        return job.xtask(&["sim", "--seeds", "200"]);
+    }
+    SHORT.iter().try_for_each(|args| job.xtask(&[&["sim"], *args].concat()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workspace::Workspace;
+
+    #[test]
+    fn every_scenario_with_fixed_seeds_runs_without_full() {
+        let files = Workspace::find().unwrap().files().unwrap();
+        let lists = files.iter().filter_map(|file| file.strip_prefix("sim/cluster/"));
+        let flags: Vec<String> =
+            lists.filter_map(|file| Some(format!("--{}", file.strip_suffix("-seeds.txt")?))).collect();
+        assert!(!flags.is_empty());
+        for flag in flags {
+            assert!(SHORT.iter().any(|args| args[0] == flag), "add {flag} to SHORT");
+        }
+    }
+}
