@@ -127,16 +127,18 @@ fn expected(words: &[String]) -> Option<Names> {
                 arg.get_long().is_some_and(|long| *word == format!("--{long}"))
                     || arg.get_short().is_some_and(|c| *word == format!("-{c}"))
             };
-            let flag = command.get_arguments().find(named).filter(|arg| arg.get_action().takes_values());
+            let takes_next =
+                |arg: &&clap::Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
+            let flag = command.get_arguments().find(named).filter(takes_next);
             if let Some(flag) = flag
                 && words.next().is_none()
             {
                 return match flag.get_id().as_str() {
                     "group" => Some(Names::Groups),
-                    "topic" | "topics" | "dead_letter" => Some(Names::Topics),
+                    "topic" | "topics" | "dead-letter" => Some(Names::Topics),
                     "subject" | "key_subject" => Some(Names::Subjects),
                     "queue" => Some(Names::Queues),
-                    "exchange" | "alternate" | "dead_letter_exchange" => Some(Names::Exchanges),
+                    "exchange" | "alternate" | "dead-letter-exchange" => Some(Names::Exchanges),
                     _ => None,
                 };
             }

@@ -8,6 +8,7 @@ import { bindingsOf, stopped, warning } from "./exchanges.js";
 import { age, bytes, count, duration, some } from "./format.js";
 import { messages } from "./messages.js";
 import { policyLink } from "./policies.js";
+import { changeSetting } from "./settings.js";
 
 /** The state that `tidemill queue list` shows. @param {{state: string}} queue */
 export const queueState = ({ state }) => (state === "paused" ? h("strong", { class: "bad" }, state) : state);
@@ -85,12 +86,14 @@ export function queue(name) {
       ["Dead-lettered", [count(q.deadLettered), deadLetterTarget(q), stopped(q.deadLettersStopped)]],
       ["Dropped", [count(q.dropped), q.overflowed > 0 && ` (${count(q.overflowed)} over the length limit, or missed from an exchange)`]],
       ["Length limit", lengthLimit(q)],
+      ["Deletion protection", q.deletionProtection ? "on" : "off"],
       ["Policy", policiesOf(q)],
       ["AMQP consumers", count(q.consumers)],
       ["Lease", duration(q.leaseMs)],
       ["Delivery limit", q.maxDeliveries ?? "none"],
       ["Topics", q.topics.map((topic) => [link("topics", topic), " "])],
     ])),
+    !q.temporary && !q.owner && changeSetting("queue", name, summary.refresh),
     depth.chart(),
   ]);
   return [summary, bindingsOf(name), workers(name), messages(name)];

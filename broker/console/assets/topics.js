@@ -7,6 +7,7 @@ import { groupsOf } from "./groups.js";
 import { queueState, queuesOf } from "./queues.js";
 import { browser } from "./records.js";
 import { topicSchemas } from "./schemas.js";
+import { changeSetting } from "./settings.js";
 
 /** A size that lacks some partitions is a lower bound. */
 function size(topic, value) {
@@ -66,6 +67,12 @@ function readOnly(config) {
   return config["read.only"] === "true" && muted("This topic refuses writes, because ", code("read.only"), " is set.");
 }
 
+/** Says what a protected topic refuses. @param {Record<string, string>} config */
+function protection(config) {
+  return config["deletion.protection"] === "true"
+    && muted("This topic has deletion protection. It cannot be deleted or truncated, and refuses settings that delete records sooner.");
+}
+
 /** @param {string} name */
 export function topic(name) {
   const state = { page: 0 };
@@ -75,7 +82,7 @@ export function topic(name) {
     topicSchemas(t.schemas),
     section("Partitions", table([numeric("Partition"), "Broker", numeric("First offset"), numeric("End offset"), numeric("On bookies"), numeric("In the bucket"), ""], t.rows.map(row)),
       pager(state, t.total, details.refresh)),
-    section("Configuration", ownership(t.owner), readOnly(t.config),
+    section("Configuration", ownership(t.owner) ?? changeSetting("topic", name, details.refresh), readOnly(t.config), protection(t.config),
       table(["Key", "Value"], Object.entries(t.config).map(([key, value]) => [code(key), setting(key, value)]))),
   ]);
   const records = browser(name);

@@ -34,6 +34,7 @@ const FILES: &[(&str, &str, &str)] = &files! {
     "record.js": SCRIPT,
     "records.js": SCRIPT,
     "schemas.js": SCRIPT,
+    "settings.js": SCRIPT,
     "tenants.js": SCRIPT,
     "topics.js": SCRIPT,
     "traffic.js": SCRIPT,

@@ -199,6 +199,43 @@ test("a paused queue says so, and delivers nothing until it is resumed", async (
   assert.equal(receive("--wait=60s"), "later\n");
 });
 
+test("a setting is changed, after a warning if the change deletes", async () => {
+  const dialog = page.getByRole("dialog");
+  async function change(key, value) {
+    await click("button", "Change a setting");
+    await dialog.getByRole("combobox", { name: "Setting" }).selectOption(key);
+    await dialog.getByLabel("Value", { exact: true }).fill(value);
+    await confirm("Change");
+  }
+  const retention = () => JSON.parse(cli(["topic", "describe", "tuned", "-o", "json"])).config["retention.ms"];
+  cli(["topic", "create", "tuned"]);
+  await page.goto(`${cluster.url}topics/tuned`);
+  await change("retention.ms", "90d");
+  await see("retention.ms was changed.");
+  await change("retention.ms", "");
+  await see("permanently deletes the records that are older than 7d");
+  assert.equal(retention(), "7776000000");
+  // Another value is not covered by that warning.
+  await dialog.getByLabel("Value", { exact: true }).fill("soon");
+  await confirm("Change");
+  await see("invalid retention.ms");
+  await dialog.getByLabel("Value", { exact: true }).fill("");
+  await confirm("Change");
+  await confirm("Change anyway");
+  await see("retention.ms was reset.");
+  assert.equal(retention(), "604800000");
+  cli(["topic", "delete", "tuned"]);
+
+  cli(["queue", "create", "tuned-jobs"]);
+  await page.goto(`${cluster.url}queues/tuned-jobs`);
+  await change("queue.max.length", "5");
+  await see("removes the oldest messages when more than 5 are waiting");
+  await confirm("Change anyway");
+  await see("queue.max.length was changed.");
+  await see("5 messages");
+  cli(["queue", "delete", "tuned-jobs"]);
+});
+
 test("records are browsed, filtered and followed, and stay text", async () => {
   cli(["topic", "create", "orders", "--partitions=2"]);
   cli(["produce", "orders", "--key-separator=|"], `alice|{"id":9007199254740993,"items":[]}\n${HOSTILE}|${HOSTILE}\n`);

@@ -87,7 +87,6 @@ fn ratio(permille: u16) -> String {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_topic_config::KEYS;
     use tidemill_types::{ErrorCode, Replication};
 
     use super::*;
@@ -111,13 +110,13 @@ mod tests {
             ("min.cleanable.dirty.ratio", "0.25"),
             ("delete.retention.ms", "0"),
         ];
-        assert_eq!(pairs.map(|p| p.0), KEYS);
+        assert_eq!(pairs.len(), effective(&TopicConfig::default(), &BrokerConfig::default()).len());
         let c = with(&pairs).unwrap();
         let shown = effective(&c, &BrokerConfig::default());
         for (k, v) in pairs {
             assert_eq!(shown[k], v, "{k}");
         }
-        let reset: HashMap<_, _> = KEYS.iter().map(|k| ((*k).to_owned(), String::new())).collect();
+        let reset: HashMap<_, _> = pairs.iter().map(|(k, _)| ((*k).to_owned(), String::new())).collect();
         assert_eq!(apply(c, &reset, &BrokerConfig::default()).unwrap(), TopicConfig::default());
     }
 

@@ -1,3 +1,3 @@
-//! The topic keys that are stored as settings, and the values that each allows.
+//! The topic keys that code refers to.
 
 pub use tidemill_topic_config::settings::*;

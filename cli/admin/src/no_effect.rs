@@ -20,12 +20,6 @@ impl<'a> Config<'a> {
         self.0.get(key).copied().filter(|value| !["", "-1"].contains(value))
     }
 
-    /// The settings that are set and whose keys begin with `prefix`, in order of key.
-    pub(crate) fn with_prefix(&self, prefix: &str) -> Vec<String> {
-        let found = self.0.iter().filter(|(key, value)| key.starts_with(prefix) && !value.is_empty());
-        found.map(|(key, value)| format!("{key}={value}")).collect()
-    }
-
     /// A warning for each of these keys that is set.
     fn unused(&self, keys: &[&str], why: &str) -> Vec<String> {
         keys.iter()

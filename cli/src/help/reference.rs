@@ -51,7 +51,10 @@ fn argument_row(arg: &Arg) -> String {
     let value = if choices.is_empty() { value.to_owned() } else { choices.join("|") };
     let mut name: Vec<String> = arg.get_short().map(|short| format!("-{short},")).into_iter().collect();
     name.extend(arg.get_long().map(|long| format!("--{long}")));
-    name.extend(takes_value.then_some(value));
+    match name.last_mut().filter(|_| arg.is_require_equals_set()) {
+        Some(long) => *long += &format!("[={value}]"),
+        None => name.extend(takes_value.then_some(value)),
+    }
     let help = help(arg);
     let (text, default) = match (help.rsplit_once(" [default: "), arg.get_default_values()) {
         (Some((text, default)), _) => (text, default.trim_end_matches(']').to_owned()),

@@ -6,37 +6,26 @@ use std::{
 };
 
 use tidemill_metadata::{FEATURE_LEVEL, limits::MAX_HORIZON_MS};
-use tidemill_topic_config::{
-    apply, limits,
-    settings::{DEDUP_WINDOW, DELETE_ON_ACK, MERGE_BATCHES, MERGE_LEVEL},
-};
+use tidemill_topic_config::{TABLE, apply, limits};
 use tidemill_types::{
     FieldError, TopicConfig,
-    cleanup::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, RETENTION_OVERFLOW},
+    cleanup::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG},
     mirror::{MIRROR_KEYS, READ_ONLY},
     text::quoted,
-    topic_schema::{Keys, Part, STRATEGY_LEVEL},
+    topic_schema::{self, Part, STRATEGY_LEVEL},
 };
 
 const POLICY: &str = "cleanup.policy";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
-/// The keys that follow the source. Replication, placement, offload and `read.only` belong to each cluster.
-const COPIED: [&str; 13] = [
-    POLICY,
-    "min.cleanable.dirty.ratio",
-    "delete.retention.ms",
-    MIN_COMPACTION_LAG,
-    MAX_COMPACTION_LAG,
-    "retention.ms",
-    "retention.bytes",
-    RETENTION_OVERFLOW,
-    "max.message.bytes",
-    TIMESTAMP_TYPE,
-    DELETE_ON_ACK,
-    DEDUP_WINDOW,
-    MERGE_BATCHES,
-];
+/// The keys that follow the source, with their feature levels.
+fn mirrored() -> impl Iterator<Item = (&'static str, u32)> {
+    TABLE.iter().filter(|row| row.setting.is_mirrored).map(|row| (row.setting.key, row.setting.level))
+}
+
+fn is_of_schema(key: &str) -> bool {
+    key.starts_with(topic_schema::PREFIX)
+}
 
 /// A setting of a source's topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -137,8 +126,10 @@ pub fn copy(
     differences: &mut SettingDifferences,
 ) -> Result<TopicConfig, FieldError> {
     let SettingDifferences { skipped, changed } = differences;
-    let copied: Vec<&str> =
-        COPIED.into_iter().filter(|key| *key != MERGE_BATCHES || level >= MERGE_LEVEL).collect();
+    let allowed = mirrored().filter(|(key, needed)| *needed <= level && !is_of_schema(key));
+    let mut copied: Vec<&str> = allowed.map(|(key, _)| key).collect();
+    // An error names the policy first, because it decides what the retention means.
+    copied.sort_by_key(|key| *key != POLICY);
     let set = |config: TopicConfig, key: &str, value: String| {
         apply(config, &HashMap::from([(key.to_owned(), value)]))
     };
@@ -193,9 +184,9 @@ pub fn copy(
 
 /// Every `schema.*` key, with an empty value unless the source's topic sets it.
 fn schema_settings(settings: &[SourceSetting]) -> HashMap<String, String> {
-    let keys = Part::BOTH.map(Part::keys).map(|Keys { subject, validation, framing, message, strategy }| {
-        [subject, validation, framing, message, strategy]
-    });
     let value = |key: &str| settings.iter().find(|s| s.is_explicit && s.key == key).map(|s| s.value.clone());
-    keys.into_iter().flatten().map(|key| (key.to_owned(), value(key).unwrap_or_default())).collect()
+    mirrored()
+        .filter(|(key, _)| is_of_schema(key))
+        .map(|(key, _)| (key.to_owned(), value(key).unwrap_or_default()))
+        .collect()
 }

@@ -2,12 +2,9 @@
 //!
 //! The result is stored beside the queue's own settings, so removing a policy brings those back.
 
-use tidemill_types::{Settings, policy::QueueType};
+use tidemill_types::{Settings, policy::QueueType, setting::Values};
 
-use crate::{
-    keys,
-    options::{MAX_DELAY_MS, MAX_DELIVERIES},
-};
+use crate::{TABLE, keys, options::MAX_DELIVERIES};
 
 /// RabbitMQ's default limit on the redeliveries of a quorum queue.
 pub const QUORUM_DELIVERY_LIMIT: u32 = 20;
@@ -40,16 +37,14 @@ fn overrides(own: &Settings, definition: &Settings, namespace: &str) -> Settings
     if queue_type == QueueType::Stream {
         return found;
     }
-    for (name, key, range) in [
-        ("message-ttl", keys::TTL, 0..=MAX_DELAY_MS),
-        ("expires", keys::EXPIRES, 1..=MAX_DELAY_MS),
-        ("consumer-timeout", keys::CONSUMER_TIMEOUT, 1..=MAX_DELAY_MS),
-        ("max-length", keys::MAX_LENGTH, 0..=u64::MAX),
-        ("max-length-bytes", keys::MAX_LENGTH_BYTES, 0..=u64::MAX),
-    ] {
-        let is_lower =
-            |limit: &u64| range.contains(limit) && own.parse::<u64>(key).is_none_or(|own| *limit < own);
-        found.set(key, definition.parse(name).filter(is_lower).map(|limit| limit.to_string()));
+    // Of two limits, the lower one applies. The delivery limit has rules of its own.
+    for setting in TABLE.iter().map(|row| &row.setting).filter(|setting| setting.key != keys::MAX_DELIVERIES)
+    {
+        let (Some(name), Values::Number(min, max)) = (setting.policy, setting.values) else { continue };
+        let is_lower = |limit: &i64| {
+            (min..=max).contains(limit) && own.parse::<i64>(setting.key).is_none_or(|own| *limit < own)
+        };
+        found.set(setting.key, definition.parse(name).filter(is_lower).map(|limit| limit.to_string()));
     }
     // Only applications that declare their queues create them again.
     if own.get(keys::DECLARED_DURABLE).is_none() {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+pub use tidemill_types::cleanup::{DELETE_HORIZON, MIN_DIRTY_PERMILLE};
+
 /// Session of a broker or bookie with the quorum: sets how long failover takes; safety does not rest on it.
 pub const SESSION_TTL: Duration = Duration::from_millis(3_000);
 /// Four tries within a TTL.
@@ -16,8 +18,10 @@ pub const RAFT_ELECTION_MAX: Duration = Duration::from_millis(1_000);
 pub const QUORUM_TICK: Duration = Duration::from_secs(10);
 /// Purge and retention by time need two ticks past the deadline, so far apart: a person can stop a wrong clock.
 pub const PURGE_WAIT: Duration = Duration::from_secs(600);
-/// How far a broker's append time may lie ahead of quorum time.
-pub const APPEND_TIME_AHEAD: Duration = Duration::from_secs(60);
+/// Two clocks that differ by more than this disagree. Synchronised clocks are far closer, and network delays are shorter.
+pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
+/// The reason of the health warning about a member whose clock is off by more than [`CLOCK_TOLERANCE`].
+pub const CLOCK_SKEW_REASON: &str = "ClockSkew";
 /// Log entries between snapshots of the quorum.
 pub const SNAPSHOT_EVERY: u64 = 20_000;
 /// Piece of a streamed snapshot, bytes.
@@ -58,7 +62,7 @@ pub const SEGMENT_BYTES: u64 = 256 << 20;
 /// A commit group closes at this size, bytes.
 pub const GROUP_BYTES: usize = 4 << 20;
 /// Largest entry, bytes.
-pub const MAX_ENTRY_BYTES: usize = 8 << 20;
+pub const MAX_ENTRY_BYTES: usize = tidemill_types::entry::DEFAULT_MAX_ENTRY_BYTES;
 /// Add queue per lane, bytes.
 pub const ADD_QUEUE_BYTES: usize = 64 << 20;
 /// Read answers in flight per connection, bytes.
@@ -143,10 +147,6 @@ pub const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
 pub const RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Partitions of groups with a series of their own in the metric of the lag, per broker: a scrape stays below a few hundred KiB.
 pub const GROUP_LAG_SERIES: u32 = 2_000;
-/// Compaction begins when so many thousandths of the closed ledgers were not compacted yet: Kafka's half.
-pub const MIN_DIRTY_PERMILLE: u16 = 500;
-/// Tombstones live so long after they were first compacted: Kafka's.
-pub const DELETE_HORIZON: Duration = Duration::from_secs(24 * 3600);
 /// Largest ledger that compaction writes, bytes: small swaps.
 pub const COMPACTED_LEDGER_BYTES: u64 = 1 << 30;
 /// Keys that a compaction knows at once, bytes of its table; more are taken in several passes.

@@ -1,8 +1,15 @@
-//! The keys of a topic's configuration, and the values that each allows. Brokers validate changes with it, and the command line
-//! predicts with it which settings a mirror can copy.
+//! The table of a topic's settings: each key with its values, its flag and field, and the changes of it that delete records.
+//! Brokers validate with it, and everything else that needs to know a setting reads it too.
 
 mod apply;
+mod deletions;
 pub mod limits;
 pub mod settings;
+mod stored;
+mod table;
 
-pub use self::apply::{KEYS, apply};
+pub use self::{
+    apply::{apply, described, predict},
+    deletions::{Defaults, Effective, deletions, keep_everything},
+    table::{Row, TABLE},
+};

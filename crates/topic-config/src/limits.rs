@@ -1,9 +1,9 @@
 //! Fixed limits on the values in a topic's configuration.
 
-use tidemill_runtime::defaults;
+use tidemill_types::entry::DEFAULT_MAX_ENTRY_BYTES;
 
 /// Batches of one produce request: one ledger entry, with room for header and envelope.
-pub const MAX_PRODUCE_BYTES: usize = defaults::MAX_ENTRY_BYTES - (64 << 10);
+pub const MAX_PRODUCE_BYTES: usize = DEFAULT_MAX_ENTRY_BYTES - (64 << 10);
 /// Largest value of `max.message.bytes`.
 #[expect(clippy::cast_possible_truncation, reason = "8 MiB fits")]
 pub const MAX_MESSAGE_CEILING: u32 = MAX_PRODUCE_BYTES as u32;

@@ -1,6 +1,6 @@
 //! What happens to old records of a topic, and the bytes of a topic's configuration.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
@@ -18,6 +18,10 @@ pub const MAX_COMPACTION_LAG: &str = "max.compaction.lag.ms";
 pub const RETENTION_OVERFLOW: &str = "retention.overflow";
 /// The value of [`RETENTION_OVERFLOW`] with which a partition refuses new records instead of dropping its oldest ones.
 pub const OVERFLOW_REJECT: &str = "reject";
+/// Compaction begins when so many thousandths of the closed ledgers were not compacted yet: Kafka's half.
+pub const MIN_DIRTY_PERMILLE: u16 = 500;
+/// Tombstones live so long after they were first compacted: Kafka's.
+pub const DELETE_HORIZON: Duration = Duration::from_secs(24 * 3600);
 
 /// How old records are removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

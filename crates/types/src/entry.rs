@@ -29,6 +29,8 @@ pub const HEADER_LEN: usize = 52;
 pub const MAX_ENVELOPE_LEN: u32 = 1 << 20;
 /// Largest body, bytes (the configured maximum of a bookie is usually lower).
 pub const MAX_BODY_LEN: u32 = 64 << 20;
+/// Largest entry that a bookie accepts unless it is configured otherwise, bytes.
+pub const DEFAULT_MAX_ENTRY_BYTES: usize = 8 << 20;
 const MAGIC: u16 = 0x5445;
 const VERSION: u8 = 1;
 

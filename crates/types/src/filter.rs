@@ -96,6 +96,41 @@ impl RecordFilter {
         self.patterns.is_empty() && self.headers.is_empty() && self.text.is_empty()
     }
 
+    /// Whether one of the headers is enough.
+    #[must_use]
+    pub fn is_any_header(&self) -> bool {
+        self.any_header
+    }
+
+    /// Whether its patterns are sure to match every key that those of `other` match.
+    #[must_use]
+    pub fn takes_keys_of(&self, other: &Self) -> bool {
+        // The narrower pattern is read as a key. Its `#` can be several words, so a `*` must not match that.
+        let covers = |wide: &String, narrow: &str| {
+            wide == narrow
+                || !(wide.contains('*') && narrow.contains('#')) && matches(wide, narrow.as_bytes())
+        };
+        let is_covered = |narrow: &str| self.patterns.iter().any(|wide| covers(wide, narrow));
+        self.patterns.is_empty()
+            || is_covered("#")
+            || !other.patterns.is_empty() && other.patterns.iter().all(|narrow| is_covered(narrow))
+    }
+
+    /// Whether every record that meets the conditions of `other` on headers meets its own too.
+    #[must_use]
+    pub fn takes_headers_of(&self, other: &Self) -> bool {
+        let headers_only = Self { patterns: Vec::new(), ..self.clone() };
+        let takes = |headers: &[(String, String)]| {
+            headers_only
+                .matches(None, |name, value| headers.iter().any(|(n, v)| n == name && v.as_bytes() == value))
+        };
+        // It is enough to try the records with the fewest headers that `other` takes.
+        match other.any_header && !other.headers.is_empty() {
+            true => other.headers.chunks(1).all(takes),
+            false => takes(&other.headers),
+        }
+    }
+
     /// Whether it takes a record, whose headers are given as names with values. No part needs to be valid UTF-8.
     pub fn takes<'a>(
         &self,

@@ -7,6 +7,8 @@ pub(super) enum Layer {
     Words,
     /// 1: what everything stands on.
     Base,
+    /// 1b: the table of a topic's settings.
+    TopicSettings,
     /// 2: pure engines and state machines, without a network.
     Engines,
     /// 3: clients of one service each.
@@ -35,6 +37,7 @@ impl Layer {
         match self {
             Self::Words => "0",
             Self::Base => "1",
+            Self::TopicSettings => "1b",
             Self::Engines => "2",
             Self::Clients => "3",
             Self::PartitionLog => "4",
@@ -73,9 +76,8 @@ impl Layer {
             | "tidemill-memory"
             | "tidemill-chart"
             | "tidemill-commit" => Self::Base,
-            "tidemill-storage" | "tidemill-metadata" | "tidemill-crd" | "tidemill-topic-config" => {
-                Self::Engines
-            }
+            "tidemill-topic-config" => Self::TopicSettings,
+            "tidemill-storage" | "tidemill-metadata" | "tidemill-crd" => Self::Engines,
             "tidemill-ledger" | "tidemill-offload" | "tidemill-meta-client" | "tidemill-kafka-client" => {
                 Self::Clients
             }

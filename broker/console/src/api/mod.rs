@@ -12,6 +12,7 @@ mod names;
 mod policies;
 mod queues;
 mod records;
+mod settings;
 mod subjects;
 mod tenants;
 mod topics;
@@ -124,11 +125,13 @@ const READS: &[(&str, Handler)] = &[
     ("transactions", |call| Box::pin(cluster::transactions(call))),
     ("topics", |call| Box::pin(topics::list(call))),
     ("topic", |call| Box::pin(topics::describe(call))),
+    ("topic-settings", |call| Box::pin(async move { settings::of_topic(call) })),
     ("records", |call| Box::pin(records::browse(call))),
     ("groups", |call| Box::pin(groups::list(call))),
     ("group", |call| Box::pin(groups::describe(call))),
     ("queues", |call| Box::pin(queues::list(call))),
     ("queue", |call| Box::pin(queues::describe(call))),
+    ("queue-settings", |call| Box::pin(settings::of_queue(call))),
     ("messages", |call| Box::pin(messages::page(call))),
     ("exchanges", |call| Box::pin(exchanges::list(call))),
     ("exchange", |call| Box::pin(exchanges::describe(call))),
@@ -143,6 +146,8 @@ const READS: &[(&str, Handler)] = &[
 const ACTIONS: &[(&str, Handler)] = &[
     ("publish", |call| Box::pin(records::publish(call))),
     ("reset", |call| Box::pin(groups::reset(call))),
+    ("alter-topic", |call| Box::pin(settings::alter_topic(call))),
+    ("alter-queue", |call| Box::pin(settings::alter_queue(call))),
     ("purge", |call| Box::pin(queues::purge(call))),
     ("redrive", |call| Box::pin(queues::redrive(call))),
     ("redrive-messages", |call| Box::pin(messages::redrive(call))),
@@ -155,7 +160,7 @@ const ACTIONS: &[(&str, Handler)] = &[
 pub(crate) fn policy() -> Policy {
     let names = READS.iter().chain(ACTIONS).map(|(name, _)| *name).chain(["record", "message"]);
     Policy {
-        name: ListenerName("console"),
+        name: ListenerName::CONSOLE,
         max_connections: MAX_REQUESTS,
         authentication: Authentication::PerRequest { recount_after_expiry: false },
         quota: QuotaPolicy::Refuse,

@@ -64,9 +64,11 @@ pub(super) fn find(call: &Call<'_>) -> Result<TopicInfo, RequestError> {
     // The core leaves out a topic that the caller may not see, which would read as a missing one.
     call.ctx.require(Permission::Describe, ResourceKind::Topic, name)?;
     let found = call.broker.admin().describe(&call.ctx, vec![name.to_owned()])?.topics.pop();
-    found.ok_or_else(|| {
-        RequestError::new(ErrorCode::UnknownTopic, format!("topic {} does not exist", quoted(name)))
-    })
+    found.ok_or_else(|| unknown(name))
+}
+
+pub(super) fn unknown(name: &str) -> RequestError {
+    RequestError::new(ErrorCode::UnknownTopic, format!("topic {} does not exist", quoted(name)))
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {

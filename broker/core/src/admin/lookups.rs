@@ -92,6 +92,11 @@ impl Admin {
         topic_config::effective(config, self.node.config())
     }
 
+    /// This broker's defaults, as far as they decide which records are deleted.
+    pub(crate) fn topic_defaults(&self) -> tidemill_topic_config::Defaults {
+        tidemill_topic_config::Defaults::new(self.node.config().retention_ms)
+    }
+
     /// The replicas that a topic's new records get. They are fewer than its replication factor if the cluster lacks bookies.
     #[must_use]
     pub fn available_replicas(&self, config: &TopicConfig) -> u8 {

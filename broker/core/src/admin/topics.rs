@@ -7,12 +7,10 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::{LogState, RETENTION_OVERFLOW};
+use tidemill_partition_log::LogState;
 use tidemill_types::{
     ErrorCode, PartitionId, TopicConfig, TopicId, TopicName, TopicRecord,
     meta::{Command, Reply},
-    mirror::{MIRRORS_LEVEL, READ_ONLY},
-    schema::SCHEMAS_LEVEL,
     topic_schema,
 };
 
@@ -118,6 +116,7 @@ impl Admin {
                     self.metadata
                         .check_memory_for_partitions("partitions", (count - old.partitions).into())?;
                 }
+                self.check_protection(ctx, &old, &config).await?;
                 self.check_queues(ctx, &old.name, Some(&old), (count, &config)).await?;
                 // The version guards the keys that the request does not name.
                 let config = (!changes.is_empty()).then_some(config);
@@ -136,7 +135,7 @@ impl Admin {
     /// Deletes a topic and its data permanently. Fronts call `QueueAdmin::delete_topic`, which first lets queues count it.
     ///
     /// # Errors
-    /// `UNKNOWN_TOPIC`, or the topic is internal, claimed or a queue's own.
+    /// `UNKNOWN_TOPIC`, or the topic is internal, claimed, protected or a queue's own.
     pub fn delete_topic<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -146,6 +145,7 @@ impl Admin {
             self.metadata.admit_admin(ctx, Permission::Delete, Resource::Topic(name)).await?;
             let topic = self.existing_user_topic(ctx, name).await?;
             self.metadata.refresh_metadata(ctx).await?;
+            self.metadata.check_topic_unprotected(ctx, "delete", name)?;
             self.check_not_own_topic(ctx, name, false)?;
             self.remove_topic(ctx, name, topic.id).await
         })
@@ -190,31 +190,11 @@ impl Admin {
         topic: &str,
         config: &HashMap<String, String>,
     ) -> Result<(), RequestError> {
-        if config.get(topic_settings::MERGE_BATCHES).is_some_and(|value| !value.is_empty()) {
-            let what = format!("topics with the key {}", quoted(topic_settings::MERGE_BATCHES));
-            self.metadata.check_level(ctx, &what, topic_settings::MERGE_LEVEL).await?;
-        }
-        for key in topic_schema::Part::BOTH.map(|part| part.keys().strategy) {
-            if config.get(key).is_some_and(|value| !value.is_empty()) {
-                let what = format!("topics with the key {}", quoted(key));
-                self.metadata.check_level(ctx, &what, topic_schema::STRATEGY_LEVEL).await?;
-            }
-        }
         if config.iter().any(|(key, value)| key.starts_with(topic_schema::PREFIX) && !value.is_empty()) {
             crate::schemas::authorize_subjects(ctx, &self.metadata, topic, config)?;
-            return self.metadata.check_level(ctx, "topics with schema settings", SCHEMAS_LEVEL).await;
         }
-        if config.get(READ_ONLY).is_some_and(|value| !value.is_empty()) {
-            let what = format!("topics with the key {}", quoted(READ_ONLY));
-            return self.metadata.check_level(ctx, &what, MIRRORS_LEVEL).await;
-        }
-        if config.get(RETENTION_OVERFLOW).is_some_and(|value| !value.is_empty()) {
-            let what = format!("topics with the key {}", quoted(RETENTION_OVERFLOW));
-            return self.metadata.check_level(ctx, &what, tidemill_types::tenant::TENANTS_LEVEL).await;
-        }
-        let Some(key) = topic_settings::first_key_of_annotations_level(config) else { return Ok(()) };
-        let what = format!("topics with the key {}", quoted(key));
-        self.metadata.check_level(ctx, &what, topic_settings::ANNOTATIONS_LEVEL).await
+        let Some((level, key)) = topic_settings::needed_level(config) else { return Ok(()) };
+        self.metadata.check_level(ctx, &format!("topics with the key {}", quoted(key)), level).await
     }
 
     async fn existing_user_topic(

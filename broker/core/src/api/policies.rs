@@ -36,11 +36,6 @@ pub struct PolicyEffect {
     pub is_temporary: bool,
 }
 
-/// Whether the limit `new` is below `old`. `None` is no limit.
-pub(crate) fn is_lower(new: Option<u64>, old: Option<u64>) -> bool {
-    new.is_some_and(|new| old.is_none_or(|old| new < old))
-}
-
 impl From<InvalidPolicy> for RequestError {
     fn from(error: InvalidPolicy) -> Self {
         Self::new(ErrorCode::InvalidArgument, error.to_string()).with_field(&error.field, &error.allowed)

@@ -4,17 +4,14 @@ use std::collections::HashMap;
 
 pub(super) use tidemill_kafka_client::settings::value_of;
 use tidemill_metadata::FEATURE_LEVEL;
-use tidemill_partition_log::RETENTION_OVERFLOW;
+use tidemill_topic_config::{Defaults, deletions};
 use tidemill_types::{FieldError, TopicConfig};
 
 use crate::{
     api::{SettingDifferences, SourceSetting},
     config::BrokerConfig,
     topic_config,
-    topic_settings::DELETE_ON_ACK,
 };
-
-const POLICY: &str = "cleanup.policy";
 
 /// [`tidemill_kafka_client::settings::copy`], with the replication clamped to what the cluster can hold.
 pub(super) fn copy(
@@ -41,20 +38,9 @@ pub(super) fn overridden(
     let shown = |all: &HashMap<String, String>, key: &str| {
         all.get(key).filter(|value| !value.is_empty()).map_or("unset", String::as_str).to_owned()
     };
-    // -1 and an unset size mean no limit.
-    let limit = |all: &HashMap<String, String>, key: &str| shown(all, key).parse::<u64>().unwrap_or(u64::MAX);
-    let deletes = own.cleanup.policy.deletes();
-    let differs = |key: &&str| match *key {
-        POLICY => own.cleanup.policy != theirs.cleanup.policy,
-        DELETE_ON_ACK => shown(&here, key) == "true" && shown(&there, key) != "true",
-        RETENTION_OVERFLOW => {
-            own.retention_bytes.is_some() && shown(&there, key) == "reject" && shown(&here, key) != "reject"
-        }
-        _ => deletes && limit(&here, key) < limit(&there, key),
-    };
-    [POLICY, "retention.ms", "retention.bytes", RETENTION_OVERFLOW, DELETE_ON_ACK]
+    deletions(&theirs, own, Defaults::new(broker.retention_ms))
         .into_iter()
-        .filter(differs)
+        .map(|deletion| deletion.key)
         .map(|key| format!("{key} is {} here and {} at the source", shown(&here, key), shown(&there, key)))
         .collect()
 }
@@ -62,12 +48,13 @@ pub(super) fn overridden(
 #[cfg(test)]
 pub(super) mod tests {
     use tidemill_kafka_client::settings::setting_differences;
-    use tidemill_partition_log::MAX_COMPACTION_LAG;
+    use tidemill_partition_log::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, RETENTION_OVERFLOW};
     use tidemill_types::mirror::READ_ONLY;
 
     use super::*;
-    use crate::topic_settings::{MERGE_BATCHES, MERGE_LEVEL};
+    use crate::topic_settings::{DELETE_ON_ACK, MERGE_BATCHES, MERGE_LEVEL};
 
+    const POLICY: &str = "cleanup.policy";
     const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
     /// The settings of a topic that sets `explicit`, and has defaults for the two required keys.
@@ -166,6 +153,10 @@ pub(super) mod tests {
         assert_eq!(
             named(&[(DELETE_ON_ACK, "true")], &[]),
             "delete.on.ack is true here and unset at the source"
+        );
+        assert_eq!(
+            named(&[compact], &[compact, (MIN_COMPACTION_LAG, "5")]),
+            "min.compaction.lag.ms is unset here and 5 at the source"
         );
         assert_eq!(named(&[("retention.ms", "-1")], &[size]), "");
         assert_eq!(named(&[compact], &[compact, ("retention.ms", "-1")]), "");

@@ -9,28 +9,18 @@ use tidemill_types::units::{
     format_millis, format_size, is_unlimited, parse_absolute_time, parse_millis, parse_size,
 };
 
-use crate::{setting::plain_value, user::plain_grant};
+use crate::{
+    setting::{OfQueue, OfTopic, Table},
+    user::plain_grant,
+};
 
 type Rewrite = fn(&str) -> Result<String, String>;
 
-/// The fields below `spec` that take effect without Kubernetes and hold a typed value.
-const FIELDS: [(&str, Option<Unit>, Rewrite); 25] = [
-    ("retention.time", Some(Millis), |text| or_unlimited(text, duration)),
-    ("retention.bytes", Some(Bytes), |text| or_unlimited(text, size)),
-    ("maxMessageBytes", Some(Bytes), size),
+type Field = (&'static str, Option<Unit>, Rewrite);
+
+/// The fields below `spec` that take effect without Kubernetes and hold a typed value, other than those of settings.
+const FIELDS: [Field; 10] = [
     ("purgeAfter", Some(Millis), duration),
-    ("dedupWindow", Some(Millis), duration),
-    ("offload.maxWait", Some(Millis), duration),
-    ("offload.localRetention.time", Some(Millis), |text| or_unlimited(text, duration)),
-    ("offload.localRetention.bytes", Some(Bytes), |text| or_unlimited(text, size)),
-    ("delivery.leaseDuration", Some(Millis), duration),
-    ("delivery.backoff", Some(Millis), duration),
-    ("delivery.maxBackoff", Some(Millis), duration),
-    ("delivery.delay", Some(Millis), duration),
-    ("delivery.ttl", Some(Millis), duration),
-    ("delivery.dedupWindow", Some(Millis), duration),
-    ("delivery.consumerTimeout", Some(Millis), duration),
-    ("delivery.maxLengthBytes", Some(Bytes), size),
     ("topicDefaults.retentionTime", Some(Millis), duration),
     ("topicDefaults.retentionBytes", Some(Bytes), size),
     ("offsetsRetention", Some(Millis), |text| or_unlimited(text, duration)),
@@ -41,6 +31,19 @@ const FIELDS: [(&str, Option<Unit>, Rewrite); 25] = [
     ("startAt", None, position),
     ("reset.to", None, position),
 ];
+
+/// The fields of the settings that are durations or sizes.
+fn fields_of_settings() -> impl Iterator<Item = Field> {
+    OfTopic::settings().chain(OfQueue::settings()).filter_map(|setting| {
+        let rewrite: Rewrite = match (setting.unit()?, setting.values.allows_unlimited()) {
+            (Millis, false) => duration,
+            (Millis, true) => |text| or_unlimited(text, duration),
+            (Bytes, false) => size,
+            (Bytes, true) => |text| or_unlimited(text, size),
+        };
+        Some((setting.field?, setting.unit(), rewrite))
+    })
+}
 
 /// Fields of `metadata` in Kubernetes. Anything else there is usually a misplaced part of the spec.
 const METADATA: [&str; 15] = [
@@ -81,14 +84,15 @@ pub(super) fn normalise(manifest: &mut Value) -> Findings {
     );
     let Some(spec) = manifest.get_mut("spec") else { return findings };
     drop_nulls(spec);
-    for (field, unit, rewrite) in FIELDS {
+    for (field, unit, rewrite) in fields_of_settings().chain(FIELDS) {
         if let Some(value) = spec.pointer_mut(&format!("/{}", field.replace('.', "/"))) {
             findings.rewrite(&format!("spec.{field}"), value, unit, rewrite);
         }
     }
     for (key, value) in spec.get_mut("config").and_then(Value::as_object_mut).into_iter().flatten() {
-        findings
-            .rewrite(&format!("spec.config[{key}]"), value, Unit::of_key(key), |text| plain_value(key, text));
+        findings.rewrite(&format!("spec.config[{key}]"), value, Unit::of_key(key), |text| {
+            OfTopic::plain_value(key, text)
+        });
     }
     for (i, grant) in spec.get_mut("grants").and_then(Value::as_array_mut).into_iter().flatten().enumerate() {
         findings.rewrite(&format!("spec.grants[{i}]"), grant, None, |text| Ok(plain_grant(text)));

@@ -9,6 +9,8 @@ use tidemill_crd::{
     plan::{self, TopicObject, TopicPlan},
     wire::{self, topic::Request},
 };
+use tidemill_topic_config::{Defaults, predict};
+use tidemill_types::TopicConfig;
 
 use super::{
     cluster,
@@ -90,10 +92,14 @@ pub(super) fn irreversible(plans: &[(&Manifest, TopicPlan)], seen: &Observed) ->
     let mut lines = Vec::new();
     for spec in plans.iter().filter_map(|(_, plan)| planned_spec(plan)) {
         let Some(before) = seen.topics.get(&spec.name) else { continue };
-        let grows = spec.partitions > before.partitions;
         // A key that the manifest omits gets its default.
-        let requested: Vec<(String, String)> = seen.defaults().into_iter().chain(spec.config).collect();
-        lines.extend(changes::consequence(&before.name, &before.config, grows, &requested));
+        let after = predict(TopicConfig::default(), &spec.config);
+        lines.extend(changes::consequence(
+            before,
+            spec.partitions,
+            &after,
+            Defaults::described(&seen.defaults()),
+        ));
     }
     lines
 }

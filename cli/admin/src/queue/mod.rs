@@ -23,7 +23,7 @@ use tidemill_cli_common::{
     table::Output,
 };
 use tidemill_client::{Client, Queues, Settlement, v1};
-use tidemill_types::units::parse_duration;
+use tidemill_types::{Settings, units::parse_duration};
 
 pub use self::work::{WorkArgs, run as work};
 use self::{
@@ -268,7 +268,11 @@ async fn confirm_losses(
         return Ok(());
     }
     let queue = look_up(&client.queues(), name).await?;
-    match losses::of(&queue, &Config::new(queue.settings.iter().chain(changes))) {
+    let mut after: Settings = queue.settings.iter().collect();
+    for (key, value) in changes {
+        after.set(key, Some(value.clone()).filter(|value| !value.is_empty()));
+    }
+    match losses::of(&queue, &after) {
         Some(consequence) => confirm.ask(consequence).await,
         None => Ok(()),
     }

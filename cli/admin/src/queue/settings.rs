@@ -2,18 +2,12 @@
 
 use std::collections::HashMap;
 
-use clap::{Args, builder::PossibleValue};
-use tidemill_cli_common::{
-    error::CliError,
-    from, output,
-    stored_name::VirtualHost,
-    table::Output,
-    values::{joined_pairs, key_value},
-};
+use clap::Args;
+use tidemill_cli_common::{error::CliError, from, stored_name::VirtualHost, table::Output};
 use tidemill_client::{Start, v1};
-use tidemill_types::units::{parse_millis, parse_size};
+use tidemill_queue::keys;
 
-use crate::setting::{self, Settings};
+use crate::setting::{self, Flags, OfQueue, Settings, Table};
 
 /// `tidemill queue create`.
 #[derive(Debug, Args)]
@@ -48,131 +42,25 @@ pub struct CreateArgs {
 /// The settings that can be changed later.
 #[derive(Debug, Args)]
 pub struct SettingsArgs {
-    /// How long a worker holds a message before it is delivered again, up to 12h. [default: 30s for a new queue]
-    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
-    lease: Option<u64>,
-    /// Give a message up when it has had this many deliveries. [default: 5 with --dead-letter, otherwise no limit]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
-    max_deliveries: Option<u32>,
-    /// Move rejected messages, and those that reach the delivery limit, to this topic. `queue create` makes it a new queue if it does not exist.
-    /// [default: they are dropped]
-    #[arg(long, value_name = "TOPIC", alias = "dead-letter-topic")]
-    dead_letter: Option<String>,
-    /// How long a released message stays invisible. [default: 0 for a new queue]
-    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
-    backoff: Option<u64>,
-    /// Double the backoff with each delivery, up to this limit. [default: it does not grow]
-    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
-    max_backoff: Option<u64>,
-    /// Delay of messages that have none of their own. [default: 0 for a new queue]
-    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
-    delay: Option<u64>,
-    /// Age at which every message expires. [default: never]
-    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
-    ttl: Option<u64>,
-    /// How long a deduplication id is remembered, 1s to 24h. [default: 5m for a FIFO queue, otherwise none]
-    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
-    dedup_window: Option<u64>,
-    /// Use a hash of the body for messages without a deduplication id.
-    #[arg(long)]
-    dedup_content: bool,
-    /// Take only records whose key matches a pattern, such as orders.*.eu. `*` is one word, `#` any number of words.
-    /// Comma-separated or repeated. [default: all records]
-    #[arg(long, value_name = "PATTERN")]
-    filter_key: Vec<String>,
-    /// Take only records with this header value. Repeatable. [default: all records]
-    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
-    filter_header: Vec<(String, String)>,
-    /// Allow compacted topics, although compaction deletes waiting messages that share a key.
-    #[arg(long)]
-    allow_compacted: bool,
     #[command(flatten)]
-    delivery: Box<DeliveryArgs>,
-    /// Set any queue setting, or reset it with an empty value. Comma-separated or repeated. [default: none]
-    #[arg(long, value_name = "KEY=VALUE", value_parser = setting::of_queue)]
+    flags: Flags<OfQueue>,
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting::of_queue, help = OfQueue::help())]
     set: Vec<Settings>,
-}
-
-/// The settings that need feature level 13.
-#[derive(Debug, Args)]
-struct DeliveryArgs {
-    /// Instead of --dead-letter, route the messages that are given up through this exchange. That includes expired ones.
-    /// [default: none]
-    #[arg(long, value_name = "EXCHANGE", conflicts_with = "dead_letter", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    dead_letter_exchange: Option<String>,
-    /// Routing key of the messages for the dead-letter exchange. [default: their own keys]
-    #[arg(long, value_name = "KEY")]
-    dead_letter_routing_key: Option<String>,
-    /// Maximum number of waiting messages. [default: no limit]
-    #[arg(long, value_name = "N")]
-    max_length: Option<u64>,
-    /// Maximum size of the bodies of the waiting messages. [default: no limit]
-    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
-    max_length_bytes: Option<u64>,
-    /// What happens at a length limit: remove the oldest messages, refuse new ones, or make new ones dead letters.
-    /// [default: drop-head for a new queue]
-    #[arg(long, value_name = "POLICY", value_parser = overflow_policies())]
-    overflow: Option<String>,
-    /// Highest priority of a message, up to 255. Higher ones count as this. [default: 9 for a new queue]
-    #[arg(long, value_name = "N")]
-    max_priority: Option<u8>,
-    /// Deliver to one AMQP consumer at a time. Another takes over when it leaves.
-    #[arg(long)]
-    single_active_consumer: bool,
-    /// Close the channel of an AMQP consumer that holds a message for longer. [default: no limit]
-    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
-    consumer_timeout: Option<u64>,
-}
-
-/// The aliases are the words of a topic's --retention-overflow.
-fn overflow_policies() -> [PossibleValue; 3] {
-    [
-        PossibleValue::new("drop-head").alias("drop-oldest"),
-        PossibleValue::new("reject-publish").alias("reject"),
-        PossibleValue::new("reject-publish-dlx"),
-    ]
 }
 
 impl SettingsArgs {
     /// Replaces the declared names of the dead-letter targets with the stored ones.
     pub(super) fn within(mut self, host: &VirtualHost) -> Self {
-        for name in self.dead_letter.iter_mut().chain(&mut self.delivery.dead_letter_exchange) {
-            *name = host.exchange(name);
+        for key in [keys::DEAD_LETTER_TOPIC, keys::DEAD_LETTER_EXCHANGE] {
+            if let Some(name) = self.flags.get_mut(key) {
+                *name = host.exchange(name);
+            }
         }
         self
     }
 
     pub(super) fn pairs(self) -> HashMap<String, String> {
-        output::warn(joined_pairs("--filter-header", &self.filter_header));
-        let number = |value: Option<u64>| value.map(|n| n.to_string());
-        let delivery = *self.delivery;
-        let flags = [
-            ("queue.lease.ms", number(self.lease)),
-            ("queue.max.deliveries", number(self.max_deliveries.map(u64::from))),
-            ("queue.dead.letter.topic", self.dead_letter),
-            ("queue.backoff.ms", number(self.backoff)),
-            ("queue.max.backoff.ms", number(self.max_backoff)),
-            ("queue.delay.ms", number(self.delay)),
-            ("queue.ttl.ms", number(self.ttl)),
-            ("queue.dedup.window.ms", number(self.dedup_window)),
-            ("queue.dedup.content", self.dedup_content.then(|| "true".to_owned())),
-            ("queue.allow.compacted", self.allow_compacted.then(|| "true".to_owned())),
-            ("queue.filter.key", (!self.filter_key.is_empty()).then(|| self.filter_key.join(","))),
-            ("queue.dead.letter.exchange", delivery.dead_letter_exchange),
-            ("queue.dead.letter.routing.key", delivery.dead_letter_routing_key),
-            ("queue.max.length", number(delivery.max_length)),
-            ("queue.max.length.bytes", number(delivery.max_length_bytes)),
-            ("queue.overflow", delivery.overflow),
-            ("queue.max.priority", number(delivery.max_priority.map(u64::from))),
-            ("queue.single.active.consumer", delivery.single_active_consumer.then(|| "true".to_owned())),
-            ("queue.consumer.timeout.ms", number(delivery.consumer_timeout)),
-        ];
-        let flags = flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
-        let headers = self
-            .filter_header
-            .into_iter()
-            .map(|(name, value)| (format!("queue.filter.header.{name}"), value));
-        self.set.into_iter().flat_map(|settings| settings.0).chain(flags).chain(headers).collect()
+        self.set.into_iter().flat_map(|settings| settings.0).chain(self.flags.pairs()).collect()
     }
 }
 

@@ -1,47 +1,40 @@
 //! What `topic alter` changed.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
-use tidemill_client::v1;
+use tidemill_cli_common::error::CliError;
+use tidemill_client::{Client, v1};
+use tidemill_topic_config::{Defaults, deletions, described, predict};
+use tidemill_types::{TopicConfig, setting::sentence};
 
 /// What cannot be undone in a requested change, if anything.
-pub(super) fn irreversible(
-    before: &v1::Topic,
+pub(super) async fn irreversible(
+    client: &Client,
+    name: &str,
     partitions: Option<u32>,
     requested: &[(String, String)],
-) -> Option<String> {
-    let grows = partitions.is_some_and(|n| n as usize > before.partitions.len());
-    consequence(&before.name, &before.config, grows, requested)
+) -> Result<Option<String>, CliError> {
+    let request = v1::ListTopicsRequest { names: vec![name.to_owned()], ..v1::ListTopicsRequest::default() };
+    let page = client.control().list_topics(request).await?;
+    let Some(before) = page.topics.first() else { return Ok(None) };
+    let after = predict(described(&before.config), requested.iter().map(|(key, value)| (key, value)));
+    Ok(consequence(before, partitions.unwrap_or(0), &after, Defaults::described(&page.defaults)))
 }
 
-/// As [`irreversible`], for a topic with `config`. With `grows`, the change adds partitions.
+/// What cannot be undone if a topic gets these partitions and the configuration `after`.
 pub(crate) fn consequence(
-    topic: &str,
-    config: &HashMap<String, String>,
-    grows: bool,
-    requested: &[(String, String)],
+    before: &v1::TopicState,
+    partitions: u32,
+    after: &TopicConfig,
+    defaults: Defaults,
 ) -> Option<String> {
-    let wanted = |key: &str| requested.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.as_str());
-    let stored = |key: &str| config.get(key).map_or("", String::as_str);
-    let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
-    let is_lowered = |key: &str| wanted(key).is_some_and(|value| limit(value) < limit(stored(key)));
-    let old = stored("cleanup.policy");
-    let new = wanted("cleanup.policy").map_or(old, |value| if value.is_empty() { "delete" } else { value });
-    let rejects = wanted("retention.overflow").unwrap_or(stored("retention.overflow")) == "reject";
-    let keeps_less =
-        !old.contains("delete") || is_lowered("retention.ms") || is_lowered("retention.bytes") && !rejects;
-    let effects: Vec<&str> = [
-        (grows, "adds partitions that can never be removed"),
-        (new.contains("delete") && keeps_less, "permanently deletes the records beyond the retention"),
-        (
-            new.contains("compact") && !old.contains("compact"),
-            "permanently deletes all but the last record of each key",
-        ),
-    ]
-    .into_iter()
-    .filter_map(|(applies, effect)| applies.then_some(effect))
-    .collect();
-    (!effects.is_empty()).then(|| format!("this change of topic {topic} {}", effects.join(", and ")))
+    let mut effects = Vec::new();
+    if partitions > before.partitions {
+        effects.push("the new partitions can never be removed".to_owned());
+    }
+    let deleting = deletions(&described(&before.config), after, defaults);
+    effects.extend((!deleting.is_empty()).then(|| sentence(&deleting)));
+    (!effects.is_empty()).then(|| format!("in topic {}, {}", before.name, effects.join("; ")))
 }
 
 /// One line for each change, and for each requested number that the cluster replaced.
@@ -78,17 +71,19 @@ mod tests {
     fn only_more_partitions_and_deletions_are_irreversible() {
         let pair = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
         let config =
-            [("cleanup.policy", "delete"), ("retention.ms", "100"), ("retention.bytes", "")].map(pair).into();
-        let topic = v1::Topic { config, partitions: vec![v1::Partition::default()], ..v1::Topic::default() };
-        for (partitions, setting, expected) in [
-            (Some(2), ("roll.ms", "5"), true),
-            (Some(1), ("retention.ms", "200"), false),
-            (None, ("retention.ms", "-1"), false),
-            (None, ("retention.ms", "99"), true),
-            (None, ("retention.bytes", "1024"), true),
-            (None, ("cleanup.policy", "compact"), true),
+            [("retention.ms", "100"), ("retention.bytes", ""), ("of.a.newer.broker", "1")].map(pair).into();
+        let topic = v1::TopicState { config, partitions: 1, ..v1::TopicState::default() };
+        for (partitions, setting, default_ms, expected) in [
+            (2, ("roll.ms", "5"), 50, true),
+            (1, ("retention.ms", "200"), 50, false),
+            (0, ("retention.ms", "99"), 50, true),
+            (0, ("retention.ms", ""), 50, true),
+            (0, ("retention.ms", ""), 100, false),
         ] {
-            assert_eq!(irreversible(&topic, partitions, &[pair(setting)]).is_some(), expected, "{setting:?}");
+            let (key, value) = pair(setting);
+            let after = predict(described(&topic.config), [(&key, &value)]);
+            let found = consequence(&topic, partitions, &after, Defaults::new(default_ms));
+            assert_eq!(found.is_some(), expected, "{setting:?}");
         }
     }
 }

@@ -147,8 +147,8 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
                 let warnings =
                     ownership::check(&client, &name, partitions, !config.is_empty(), force).await?;
                 let before = admin.describe([&name]).await?.topics.pop();
-                if let Some(question) =
-                    before.as_ref().and_then(|t| changes::irreversible(t, partitions, &config))
+                if confirm.is_needed()
+                    && let Some(question) = changes::irreversible(&client, &name, partitions, &config).await?
                 {
                     confirm.ask(question).await?;
                 }

@@ -8,6 +8,7 @@ mod pod;
 mod quantity;
 mod reason;
 mod reference;
+pub(crate) mod setting_field;
 mod verdict;
 
 pub use condition::{Condition, ConditionChange, apply_conditions, find, is_true};

@@ -19,6 +19,5 @@ pub use spec::{
 pub use status::{EffectiveConfig, TopicPlacement, TopicStatus};
 pub use validate::{Violation, validate};
 #[cfg(feature = "kube")]
-pub(crate) use wish::FIELDS;
 pub use wish::TopicConfigWish;
 pub(crate) use wish::wish;

@@ -2,65 +2,45 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_types::mirror::READ_ONLY;
+use serde_json::json;
+use tidemill_topic_config::TABLE;
+use tidemill_types::{setting::Values, topic_schema};
 
 use super::{
-    RetentionOverflow, TopicSpec,
+    TopicSpec,
     wish::{Refused, invalid},
 };
-use crate::{Duration, ParseError};
+use crate::{ParseError, shared::setting_field::values_of};
 
 /// Adds the keys of the fields that are set. A key may be given in `spec.config` instead, but not in both places.
 pub(super) fn add(spec: &TopicSpec, config: &mut BTreeMap<String, String>) -> Result<(), Refused> {
-    if spec.read_only == Some(false) && config.contains_key(READ_ONLY) {
-        return Err(invalid("spec.config[read.only]", "spec.readOnly is set too: remove one of them"));
-    }
-    let mut set = |key: &str, field: &str, value: Option<Result<String, ParseError>>| {
-        let Some(value) = value else { return Ok(()) };
-        match config.insert(key.to_owned(), value.map_err(|e| invalid(field, e.to_string()))?) {
-            None => Ok(()),
-            Some(_) => Err(invalid(
-                &format!("spec.config[{key}]"),
-                format!("{field} is set too: remove one of them"),
-            )),
+    let spec = json!(spec);
+    // The other fields have defaults of the Cluster, or rules of their own.
+    let rows =
+        TABLE.iter().filter(|row| !row.needs_field() && !row.setting.key.starts_with(topic_schema::PREFIX));
+    for setting in rows.map(|row| &row.setting) {
+        for (key, value) in values_of(setting, &spec) {
+            let field = format!("spec.{}", setting.field.unwrap_or_default());
+            let value = value
+                .and_then(|text| checked(setting.values, text))
+                .map_err(|e| invalid(&field, e.to_string()))?;
+            // The default is not sent, so it also works below the key's feature level.
+            let is_sent = setting.level == 0 || value != setting.default;
+            if config.contains_key(&key) && (is_sent || matches!(setting.values, Values::Boolean)) {
+                return Err(invalid(
+                    &format!("spec.config[{key}]"),
+                    format!("{field} is set too: remove one of them"),
+                ));
+            }
+            config.extend(is_sent.then_some((key, value)));
         }
-    };
-    if let Some(placement) = &spec.placement {
-        let (pools, zones, brokers) = (&placement.bookie_pools, &placement.zones, &placement.brokers);
-        set(tidemill_placement::BOOKIE_POOLS, "spec.placement.bookiePools", names(pools))?;
-        set(tidemill_placement::OWNER_ZONES, "spec.placement.zones", names(zones))?;
-        set(tidemill_placement::OWNER_BROKERS, "spec.placement.brokers", names(brokers))?;
     }
-    if let Some(offload) = &spec.offload {
-        set("offload.enabled", "spec.offload.enabled", offload.enabled.map(|on| Ok(on.to_string())))?;
-        set("offload.max.wait.ms", "spec.offload.maxWait", offload.max_wait.as_ref().map(millis))?;
-        let local = offload.local_retention.clone().unwrap_or_default();
-        let unlimited = || Ok("-1".to_owned());
-        let time = local.time.map(|time| time.limit().map_or_else(unlimited, |time| millis(&time)));
-        set("local.retention.ms", "spec.offload.localRetention.time", time)?;
-        let bytes =
-            local.bytes.map(|size| size.limit().map_or_else(unlimited, |size| Ok(size.bytes()?.to_string())));
-        set("local.retention.bytes", "spec.offload.localRetention.bytes", bytes)?;
-    }
-    // The defaults of these two are not sent, so they also work below the keys' feature levels.
-    let rejects = spec.retention_overflow == Some(RetentionOverflow::Reject);
-    set("retention.overflow", "spec.retentionOverflow", rejects.then(|| Ok("reject".to_owned())))?;
-    let is_read_only = spec.read_only == Some(true);
-    set(READ_ONLY, "spec.readOnly", is_read_only.then(|| Ok("true".to_owned())))?;
-    set("dedup.window.ms", "spec.dedupWindow", spec.dedup_window.as_ref().map(millis))?;
-    set("delete.on.ack", "spec.deleteOnAck", spec.delete_on_ack.map(|on| Ok(on.to_string())))
+    Ok(())
 }
 
-fn millis(duration: &Duration) -> Result<String, ParseError> {
-    Ok(duration.millis()?.to_string())
-}
-
-fn names(list: &[String]) -> Option<Result<String, ParseError>> {
-    let text = list.join(",");
-    let valid = tidemill_placement::is_name_list(&text);
-    (!list.is_empty()).then_some(if valid {
-        Ok(text)
-    } else {
-        Err(ParseError { text, what: tidemill_placement::NAME_LIST })
-    })
+fn checked(values: Values, text: String) -> Result<String, ParseError> {
+    match values {
+        Values::Text { accepts, expected, .. } if !accepts(&text) => Err(ParseError { text, what: expected }),
+        _ => Ok(text),
+    }
 }

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_topic_config::Row;
+use tidemill_types::protection::TOPIC_KEY;
+
 use super::{CleanupPolicy, TopicSpec};
 use crate::cluster::TopicDefaults;
 
@@ -32,15 +35,6 @@ pub(super) fn invalid(field: &str, why: impl Into<String>) -> Refused {
     Refused { field: field.to_owned(), why: why.into() }
 }
 
-/// Keys that have a field of their own.
-pub(crate) const FIELDS: [(&str, &str); 6] = [
-    ("cleanup.policy", "spec.cleanupPolicy"),
-    ("copies", "spec.replication.copies"),
-    ("ackQuorum", "spec.replication.ackQuorum"),
-    ("retention.ms", "spec.retention.time"),
-    ("retention.bytes", "spec.retention.bytes"),
-    ("max.message.bytes", "spec.maxMessageBytes"),
-];
 /// Longest name.
 const MAX_NAME: usize = 249;
 
@@ -61,13 +55,18 @@ pub(crate) fn wish(
     let mut config = BTreeMap::new();
     let mut warnings = Vec::new();
     for (key, value) in &spec.config {
-        if let Some((_, field)) = FIELDS.iter().find(|(k, _)| k == key) {
-            return Err(invalid(&format!("spec.config[{key}]"), format!("set {field} instead")));
+        if let Some(field) = Row::find(key).filter(|row| row.needs_field()).and_then(|row| row.setting.field)
+        {
+            return Err(invalid(&format!("spec.config[{key}]"), format!("set spec.{field} instead")));
         }
         config.insert(key.clone(), value.clone());
     }
     super::settings::add(spec, &mut config)?;
     super::schema::add(spec.schema.as_ref(), &mut config)?;
+    // The Cluster's default may protect it too.
+    if spec.is_protected(defaults) {
+        config.insert(TOPIC_KEY.to_owned(), true.to_string());
+    }
     let empty = TopicDefaults::default();
     let defaults = defaults.unwrap_or(&empty);
     let copies = spec.replication.map(|r| r.copies).or(defaults.copies);
@@ -217,6 +216,22 @@ mod tests {
         assert_eq!(field(&format!("{c}placement: {{zones: ['a b']}}")).field, "spec.placement.zones");
         let twice = field(&format!("{c}offload: {{enabled: true}}\nconfig: {{offload.enabled: 'false'}}"));
         assert!(twice.why.contains("spec.offload.enabled"), "{twice}");
+    }
+
+    #[test]
+    fn a_topic_overrides_the_clusters_protection() {
+        let protecting = TopicDefaults { deletion_protection: Some(true), ..TopicDefaults::default() };
+        for (fields, defaults, expected) in [
+            ("", None, None),
+            ("", Some(&protecting), Some("true")),
+            ("deletionProtection: true", None, Some("true")),
+            ("deletionProtection: false", Some(&protecting), None),
+            ("config: {deletion.protection: 'false'}", Some(&protecting), Some("false")),
+        ] {
+            let config =
+                wish("a", &spec(&format!("clusterRef: {{name: demo}}\n{fields}")), defaults).unwrap().config;
+            assert_eq!(config.get(TOPIC_KEY).map(String::as_str), expected, "{fields}");
+        }
     }
 
     #[test]

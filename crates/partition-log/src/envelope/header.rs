@@ -3,6 +3,7 @@
 //! The envelope of entry 0 carries it, so it costs no entry, sync or round trip. `docs/formats/envelope.md` lists its bytes.
 
 use bytes::{Buf, BufMut, Bytes, TryGetError};
+use tidemill_topic_config::Row;
 use tidemill_types::{
     BookieId, CleanupPolicy, ClusterId, EntryId, Epoch, LedgerId, LedgerRecord, MemberId, Offset,
     PartitionId, Replication, TopicConfig, TopicId, TopicName, TopicRecord, Version,
@@ -18,8 +19,9 @@ const VERSION: u8 = 1;
 const HAS_PREDECESSOR: u8 = 1;
 const HAS_PASS: u8 = 2;
 const HAS_BUCKET: u8 = 4;
-/// The keys of `TopicConfig::settings` that decide which records are deleted. They are part of the format.
-pub(crate) const CLEANUP_KEYS: [&str; 5] =
+/// The keys of `TopicConfig::settings` that have a fixed place in the [`cleanup_digest`]. They are part of the format, so this never
+/// changes.
+const DIGEST_KEYS: [&str; 5] =
     ["delete.on.ack", MIN_COMPACTION_LAG, MAX_COMPACTION_LAG, RETENTION_OVERFLOW, MIRROR_STATE];
 
 /// A topic as its partition's owner knew it when it opened a ledger.
@@ -136,9 +138,17 @@ pub fn cleanup_digest(config: &TopicConfig) -> u32 {
         bytes.put_u8(number.is_some().into());
         bytes.put_slice(&number.unwrap_or_default());
     }
-    for key in CLEANUP_KEYS {
+    for key in DIGEST_KEYS {
         bytes.put_slice(config.settings.get(key).unwrap_or_default().as_bytes());
         bytes.put_u8(0);
+    }
+    // A newer setting counts only while it is set, so the digests of earlier ledgers stay valid.
+    for (key, value) in config.settings.iter() {
+        if Row::find(key)
+            .is_some_and(|row| row.setting.level > HEADER_LEVEL && row.deletes.change().is_some())
+        {
+            bytes.put_slice(format!("{key}={value}\0").as_bytes());
+        }
     }
     crc32c(&[&bytes])
 }
@@ -406,6 +416,7 @@ mod tests {
         ];
         assert_eq!(digests.iter().collect::<std::collections::BTreeSet<_>>().len(), digests.len());
         assert_eq!(digest(|c| c.roll_bytes = Some(1)), digests[0]);
+        assert_eq!(digest(|c| c.settings.set("deletion.protection", Some("true".to_owned()))), digests[0]);
     }
 
     proptest! {

@@ -24,7 +24,6 @@ mod tests;
 use bytes::Bytes;
 use tidemill_types::{EntryId, Offset};
 
-pub(crate) use self::header::CLEANUP_KEYS;
 pub use self::header::{
     HEADER_LEVEL, HeaderError, LedgerEnd, LedgerHeader, Pass, TopicStamp, cleanup_digest,
 };

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use tidemill_metadata::State;
 use tidemill_types::{
-    Cleanup, TopicConfig, TopicId, TopicName, TopicRecord, Version,
+    TopicConfig, TopicId, TopicName, TopicRecord, Version,
+    mirror::MIRROR_STATE,
     rebuild::{Finding, FindingKind, RESTORE_SETTINGS, SETTINGS_UNKNOWN},
 };
 
 use super::{Setup, sources::Sources};
-use crate::envelope::{CLEANUP_KEYS, TopicStamp, cleanup_digest};
+use crate::envelope::{TopicStamp, cleanup_digest};
 
 /// A topic of the backup or of a header.
 pub(super) struct Topic {
@@ -74,11 +75,8 @@ fn update(topic: &mut Topic, stamp: &TopicStamp) {
         return;
     }
     let config = &mut record.config;
-    config.retention_ms = TopicConfig::unknown(stamp.replication).retention_ms;
-    (config.retention_bytes, config.cleanup) = (None, Cleanup::default());
-    for key in CLEANUP_KEYS {
-        config.settings.set(key, None);
-    }
+    tidemill_topic_config::keep_everything(config);
+    config.settings.set(MIRROR_STATE, None);
     config.settings.set(RESTORE_SETTINGS, Some(SETTINGS_UNKNOWN.to_owned()));
     let text = "its retention or compaction changed after the backup, so it keeps all records until it is configured";
     topic.finding = Some(finding(FindingKind::SettingsUnknown, &record.name, text));

@@ -71,6 +71,8 @@ pub const DECLARED_ARGUMENT: &str = "declared.argument.";
 pub const OPAQUE_PREFIXES: [&str; 3] = [OPAQUE_PREFIX, "amqp.", DECLARED_PREFIX];
 /// `true` allows compacted topics, although compaction deletes messages that are still waiting.
 pub const ALLOW_COMPACTED: &str = "queue.allow.compacted";
+/// `true` makes the quorum refuse to delete the queue.
+pub const DELETION_PROTECTION: &str = tidemill_types::protection::QUEUE_KEY;
 /// Brokers write the keys with this prefix, from feature level 11 on. Users neither see nor set them.
 pub const INTERNAL_PREFIX: &str = "internal.";
 /// A number that distinguishes the queue from earlier ones with its name.
@@ -84,7 +86,7 @@ pub const DEDUP_SALT: &str = "internal.dedup.salt";
 /// The queue's [`EarlierLimits`](crate::EarlierLimits).
 pub const EARLIER: &str = "internal.earlier";
 /// Comma-separated topics that were added to the queue by a user who could not manage them.
-pub const READ_ONLY_TOPICS: &str = "internal.read.only.topics";
+pub const READ_ONLY_TOPICS: &str = tidemill_types::protection::READ_ONLY_TOPICS_KEY;
 /// Set while a deletion checks its conditions: when that began, in ms since the Unix epoch. The queue takes no new consumer.
 pub const CLOSING: &str = "internal.closing";
 /// `true` if that deletion also needs the queue to be empty. Its topics then take no write.

@@ -1,11 +1,17 @@
 //! The options of a queue, which are stored as the settings of its group.
 
+mod deletions;
 pub mod keys;
 mod parse;
+mod table;
 
 use tidemill_types::{Settings, TopicName};
 
-pub use self::parse::OptionError;
+pub use self::{
+    deletions::{deletions, deletions_under},
+    parse::OptionError,
+    table::{Row, TABLE},
+};
 use crate::{Filter, Overflow, earlier::EarlierLimits};
 
 /// A queue's stored settings without the internal ones.
@@ -26,7 +32,7 @@ pub const MAX_DELIVERIES: u32 = 1_000;
 pub const MAX_DEDUP_WINDOW_MS: u64 = 24 * 3_600_000;
 /// Priorities range from 0, the default, to this, the most urgent, unless the queue has its own maximum.
 pub const MAX_PRIORITY: u8 = 9;
-/// The feature level of consumers, and of the settings that [`Options::delivery_key`] finds.
+/// The feature level of consumers, and of the settings that came with them.
 pub const DELIVERY_LEVEL: u32 = 13;
 /// Leases for each partition, unless configured: the limit of SQS.
 const DEFAULT_MAX_IN_FLIGHT: u32 = 120_000;
@@ -88,6 +94,8 @@ pub struct Options {
     pub filter: Filter,
     /// Whether its topics and its dead-letter topic may be compacted.
     pub allow_compacted: bool,
+    /// Whether it is protected from deletion.
+    pub deletion_protection: bool,
     /// Distinguishes the queue from earlier ones with its name. 0 if it was created before feature level 11.
     pub id: u64,
     /// Part of every deduplication key, unless it is 0.
@@ -126,6 +134,7 @@ impl Default for Options {
             dedup_per_group: false,
             filter: Filter::default(),
             allow_compacted: false,
+            deletion_protection: false,
             id: 0,
             dedup_salt: 0,
             earlier: EarlierLimits::default(),
@@ -134,60 +143,20 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The keys that [`Self::parse`] accepts, for error messages.
-    pub const KEYS: [&str; 29] = [
-        keys::TOPICS,
-        keys::LEASE,
-        keys::MAX_DELIVERIES,
-        keys::BACKOFF,
-        keys::MAX_BACKOFF,
-        keys::DEAD_LETTER_TOPIC,
-        keys::DEAD_LETTER_EXPIRED,
-        keys::DEAD_LETTER_EXCHANGE,
-        keys::DEAD_LETTER_KEY,
-        keys::DEAD_LETTER_NAMESPACE,
-        keys::DELAY,
-        keys::TTL,
-        keys::MAX_IN_FLIGHT,
-        keys::DEDUP_WINDOW,
-        keys::DEDUP_CONTENT,
-        keys::DEDUP_SCOPE,
-        keys::FILTER_KEY,
-        "queue.filter.header.NAME",
-        keys::FILTER_MATCH,
-        keys::ALLOW_COMPACTED,
-        keys::TTL_EXACT,
-        keys::MAX_PRIORITY,
-        keys::MAX_LENGTH,
-        keys::MAX_LENGTH_BYTES,
-        keys::OVERFLOW,
-        keys::SINGLE_ACTIVE_CONSUMER,
-        keys::CONSUMER_TIMEOUT,
-        keys::AUTO_DELETE,
-        keys::EXPIRES,
-    ];
-
-    /// The first of these settings that needs [`DELIVERY_LEVEL`], or its prefix if it is opaque. An older broker would
-    /// ignore it, and refuse every later change of the queue.
+    /// The highest feature level that these settings need, and the first such key, or its prefix if it is opaque. An older broker
+    /// would ignore it, and refuse every later change of the queue.
     #[must_use]
-    pub fn delivery_key(settings: &Settings) -> Option<&'static str> {
-        let newer = [
-            keys::DEAD_LETTER_EXCHANGE,
-            keys::TTL_EXACT,
-            keys::MAX_PRIORITY,
-            keys::MAX_LENGTH,
-            keys::MAX_LENGTH_BYTES,
-            keys::OVERFLOW,
-            keys::SINGLE_ACTIVE_CONSUMER,
-            keys::CONSUMER_TIMEOUT,
-            keys::AUTO_DELETE,
-            keys::EXPIRES,
-        ];
+    pub fn needed_level(settings: &Settings) -> Option<(u32, &'static str)> {
+        let own = settings
+            .iter()
+            .filter_map(|(key, _)| Row::find(key))
+            .map(|row| (row.setting.level, row.setting.key));
         let zero_ttl = (settings.parse(keys::TTL) == Some(0_u64)).then_some(keys::TTL);
         let is_used = |prefix: &&str| settings.iter().any(|(key, _)| key.starts_with(*prefix));
         let opaque =
             keys::OPAQUE_PREFIXES.into_iter().filter(|prefix| *prefix != keys::OPAQUE_PREFIX).find(is_used);
-        newer.into_iter().find(|key| settings.get(key).is_some()).or(zero_ttl).or(opaque)
+        let all = own.chain(zero_ttl.or(opaque).map(|key| (DELIVERY_LEVEL, key)));
+        all.filter(|(level, _)| *level > 0).min_by_key(|(level, _)| std::cmp::Reverse(*level))
     }
 
     /// Whether the queue should read new records at once, even if nobody receives, because it may have to remove them soon.
@@ -291,11 +260,14 @@ mod tests {
 
     #[test]
     fn settings_that_older_brokers_would_ignore_are_found() {
-        let key = |pair: (&str, &str)| Options::delivery_key(&[pair].into_iter().collect());
+        let key =
+            |pair: (&str, &str)| Options::needed_level(&[pair].into_iter().collect()).map(|(_, key)| key);
         let found = [(keys::TTL, "1"), (keys::TTL, "0"), (keys::MAX_LENGTH, "5")].map(key);
         assert_eq!(found, [None, Some(keys::TTL), Some(keys::MAX_LENGTH)]);
         let opaque = [("sqs.tag.a", "b"), ("amqp.name", "q"), (keys::DECLARED_DURABLE, "true")].map(key);
         assert_eq!(opaque, [None, Some("amqp."), Some("declared.")]);
+        let both = [(keys::AUTO_DELETE, "true"), (keys::DELETION_PROTECTION, "true")].into_iter().collect();
+        assert_eq!(Options::needed_level(&both), Some((18, keys::DELETION_PROTECTION)));
     }
 
     #[test]

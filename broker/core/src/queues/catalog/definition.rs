@@ -60,7 +60,7 @@ pub(in crate::queues) fn parse_options(settings: &Settings) -> Result<Options, R
             ErrorCode::UnknownConfigKey,
             "settings",
             &e.to_string(),
-            &Options::KEYS.join(", "),
+            &tidemill_queue::TABLE.iter().map(|row| row.setting.key).collect::<Vec<_>>().join(", "),
         ),
         OptionError::Invalid { key, allowed, .. } => {
             RequestError::new(ErrorCode::InvalidArgument, e.to_string()).with_field(key, allowed)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemill_queue::{DELIVERY_LEVEL, Options};
+use tidemill_queue::Options;
 use tidemill_types::{GroupConfig, QUEUE_ID_LEVEL, meta::QUEUE_CHANGES_LEVEL};
 
 use super::Catalog;
@@ -36,15 +36,15 @@ impl Catalog {
         self.metadata.check_level(ctx, "declared queues and their consumers", QUEUE_CHANGES_LEVEL).await
     }
 
-    /// Refuses the settings that brokers below feature level 13 would ignore.
+    /// Refuses the settings that brokers at the cluster's feature level would ignore.
     pub(in crate::queues) async fn check_delivery_level(
         &self,
         ctx: &RequestContext,
         config: &GroupConfig,
     ) -> Result<(), RequestError> {
-        let Some(key) = Options::delivery_key(&config.settings) else { return Ok(()) };
+        let Some((level, key)) = Options::needed_level(&config.settings) else { return Ok(()) };
         let setting =
             config.settings.get(key).map_or_else(|| format!("{key}*"), |value| format!("{key}={value}"));
-        self.metadata.check_level(ctx, &format!("queues with {setting}"), DELIVERY_LEVEL).await
+        self.metadata.check_level(ctx, &format!("queues with {setting}"), level).await
     }
 }

@@ -1,17 +1,18 @@
 //! Changes stored queues for their policies, by the rules for any change of their settings.
 
 use futures::future::BoxFuture;
-use tidemill_queue::{Length, Options, Overflow, keys};
+use tidemill_queue::{Length, Options, Overflow, Row, deletions, keys};
 use tidemill_routing::policy::VirtualHosts;
 use tidemill_types::{
     ErrorCode, GroupName,
     meta::{QueueChange, Rejection},
+    setting::is_lower,
 };
 
 use super::{GroupConfigs, change::ATTEMPTS};
 use crate::{
     access::RequestContext,
-    api::policies::{PolicyEffect, is_lower},
+    api::policies::PolicyEffect,
     error::RequestError,
     queues::{
         calls::requests::Measure,
@@ -25,17 +26,12 @@ fn kept_length(options: &Options) -> Length {
 }
 
 /// The keys of a policy by which `new` removes messages that `old` keeps.
-fn stricter_keys(old: &Options, new: &Options) -> Vec<&'static str> {
-    let deliveries = |options: &Options| options.max_deliveries.map(u64::from);
-    let keys = [
-        ("message-ttl", is_lower(new.ttl_ms, old.ttl_ms)),
-        ("expires", is_lower(new.expires_ms, old.expires_ms)),
-        ("max-length", kept_length(new).messages < kept_length(old).messages),
-        ("max-length-bytes", kept_length(new).bytes < kept_length(old).bytes),
-        ("delivery-limit", is_lower(deliveries(new), deliveries(old))),
-        ("dead-letter-exchange", old.has_dead_letters() && !new.has_dead_letters()),
-    ];
-    keys.into_iter().filter(|(_, is_stricter)| *is_stricter).map(|(key, _)| key).collect()
+fn stricter_keys(name: &GroupName, old: &Options, new: &Options) -> Vec<&'static str> {
+    let deleting = deletions(name.as_str(), old, new).into_iter().map(|deletion| deletion.key);
+    // The caller finds out whether the dead letters have a destination.
+    let gives_up_sooner = new.has_dead_letters() && is_lower(new.max_deliveries, old.max_deliveries);
+    let all = deleting.chain(gives_up_sooner.then_some(keys::MAX_DELIVERIES));
+    all.filter_map(|key| Row::find(key)?.setting.policy).collect()
 }
 
 impl GroupConfigs {
@@ -48,8 +44,9 @@ impl GroupConfigs {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let Ok(queue) = self.catalog.stored_definition(name) else { return Ok(()) };
-            let new = Options::stored(&with_policies(hosts, name, &queue.record.config.settings));
-            match self.check_new_limits(ctx, &queue, &new).await {
+            let settings = with_policies(hosts, name, &queue.record.config.settings);
+            self.catalog.check_protection(&queue.record, &settings)?;
+            match self.check_new_limits(ctx, &queue, &Options::stored(&settings)).await {
                 Err(error) if error.code() == ErrorCode::UnknownQueue => Ok(()),
                 checked => checked,
             }
@@ -67,7 +64,7 @@ impl GroupConfigs {
             let Ok(queue) = self.catalog.definition(name) else { return Ok(None) };
             let settings = &queue.record.config.settings;
             let options = Options::stored(&with_policies(hosts, name, settings));
-            let stricter = stricter_keys(&queue.options, &options);
+            let stricter = stricter_keys(name, &queue.options, &options);
             if stricter.is_empty() {
                 return Ok(None);
             }
@@ -106,6 +103,11 @@ impl GroupConfigs {
                     return Ok(());
                 }
                 let Some(settings) = self.catalog.settings_for_policies(&queue.record) else { return Ok(()) };
+                // The policy was stored while the protection was being turned on. Lifting that changes the queue again.
+                if let Err(error) = self.catalog.check_protection(&queue.record, &settings) {
+                    tracing::warn!(queue = %name, %error, "a policy is not applied to a protected queue");
+                    return Ok(());
+                }
                 let (id, version) = (queue.record.queue_id(), queue.record.version);
                 let change = QueueChange::Configure { name: name.clone(), id, version, settings };
                 let action = format!("apply policies to queue {name}");

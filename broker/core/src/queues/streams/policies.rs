@@ -5,16 +5,14 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use tidemill_queue::Options;
 use tidemill_routing::policy::VirtualHosts;
+use tidemill_topic_config::{Row, deletions};
 use tidemill_types::{
     ErrorCode, GroupName, Settings, TopicConfig, TopicRecord, meta::Command, policy::max_age_ms,
 };
 
 use super::{Streams, info};
 use crate::{
-    access::RequestContext,
-    api::policies::{PolicyEffect, is_lower},
-    error::RequestError,
-    limits::MAX_MS,
+    access::RequestContext, api::policies::PolicyEffect, error::RequestError, limits::MAX_MS,
     queues::configs::change::ATTEMPTS,
 };
 
@@ -55,6 +53,7 @@ impl Streams {
         if self.is_claimed(&topic) || config == topic.config {
             return Ok(None);
         }
+        self.admin.check_protection(ctx, &topic, &config).await?;
         self.admin.check_queues(ctx, &topic.name, Some(&topic), (1, &config)).await?;
         Ok(Some((topic, config)))
     }
@@ -74,12 +73,9 @@ impl Streams {
         let topic = self.catalog.stream(name).ok()?;
         let policies = info(&topic, hosts).policies;
         let new = with_policy(topic.config.clone(), &policies.definition);
-        let age = |config: &TopicConfig| config.retention_ms.map(i64::cast_unsigned);
-        let mut stricter: Vec<&'static str> = Vec::new();
-        stricter.extend(is_lower(age(&new), age(&topic.config)).then_some("max-age"));
-        stricter.extend(
-            is_lower(new.retention_bytes, topic.config.retention_bytes).then_some("max-length-bytes"),
-        );
+        let deleting = deletions(&topic.config, &new, self.admin.topic_defaults());
+        let stricter: Vec<&'static str> =
+            deleting.iter().filter_map(|deletion| Row::find(deletion.key)?.setting.policy).collect();
         (!stricter.is_empty() && !self.is_claimed(&topic)).then(|| PolicyEffect {
             queue: name.to_string(),
             policies,
@@ -102,7 +98,14 @@ impl Streams {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let mut attempts = 0;
-            while let Some((old, config)) = self.plan(ctx, name, None).await? {
+            let unless_protected = |error: RequestError| {
+                if !error.is_protected() {
+                    return Err(error);
+                }
+                tracing::warn!(stream = %name, %error, "a policy is not applied to a protected stream");
+                Ok(None)
+            };
+            while let Some((old, config)) = self.plan(ctx, name, None).await.or_else(unless_protected)? {
                 attempts += 1;
                 let command = Command::AlterTopic {
                     topic: old.id,

@@ -120,7 +120,7 @@ async fn irreversible(client: &Client, plan: &GroupPlan) -> Result<Option<String
     });
     let Some(spec) = spec else { return Ok(None) };
     match client.queues().describe(&spec.name).await {
-        Ok(queue) => Ok(losses::of(&queue, &Config::new(&spec.settings))),
+        Ok(queue) => Ok(losses::of(&queue, &spec.settings.iter().collect())),
         Err(e) if e.code == Some(ErrorCode::UnknownQueue) => Ok(None),
         Err(e) => Err(lookup_failed(&e, "manage:queue")),
     }
@@ -220,7 +220,9 @@ async fn exists(groups: &Groups, group: &ConsumerGroup) -> Result<bool, CliError
 
 fn refused(e: &ClientError) -> Done {
     let code = e.code.map(|c| c.wire().to_owned()).unwrap_or_default();
-    let verdict = plan::refused(&Refusal { code, message: e.message.clone(), ..Refusal::default() });
+    let protection = e.subcode().filter(|subcode| *subcode == tidemill_types::Subcode::DELETION_PROTECTED);
+    let subcode = protection.map(|subcode| subcode.wire().to_owned()).unwrap_or_default();
+    let verdict = plan::refused(&Refusal { code, subcode, message: e.message.clone(), ..Refusal::default() });
     Done::Refused(verdict.reason, verdict.message)
 }
 

@@ -1,11 +1,12 @@
 //! The settings of a queue as the fields of a ConsumerGroup.
 
 use serde_json::{Map, Value, json};
-use tidemill_crd::{
-    group::{GroupMode, Overflow},
-    plan::GroupWish,
+use tidemill_crd::{group::GroupMode, plan::GroupWish};
+use tidemill_queue::Row;
+use tidemill_types::{
+    setting::{Setting, Values},
+    units::{Unit, format_millis},
 };
-use tidemill_types::units::format_millis;
 
 /// The value of `spec.mode`, or `None` if the group is not a queue.
 pub(super) fn mode(group: &GroupWish) -> Option<&'static str> {
@@ -20,48 +21,24 @@ pub(super) fn mode(group: &GroupWish) -> Option<&'static str> {
 pub(super) fn spec(group: &GroupWish) -> Map<String, Value> {
     let mut spec = json!({ "mode": mode(group) });
     for (key, text) in &group.settings {
-        let duration = || text.parse().map_or_else(|_| json!(text), |ms| json!(format_millis(ms)));
-        let scalar = || serde_json::from_str(text).unwrap_or_else(|_| json!(text));
-        let list = || json!(text.split(',').collect::<Vec<_>>());
-        let (path, value) = match key.strip_prefix("queue.").unwrap_or_default() {
-            "topics" => (vec!["topics"], list()),
-            "lease.ms" => (vec!["delivery", "leaseDuration"], duration()),
-            "max.deliveries" => (vec!["delivery", "maxDeliveries"], scalar()),
-            "backoff.ms" => (vec!["delivery", "backoff"], duration()),
-            "max.backoff.ms" => (vec!["delivery", "maxBackoff"], duration()),
-            "dead.letter.topic" => (vec!["delivery", "deadLetterTopic"], json!(text)),
-            "dead.letter.expired" => (vec!["delivery", "deadLetterExpired"], scalar()),
-            "delay.ms" => (vec!["delivery", "delay"], duration()),
-            "ttl.ms" => (vec!["delivery", "ttl"], duration()),
-            "max.in.flight" => (vec!["delivery", "maxInFlight"], scalar()),
-            "allow.compacted" => (vec!["delivery", "allowCompacted"], scalar()),
-            "dedup.window.ms" => (vec!["delivery", "dedupWindow"], duration()),
-            "dedup.content" => (vec!["delivery", "dedupByContent"], scalar()),
-            "dedup.scope" => (
-                vec!["delivery", "dedupScope"],
-                json!(if text == "group" { "MessageGroup" } else { "Queue" }),
-            ),
-            "dead.letter.exchange" => (vec!["delivery", "deadLetterExchange"], json!(text)),
-            "dead.letter.routing.key" => (vec!["delivery", "deadLetterRoutingKey"], json!(text)),
-            "dead.letter.namespace" => (vec!["delivery", "deadLetterVirtualHost"], json!(text)),
-            "max.length" => (vec!["delivery", "maxLength"], scalar()),
-            "max.length.bytes" => (vec!["delivery", "maxLengthBytes"], json!(text)),
-            "overflow" => (
-                vec!["delivery", "overflow"],
-                json!(Overflow::ALL.into_iter().find(|o| o.setting() == text.as_str())),
-            ),
-            "single.active.consumer" => (vec!["delivery", "singleActiveConsumer"], scalar()),
-            "consumer.timeout.ms" => (vec!["delivery", "consumerTimeout"], duration()),
-            "max.priority" => (vec!["delivery", "maxPriority"], scalar()),
-            "ttl.exact" => (vec!["delivery", "exactTtl"], scalar()),
-            "filter.key" => (vec!["filter", "keys"], list()),
-            "filter.match" => (vec!["filter", "match"], json!(if text == "any" { "Any" } else { "All" })),
-            other => match other.strip_prefix("filter.header.") {
-                Some(name) => (vec!["filter", "headers", name], json!(text)),
-                None => continue,
-            },
+        let Some(Row { setting: setting @ Setting { field: Some(field), .. }, .. }) = Row::find(key) else {
+            continue;
         };
-        *path.into_iter().fold(&mut spec, |object, field| &mut object[field]) = value;
+        let path = field.split('.').chain(setting.prefix().and_then(|prefix| key.strip_prefix(prefix)));
+        *path.fold(&mut spec, |object, name| &mut object[name]) = field_value(setting, text);
     }
     spec.as_object().cloned().unwrap_or_default()
+}
+
+fn field_value(setting: &Setting, text: &str) -> Value {
+    match (setting.values, setting.unit()) {
+        (_, Some(Unit::Millis)) => text.parse().map_or_else(|_| json!(text), |ms| json!(format_millis(ms))),
+        (Values::Boolean | Values::Number(..), None) => {
+            serde_json::from_str(text).unwrap_or_else(|_| json!(text))
+        }
+        (Values::List, _) => json!(text.split(',').collect::<Vec<_>>()),
+        _ => json!(
+            setting.spellings.iter().find(|(value, _)| *value == text).map_or(text, |(_, spelled)| spelled)
+        ),
+    }
 }

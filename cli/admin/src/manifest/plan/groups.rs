@@ -10,24 +10,31 @@ use tidemill_crd::{
         plan_group,
     },
 };
+use tidemill_queue::{Options, deletions};
+use tidemill_types::setting::sentence;
 
 use super::{
     clusters::Clusters,
     exchanges::report_bindings,
     finding::{Effect, Findings},
     objects::{Change, Item},
+    protection::{self, Protected},
     readers::topics_of,
     steps::{self, Step},
 };
-use crate::{no_effect::Config, queue::losses};
 
-pub(super) fn plan(change: &Change<ConsumerGroup>, clusters: &Clusters, findings: &mut Findings) {
+pub(super) fn plan(
+    change: &Change<ConsumerGroup>,
+    clusters: &Clusters,
+    protected: &Protected<'_>,
+    findings: &mut Findings,
+) {
     let mut created = Vec::new();
     let mut removed = BTreeMap::new();
     for step in steps::of(change, "group", clusters, findings) {
         match step {
             Step::Apply { old, new } => {
-                apply(old, new, clusters, findings);
+                apply(old, new, clusters, protected, findings);
                 if old.is_none() {
                     created.push(new);
                 }
@@ -79,6 +86,7 @@ fn apply(
     old: Option<&Item<ConsumerGroup>>,
     new: &Item<ConsumerGroup>,
     clusters: &Clusters,
+    protected: &Protected<'_>,
     findings: &mut Findings,
 ) {
     let name = new.object.group_name();
@@ -92,7 +100,7 @@ fn apply(
         match (action, old) {
             (GroupAction::Declare { wish: config, .. }, Some(old)) => {
                 if let Some(stored) = &stored {
-                    report_losses(old, new, stored, config, findings);
+                    report_losses(new, stored, config, protected.of_queue(old, new), findings);
                 }
             }
             (GroupAction::Reset { shown, .. }, Some(_)) => {
@@ -116,26 +124,22 @@ fn apply(
 }
 
 fn report_losses(
-    old: &Item<ConsumerGroup>,
     new: &Item<ConsumerGroup>,
     before: &GroupWish,
     after: &GroupWish,
+    protector: Option<String>,
     findings: &mut Findings,
 ) {
     let name = &after.name;
-    let settings_before = Config::new(&before.settings);
-    let settings_after = Config::new(&after.settings);
+    let [old_options, new_options] =
+        [before, after].map(|group| Options::stored(&group.settings.iter().collect()));
+    let deleting = deletions(name, &old_options, &new_options);
     if before.mode != after.mode {
         let message = format!("group {name} has the mode {:?}, which cannot change", before.mode);
         findings.add(&new.origin, Effect::Rejected, message);
-    } else if let Some(cause) =
-        losses::removes_messages(&topics_of(&old.object), &settings_before, &settings_after)
-    {
-        findings.add(
-            &new.origin,
-            Effect::RecordsDeleted,
-            format!("{cause} can remove messages of queue {name}"),
-        );
+    } else if !deleting.is_empty() {
+        let (effect, message) = protection::deletion(protector, sentence(&deleting));
+        findings.add(&new.origin, effect, message);
     } else if after.offsets_retention_ms.unwrap_or(u64::MAX) < before.offsets_retention_ms.unwrap_or(u64::MAX)
     {
         let message = format!("group {name} loses its offsets sooner while it has no members");

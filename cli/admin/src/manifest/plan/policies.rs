@@ -2,16 +2,15 @@
 
 use tidemill_client::{PolicyChange, v1};
 use tidemill_crd::{Cluster, plan::plan_policies};
+use tidemill_queue::{Options, keys, policy::with_policy};
+use tidemill_topic_config::Defaults;
+use tidemill_types::{Settings, TopicConfig, policy::max_age_ms};
 
 use super::{
     finding::{Effect, Findings},
     objects::Item,
     steps,
 };
-
-/// The keys of a definition that remove messages or queues once they are reached.
-const LIMITS: [&str; 6] =
-    ["message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit", "max-age"];
 
 pub(super) fn plan(old: Option<&Item<Cluster>>, new: &Item<Cluster>, findings: &mut Findings) {
     let policies = |item: &Item<Cluster>| -> Result<Vec<v1::Policy>, String> {
@@ -29,12 +28,22 @@ pub(super) fn plan(old: Option<&Item<Cluster>>, new: &Item<Cluster>, findings: &
     };
     // A new Cluster has no queues, and the operator has applied none of the policies of an invalid one.
     let Some(before) = old.map(|old| policies(old).unwrap_or_default()) else { return };
-    for policy in &after {
-        let stricter = stricter_limits(before.iter().find(|old| has_same_scope(old, policy)), policy);
+    let changed =
+        after.iter().map(|new| (new, before.iter().find(|old| has_same_scope(old, new)), Some(new)));
+    let is_kept =
+        |old: &v1::Policy| after.iter().any(|new| has_same_scope(old, new) || has_same_name(old, new));
+    let removed = before.iter().filter(|old| !is_kept(old)).map(|old| (old, Some(old), None));
+    for (policy, old_policy, new_policy) in changed.chain(removed) {
+        let [old_keys, new_keys] = [old_policy, new_policy]
+            .map(|policy| policy.iter().flat_map(|policy| &policy.definition).collect::<Settings>());
+        let stricter = stricter_keys(&old_keys, &new_keys);
         if !stricter.is_empty() {
             let message = format!(
-                "policy {} of virtual host {} can remove messages from the queues that match {}",
-                policy.name, policy.virtual_host, policy.pattern
+                "{}policy {} of virtual host {} can remove messages from the queues that match {}",
+                if new_policy.is_some() { "" } else { "the removal of " },
+                policy.name,
+                policy.virtual_host,
+                policy.pattern
             );
             findings.add(&new.origin, Effect::RecordsDeleted, message).detail(stricter);
         }
@@ -50,24 +59,29 @@ fn has_same_scope(old: &v1::Policy, new: &v1::Policy) -> bool {
         && old.priority >= new.priority
 }
 
-fn stricter_limits(old: Option<&v1::Policy>, new: &v1::Policy) -> Vec<String> {
-    let rejects =
-        |policy: &v1::Policy| policy.definition.get("overflow").is_some_and(|way| way != "drop-head");
-    let mut lines = Vec::new();
-    for key in LIMITS {
-        let Some(value) = new.definition.get(key).filter(|value| *value != "-1") else { continue };
-        let is_length = key.starts_with("max-length");
-        if is_length && rejects(new) {
-            continue;
-        }
-        let before = old.filter(|old| !(is_length && rejects(old))).and_then(|old| old.definition.get(key));
-        let is_stricter = match (before.map(|before| before.parse::<u64>()), value.parse::<u64>()) {
-            (Some(Ok(before)), Ok(value)) => value < before,
-            _ => before != Some(value),
-        };
-        if is_stricter {
-            lines.push(format!("{key}: {} -> {value}", before.map_or("(none)", String::as_str)));
-        }
-    }
-    lines
+fn has_same_name(old: &v1::Policy, new: &v1::Policy) -> bool {
+    old.virtual_host == new.virtual_host && old.operator_policy == new.operator_policy && old.name == new.name
+}
+
+/// One line for each key with which the definition `new` removes messages of a queue or stream that `old` keeps.
+fn stricter_keys(old: &Settings, new: &Settings) -> Vec<String> {
+    // The queues are not known. This one lets every key take effect: it can expire, and it has a length that can overflow.
+    let own: Settings =
+        [(keys::DECLARED_DURABLE, "true".to_owned()), (keys::MAX_LENGTH, i64::MAX.to_string())]
+            .into_iter()
+            .collect();
+    let queue = |definition| Options::stored(&with_policy(&own, definition, "", None));
+    let stream = |definition: &Settings| {
+        let age = definition.get("max-age").and_then(max_age_ms).and_then(|ms| i64::try_from(ms).ok());
+        TopicConfig { retention_ms: age.or(Some(i64::MAX)), ..TopicConfig::default() }
+    };
+    let of_queue = tidemill_queue::deletions("queue", &queue(old), &queue(new))
+        .into_iter()
+        .filter_map(|deletion| tidemill_queue::Row::find(deletion.key)?.setting.policy);
+    let of_stream = tidemill_topic_config::deletions(&stream(old), &stream(new), Defaults::UNKNOWN)
+        .into_iter()
+        .filter_map(|deletion| tidemill_topic_config::Row::find(deletion.key)?.setting.policy);
+    let line =
+        |key| format!("{key}: {} -> {}", old.get(key).unwrap_or("(none)"), new.get(key).unwrap_or("(none)"));
+    of_queue.chain(of_stream).map(line).collect()
 }

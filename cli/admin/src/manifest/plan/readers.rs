@@ -80,7 +80,7 @@ impl<'a> Readers<'a> {
             [before, after].iter().all(|t| t.config.get("delete.on.ack").is_some_and(|v| v == "true"));
         let keeps_less = deletes_on_ack
             && before.config.get("cleanup.policy") == after.config.get("cleanup.policy")
-            && deleted_records(before, after).is_some();
+            && deleted_records(before, after).iter().any(|deletion| deletion.key.starts_with("retention."));
         // A queue that the same change creates may come after the topic's update.
         for queue in
             self.of(topic).filter(is_queue).filter(|queue| self.groups.old.contains_key(&queue.origin.id))

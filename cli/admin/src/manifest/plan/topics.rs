@@ -8,8 +8,10 @@ use tidemill_crd::{
     plan::{ClusterGate, TopicAction, TopicObject, TopicPlan, plan_topic},
     wire,
 };
+use tidemill_topic_config::{Defaults, deletions, predict};
 use tidemill_types::{
     TopicConfig,
+    setting::{Deletion, sentence},
     units::{Unit, format_millis},
 };
 
@@ -18,22 +20,24 @@ use super::{
     finding::{Effect, Findings},
     objects::{Change, Item},
     outages,
+    protection::{self, Protected},
     readers::Readers,
     steps::{self, Step},
 };
-use crate::{manifest::topics::planned_spec, topic::changes};
+use crate::manifest::topics::planned_spec;
 
 pub(super) fn plan(
     change: &Change<Topic>,
     groups: &Change<ConsumerGroup>,
     clusters: &Clusters,
+    protected: &Protected<'_>,
     findings: &mut Findings,
 ) {
     let readers = Readers::new(groups);
     for step in steps::of(change, "topic", clusters, findings) {
         match step {
-            Step::Apply { old, new } => apply(old, new, &readers, clusters, findings),
-            Step::Remove(old) => remove(old, &readers, findings),
+            Step::Apply { old, new } => apply(old, new, &readers, clusters, protected, findings),
+            Step::Remove(old) => remove(old, &readers, clusters, protected, findings),
         }
     }
 }
@@ -86,6 +90,7 @@ fn apply(
     new: &Item<Topic>,
     readers: &Readers<'_>,
     clusters: &Clusters,
+    protected: &Protected<'_>,
     findings: &mut Findings,
 ) {
     let cluster = clusters.after(&new.object);
@@ -115,8 +120,11 @@ fn apply(
         return;
     };
     let settings = differences(&before.config, &after.config);
-    if let Some(message) = deleted_records(&before, &after) {
-        findings.add(&new.origin, Effect::RecordsDeleted, message).detail(settings);
+    let deleting = deleted_records(&before, &after);
+    if !deleting.is_empty() {
+        let (effect, message) =
+            protection::deletion(protected.of_topic(new, &before, &after), sentence(&deleting));
+        findings.add(&new.origin, effect, message).detail(settings);
     } else if old.spec == new.spec && !settings.is_empty() {
         let message = format!("the Cluster's defaults change topic {}", after.name);
         findings.add(&new.origin, Effect::Updated, message).detail(settings);
@@ -134,26 +142,10 @@ fn apply(
     super::exchanges::report_bindings(old, new, Topic::desired_bindings, findings);
 }
 
-/// Says how a change of the settings deletes records, if it does.
-pub(super) fn deleted_records(before: &v1::TopicState, after: &v1::TopicState) -> Option<String> {
-    // A key that the new spec omits is reset.
-    let resets = before.config.keys().map(|key| (key.clone(), String::new()));
-    let requested: Vec<(String, String)> = resets.chain(after.config.clone()).collect();
-    let has =
-        |topic: &v1::TopicState, key: &str, value: &str| topic.config.get(key).is_some_and(|v| v == value);
-    let name = &after.name;
-    changes::consequence(name, &before.config, false, &requested).or_else(|| {
-        if has(after, "delete.on.ack", "true") && !has(before, "delete.on.ack", "true") {
-            return Some(format!(
-                "topic {name} permanently deletes the records that its queues have settled"
-            ));
-        }
-        let has_limit = after.config.contains_key("retention.bytes") && !has(after, "retention.bytes", "-1");
-        let drops =
-            has(before, "retention.overflow", "reject") && !has(after, "retention.overflow", "reject");
-        (has_limit && drops)
-            .then(|| format!("topic {name} deletes its oldest records instead of refusing new ones"))
-    })
+/// The changes of the settings that delete records. Both topics name their retention, so no default is needed.
+pub(super) fn deleted_records(before: &v1::TopicState, after: &v1::TopicState) -> Vec<Deletion> {
+    let [old, new] = [before, after].map(|topic| predict(TopicConfig::default(), &topic.config));
+    deletions(&old, &new, Defaults::UNKNOWN)
 }
 
 /// One line for each setting that differs, with durations and sizes in their units.
@@ -202,9 +194,23 @@ fn report_moved_keys(
     finding.detail(readers.of(&new.object).map(|group| format!("{} reads it.", group.origin.id)));
 }
 
-fn remove(old: &Item<Topic>, readers: &Readers<'_>, findings: &mut Findings) {
+fn remove(
+    old: &Item<Topic>,
+    readers: &Readers<'_>,
+    clusters: &Clusters,
+    protected: &Protected<'_>,
+    findings: &mut Findings,
+) {
     let name = old.object.topic_name();
-    let plan = run(&old.object, None, ClusterGate::Open, Some(&claimed()), true);
+    if let Some(queue) = protected.reader_of(&old.object) {
+        let message =
+            format!("topic {name} is kept and no longer managed, because {queue} has deletion protection");
+        findings.add(&old.origin, Effect::Retained, message);
+        return;
+    }
+    // The same change may lift the Cluster's default first, and the operator then applies that before the removal.
+    let cluster = clusters.after(&old.object).or_else(|| clusters.before(&old.object));
+    let plan = run(&old.object, cluster, ClusterGate::Open, Some(&claimed()), true);
     let Some(TopicAction::Delete { purge_after_ms, if_empty, .. }) = plan.actions.first() else {
         findings.add(&old.origin, Effect::Retained, format!("topic {name} is kept, and no longer managed"));
         return;

@@ -1,68 +1,45 @@
 //! The rules of a Topic.
 
-use tidemill_types::mirror::MIRROR_KEYS;
+use tidemill_topic_config::{Row, TABLE};
+use tidemill_types::{mirror::MIRROR_KEYS, setting::Values, topic_schema};
 
 use super::{
     Rules,
     values::{CENTURY, at_most, list},
 };
-use crate::topic::FIELDS;
 
 const AT: &str = "spec.config";
-const MAX: i128 = i64::MAX as i128;
-const CENTURY_MS: i128 = 36_600 * 86_400_000;
 
-/// The keys of `spec.config` that take a number. A test compares these tables with the brokers'.
-const NUMBERS: [(&str, i128, i128); 9] = [
-    ("roll.bytes", 1 << 20, 64 << 30),
-    ("roll.ms", 1_000, CENTURY_MS),
-    ("delete.retention.ms", 0, CENTURY_MS),
-    ("offload.max.wait.ms", 1_000, MAX),
-    ("local.retention.ms", -1, MAX),
-    ("local.retention.bytes", -1, MAX),
-    ("dedup.window.ms", 1_000, 86_400_000),
-    ("min.compaction.lag.ms", 0, MAX),
-    ("max.compaction.lag.ms", 1, MAX),
-];
-const FLAG: (&str, &str) = ("true|false", "true or false");
-const NAMES: (&str, &str) = ("[A-Za-z0-9._-]+(,[A-Za-z0-9._-]+)*", "a comma-separated list of names");
+/// The settings without those of `spec.schema`, which have rules of their own.
+fn rows() -> impl Iterator<Item = &'static Row> {
+    TABLE.iter().filter(|row| !row.setting.key.starts_with(topic_schema::PREFIX))
+}
+
+/// The settings that can be keys of `spec.config`.
+fn config_rows() -> impl Iterator<Item = &'static Row> {
+    rows().filter(|row| !row.needs_field())
+}
+
+/// The keys of `spec.config` that take a number, each with its range.
+fn numbers() -> Vec<(&'static str, i128, i128)> {
+    let range = |row: &Row| match row.setting.values {
+        Values::Number(min, max) => Some((row.setting.key, i128::from(min), i128::from(max))),
+        _ => None,
+    };
+    config_rows().filter_map(range).collect()
+}
+
 /// The other keys, each with a pattern and a description of its values.
-const TEXTS: [(&str, (&str, &str)); 11] = [
-    ("read.only", FLAG),
-    ("offload.enabled", FLAG),
-    ("delete.on.ack", FLAG),
-    ("fetch.merge.batches", FLAG),
-    ("retention.overflow", ("drop-oldest|reject", "drop-oldest or reject")),
-    ("message.timestamp.type", ("CreateTime|LogAppendTime", "CreateTime or LogAppendTime")),
-    (
-        "min.cleanable.dirty.ratio",
-        ("0+[.]?|0*[.][0-9]{1,3}|0*1([.]0{0,3})?", "a number from 0 to 1 with at most three decimals"),
-    ),
-    ("placement.bookie.pools", NAMES),
-    ("placement.owner.zones", NAMES),
-    ("placement.owner.brokers", NAMES),
-    (
-        "placement.owner.partitions",
-        (
-            "[A-Za-z0-9._-]+:[0-9]+(,[0-9]+|;[A-Za-z0-9._-]+:[0-9]+)*",
-            "a list such as broker-0:0,2;broker-1:1",
-        ),
-    ),
-];
-/// Keys that can be set in `spec.config` or by a field, but not in both places.
-const EITHER: [(&str, &str); 11] = [
-    ("read.only", "readOnly"),
-    ("retention.overflow", "retentionOverflow"),
-    ("dedup.window.ms", "dedupWindow"),
-    ("delete.on.ack", "deleteOnAck"),
-    ("offload.enabled", "offload.enabled"),
-    ("offload.max.wait.ms", "offload.maxWait"),
-    ("local.retention.ms", "offload.localRetention.time"),
-    ("local.retention.bytes", "offload.localRetention.bytes"),
-    ("placement.bookie.pools", "placement.bookiePools"),
-    ("placement.owner.zones", "placement.zones"),
-    ("placement.owner.brokers", "placement.brokers"),
-];
+fn texts() -> Vec<(&'static str, String, String)> {
+    let text = |row: &Row| match (row.setting.values, row.setting.values.words()) {
+        (Values::Text { pattern, .. }, _) => {
+            pattern.map(|(pattern, what)| (row.setting.key, pattern.to_owned(), what.to_owned()))
+        }
+        (_, []) => None,
+        (_, words) => Some((row.setting.key, words.join("|"), words.join(" or "))),
+    };
+    config_rows().filter_map(text).collect()
+}
 
 pub(super) fn add(rules: &mut Rules<'_>) {
     rules.duration("spec.retention.time", "1ms", CENTURY);
@@ -87,18 +64,19 @@ pub(super) fn add(rules: &mut Rules<'_>) {
 }
 
 fn keys(rules: &mut Rules<'_>) {
-    let mut known: Vec<&str> =
-        NUMBERS.map(|(key, ..)| key).into_iter().chain(TEXTS.map(|(key, _)| key)).collect();
+    let with_field = |row: &Row| Some((row.setting.key, row.setting.field?));
+    let field_only: Vec<_> = rows().filter(|row| row.needs_field()).filter_map(with_field).collect();
+    let mut known: Vec<&str> = config_rows().map(|row| row.setting.key).collect();
     known.sort_unstable();
     let message = format!("unknown key: the keys are {}", known.join(", "));
-    known.extend(MIRROR_KEYS.into_iter().chain(FIELDS.map(|(key, _)| key)));
+    known.extend(MIRROR_KEYS.into_iter().chain(field_only.iter().map(|(key, _)| *key)));
     let test = format!("k in {} || k.startsWith('annotation.') || k.startsWith('schema.')", list(&known));
     rules.each_key(AT, &test, &message);
     rules.each_key(AT, "!k.startsWith('schema.')", "set spec.schema instead");
-    for (key, field) in FIELDS {
-        rules.rule(AT, &format!("!('{key}' in self)"), &format!("{key}: set {field} instead"));
+    for (key, field) in field_only {
+        rules.rule(AT, &format!("!('{key}' in self)"), &format!("{key}: set spec.{field} instead"));
     }
-    for (key, field) in EITHER {
+    for (key, field) in config_rows().filter_map(with_field) {
         let mut path = "self".to_owned();
         let mut is_twice = format!("has(self.config) && '{key}' in self.config");
         for name in field.split('.') {
@@ -120,8 +98,8 @@ fn keys(rules: &mut Rules<'_>) {
 fn values(rules: &mut Rules<'_>) {
     let is_number = "self[k].matches('^[-+]?[0-9]{1,19}$')";
     let fits = "double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1])";
-    rules.ranges(AT, &NUMBERS, &format!("self[k] == '' || {is_number} && {fits}"), "a whole number");
-    for (key, (pattern, what)) in TEXTS {
+    rules.ranges(AT, &numbers(), &format!("self[k] == '' || {is_number} && {fits}"), "a whole number");
+    for (key, pattern, what) in texts() {
         let rule = format!("!('{key}' in self) || self['{key}'].matches('^({pattern})?$')");
         rules.rule(AT, &rule, &format!("{key} must be {what}"));
     }
@@ -137,7 +115,7 @@ fn values(rules: &mut Rules<'_>) {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_topic_config::{KEYS, apply, settings};
+    use tidemill_topic_config::apply;
     use tidemill_types::TopicConfig;
 
     use super::*;
@@ -147,26 +125,19 @@ mod tests {
     }
 
     #[test]
-    fn the_keys_are_those_of_the_brokers() {
-        let mut own: Vec<&str> = NUMBERS.map(|(key, ..)| key).to_vec();
-        own.extend(TEXTS.map(|(key, _)| key).into_iter().chain(FIELDS.map(|(key, _)| key)));
-        own.sort_unstable();
-        let mut theirs: Vec<&str> =
-            KEYS.into_iter().chain(settings::KEYS.iter().map(|(key, _)| *key)).collect();
-        theirs.retain(|key| !key.starts_with("schema."));
-        theirs.sort_unstable();
-        assert_eq!(own, theirs);
+    fn every_key_has_a_rule_for_its_values() {
+        assert_eq!(numbers().len() + texts().len(), config_rows().count());
     }
 
     #[test]
     fn the_values_are_those_of_the_brokers() {
-        for (key, min, max) in NUMBERS {
+        for (key, min, max) in numbers() {
             let accepted = [min - 1, min, max, max + 1].map(|value| is_accepted(key, &value.to_string()));
             assert_eq!(accepted, [false, true, true, false], "{key}");
         }
         let values =
             "true TRUE reject LogAppendTime 0 1 2 . .5 1. 1.000 1.001 0.1234 a,b a, a:0,2;b:1 a:0; a:";
-        for (key, (pattern, _)) in TEXTS {
+        for (key, pattern, _) in texts() {
             let pattern = regex::Regex::new(&format!("^({pattern})?$")).unwrap();
             for value in values.split(' ').chain([""]) {
                 assert_eq!(pattern.is_match(value), is_accepted(key, value), "{key}={value}");

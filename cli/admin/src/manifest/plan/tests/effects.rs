@@ -93,7 +93,32 @@ fn edits_of_a_cluster() {
 }
 
 #[test]
+fn edits_of_a_policy() {
+    let with = |definition: Value| {
+        let policy = json!({"name": "p", "pattern": "^jobs", "definition": definition});
+        json!({"virtualHosts": [{"name": "shop", "policies": [policy]}]})
+    };
+    let (none, dead) =
+        (json!({"virtualHosts": [{"name": "shop"}]}), with(json!({"dead-letter-exchange": "dead"})));
+    let rejecting = with(json!({"max-length": 5, "overflow": "reject-publish"}));
+    check_edits(
+        cluster,
+        vec![
+            (none.clone(), rejecting.clone(), vec![]),
+            (rejecting, with(json!({"max-length": 5})), vec![RecordsDeleted]),
+            (none.clone(), dead.clone(), vec![]),
+            (dead, none.clone(), vec![RecordsDeleted]),
+            (none.clone(), with(json!({"expires": 1000})), vec![RecordsDeleted]),
+            (with(json!({"expires": 1000})), none, vec![]),
+            (with(json!({"max-age": "7D"})), with(json!({"max-age": "1h"})), vec![RecordsDeleted]),
+            (with(json!({"max-age": "7D"})), with(json!({"max-age": "1M"})), vec![]),
+        ],
+    );
+}
+
+#[test]
 fn edits_of_a_topic() {
+    let lag = |ms: &str| json!({"cleanupPolicy": "Compact", "config": {"min.compaction.lag.ms": ms}});
     let keep = |time: &str| json!({"retention": {"time": time}});
     check_edits(
         |spec| topic("data/a", spec),
@@ -106,6 +131,9 @@ fn edits_of_a_topic() {
             (json!({}), json!({"cleanupPolicy": "Compact"}), vec![RecordsDeleted]),
             (json!({"cleanupPolicy": "Compact"}), json!({}), vec![RecordsDeleted]),
             (json!({}), json!({"deleteOnAck": true}), vec![RecordsDeleted]),
+            (lag("5000"), lag("0"), vec![RecordsDeleted]),
+            (lag("5000"), json!({"cleanupPolicy": "Compact"}), vec![RecordsDeleted]),
+            (lag("0"), lag("5000"), vec![]),
             (keep("7d"), json!({"retention": {"time": "1d"}, "paused": true}), vec![RecordsDeleted, Waits]),
             (json!({"partitions": 4}), json!({"partitions": 6}), vec![KeysMove]),
             (json!({"partitions": 4}), json!({"partitions": 2}), vec![Invalid]),

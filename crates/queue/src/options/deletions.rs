@@ -1,0 +1,235 @@
+//! Finds the changes of a queue's settings that remove messages sooner. The table names the function for each setting.
+
+use tidemill_types::{
+    Settings, TopicName,
+    setting::{Deletion, is_lower, size_in_words},
+    units::format_millis,
+};
+
+use super::{Options, TABLE, keys};
+use crate::{Overflow, policy::with_policy};
+
+/// The changes from `old` to `new` that remove messages of the queue `name` sooner, or delete the queue.
+#[must_use]
+pub fn deletions(name: &str, old: &Options, new: &Options) -> Vec<Deletion> {
+    let [old, new] = [old, new].map(|options| {
+        let mut options = options.clone();
+        if options.topics.is_empty() {
+            options.topics.extend(TopicName::new(name).ok());
+        }
+        options
+    });
+    TABLE.iter().filter_map(|row| row.deletes.between(row.setting.key, &old, &new)).collect()
+}
+
+/// As [`deletions`], for a queue's own settings and the joint `definition` of the policies that match it now.
+#[must_use]
+pub fn deletions_under(definition: &Settings, name: &str, old: &Settings, new: &Settings) -> Vec<Deletion> {
+    let [old, new] = [old, new].map(|own| match own.get(keys::TOPICS) {
+        // Policies do not apply to a queue on other topics.
+        Some(topics) if topics != name => Options::stored(own),
+        _ => {
+            let namespace = own.get(keys::DEAD_LETTER_NAMESPACE).unwrap_or_default();
+            Options::stored(&with_policy(own, definition, namespace, None))
+        }
+    });
+    deletions(name, &old, &new)
+}
+
+fn drops_head(options: &Options) -> bool {
+    options.on_overflow() == Some(Overflow::DropHead)
+}
+
+pub(super) fn topics(old: &Options, new: &Options) -> Option<String> {
+    let removed: Vec<&str> =
+        old.topics.iter().filter(|topic| !new.topics.contains(topic)).map(TopicName::as_str).collect();
+    (!removed.is_empty()).then(|| format!("stops delivering the records of topic {}", removed.join(", ")))
+}
+
+pub(super) fn max_deliveries(old: &Options, new: &Options) -> Option<String> {
+    let limit = new.max_deliveries.filter(|_| !new.has_dead_letters())?;
+    is_lower(Some(limit), old.max_deliveries)
+        .then(|| format!("drops a message after delivery number {limit}"))
+}
+
+pub(super) fn ttl(old: &Options, new: &Options) -> Option<String> {
+    let ms = new.ttl_ms.filter(|_| is_lower(new.ttl_ms, old.ttl_ms))?;
+    Some(format!("removes new messages when they have waited for {}", format_millis(ms)))
+}
+
+fn without_dead_letters(had_target: bool, new: &Options) -> Option<String> {
+    (had_target && !new.has_dead_letters())
+        .then(|| "drops the messages that are given up instead of making them dead letters".to_owned())
+}
+
+pub(super) fn dead_letter_topic(old: &Options, new: &Options) -> Option<String> {
+    without_dead_letters(old.dead_letter_topic.is_some(), new)
+}
+
+pub(super) fn dead_letter_exchange(old: &Options, new: &Options) -> Option<String> {
+    without_dead_letters(old.dead_letter_exchange.is_some(), new)
+}
+
+/// It counts without a time to live of the queue too, because a message can have its own.
+pub(super) fn dead_letter_expired(old: &Options, new: &Options) -> Option<String> {
+    (old.dead_letters_expired() && new.has_dead_letters() && !new.dead_letter_expired)
+        .then(|| "drops expired messages instead of making them dead letters".to_owned())
+}
+
+pub(super) fn max_length(old: &Options, new: &Options) -> Option<String> {
+    let limit = new.max_length.filter(|_| drops_head(new) && is_lower(new.max_length, old.max_length))?;
+    Some(format!("removes the oldest messages when more than {limit} are waiting"))
+}
+
+pub(super) fn max_length_bytes(old: &Options, new: &Options) -> Option<String> {
+    let is_stricter = drops_head(new) && is_lower(new.max_length_bytes, old.max_length_bytes);
+    let bytes = new.max_length_bytes.filter(|_| is_stricter)?;
+    Some(format!("removes the oldest messages when more than {} are waiting", size_in_words(bytes)))
+}
+
+pub(super) fn overflow(old: &Options, new: &Options) -> Option<String> {
+    (drops_head(new) && old.has_length_limit() && !drops_head(old)).then(|| {
+        "removes the oldest messages at the length limit instead of turning new ones away".to_owned()
+    })
+}
+
+fn skipped(what: &str) -> String {
+    format!("skips records that the queue takes now, because of their {what}")
+}
+
+pub(super) fn filter_key(old: &Options, new: &Options) -> Option<String> {
+    (!new.filter.takes_keys_of(&old.filter)).then(|| skipped("keys"))
+}
+
+/// Whether fewer records meet the conditions on headers only because all of them must hold now.
+fn needs_all_headers(old: &Options, new: &Options) -> bool {
+    let mut with_any = new.filter.clone();
+    with_any.set_any_header(true);
+    old.filter.is_any_header()
+        && !new.filter.takes_headers_of(&old.filter)
+        && with_any.takes_headers_of(&old.filter)
+}
+
+pub(super) fn filter_header(old: &Options, new: &Options) -> Option<String> {
+    (!new.filter.takes_headers_of(&old.filter) && !needs_all_headers(old, new)).then(|| skipped("headers"))
+}
+
+pub(super) fn filter_match(old: &Options, new: &Options) -> Option<String> {
+    needs_all_headers(old, new).then(|| skipped("headers"))
+}
+
+pub(super) fn auto_delete(old: &Options, new: &Options) -> Option<String> {
+    (new.auto_delete && !old.auto_delete)
+        .then(|| "deletes the queue with its messages when its last consumer leaves".to_owned())
+}
+
+pub(super) fn expires(old: &Options, new: &Options) -> Option<String> {
+    let ms = new.expires_ms.filter(|_| is_lower(new.expires_ms, old.expires_ms))?;
+    Some(format!("deletes the queue with its messages when it is unused for {}", format_millis(ms)))
+}
+
+pub(super) fn allow_compacted(old: &Options, new: &Options) -> Option<String> {
+    (new.allow_compacted && !old.allow_compacted)
+        .then(|| "lets compaction delete waiting messages that share a key".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn pairs(text: &str) -> impl Iterator<Item = (&str, &str)> {
+        text.split(' ').filter_map(|pair| pair.split_once('='))
+    }
+
+    /// The keys that are reported when `given` changes the settings `stored` of the queue `q`, all without `queue.`.
+    fn reported(policy: &str, stored: &str, given: &str) -> String {
+        let old: Settings = pairs(stored).map(|(key, value)| (format!("queue.{key}"), value)).collect();
+        let mut new = old.clone();
+        for (key, value) in pairs(given) {
+            new.set(&format!("queue.{key}"), Some(value.to_owned()).filter(|value| !value.is_empty()));
+        }
+        assert!(Options::parse(&old).is_ok() && Options::parse(&new).is_ok(), "{stored} -> {given}");
+        let found = deletions_under(&pairs(policy).collect(), "q", &old, &new);
+        found.iter().map(|deletion| &deletion.key["queue.".len()..]).collect::<Vec<_>>().join(" ")
+    }
+
+    const CHANGES: &[(&str, &str, &str)] = &[
+        ("", "topics=q,t", ""),
+        ("", "topics=t", "topics"),
+        ("topics=t", "topics=", "topics"),
+        ("topics=t,u", "topics=u,t", ""),
+        ("", "lease.ms=1 delay.ms=5 max.priority=0 dedup.content=true ttl.exact=true", ""),
+        ("deletion.protection=true", "deletion.protection=false", ""),
+        ("", "max.deliveries=1", "max.deliveries"),
+        ("max.deliveries=1", "max.deliveries=2", ""),
+        ("dead.letter.topic=d", "max.deliveries=1", ""),
+        ("", "dead.letter.topic=d", ""),
+        ("dead.letter.topic=d", "dead.letter.topic=", "dead.letter.topic"),
+        ("dead.letter.topic=d", "dead.letter.topic= dead.letter.exchange=x", ""),
+        ("dead.letter.exchange=x", "dead.letter.exchange=", "dead.letter.exchange"),
+        ("dead.letter.exchange=x", "dead.letter.exchange= dead.letter.topic=d", "dead.letter.expired"),
+        ("dead.letter.topic=d dead.letter.expired=true", "dead.letter.expired=", "dead.letter.expired"),
+        ("dead.letter.expired=true", "dead.letter.expired=false", ""),
+        ("", "ttl.ms=5", "ttl.ms"),
+        ("ttl.ms=5", "ttl.ms=4", "ttl.ms"),
+        ("ttl.ms=5", "ttl.ms=6", ""),
+        ("ttl.ms=5", "ttl.ms=", ""),
+        ("", "max.length=5", "max.length"),
+        ("max.length.bytes=5", "max.length.bytes=4", "max.length.bytes"),
+        ("max.length=5", "max.length=6", ""),
+        ("", "max.length=5 overflow=reject-publish", ""),
+        ("max.length=5 overflow=reject-publish", "overflow=", "overflow"),
+        ("max.length=5 overflow=reject-publish", "overflow=reject-publish-dlx", ""),
+        ("overflow=reject-publish", "overflow=drop-head", ""),
+        ("", "filter.key=a", "filter.key"),
+        ("", "filter.key=#", ""),
+        ("filter.key=a", "filter.key=", ""),
+        ("filter.key=a", "filter.key=a,b", ""),
+        ("filter.key=a.b", "filter.key=a.*", ""),
+        ("filter.key=a.*", "filter.key=a.#", ""),
+        ("filter.key=a.#", "filter.key=a.*", "filter.key"),
+        ("filter.key=a,b", "filter.key=a", "filter.key"),
+        ("", "filter.header.a=1", "filter.header.NAME"),
+        ("filter.header.a=1", "filter.header.a=2", "filter.header.NAME"),
+        ("filter.header.a=1", "filter.header.b=1", "filter.header.NAME"),
+        ("filter.header.a=1", "filter.header.b=1 filter.match=any", ""),
+        ("filter.header.a=1 filter.header.b=1", "filter.header.b=", ""),
+        ("filter.header.a=1 filter.header.b=1 filter.match=any", "filter.header.b=", "filter.header.NAME"),
+        ("filter.header.a=1 filter.header.b=1 filter.match=any", "filter.match=", "filter.match"),
+        ("filter.header.a=1 filter.match=any", "filter.match=all", ""),
+        ("", "auto.delete=true", "auto.delete"),
+        ("", "expires.ms=1000", "expires.ms"),
+        ("expires.ms=1000", "expires.ms=", ""),
+        ("", "allow.compacted=true", "allow.compacted"),
+    ];
+
+    #[test]
+    fn only_changes_that_remove_messages_sooner_are_reported() {
+        for (stored, given, keys) in CHANGES {
+            assert_eq!(reported("", stored, given), *keys, "{stored} -> {given}");
+        }
+    }
+
+    #[test]
+    fn every_setting_that_can_delete_has_an_example() {
+        let tested: BTreeSet<String> = CHANGES.iter().map(|(.., key)| format!("queue.{key}")).collect();
+        for row in TABLE.iter().filter(|row| row.deletes.change().is_some()) {
+            assert!(tested.contains(row.setting.key), "{}", row.setting.key);
+        }
+    }
+
+    #[test]
+    fn the_values_of_policies_count() {
+        for (policy, stored, given, keys) in [
+            ("message-ttl=5", "ttl.ms=100", "ttl.ms=50", ""),
+            ("max-length=5", "overflow=reject-publish", "overflow=", "overflow"),
+            ("overflow=reject-publish", "", "max.length=5", ""),
+            ("dead-letter-exchange=x", "dead.letter.topic=d", "dead.letter.topic=", ""),
+            ("dead-letter-exchange=x", "", "topics=q,t", "dead.letter.exchange"),
+        ] {
+            assert_eq!(reported(policy, stored, given), keys, "{policy}: {stored} -> {given}");
+        }
+    }
+}
