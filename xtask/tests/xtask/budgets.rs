@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::{self, Write};
 
 use anyhow::{Context, Result, ensure};
 
@@ -9,11 +10,14 @@ use crate::generated::root;
 use crate::links;
 
 const PAGE_WORDS: usize = 1_200;
-/// A warning against duplicates, and not a target.
+/// Exceeding one of these two totals prints a warning, as a reason to look for duplicates.
 const MANUAL_WORDS: usize = 65_000;
 const INTERNALS_WORDS: usize = 25_000;
 const README_WORDS: usize = 1_100;
 const RELEASE_WORDS: usize = 1_100;
+
+/// The languages in which a guide repeats a Python example, each with the name that its fenced blocks have.
+const OTHER_LANGUAGES: [(&str, &str); 3] = [("Go", "go"), ("Java", "java"), ("TypeScript", "ts")];
 
 const SUMMARY: &str = "docs/SUMMARY.md";
 /// The pages of the manual that tests generate from the code.
@@ -55,6 +59,24 @@ fn words(text: &str) -> usize {
     text.split_whitespace().count()
 }
 
+/// The start of the element that folds an example in one of the other languages.
+fn fold(language: &str) -> String {
+    format!("<details>\n<summary>{language}</summary>\n")
+}
+
+/// Counts the words of a page without its folded code in other languages, because a reader needs only one of them.
+fn page_words(text: &str) -> usize {
+    let mut count = words(text);
+    for (language, name) in OTHER_LANGUAGES {
+        for rest in text.split(&fold(language)).skip(1) {
+            let folded = rest.split_once("</details>").map_or("", |(folded, _)| folded);
+            let blocks = folded.split("```").skip(1).step_by(2);
+            count -= blocks.filter_map(|block| block.strip_prefix(name)).map(words).sum::<usize>();
+        }
+    }
+    count
+}
+
 fn is_in(page: &str, places: &[&str]) -> bool {
     places.iter().any(|place| page.starts_with(place))
 }
@@ -83,22 +105,22 @@ fn written_manual() -> Result<BTreeSet<String>> {
     Ok(manual()?.into_iter().filter(|page| !is_in(page, &GENERATED)).collect())
 }
 
-fn check_budget(pages: impl IntoIterator<Item = String>, budget: usize) -> Result<()> {
+/// Describes by how much the pages together exceed `budget`, if they do.
+fn excess(pages: impl IntoIterator<Item = String>, budget: usize) -> Result<Option<String>> {
     let mut counts = Vec::new();
     for page in pages {
-        counts.push((words(&read(&page)?), page));
+        counts.push((page_words(&read(&page)?), page));
     }
     let total: usize = counts.iter().map(|(count, _)| count).sum();
     counts.sort_by(|a, b| b.cmp(a));
     counts.truncate(5);
-    ensure!(total <= budget, "{total} words exceed the budget of {budget}; the longest pages are {counts:?}");
-    Ok(())
+    Ok((total > budget).then(|| format!("{total} words exceed {budget}; the longest pages are {counts:?}")))
 }
 
 fn check_each_page(pages: impl IntoIterator<Item = String>, limit: usize) -> Result<()> {
     let mut long = Vec::new();
     for page in pages.into_iter().filter(|page| !is_in(page, &REFERENCES)) {
-        let count = words(&read(&page)?);
+        let count = page_words(&read(&page)?);
         if count > limit {
             long.push((page, count));
         }
@@ -127,8 +149,18 @@ fn mentions_feature_levels(text: &str) -> bool {
 }
 
 #[test]
-fn the_manual_is_within_its_budget() -> Result<()> {
-    check_budget(written_manual()?, MANUAL_WORDS)
+fn a_high_total_only_prints_a_warning() -> Result<()> {
+    let totals = [
+        ("the manual", written_manual()?, MANUAL_WORDS),
+        ("the internals", pages_in(&INTERNALS)?, INTERNALS_WORDS),
+    ];
+    for (name, pages, budget) in totals {
+        if let Some(excess) = excess(pages, budget)? {
+            // The test harness would hide the output of `eprintln!`.
+            writeln!(io::stderr(), "warning: look for duplicates in {name}: {excess}")?;
+        }
+    }
+    Ok(())
 }
 
 #[test]
@@ -137,13 +169,31 @@ fn each_page_of_the_manual_that_is_not_a_reference_is_within_its_limit() -> Resu
 }
 
 #[test]
-fn the_internals_are_within_their_budget() -> Result<()> {
-    check_budget(pages_in(&INTERNALS)?, INTERNALS_WORDS)
+fn the_readme_is_within_its_budget() -> Result<()> {
+    assert_eq!(excess(["README.md".to_owned()], README_WORDS)?, None);
+    Ok(())
 }
 
 #[test]
-fn the_readme_is_within_its_budget() -> Result<()> {
-    check_budget(["README.md".to_owned()], README_WORDS)
+fn a_repeated_example_has_every_language() -> Result<()> {
+    for page in manual()? {
+        let text = read(&page)?;
+        let counts = OTHER_LANGUAGES.map(|(language, _)| text.matches(&fold(language)).count());
+        ensure!(
+            counts.iter().all(|count| *count == counts[0]),
+            "{page} has {counts:?} of {OTHER_LANGUAGES:?}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn only_folded_code_in_another_language_is_not_counted() {
+    let uncounted = |text: String| words(&text) - page_words(&text);
+    let (go, code) = (fold("Go"), "prose\n```go\na b c\n```\nprose\n");
+    assert_eq!(uncounted(format!("{go}{code}</details>\n{code}")), 3);
+    assert_eq!(uncounted(format!("{go}```text\na b c\n```\n</details>")), 0);
+    assert_eq!(uncounted(format!("{}{code}</details>", fold("More"))), 0);
 }
 
 #[test]
@@ -174,7 +224,7 @@ fn only_the_upgrade_page_and_the_formats_mention_feature_levels() -> Result<()> 
 
 #[test]
 fn violations_are_detected() {
-    assert!(check_budget(["README.md".to_owned()], 10).is_err());
+    assert!(excess(["README.md".to_owned()], 10).unwrap().is_some());
     assert!(check_each_page(["docs/guides/concepts.md".to_owned()], 10).is_err());
     assert!(check_each_page(["docs/glossary.md".to_owned()], 10).is_ok());
     let release =
