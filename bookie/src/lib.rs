@@ -26,6 +26,7 @@ mod connection;
 mod counters;
 mod error;
 mod file_limit;
+mod file_system;
 mod gauges;
 mod records;
 mod server;

@@ -18,6 +18,7 @@ use crate::{
     config::BookieConfig,
     counters::Counters,
     error::BookieError,
+    file_system,
     gauges::EngineCollector,
     server::{self, ServingSwitch},
     shared::Core,
@@ -72,7 +73,11 @@ pub async fn start(
     metrics: &Metrics,
 ) -> Result<BookieHandle, BookieError> {
     tidemill_runtime::open_files::raise_limit();
-    start_on(Arc::new(RealDisk), Arc::new(SystemClock), config, supervisor, metrics).await
+    let directories = config.data_dirs.clone();
+    let handle = start_on(Arc::new(RealDisk), Arc::new(SystemClock), config, supervisor, metrics).await?;
+    // Only now do the directories exist.
+    file_system::warn_of_unsuitable(&directories);
+    Ok(handle)
 }
 
 /// [`start`] on a file system and with clocks of the caller's choice, such as simulated ones.
