@@ -69,13 +69,21 @@ pub struct Sure {
 impl Sure {
     /// Asks on the terminal, unless `--yes` was given.
     pub(super) fn ask(self, what: &str) -> Result<(), CliError> {
-        if self.yes {
+        self.check(what)?;
+        if self.yes { Ok(()) } else { ask(what) }
+    }
+
+    /// As [`Self::ask`], inside the runtime.
+    pub(super) async fn ask_async(self, what: &str) -> Result<(), CliError> {
+        self.check(what)?;
+        if self.yes { Ok(()) } else { ask_async(what.to_owned()).await }
+    }
+
+    /// Fails if there is neither `--yes` nor a terminal, so that a command that asks later can refuse at once.
+    pub(super) fn check(self, what: &str) -> Result<(), CliError> {
+        if self.yes || io::stdin().is_terminal() {
             return Ok(());
         }
-        if !io::stdin().is_terminal() {
-            return Err(CliError::usage("confirmation required", what)
-                .help("add --yes to confirm without a terminal"));
-        }
-        ask(what)
+        Err(CliError::usage("confirmation required", what).help("add --yes to confirm without a terminal"))
     }
 }

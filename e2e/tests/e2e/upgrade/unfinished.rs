@@ -42,6 +42,10 @@ fn features_that_wait_for_the_level_are_named_until_it_is_raised() -> Result<()>
             changes.push(change);
         }
     }
+    let protection = "topic alter plain --deletion-protection";
+    let refused = cluster.attempt(protection, "")?;
+    ensure!(refused.stderr.contains("feature level 18"), "{refused:?}");
+    changes.push(protection.to_owned());
 
     cluster.ok("admin feature-level raise --yes")?;
     for change in &changes {
@@ -65,6 +69,11 @@ fn a_protobuf_edition_is_registered_only_at_level_17() -> Result<()> {
     let refused = cluster.attempt(&register, "")?;
     ensure!(refused.stderr.contains("Protobuf editions need feature level 17"), "{refused:?}");
 
-    cluster.ok("admin feature-level raise --yes")?;
+    let actions = || cluster.json("admin feature-level show").map(|shown| shown["actions"].to_string());
+    let (backup, before) = ("`tidemill admin metadata backup`", actions()?);
+    ensure!(before.contains(backup) && !before.contains("operator"), "{before}");
+    let raised = cluster.attempt("admin feature-level raise --yes", "")?;
+    ensure!(raised.code == Some(0) && raised.stderr.contains(backup), "{raised:?}");
+    ensure!(actions()? == "[]", "actions remain at the highest level");
     cluster.eventually(&register).map(drop)
 }

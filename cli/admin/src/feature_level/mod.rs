@@ -1,5 +1,7 @@
 //! `tidemill admin feature-level`: the last step of an upgrade.
 
+mod actions;
+
 use clap::Subcommand;
 use serde_json::json;
 use tidemill_cli_common::{
@@ -9,11 +11,7 @@ use tidemill_cli_common::{
     output,
     table::{self, OutputArgs},
 };
-use tidemill_client::{Client, v1};
-use tidemill_types::{
-    TopicName,
-    user::{Grant, USERS_LEVEL, WILDCARDS_LEVEL},
-};
+use tidemill_client::v1;
 
 use crate::confirm::Sure;
 
@@ -36,15 +34,25 @@ pub(super) fn run(global: &Global, command: FeatureLevelCommand) -> Result<(), C
     match command {
         FeatureLevelCommand::Show(OutputArgs { output: form }) => connect::run(global, |client| async move {
             let now = client.control().get_feature_level(ask()).await?;
-            warn_of_wider_grants(&client, now.level).await;
-            let value = json!({"level": now.level, "highest": (now.highest > 0).then_some(now.highest)});
+            let actions = actions::above(&client, now.level).await;
+            output::warn(actions.iter().map(|action| action.message.clone()));
+            let actions: Vec<_> = actions
+                .iter()
+                .map(|action| json!({"level": action.level, "message": action.message}))
+                .collect();
+            let highest = (now.highest > 0).then_some(now.highest);
+            let value = json!({"level": now.level, "highest": highest, "actions": actions});
             table::object(form, &now.level.to_string(), &text(&now), &value)
         }),
         FeatureLevelCommand::Raise { sure } => {
-            sure.ask("this raises the feature level, and older versions can no longer join the cluster")?;
+            let what = "this raises the feature level, and older versions can no longer join the cluster";
+            sure.check(what)?;
             connect::run(global, |client| async move {
                 let before = client.control().get_feature_level(ask()).await?;
-                warn_of_wider_grants(&client, before.level).await;
+                let actions = actions::above(&client, before.level).await.into_iter();
+                let is_reached = |level| before.highest == 0 || level <= before.highest;
+                output::warn(actions.filter(|action| is_reached(action.level)).map(|action| action.message));
+                sure.ask_async(what).await?;
                 // 0: the highest that every voter knows, as the quorum's leader finds it.
                 let request = v1::RaiseFeatureLevelRequest { level: 0 };
                 let now = client.control().raise_feature_level(request).await?;
@@ -52,28 +60,6 @@ pub(super) fn run(global: &Global, command: FeatureLevelCommand) -> Result<(), C
             })
         }
     }
-}
-
-/// Names the users whose grants will cover more topics once the level is raised from `level`.
-async fn warn_of_wider_grants(client: &Client, level: u32) {
-    if !(USERS_LEVEL..WILDCARDS_LEVEL).contains(&level) {
-        return;
-    }
-    // A cluster without authentication lists no users, and applies no grants.
-    if let Ok(users) = client.users().list().await {
-        output::warn(users.iter().filter_map(wider_grant_warning));
-    }
-}
-
-fn wider_grant_warning(user: &v1::User) -> Option<String> {
-    let prefix = TopicName::DEBEZIUM_PREFIX;
-    let mut grants = user.grants.iter().filter_map(|text| Grant::parse(text).ok()).flatten();
-    let grant = grants.find(|grant| grant.widens_to(prefix))?;
-    Some(format!(
-        "from feature level {WILDCARDS_LEVEL}, the grant {grant} of user {:?} also covers the topics {prefix}*; \
-         to prevent that, add the denial all:topic:{prefix}*",
-        user.name
-    ))
 }
 
 fn text(now: &v1::GetFeatureLevelResponse) -> String {
@@ -90,23 +76,6 @@ fn text(now: &v1::GetFeatureLevelResponse) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_user_whose_wildcard_will_cover_more_is_named() {
-        let warning = |grant: &str| {
-            wider_grant_warning(&v1::User {
-                name: "app".into(),
-                grants: vec![grant.into()],
-                ..v1::User::default()
-            })
-        };
-        assert!(warning("read:topic:*").unwrap().contains("read:topic:* of user \"app\""));
-        for grant in
-            ["read:topic:a*", "read:topic:__*", "read:group:*", "deny:read:topic:*", "manage:cluster"]
-        {
-            assert_eq!(warning(grant), None, "{grant}");
-        }
-    }
 
     #[test]
     fn the_next_step_is_told() {
