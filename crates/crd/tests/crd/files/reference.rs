@@ -9,6 +9,7 @@ const INTRODUCTION: &str = "\
 This page is generated from `crates/crd` by `cargo run -p tidemill-crd --example generate`.
 
 All kinds are namespaced and have `apiVersion: tidemill.dev/v1alpha1`. `kubectl explain` shows the same descriptions.
+Despite that version, later releases [keep your manifests working](../ops/upgrade.md#what-stays-compatible).
 Durations use the units `ms`, `s`, `m`, `h`, `d` and `w`, such as `1h30m`. Sizes are Kubernetes quantities written as strings, such as `10Gi`.
 A field marked as required must be set whenever its parent is.
 The API server enforces the validation rules, also in a dry run. An object that already breaks one can be changed and deleted, as long as the
