@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{counter::Counter, gauge::ConstGauge},
+    metrics::{MetricType, counter::Counter, gauge::ConstGauge},
     registry::Registry,
 };
 
@@ -81,6 +81,13 @@ impl Collector for Gauges {
         for (name, help, value) in gauges(&node) {
             let gauge = ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX));
             gauge.encode(out.encode_descriptor(name, help, None, gauge.metric_type())?)?;
+        }
+        let help =
+            "How far a member's clock is ahead of the cluster's time, negative if it is behind (leader only)";
+        let mut family = out.encode_descriptor("clock_offset_seconds", help, None, MetricType::Gauge)?;
+        for offset in node.duties.time.offsets(&node) {
+            let labels = [("member_role", offset.role), ("member", &offset.name)];
+            ConstGauge::new(offset.ahead_ms / 1_000).encode(family.encode_family(&labels)?)?;
         }
         Ok(())
     }

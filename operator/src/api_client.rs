@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use kube::{Client, Config, client::ClientBuilder};
-use tower::{BoxError, util::MapFutureLayer};
+use tower::{
+    BoxError,
+    util::{MapFutureLayer, MapResponseLayer},
+};
 
 /// How long a request waits for the start of its response: slightly longer than the API server's own default limit of 60 s.
 /// A watch is not affected, because its response starts at once.
@@ -11,7 +14,15 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// A client whose requests fail, instead of blocking a reconcile for ever, when the server stops responding.
 pub(crate) fn new(config: Config) -> kube::Result<Client> {
-    Ok(ClientBuilder::try_from(config)?.with_layer(&MapFutureLayer::new(with_timeout)).build())
+    let builder = ClientBuilder::try_from(config)?.with_layer(&MapResponseLayer::new(note_date));
+    Ok(builder.with_layer(&MapFutureLayer::new(with_timeout)).build())
+}
+
+fn note_date<B>(response: http::Response<B>) -> http::Response<B> {
+    if let Some(date) = response.headers().get(http::header::DATE) {
+        crate::clock::note_date(date.as_bytes());
+    }
+    response
 }
 
 async fn with_timeout<T>(response: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {

@@ -14,6 +14,7 @@ mod api_client;
 pub mod apply;
 pub mod args;
 mod certificates;
+mod clock;
 pub mod context;
 pub mod controller;
 mod definitions;

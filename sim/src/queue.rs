@@ -136,7 +136,7 @@ fn name() -> GroupName {
 
 impl World {
     fn now(&self) -> Now {
-        Now { mono: Duration::from_millis(LEASE_MS * u64::from(self.seen.ticks)), wall_ms: 0 }
+        Now { mono: Duration::from_millis(LEASE_MS * u64::from(self.seen.ticks)), wall_ms: 0, jump: None }
     }
 
     fn commit(&mut self) {

@@ -122,7 +122,7 @@ impl World {
     /// A change of settings takes a millisecond.
     fn now(&self) -> Now {
         let ms = TTL_MS * u64::from(self.seen.ticks) + u64::from(self.seen.tightened.is_some());
-        Now { mono: Duration::from_millis(ms), wall_ms: ms.cast_signed() }
+        Now { mono: Duration::from_millis(ms), wall_ms: ms.cast_signed(), jump: None }
     }
 
     fn end(&self) -> u64 {

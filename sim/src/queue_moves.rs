@@ -16,7 +16,7 @@ const LIMITED: PartitionId = PartitionId { topic: TopicId(2), index: 0 };
 const ROOMY: PartitionId = PartitionId { topic: TopicId(3), index: 0 };
 /// The group of each message.
 const GROUPS: [u64; 3] = [1, 2, 1];
-const NOW: Now = Now { mono: std::time::Duration::ZERO, wall_ms: 0 };
+const NOW: Now = Now { mono: std::time::Duration::ZERO, wall_ms: 0, jump: None };
 
 /// The scope of an exploration.
 #[derive(Clone, Debug)]

@@ -69,6 +69,15 @@ groups:
         annotations:
           summary: "One zone holds an ack quorum or most of the metadata quorum."
           runbook_url: docs/ops/alerts.md#tidemillzoneholdsquorum
+      - alert: TidemillClockSkew
+        expr: >-
+          abs(tidemill_meta_clock_offset_seconds) > 5
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A member's clock is more than 5 seconds off."
+          runbook_url: docs/ops/alerts.md#tidemillclockskew
       - alert: TidemillReplicasDiffer
         expr: >-
           max by (namespace, tidemill_dev_cluster) (tidemill_meta_ledgers_divergent) > 0

@@ -19,6 +19,8 @@ pub struct Now {
     pub mono: Duration,
     /// Wall time, ms since the Unix epoch: commit times and the expiry of offsets.
     pub wall_ms: i64,
+    /// A recent jump of `wall_ms` that is not trusted yet.
+    pub jump: Option<tidemill_types::time_jump::TimeJump>,
 }
 
 tidemill_types::safety_rules! {

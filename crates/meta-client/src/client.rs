@@ -11,8 +11,8 @@ use tidemill_types::{
 };
 
 use crate::{
-    MetaClientConfig, MetaError, MetaMirror, Progress, Session, propose, quorum::Quorum, read,
-    tables::Announcements, view,
+    MetaClientConfig, MetaError, MetaMirror, Progress, Session, clock::CorrectedClock, propose,
+    quorum::Quorum, read, tables::Announcements, view,
 };
 
 /// Access to the quorum. Cheap to clone.
@@ -24,6 +24,7 @@ pub struct MetaClient {
 #[derive(Debug)]
 pub(crate) struct Inner {
     pub(crate) config: MetaClientConfig,
+    pub(crate) clock: Arc<CorrectedClock>,
     pub(crate) quorum: Quorum,
     pub(crate) supervisor: Supervisor,
     /// Known from the configuration or learned from the first answer that names it; never changes afterwards.
@@ -42,6 +43,7 @@ impl MetaClient {
         let quorum = Quorum::new(config.addresses.clone(), config.attempt_timeout, config.dialer.clone());
         Self {
             inner: Arc::new(Opaque::new(Inner {
+                clock: Arc::new(CorrectedClock::new(config.clock.clone(), config.time_settle)),
                 config,
                 quorum,
                 supervisor: supervisor.clone(),
@@ -60,10 +62,11 @@ impl MetaClient {
         self.inner.cluster.get().copied()
     }
 
-    /// The clock of the configuration.
+    /// A clock that shows the quorum's time, once a broker's session is open. The machine's wall clock has no effect on it then, even
+    /// while the quorum is away.
     #[must_use]
     pub fn clock(&self) -> Arc<dyn Clock> {
-        self.inner.config.clock.clone()
+        self.inner.clock.clone()
     }
 
     /// The session that was opened last, live or not.

@@ -36,8 +36,6 @@ pub struct PartitionLogConfig {
     pub retention: Duration,
     /// State of a producer is forgotten after this much append time without a batch of it.
     pub producer_expiry: Duration,
-    /// Append time may lie this far ahead of quorum time.
-    pub append_time_ahead: Duration,
     /// Largest batch unless the topic says otherwise, bytes.
     pub max_message_bytes: u32,
     /// Largest body of one entry, bytes: what the bookies accept less the envelope.
@@ -125,7 +123,6 @@ impl Default for PartitionLogConfig {
             idle_close: defaults::IDLE_CLOSE,
             retention: defaults::RETENTION,
             producer_expiry: defaults::PRODUCER_EXPIRY,
-            append_time_ahead: defaults::APPEND_TIME_AHEAD,
             max_message_bytes: defaults::MAX_MESSAGE_BYTES,
             max_entry_bytes: defaults::MAX_ENTRY_BYTES - (64 << 10),
             coalesce_after: 16,

@@ -40,8 +40,7 @@ pub trait PartitionMeta: LedgerMeta {
     /// A linearizable read that began after the call. Tiered storage uses it.
     fn query(&self, query: Query) -> BoxFuture<'_, Result<Answer, MetaError>>;
 
-    /// Quorum time now: the last tick heard and the own monotonic time since, ms since the Unix epoch. `None` before
-    /// the first tick.
+    /// Quorum time now, ms since the Unix epoch; after a jump, the earlier of the two candidates. `None` before the first tick.
     fn quorum_time_ms(&self) -> Option<i64>;
 
     /// A time that has surely passed, ms since the Unix epoch; retention by time counts from it (metadata, Time). `None`

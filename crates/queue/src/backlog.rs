@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use roaring::RoaringTreemap;
 
-use crate::{Rules, event::Indexed, groups::Groups, retries::Retries, sizes::Sizes, timers::Timers};
+use crate::{Now, Rules, event::Indexed, groups::Groups, retries::Retries, sizes::Sizes, timers::Timers};
 
 /// Messages that are appended within this time share one entry of [`Backlog::ages`].
 const AGE_STEP_MS: i64 = 1_000;
@@ -228,9 +228,35 @@ impl Backlog {
         }
     }
 
+    /// The time by which the oldest message expires.
+    pub(crate) fn wall_ms_for_oldest(&self, now: Now) -> i64 {
+        self.oldest_ms().map_or(now.wall_ms, |oldest_ms| now.wall_ms_for(oldest_ms))
+    }
+
+    /// The due runs of `timers` that were set after a jump of the time, while older messages wait until the jump is trusted.
+    fn due_after_jump<'a>(&self, timers: &'a Timers, now: Now) -> impl Iterator<Item = Range<u64>> + use<'a> {
+        let earlier_ms = self.wall_ms_for_oldest(now);
+        let jump = now.jump.filter(|_| earlier_ms < now.wall_ms);
+        jump.into_iter()
+            .flat_map(move |jump| timers.between(jump.boundary_ms.max(earlier_ms + 1), now.wall_ms))
+    }
+
+    fn is_after_jump(&self, offset: u64, now: Now) -> bool {
+        now.jump.is_none_or(|jump| self.append_ms(offset) >= jump.boundary_ms)
+    }
+
     /// Ends the delays that are over.
-    pub(crate) fn wake(&mut self, now_ms: i64) {
+    pub(crate) fn wake(&mut self, now: Now) {
+        let now_ms = self.wall_ms_for_oldest(now);
         while let Some(run) = self.delayed.pop_due(now_ms) {
+            run.for_each(|offset| self.refresh(offset));
+        }
+        // The delay of a message that was delivered is a retry's, and is as recent as that.
+        let recent = self.due_after_jump(&self.delayed, now);
+        let recent =
+            recent.filter(|run| self.is_after_jump(run.start, now) || self.delivered.contains(run.start));
+        for run in recent.collect::<Vec<_>>() {
+            self.delayed.remove(run.clone());
             run.for_each(|offset| self.refresh(offset));
         }
     }
@@ -263,9 +289,12 @@ impl Backlog {
     }
 
     /// The messages that have outlived their own time to live and are not held, earliest first.
-    pub(crate) fn expired(&self, now_ms: i64) -> impl Iterator<Item = u64> {
+    pub(crate) fn expired(&self, now: Now) -> impl Iterator<Item = u64> {
+        let recent =
+            self.due_after_jump(&self.expiring, now).filter(move |run| self.is_after_jump(run.start, now));
         self.expiring
-            .due(now_ms)
+            .due(self.wall_ms_for_oldest(now))
+            .chain(recent)
             .filter(|run| self.live.range_cardinality(run.clone()) > self.held.range_cardinality(run.clone()))
             .flat_map(|run| within(&self.live, run))
             .filter(|offset| !self.held.contains(*offset))

@@ -13,6 +13,17 @@ pub struct Now {
     pub mono: Duration,
     /// Milliseconds since the Unix epoch, for delays and expiry.
     pub wall_ms: i64,
+    /// A recent jump of `wall_ms` that is not trusted yet.
+    pub jump: Option<tidemill_types::time_jump::TimeJump>,
+}
+
+impl Now {
+    /// The time by which the delay of a message that was appended at `append_ms` ends.
+    pub(crate) fn wall_ms_for(self, append_ms: i64) -> i64 {
+        self.jump
+            .filter(|jump| append_ms < jump.boundary_ms)
+            .map_or(self.wall_ms, |jump| jump.earlier_ms(self.wall_ms))
+    }
 }
 
 tidemill_types::safety_rules! {

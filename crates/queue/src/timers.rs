@@ -80,6 +80,12 @@ impl Timers {
         due.filter_map(|(_, start)| self.run_of(*start))
     }
 
+    /// The runs whose time is from `from_ms` to `to_ms`, earliest first.
+    pub(crate) fn between(&self, from_ms: i64, to_ms: i64) -> impl Iterator<Item = Range<u64>> {
+        let due = self.by_time.range((from_ms, 0)..).take_while(move |(at_ms, _)| *at_ms <= to_ms);
+        due.filter_map(|(_, start)| self.run_of(*start))
+    }
+
     /// The earliest time after `time_ms`.
     pub(crate) fn next_after(&self, time_ms: i64) -> Option<i64> {
         self.by_time.range((time_ms, u64::MAX)..).next().map(|(at_ms, _)| *at_ms)

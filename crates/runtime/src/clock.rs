@@ -10,6 +10,7 @@ use std::{
 };
 
 use rustix::time::{ClockId, clock_gettime};
+use tidemill_types::time_jump::TimeJump;
 
 #[cfg(target_os = "linux")]
 const BOOTTIME: ClockId = ClockId::Boottime;
@@ -23,6 +24,11 @@ pub trait Clock: Send + Sync + Debug + 'static {
     fn boottime(&self) -> Duration;
     /// Wall time, ms since the Unix epoch (CLOCK_REALTIME); may jump.
     fn realtime_ms(&self) -> i64;
+
+    /// [`Self::realtime_ms`] together with a recent jump, if this clock notices jumps.
+    fn realtime_and_jump(&self) -> (i64, Option<TimeJump>) {
+        (self.realtime_ms(), None)
+    }
 }
 
 /// The kernel's clocks.

@@ -18,7 +18,6 @@ use tokio::{
 use super::{
     attendance::Attendance,
     auditor,
-    clocks::Clocks,
     degraded::Degraded,
     fitness::Fitness,
     keeper::{Keeper, Renewal},
@@ -26,6 +25,7 @@ use super::{
     purges::Purges,
     reports::Reports,
     silence,
+    time::Time,
     warnings::{self, Warnings},
 };
 use crate::node::Node;
@@ -52,7 +52,7 @@ pub(crate) struct Duties {
     silence: Notify,
     /// When this member last gave up the leadership because it could not be reached.
     pub(super) last_handover: Mutex<Option<Instant>>,
-    clocks: Mutex<Clocks>,
+    pub(crate) time: Time,
     reports: Mutex<Reports>,
     planner: Mutex<Planner>,
     attendance: Mutex<Attendance>,
@@ -69,7 +69,6 @@ pub(crate) struct Duties {
 pub(crate) struct Heard {
     pub(crate) session: SessionId,
     pub(crate) member: MemberId,
-    pub(crate) wall_ms: i64,
     pub(crate) report: Option<BookieReport>,
     /// Of a broker: its degraded ledgers.
     pub(crate) degraded: Option<u32>,
@@ -93,7 +92,7 @@ impl Duties {
             keeper: Mutex::new(Keeper::new(ttl)),
             silence: Notify::new(),
             last_handover: Mutex::default(),
-            clocks: Mutex::default(),
+            time: Time::default(),
             reports: Mutex::default(),
             planner: Mutex::new(Planner::new(settle, ttl)),
             attendance: Mutex::default(),
@@ -126,7 +125,6 @@ impl Duties {
         let renewal = keeper.renew(term, heard.session, heard.member, now);
         drop(keeper);
         if matches!(renewal, Renewal::Renewed(_)) {
-            self.clocks.lock().heard(heard.member, heard.wall_ms, now);
             if let Some(report) = heard.report {
                 self.reports.lock().heard(report);
             }
@@ -286,7 +284,6 @@ async fn lead(node: &Arc<Node>, term: u64) {
     if !d.keeper.lock().lead(term, node.machine.state().sessions(), d.now()) {
         return;
     }
-    d.clocks.lock().restart();
     d.reports.lock().clear();
     d.degraded.lock().clear();
     d.fitness.lock().clear();
@@ -346,14 +343,20 @@ async fn sessions(node: &Arc<Node>, term: u64) {
 
 async fn ticks(node: &Arc<Node>, term: u64) {
     loop {
-        let tick = node.duties.clocks.lock().tick(node.clock.realtime_ms(), node.duties.now());
+        let Some(tick) = node.duties.time.tick(node, term, node.duties.now()) else {
+            sleep(PAUSE).await;
+            continue;
+        };
         if tick.jump {
             tracing::debug!(target: "tidemill_rare", "quorum time jumped");
         }
         let command = Command::Tick { wall_ms: tick.wall_ms, jump: tick.jump };
         if node.propose_own(Some(term), command).await {
             purges(node, term, tick.jump).await;
-            sleep(Duration::from_millis(node.config.tick_ms)).await;
+            tokio::select! {
+                () = sleep(Duration::from_millis(node.config.tick_ms)) => {}
+                () = node.duties.time.tick_now.notified() => {}
+            }
         } else {
             // Quorum time must exist before anything rests on it.
             sleep(PAUSE).await;

@@ -14,6 +14,7 @@ mod planner;
 mod purges;
 mod reports;
 mod silence;
+mod time;
 mod warnings;
 
 pub(crate) use self::{

@@ -12,9 +12,9 @@ use tidemill_proto::meta::{SpreadStatus, SpreadWarning};
 
 use crate::{node::Node, service::peers};
 
-/// How often the leader asks the voters where they run.
-const INTERVAL: Duration = Duration::from_secs(10);
-const MAX_PER_REASON: usize = 10;
+/// How often the leader asks the voters where they run and what their clocks show.
+const INTERVAL: Duration = Duration::from_secs(3);
+pub(super) const MAX_PER_REASON: usize = 10;
 
 /// Nodes and zones by name.
 pub(super) type Holders = BTreeSet<(Domain, String)>;
@@ -73,7 +73,14 @@ pub(super) async fn follow_voters(node: &Node) {
         let membership = node.raft.server_metrics().borrow_watched().membership_config.clone();
         let requests = membership.voter_ids().filter(|id| *id != node.id).map(|id| {
             let address = node.book.address(id, membership.get_node(&id).map_or("", |peer| &peer.address));
-            async move { peers::status_of(node, &address).await }
+            async move {
+                let sent = node.clock.boottime();
+                let response = peers::status_of(node, &address).await;
+                if let Some(wall_ms) = response.as_ref().ok().and_then(|status| status.wall_ms) {
+                    node.duties.time.heard_voter(node, address, wall_ms, sent);
+                }
+                response
+            }
         });
         for response in join_all(requests).await {
             match response {

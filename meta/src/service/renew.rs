@@ -13,6 +13,7 @@ const AGAIN_MS: u64 = 100;
 
 pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<RenewResponse, Status> {
     let node = &service.node;
+    let arrived = node.clock.boottime();
     node.cluster.check(&r.cluster)?;
     let member = MemberId(parse_uuid("member", &r.member)?);
     let session = SessionId(r.session);
@@ -33,10 +34,11 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
         free_bytes: r.free_bytes,
     });
     let degraded = (role == Some(MemberRole::Broker)).then_some(r.degraded_ledgers);
-    let heard = Heard { session, member, wall_ms: r.wall_ms, report, degraded, can_write: !r.cannot_write };
+    let heard = Heard { session, member, report, degraded, can_write: !r.cannot_write };
     let outcome = match node.duties.renew(node, term, heard) {
         Renewal::Renewed(ttl) => {
             node.counters.renewals.inc();
+            node.duties.time.heard_session(member, r.wall_ms, arrived);
             Outcome::TtlMs(u32::try_from(ttl.as_millis()).unwrap_or(u32::MAX))
         }
         Renewal::Gone => Outcome::Expired(true),
@@ -62,6 +64,7 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
         outcome: Some(outcome),
         bookie_is_idle,
         quorum_wall_ms: node.machine.quorum_time(),
+        agreed_ms: Some(node.duties.time.agreed_ms(node, term).unwrap_or(0)),
         quorum_tick_ms: tick,
         quorum_jumped_ms: jumped,
         table_versions: node.machine.table_versions().0.to_vec(),

@@ -38,6 +38,10 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
             Voter { node: id, address: node.book.address(id, &peer.address), member: peer.member }
         })
         .collect();
+    let mut spread = node.duties.warnings.lock().status();
+    if let Some(spread) = &mut spread {
+        spread.warnings.extend(node.duties.time.warnings(node));
+    }
     Ok(StatusResponse {
         node: node.id,
         member: node.member.0.as_bytes().to_vec(),
@@ -56,7 +60,8 @@ pub(super) async fn status(node: &Arc<Node>) -> Result<StatusResponse, Status> {
         degraded: if m.state.is_leader() { node.duties.degraded() } else { Vec::new() },
         node_name: node.config.node.clone(),
         zone: node.config.zone.clone(),
-        spread: node.duties.warnings.lock().status(),
+        spread,
+        wall_ms: Some(node.clock.realtime_ms()),
         repair: (m.state == ServerState::Leader).then(|| node.duties.audited()).flatten(),
     })
 }

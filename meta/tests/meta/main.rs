@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 mod attendance;
+mod clocks;
 mod common;
 mod corpus;
 mod faults;

@@ -21,7 +21,7 @@ mod pods;
 mod store;
 mod supplied;
 
-use std::{collections::BTreeMap, fmt::Display, time::SystemTime};
+use std::{collections::BTreeMap, fmt::Display};
 
 use kube::{Resource, ResourceExt};
 use serde_json::json;
@@ -55,7 +55,7 @@ const ISSUED_KEY: &str = "issued.json";
 const EXPIRY_WARNING: u64 = 30 * DAY;
 
 fn now() -> u64 {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs()
+    u64::try_from(crate::clock::now().as_second()).unwrap_or(0)
 }
 
 fn failed(why: impl Display) -> ApplyError {

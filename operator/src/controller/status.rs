@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::Time};
 use kube::{
     Api, Resource, ResourceExt,
     api::{Patch, PatchParams},
@@ -82,7 +82,7 @@ pub(super) async fn tell<K>(
         && !is_true(old, "Ready")
         && let Some(created) = &object.meta().creation_timestamp
     {
-        let seconds = Timestamp::now().duration_since(created.0).as_secs_f64();
+        let seconds = crate::clock::now().duration_since(created.0).as_secs_f64();
         context.metrics.time_to_ready.get_or_create(&KindLabel { kind }).observe(seconds.max(0.0));
     }
     let reason = |list: &[Condition]| find(list, "Ready").map(|c| c.reason.clone());

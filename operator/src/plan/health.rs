@@ -2,6 +2,7 @@
 //! few of these failures, and may be the remedy for others.
 
 use tidemill_crd::{ConditionChange, find};
+use tidemill_runtime::defaults::CLOCK_SKEW_REASON;
 
 use super::Input;
 use crate::observe::{HealthView, ProblemView};
@@ -41,6 +42,7 @@ pub(super) fn condition(input: &Input<'_>) -> ConditionChange {
 /// Warns if one node or zone holds a quorum. The condition is never true, because earlier versions report no warnings either.
 pub(super) fn spread(input: &Input<'_>) -> Option<ConditionChange> {
     let warnings = input.observed.warnings.as_ref()?;
+    let warnings: Vec<_> = warnings.iter().filter(|warning| warning.reason != CLOCK_SKEW_REASON).collect();
     let messages: Vec<&str> = warnings.iter().map(|warning| warning.message.as_str()).collect();
     Some(match warnings.first() {
         Some(first) => ConditionChange::new("Spread", false, &first.reason, messages.join("; ")),

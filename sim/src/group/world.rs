@@ -75,7 +75,7 @@ pub(super) fn id(m: usize) -> MemberId {
     format!("m{m}").into()
 }
 
-pub(super) const NOW: Now = Now { mono: std::time::Duration::from_secs(1), wall_ms: 1 };
+pub(super) const NOW: Now = Now { mono: std::time::Duration::from_secs(1), wall_ms: 1, jump: None };
 
 impl World {
     /// Whether the member's life is the one that the coordinator knows.

@@ -73,7 +73,7 @@ fn absolute_target(call: &Call<'_>) -> Result<ResetTarget, RequestError> {
     if call.text("to").trim().is_empty() {
         return Err(RequestError::missing("position", "earliest, latest, an offset or a time"));
     }
-    Ok(match position("position", call.text("to"))? {
+    Ok(match position("position", call.text("to"), call.broker.node().now_ms())? {
         Some(OffsetSpec::Earliest) => ResetTarget::Earliest,
         Some(OffsetSpec::Latest) => ResetTarget::Latest,
         Some(OffsetSpec::Timestamp(ms)) => ResetTarget::Timestamp(ms),

@@ -6,8 +6,6 @@ mod lane;
 mod scan;
 pub(super) mod whole;
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use bytes::Bytes;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
@@ -57,9 +55,7 @@ fn parts(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> Value 
 }
 
 /// A position as people type it, or `None` for a plain offset.
-pub(super) fn position(field: &str, text: &str) -> Result<Option<OffsetSpec>, RequestError> {
-    let now =
-        SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(0));
+pub(super) fn position(field: &str, text: &str, now: i64) -> Result<Option<OffsetSpec>, RequestError> {
     Ok(Some(match text.trim() {
         "earliest" => OffsetSpec::Earliest,
         "latest" | "" => OffsetSpec::Latest,
@@ -122,19 +118,28 @@ mod tests {
 
     #[test]
     fn a_position_is_a_word_an_offset_or_a_time() {
-        assert_eq!(position("from", " 12 ").unwrap(), None);
-        assert_eq!(position("from", "2026-01-31").unwrap(), Some(OffsetSpec::Timestamp(1_769_817_600_000)));
-        assert!(position("from", "soon").unwrap_err().to_string().contains("an offset"));
+        assert_eq!(position("from", " 12 ", 1_800_000_000_000).unwrap(), None);
+        assert_eq!(
+            position("from", "2026-01-31", 1_800_000_000_000).unwrap(),
+            Some(OffsetSpec::Timestamp(1_769_817_600_000))
+        );
+        assert!(position("from", "soon", 1_800_000_000_000).unwrap_err().to_string().contains("an offset"));
     }
 
     #[test]
     fn a_position_with_two_readings_is_refused() {
         for (text, advice) in [("+1", "without a sign"), ("-1", "without a sign"), ("-30M", "m for minutes")]
         {
-            assert!(position("from", text).unwrap_err().to_string().contains(advice), "{text}");
+            assert!(
+                position("from", text, 1_800_000_000_000).unwrap_err().to_string().contains(advice),
+                "{text}"
+            );
         }
         for text in ["-30m", "-6months"] {
-            assert!(matches!(position("from", text), Ok(Some(OffsetSpec::Timestamp(_)))), "{text}");
+            assert!(
+                matches!(position("from", text, 1_800_000_000_000), Ok(Some(OffsetSpec::Timestamp(_)))),
+                "{text}"
+            );
         }
     }
 }

@@ -203,7 +203,7 @@ mod tests {
     const SESSION_MS: u32 = 1_000;
 
     fn at(ms: u64) -> Now {
-        Now { mono: Duration::from_millis(ms), wall_ms: 0 }
+        Now { mono: Duration::from_millis(ms), wall_ms: 0, jump: None }
     }
 
     fn group() -> GroupName {

@@ -40,7 +40,8 @@ pub(super) struct Runner<M: StateMachine> {
 }
 
 pub(super) fn now(clock: &dyn Clock) -> Now {
-    Now { mono: clock.boottime(), wall_ms: clock.realtime_ms() }
+    let (wall_ms, jump) = clock.realtime_and_jump();
+    Now { mono: clock.boottime(), wall_ms, jump }
 }
 
 impl<M: StateMachine> Runner<M> {

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// The time of every operation.
-pub(crate) const NOW: Now = Now { mono: Duration::ZERO, wall_ms: 1_700_000_000_000 };
+pub(crate) const NOW: Now = Now { mono: Duration::ZERO, wall_ms: 1_700_000_000_000, jump: None };
 /// A request that needs more entries than this is in a loop.
 const MAX_ENTRIES: usize = 100;
 

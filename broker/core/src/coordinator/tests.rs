@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{deadline::Deadline, error::RequestError};
 
-const NOW: Now = Now { mono: Duration::ZERO, wall_ms: 0 };
+const NOW: Now = Now { mono: Duration::ZERO, wall_ms: 0, jump: None };
 /// On the paused clock, it passes only if a request is stuck.
 const STUCK: Duration = Duration::from_secs(60);
 

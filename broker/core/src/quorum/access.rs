@@ -144,6 +144,14 @@ impl LedgerMeta for QuorumAccess {
     }
 }
 
+impl QuorumAccess {
+    /// The upper bound of every time by which something expires. The ticks never go back, so they stay ahead after a wrong jump.
+    fn passed_ms(&self) -> i64 {
+        let (now_ms, jump) = self.client.clock().realtime_and_jump();
+        jump.map_or(now_ms, |jump| jump.earlier_ms(now_ms))
+    }
+}
+
 impl PartitionMeta for QuorumAccess {
     fn partition(&self, partition: PartitionId) -> BoxFuture<'_, Result<Option<PartitionView>, MetaError>> {
         self.views.read(partition).boxed()
@@ -155,11 +163,11 @@ impl PartitionMeta for QuorumAccess {
 
     fn quorum_time_ms(&self) -> Option<i64> {
         let time = self.client.session()?.quorum_time()?;
-        Some(time.at(self.client.clock().boottime()))
+        Some(time.at(self.client.clock().boottime()).min(self.passed_ms()))
     }
 
     fn confirmed_time_ms(&self) -> Option<i64> {
-        self.client.session()?.confirmed_time_ms()
+        Some(self.client.session()?.confirmed_time_ms()?.min(self.passed_ms()))
     }
 
     fn topic_stamp(&self, topic: TopicId) -> Option<TopicStamp> {

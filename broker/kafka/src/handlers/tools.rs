@@ -1,9 +1,6 @@
 //! The read-only requests of administrative tools.
 
-use std::{
-    collections::BTreeSet,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::collections::BTreeSet;
 
 use tidemill_broker_core::api::{ProducerDescription, TransactionDescription, TransactionState};
 use tidemill_kafka_wire::{Code, messages::*};
@@ -83,9 +80,7 @@ pub(crate) async fn list_transactions(
         Ok(all) => all,
         Err(e) => return ListTransactionsResponse { error: codes::coordinator(&e), ..Default::default() },
     };
-    let now_ms = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |d| d.as_millis().try_into().unwrap_or(i64::MAX));
+    let now_ms = call.broker.node().now_ms();
     let (states, producers) =
         (BTreeSet::from_iter(request.states), BTreeSet::from_iter(request.producer_ids));
     let matches = |t: &TransactionDescription| {

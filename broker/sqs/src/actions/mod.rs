@@ -16,7 +16,6 @@ use std::sync::Arc;
 use axum::http::HeaderValue;
 use serde_json::Value;
 use tidemill_broker_core::{Broker, Pause, RequestCharge, RequestContext, StopTokens, api::QueueInfo};
-use tidemill_runtime::{Clock, SystemClock};
 use tidemill_types::{TopicName, user::Permission};
 
 use crate::{
@@ -143,8 +142,4 @@ fn unless_empty(value: impl Into<Value>) -> Value {
         Value::Object(map) if map.is_empty() => Value::Null,
         value => value,
     }
-}
-
-fn now_ms() -> i64 {
-    SystemClock.realtime_ms()
 }

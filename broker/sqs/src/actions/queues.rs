@@ -7,7 +7,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::{ErrorCode, Settings};
 
-use super::{Call, now_ms, object, tags, unless_empty};
+use super::{Call, object, tags, unless_empty};
 use crate::{
     address,
     error::{Kind, Result, SqsError},
@@ -112,7 +112,7 @@ pub(super) async fn set_attributes(call: &Call, params: &mut Params) -> Result<V
     attributes.retain(|pair| !is_repeated(pair));
     let mut changes = changes(call, &queue.name, queue.fifo, attributes).await?;
     if !changes.is_empty() {
-        changes.push((MODIFIED.to_owned(), Some((now_ms() / 1_000).to_string())));
+        changes.push((MODIFIED.to_owned(), Some((call.broker.node().now_ms() / 1_000).to_string())));
     }
     // Naming the destination again resumes dead-lettering that has stopped.
     if repeats_redrive {

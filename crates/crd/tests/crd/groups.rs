@@ -63,7 +63,7 @@ fn name() -> GroupName {
 impl World {
     fn new() -> Self {
         let mut c = Coordinator::new(Settings::default());
-        let now = Now { mono: Duration::from_secs(1), wall_ms: 1_700_000_000_000 };
+        let now = Now { mono: Duration::from_secs(1), wall_ms: 1_700_000_000_000, jump: None };
         let entry = |id| TopicEntry { id: TopicId(id), partitions: 2 };
         let topics = ["a", "b"].map(|t| TopicName::new(t).unwrap()).into_iter().zip([entry(1), entry(2)]);
         c.set_topics(Arc::new(Topics::new(topics, [])), now);
@@ -436,5 +436,30 @@ proptest! {
         if let Some(reset) = &g.spec.reset {
             prop_assert_eq!(w.resets.get(&reset.id), Some(&1));
         }
+    }
+}
+
+#[test]
+fn deleting_the_object_of_a_protected_queue_keeps_the_queue() {
+    let queue = |is_protected: bool| {
+        group(
+            "billing",
+            json!({"mode": "Queue", "deletionPolicy": "Delete", "deletionProtection": is_protected}),
+        )
+    };
+    let stored = |is_protected: bool| {
+        let Some(GroupAction::Declare { wish, claim, .. }) =
+            plan_group(object(&queue(is_protected), "1"), &observed(None)).actions.pop()
+        else {
+            return None;
+        };
+        Some(GroupSeen { config: Some(wish), claim: Some(claim), ..GroupSeen::default() })
+    };
+    for (in_spec, in_cluster) in [(true, true), (true, false), (false, true), (false, false)] {
+        let group = queue(in_spec);
+        let plan =
+            plan_group(GroupObject { deleted: true, ..object(&group, "1") }, &observed(stored(in_cluster)));
+        let keeps = matches!(plan.actions[..], [GroupAction::Release { .. }]);
+        assert_eq!((plan.actions.len(), keeps), (1, in_spec || in_cluster), "{plan:?}");
     }
 }

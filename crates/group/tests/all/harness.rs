@@ -67,7 +67,7 @@ impl World {
         let mut w = Self {
             c: Coordinator::new(Settings::default()),
             log: Vec::new(),
-            now: Now { mono: Duration::from_secs(1), wall_ms: 1_700_000_000_000 },
+            now: Now { mono: Duration::from_secs(1), wall_ms: 1_700_000_000_000, jump: None },
         };
         w.c.set_topics(orders(partitions), w.now);
         w

@@ -64,7 +64,7 @@ impl MetaClient {
                 }),
             };
             // Validity comes from answered renewals only, so one is answered before the session is handed out.
-            renew::first(&self.inner, &session).await?;
+            renew::first(&self.inner, &session, spec.role == MemberRole::Broker).await?;
             self.adopt(&session);
             self.inner
                 .supervisor

@@ -17,16 +17,24 @@ const MAX_ATTEMPTS: usize = 4;
 /// What one renewal brought.
 enum Renewed {
     Yes,
+    /// The session is renewed, but a new leader does not know the time yet.
+    WithoutTime,
     Expired,
     No(String),
 }
 
-/// The first renewal, whose answer makes the session valid.
-pub(super) async fn first(client: &Inner, session: &Session) -> Result<(), MetaError> {
+/// The first renewal, whose answer makes the session valid. With `needs_time`, it also waits until the client's clock is corrected.
+pub(super) async fn first(client: &Inner, session: &Session, needs_time: bool) -> Result<(), MetaError> {
     let mut backoff = BACKOFF.start_for(client.config.give_up_after);
     loop {
         match renew(client, session).await {
-            Renewed::Yes => return Ok(()),
+            Renewed::WithoutTime if needs_time && !client.clock.is_corrected() => {
+                if !backoff.pause().await {
+                    let why = "the quorum's leader has not heard enough clocks to know the time".to_owned();
+                    return Err(MetaError::Unavailable { why });
+                }
+            }
+            Renewed::Yes | Renewed::WithoutTime => return Ok(()),
             Renewed::Expired => return Err(MetaError::SessionExpired),
             Renewed::No(why) if !backoff.pause().await => return Err(MetaError::Unavailable { why }),
             Renewed::No(_) => {}
@@ -54,7 +62,7 @@ async fn renew_until_lost(client: &Inner, session: &Session) {
                 r = client.tables.during(renew(client, session)) => r,
             };
             match renewed {
-                Renewed::Yes => break,
+                Renewed::Yes | Renewed::WithoutTime => break,
                 Renewed::Expired => {
                     tracing::warn!(session = %session.id(), member = %session.member(), "the session expired");
                     session.end(Lost::Expired);
@@ -120,6 +128,11 @@ async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -
         Err(failure) => return Renewed::No(failure.into_text()),
     };
     let address = attempt.address();
+    // An older leader reports only its ticks.
+    let agreed_ms = answer.agreed_ms.unwrap_or(answer.quorum_wall_ms);
+    if agreed_ms > 0 {
+        client.clock.correct(agreed_ms, sent_boot);
+    }
     if answer.quorum_wall_ms > 0 {
         let heard_at = clock.boottime();
         let mut known = session.inner.quorum_time.lock();
@@ -140,7 +153,7 @@ async fn renew_at(client: &Inner, session: &Session, mut attempt: Attempt<'_>) -
             client.renewals.send_replace(());
             client.tables.set(Source::Renewal, &answer.table_versions);
             session.set_bookie_is_idle(answer.bookie_is_idle);
-            Renewed::Yes
+            if answer.agreed_ms == Some(0) { Renewed::WithoutTime } else { Renewed::Yes }
         }
         Some(Outcome::Expired(true)) => Renewed::Expired,
         Some(Outcome::Leader(hint)) => {

@@ -134,16 +134,16 @@ async fn the_in_flight_budget_gives_back_pressure_and_comes_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn append_time_is_bounded_by_quorum_time_and_never_goes_back() {
+async fn append_time_never_goes_back() {
     let c = Cluster::new();
     let b = c.broker(1);
     let log = c.serve(&b).await;
     c.clock.jump_wall(3_600_000);
     let o = log.produce(vec![batch(&["a"], None)]).await.unwrap();
-    assert_eq!(o.append_time_ms, NOW_MS + 60_000);
+    assert_eq!(o.append_time_ms, NOW_MS + 3_600_000);
     c.clock.jump_wall(-7_200_000);
     let o = log.produce(vec![batch(&["a"], None)]).await.unwrap();
-    assert_eq!(o.append_time_ms, NOW_MS + 60_000);
+    assert_eq!(o.append_time_ms, NOW_MS + 3_600_000);
 }
 
 #[tokio::test(start_paused = true)]

@@ -52,7 +52,7 @@ impl PartitionQueue {
                 offset: m.offset,
                 len: 1,
                 priority: m.priority.min(options.max_priority),
-                due_ms: (delay_ms > 0 && due_ms > now.wall_ms).then_some(due_ms),
+                due_ms: (delay_ms > 0 && due_ms > now.wall_ms_for(time_ms)).then_some(due_ms),
                 expires_ms: ttl_ms.map(|ttl_ms| time_ms.saturating_add_unsigned(ttl_ms)),
                 group: if self.header.fifo { m.group } else { 0 },
             };
@@ -152,10 +152,10 @@ impl PartitionQueue {
         self.advance_except_instant(options, now);
     }
 
-    /// The time until a lease, a delay or a time to live ends. It is zero while moves or memory have to be looked after.
+    /// The time until a lease, a delay or a time to live ends. It is zero while moves, memory or a jump of the time have to be looked after.
     pub(crate) fn next_visit(&self, options: &Options, now: Now) -> Option<Duration> {
         let oldest_ms = self.backlog.oldest_ms()?;
-        if self.has_pending() || self.is_short_of_memory() {
+        if self.has_pending() || self.is_short_of_memory() || now.wall_ms_for(oldest_ms) < now.wall_ms {
             return Some(Duration::ZERO);
         }
         // What has expired and is still here is held. Its release is a use of the queue.
@@ -188,10 +188,10 @@ impl PartitionQueue {
         for offset in over.map(|(_, offset)| *offset).collect::<Vec<_>>() {
             self.release(offset, 0, None, options, now);
         }
-        self.backlog.wake(now.wall_ms);
+        self.backlog.wake(now);
 
         let dead_letter = options.dead_letters_expired();
-        let due = self.backlog.expired(now.wall_ms).filter(|offset| !self.instant.contains(*offset));
+        let due = self.backlog.expired(now).filter(|offset| !self.instant.contains(*offset));
         let due: Vec<u64> = due.take(MAX_EXPIRED).collect();
         self.expiry_is_behind = due.len() == MAX_EXPIRED;
         for offsets in due.chunks(MAX_ITEMS).map(<[u64]>::to_vec) {
@@ -203,7 +203,8 @@ impl PartitionQueue {
         }
         if let Some(ttl_ms) = self.backlog.oldest_ms().and_then(|oldest_ms| options.ttl_at(oldest_ms)) {
             let end = self.instant.min().unwrap_or(self.header.cursor);
-            let before = self.backlog.appended_by(now.wall_ms.saturating_sub_unsigned(ttl_ms)).min(end);
+            let now_ms = self.backlog.wall_ms_for_oldest(now);
+            let before = self.backlog.appended_by(now_ms.saturating_sub_unsigned(ttl_ms)).min(end);
             if self.backlog.live.range_cardinality(..before) > self.backlog.held.range_cardinality(..before) {
                 self.record(Change::Expired { before, dead_letter }, now);
             }

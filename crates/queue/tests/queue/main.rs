@@ -21,4 +21,5 @@ mod retries;
 mod rules;
 mod scale;
 mod sweep;
+mod time_jumps;
 mod world;

@@ -33,7 +33,8 @@ pub(crate) fn in_group(group: u64) -> Message {
 impl World {
     pub(crate) fn new(fifo: bool, settings: &[(&str, &str)]) -> Self {
         let options = Options::parse(&settings.iter().copied().collect()).unwrap();
-        let (name, now) = (GroupName::new("q").unwrap(), Now { mono: Duration::ZERO, wall_ms: 1 });
+        let (name, now) =
+            (GroupName::new("q").unwrap(), Now { mono: Duration::ZERO, wall_ms: 1, jump: None });
         let mut world =
             Self { name, store: Store::default(), options, now, log: Vec::new(), end: 0, attempt: 0 };
         world.store.open(&world.name, PARTITION, fifo, (0, 3), now);

@@ -824,6 +824,14 @@ spec:
         for: 30m
         labels:
           severity: warning
+      - alert: TidemillClockSkew
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillclockskew
+          summary: A member's clock is more than 5 seconds off.
+        expr: abs(tidemill_meta_clock_offset_seconds) > 5
+        for: 2m
+        labels:
+          severity: warning
       - alert: TidemillReplicasDiffer
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillreplicasdiffer

@@ -60,7 +60,7 @@ async fn pass(cluster: &Cluster, context: &Arc<Context>) -> Result<Action, PassE
         .await
         .map_err(PassError::kube("reading the Cluster's child objects"))?;
     observed.platform = context.settings.platform.clone();
-    observed.now_s = k8s_openapi::jiff::Timestamp::now().as_second();
+    observed.now_s = crate::clock::now().as_second();
     Box::pin(observe_refusals(&context.client, &names.namespace, &mut observed)).await;
     Box::pin(nodes::observe(context, cluster, &mut observed)).await?;
     let certified = certify(cluster, context, &names, &mut observed).await;
@@ -207,9 +207,8 @@ fn too_early(verdict: &Verdict, done: &[(&'static str, String)]) -> Option<Verdi
 
 /// Minutes since Monday 00:00 UTC.
 fn minute_of_week() -> u32 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     // 1 January 1970 was a Thursday.
-    let minutes = now.as_secs() / 60 + 3 * 24 * 60;
+    let minutes = crate::clock::now().as_second() / 60 + 3 * 24 * 60;
     u32::try_from(minutes % (7 * 24 * 60)).unwrap_or(0)
 }
 

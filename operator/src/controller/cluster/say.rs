@@ -1,6 +1,6 @@
 //! Status and Events of a Cluster.
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{
     Api, Resource, ResourceExt,
     api::{Patch, PatchParams},
@@ -33,7 +33,7 @@ pub(super) async fn status(
     let generation = cluster.metadata.generation.unwrap_or(0);
     let mut new = old.clone();
     never_judged(&mut new.conditions, &plan.verdict);
-    let now = Time(Timestamp::now());
+    let now = Time(crate::clock::now());
     apply_conditions(&mut new.conditions, &plan.verdict.conditions(), generation, &now);
     apply_conditions(&mut new.conditions, &plan.conditions, generation, &now);
     new.observed_generation = Some(generation);
@@ -101,7 +101,7 @@ async fn write(api: &Api<Cluster>, cluster: &Cluster, status: Value) -> Result<(
 
 fn first_ready(context: &Context, cluster: &Cluster) {
     let Some(created) = &cluster.metadata.creation_timestamp else { return };
-    let seconds = Timestamp::now().duration_since(created.0).as_secs_f64();
+    let seconds = crate::clock::now().duration_since(created.0).as_secs_f64();
     context.metrics.time_to_ready.get_or_create(&KindLabel { kind: "cluster" }).observe(seconds.max(0.0));
 }
 

@@ -5,7 +5,6 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use k8s_openapi::jiff::Timestamp;
 use kube::{Api, runtime::events::EventType};
 use parking_lot::Mutex;
 use tidemill_crd::{
@@ -128,7 +127,7 @@ fn has_successor_in<K: Kind>(object: &K, cluster: Option<&Cluster>, declarers: &
 
 fn is_new(object: &impl Kind) -> bool {
     let created = object.meta().creation_timestamp.as_ref();
-    created.is_some_and(|created| Timestamp::now().as_second() - created.0.as_second() <= PRUNE_SECONDS)
+    created.is_some_and(|created| crate::clock::now().as_second() - created.0.as_second() <= PRUNE_SECONDS)
 }
 
 /// Ends the handover of an object that has become Ready.

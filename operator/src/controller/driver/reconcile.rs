@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Api, ResourceExt, runtime::controller::Action};
 use tidemill_crd::{Outcome, Reason, Verdict};
 
@@ -181,7 +181,7 @@ async fn write_status<K: Kind>(
     let generation = object.meta().generation.unwrap_or(0);
     let (conditions, observed_generation) = K::common_fields(&mut new);
     *observed_generation = Some(generation);
-    status::set_conditions(conditions, verdict, &report.conditions, generation, &Time(Timestamp::now()));
+    status::set_conditions(conditions, verdict, &report.conditions, generation, &Time(crate::clock::now()));
     let conditions = conditions.clone();
     if object.stored_status().is_some_and(|old| !K::differs(old, &new)) {
         return Ok(None);

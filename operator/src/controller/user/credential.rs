@@ -6,7 +6,6 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt, runtime::events::EventType};
 use tidemill_client::v1::{self, CredentialAction};
 use tidemill_crd::{
@@ -111,7 +110,7 @@ pub(super) async fn converge(
 fn is_handover_recent(user: &User) -> bool {
     let begun = user.status.as_ref().and_then(|status| find(&status.conditions, HANDOVER));
     begun.is_some_and(|begun| {
-        Timestamp::now().as_second() - begun.last_transition_time.0.as_second() < COLLECTION_SECONDS
+        crate::clock::now().as_second() - begun.last_transition_time.0.as_second() < COLLECTION_SECONDS
     })
 }
 

@@ -1,6 +1,6 @@
 //! The condition that reports a User's stopped routes.
 
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tidemill_client::v1;
 use tidemill_crd::{ConditionChange, User, UserStatus, apply_conditions};
 
@@ -28,7 +28,7 @@ pub(super) async fn report(user: &User, stored: &StoredUser<'_>, status: &mut Us
                 &mut status.conditions,
                 &[condition(&stopped)],
                 generation,
-                &Time(Timestamp::now()),
+                &Time(crate::clock::now()),
             );
         }
         Err(verdict) => {

@@ -68,7 +68,7 @@ pub(in crate::api) async fn browse(call: &Call<'_>) -> Reply {
             ((0..count.min(MAX_PARTITIONS)).collect(), count.saturating_sub(MAX_PARTITIONS))
         }
     };
-    let from = position("from", call.text("from"))?;
+    let from = position("from", call.text("from"), call.broker.node().now_ms())?;
     let direction = match call.text("direction") {
         "older" => Direction::Older,
         "" if from == Some(OffsetSpec::Latest) => Direction::Older,

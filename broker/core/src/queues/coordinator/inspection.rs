@@ -242,8 +242,8 @@ mod tests {
         partition.index(&messages, NOW.wall_ms, 3, &hosted.options(), queue_time(NOW));
         let mut tick = |ms: u64, jump_ms: i64| {
             let wall_ms = NOW.wall_ms + ms.cast_signed() + jump_ms;
-            let changes =
-                machine.tick(tidemill_group::Now { mono: Duration::from_millis(ms), wall_ms }, false);
+            let changes = machine
+                .tick(tidemill_group::Now { mono: Duration::from_millis(ms), wall_ms, jump: None }, false);
             (
                 !changes.touched.is_empty(),
                 machine.is_idle(),

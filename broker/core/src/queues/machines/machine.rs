@@ -41,7 +41,7 @@ fn memory_limits(pool: &Pool, own: tidemill_queue::Footprint) -> tidemill_queue:
 }
 
 pub(in crate::queues) fn queue_time(now: tidemill_group::Now) -> Now {
-    Now { mono: now.mono, wall_ms: now.wall_ms }
+    Now { mono: now.mono, wall_ms: now.wall_ms, jump: now.jump }
 }
 
 /// What a queue's state keeps of its definition when it opens a partition.

@@ -24,7 +24,7 @@ use super::{
     fifo, filter,
 };
 use crate::{
-    actions::{Call, now_ms, object, send::request_trace, unless_empty},
+    actions::{Call, object, send::request_trace, unless_empty},
     error::{Kind, Result, SqsError},
     headers,
     message_attributes::{Attribute, Attributes, check_name},
@@ -113,7 +113,7 @@ impl Message {
                 "1"
             },
             topic_arn: call.endpoint.topic_arn(topic.name.as_str()),
-            published_ms: now_ms(),
+            published_ms: call.broker.node().now_ms(),
             text,
             subject: self.subject,
             attributes: self.attributes,

@@ -110,12 +110,9 @@ impl Appender {
         }
     }
 
-    /// The local clock, limited so that it never goes back and is never far ahead of the quorum's (metadata, Time).
+    /// The broker's clock, which follows the quorum's, limited so that it never goes back (metadata, Time).
     pub(super) fn append_time(&self, state: &State) -> i64 {
-        let own = self.owner.ctx.clock.realtime_ms();
-        let ahead = i64::try_from(self.owner.ctx.config.append_time_ahead.as_millis()).unwrap_or(i64::MAX);
-        let bound = self.owner.ctx.meta.quorum_time_ms().map_or(i64::MAX, |q| q.saturating_add(ahead));
-        cmp::max(state.sequenced.append_time_ms, cmp::min(own, bound))
+        cmp::max(state.sequenced.append_time_ms, self.owner.ctx.clock.realtime_ms())
     }
 
     /// A producer whose last batch is not newer than this time is expired.

@@ -60,7 +60,7 @@ impl QueueMachine {
         let Some(end) = self.ends.get(id) else { return };
         if let Some(partition) = self.store.partition_mut(name, id).filter(|p| p.cursor() < end) {
             // The partition is closed next, so no timer depends on the time.
-            partition.trim(end, Now { mono: std::time::Duration::ZERO, wall_ms: 0 });
+            partition.trim(end, Now { mono: std::time::Duration::ZERO, wall_ms: 0, jump: None });
         }
     }
 
