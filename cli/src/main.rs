@@ -17,7 +17,11 @@ use tidemill_cli_common::output;
 
 fn main() -> ExitCode {
     tidemill_runtime::heap::keep_freed();
-    match args::parse().and_then(|(cli, matches)| commands::run(cli, &matches)) {
+    let result = args::parse().and_then(|(cli, matches)| commands::run(cli, &matches));
+    if let Some(file) = tidemill_runtime::audit::AuditFile::of_process() {
+        file.close();
+    }
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
             if !e.is_quiet() {

@@ -406,12 +406,12 @@ impl Cluster {
         lines.filter(|l| l.contains(" WARN ") || l.contains(" ERROR ")).map(str::to_owned).collect()
     }
 
-    /// The last lines of every log.
+    /// The last lines of every log, without the audit lines.
     #[must_use]
     pub fn logs(&self) -> String {
         let mut out = String::new();
         for (f, text) in self.said() {
-            let lines: Vec<&str> = text.lines().rev().take(15).collect();
+            let lines: Vec<&str> = text.lines().rev().filter(|l| !l.contains(" audit: ")).take(15).collect();
             out.push_str(&format!("--- {}\n", f.display()));
             for l in lines.into_iter().rev() {
                 out.push_str(l);

@@ -10,6 +10,7 @@
 //!
 //! [`start`] runs a member in this process. Nothing of openraft is public.
 
+mod audit;
 mod check;
 mod config;
 mod contact;

@@ -9,7 +9,7 @@ use openraft::{
     raft::ClientWriteResponse,
 };
 use parking_lot::Mutex;
-use tidemill_runtime::{Clock, Supervisor, io::Disk};
+use tidemill_runtime::{Clock, Supervisor, audit::Actor, io::Disk};
 use tidemill_types::{
     MemberId, RequestId, Revision, SessionId,
     meta::{Command, Rejection, Reply, Request},
@@ -17,6 +17,7 @@ use tidemill_types::{
 use tokio::{sync::Semaphore, time::Instant};
 
 use crate::{
+    audit::PendingCommand,
     check::LeaderCheck,
     config::MetaConfig,
     contact::Contact,
@@ -179,7 +180,10 @@ impl Node {
                 return false;
             }
         };
-        match self.propose(bytes.into(), term).await {
+        let pending = PendingCommand::begin(self, &request.command, Actor::internal);
+        let proposed = self.propose(bytes.into(), term).await;
+        pending.finish(&proposed);
+        match proposed {
             Proposed::Applied(_, Ok(_)) => true,
             // Before `Init` there is nothing to do duties for.
             Proposed::Applied(_, Err(Rejection::NotInitialised)) => false,

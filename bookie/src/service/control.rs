@@ -12,6 +12,7 @@ use tidemill_proto::{
     },
     convert::{self, Details},
 };
+use tidemill_runtime::audit::{Actor, Change, Outcome};
 use tidemill_types::ErrorCode;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Request, Response, Status};
@@ -141,11 +142,15 @@ impl BookieControl for ControlService {
         request: Request<SetReadOnlyRequest>,
     ) -> Result<Response<SetReadOnlyResponse>, Status> {
         let _place = self.place()?;
+        let actor = Actor::of_request(&request, "bookie", "BookieControl/SetReadOnly");
         let r = request.into_inner();
         let code = match self.core.gate(r.identity.as_ref()) {
             Ok(serving) => {
+                let change = Change::new("set read-only", format!("bookie:{}", self.core.config.name));
+                let pending = change.with("read only", r.read_only).begin(actor);
                 tracing::warn!(read_only = r.read_only, "an administrator changed the read-only setting");
                 serving.engine.set_read_only(r.read_only);
+                pending.finish(&Outcome::Changed);
                 Code::Ok
             }
             Err(code) => code,

@@ -24,6 +24,7 @@
 mod access;
 mod admin;
 pub mod api;
+mod audit;
 mod availability;
 mod broker;
 mod bucket;

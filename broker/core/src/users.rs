@@ -23,9 +23,10 @@ use self::built_in::Intent;
 use crate::{
     access::{Access, Permission, RequestContext, Resource, ScramExchange, authorize},
     api::{AppliedUser, CredentialAction, PasswordAction, Precondition, UserInfo, UserSpec},
+    audit,
     config::AuthMode,
     error::{RequestError, quoted},
-    metadata::Metadata,
+    metadata::{Metadata, await_decision},
     node::Node,
 };
 
@@ -170,10 +171,7 @@ impl Users {
             for _ in 0..ATTEMPTS {
                 let user = self.stored_user(ctx, name).await?.ok_or_else(|| self.not_stored(name))?;
                 check_owner(&user, owner)?;
-                if self
-                    .store_user(ctx, ControlAction::DeleteUser { name: user.name, version: user.version })
-                    .await?
-                {
+                if self.store_user(ctx, name, Some(&user), None).await? {
                     return Ok(());
                 }
             }
@@ -266,7 +264,7 @@ impl Users {
                 self.metadata.check_level(ctx, what, after.needed_level()).await?;
             }
             if before.as_ref() == Some(&after)
-                || self.store_user(ctx, ControlAction::PutUser(Box::new(after.clone()))).await?
+                || self.store_user(ctx, name, before.as_ref(), Some(&after)).await?
             {
                 return Ok((before, after));
             }
@@ -286,12 +284,24 @@ impl Users {
         }
     }
 
-    /// Returns false if the record has changed since it was read.
-    async fn store_user(&self, ctx: &RequestContext, action: ControlAction) -> Result<bool, RequestError> {
+    /// Replaces `old` with `new`, or deletes it. Returns false if the record has changed since it was read.
+    async fn store_user(
+        &self,
+        ctx: &RequestContext,
+        name: &UserName,
+        old: Option<&UserRecord>,
+        new: Option<&UserRecord>,
+    ) -> Result<bool, RequestError> {
         const ACTION: &str = "store the user";
+        let action = match new {
+            Some(new) => ControlAction::PutUser(Box::new(new.clone())),
+            None => {
+                ControlAction::DeleteUser { name: name.clone(), version: old.map_or(0, |old| old.version) }
+            }
+        };
+        let audit = ctx.audit(audit::users::user(name, old, new));
         let sent = self.metadata.client().control(ControlCommand { epoch: ctx.operator_epoch, action });
-        let reply = ctx.deadline.bound(sent).await.map_err(|_| RequestError::deadline_unknown())?;
-        match reply.map_err(|e| RequestError::quorum(ACTION, &e))? {
+        match audit.finish_command(await_decision(ctx, ACTION, sent).await)? {
             // A deletion that finds no user has reached its goal.
             Ok(_) | Err(Rejection::NotFound { .. }) => {}
             Err(Rejection::VersionMismatch { .. }) => return Ok(false),

@@ -83,8 +83,10 @@ impl Verifier<'_> {
                 Ok(Step::Continue(Exchange::ScramProof(Box::new(exchange)), challenge))
             }
             Exchange::ScramProof(exchange) => {
+                let user = exchange.user();
+                let proven = exchange.finish(self.access, self.ctx, message).await;
                 let (principal, signature) =
-                    exchange.finish(self.access, self.ctx, message).await.map_err(audited)?;
+                    proven.map_err(|error| self.access.refuse_user(self.ctx, user.as_deref(), error))?;
                 Ok(Step::Done(principal, signature))
             }
         }

@@ -1,6 +1,11 @@
 //! Logging of a process: text on a terminal, JSON by flag, `TIDEMILL_LOG` as filter.
 
-use tidemill_runtime::telemetry::{LogFormat, init_logs};
+use std::path::Path;
+
+use tidemill_runtime::{
+    audit::AuditFile,
+    telemetry::{LogFormat, init_logs},
+};
 
 use crate::{
     error::CliError,
@@ -22,6 +27,15 @@ pub fn start(global: &Global, default: &str) -> Result<(), CliError> {
     init_logs(format, &filter).map_err(|e| {
         CliError::usage("logging", e)
             .help("set TIDEMILL_LOG to a level or a list of filters, for example info,tidemill_bookie=debug")
+    })
+}
+
+/// Opens the file of `--audit-log-file`. Call it before [`start`].
+pub fn open_audit_file(file: Option<&Path>) -> Result<(), CliError> {
+    let Some(file) = file else { return Ok(()) };
+    AuditFile::open(file).and_then(AuditFile::install).map_err(|e| {
+        CliError::usage("--audit-log-file", format!("cannot open {file:?}: {e}"))
+            .help("name a file in a folder that exists and that this user may write to")
     })
 }
 

@@ -23,6 +23,7 @@ use tidemill_cli_common::{
 };
 use tidemill_runtime::{
     Health, Metrics, Supervisor,
+    audit::AuditFile,
     config::{ConfigError, Layers},
     http,
     metrics_token::MetricsToken,
@@ -50,6 +51,9 @@ pub(crate) struct RoleFlags {
     /// File with the bearer tokens that /metrics requires, one on each line. Changes apply at once. [default: none]
     #[arg(long, value_name = "FILE")]
     pub(crate) metrics_token_file: Option<PathBuf>,
+    /// File to which audit lines are also appended, as JSON. It is reopened after it is rotated. [default: none]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) audit_log_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) tls: tidemill_cli_common::tls::ListenerCertificate,
     /// End when standard input ends.
@@ -132,6 +136,7 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
         // Printed first, because it shows where a rejected value came from.
         tidemill_cli_common::output::print(&layers.print())?;
     } else {
+        logs::open_audit_file(flags.audit_log_file.as_deref())?;
         logs::start(global, logs::level(global, logs::SERVER))?;
     }
     if !flags.print_config
@@ -164,7 +169,7 @@ async fn serve<R: Role>(args: &RoleFlags, config: R::Config) -> Result<(), CliEr
     health.waits_for("start", "the process is starting");
     let sup = Supervisor::new(health.clone());
     signals::watch(&sup, args.exit_with_parent)?;
-    let metrics = Metrics::new();
+    let metrics = process_metrics();
     // The HTTP server has a supervisor of its own: it answers until the role has drained.
     let pages = Supervisor::new(health.clone());
     if let Some(listen) = args.http {
@@ -186,6 +191,15 @@ async fn serve<R: Role>(args: &RoleFlags, config: R::Config) -> Result<(), CliEr
     part.stop().await;
     pages.stop().await;
     ended(&sup)
+}
+
+/// A registry with the metrics that belong to no role.
+pub(crate) fn process_metrics() -> Metrics {
+    let metrics = Metrics::new();
+    if let Some(file) = AuditFile::of_process() {
+        file.register(&metrics);
+    }
+    metrics
 }
 
 /// The result of a role that has ended.

@@ -47,6 +47,9 @@ pub(crate) struct UpArgs {
     /// File with the bearer tokens that /metrics requires, one on each line. Changes apply at once. [default: none]
     #[arg(long, value_name = "FILE")]
     pub(crate) metrics_token_file: Option<PathBuf>,
+    /// File to which audit lines are also appended, as JSON. It is reopened after it is rotated. [default: none]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) audit_log_file: Option<PathBuf>,
     /// Number of bookies, 1 to 32. With fewer than 3, the replication factor is reduced to match.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=32))]
     pub(crate) bookies: u8,

@@ -37,6 +37,7 @@ use crate::{roles, signals};
 /// Runs until a signal.
 #[expect(clippy::needless_pass_by_value, reason = "the arguments end here")]
 pub(crate) fn run(global: &Global, args: UpArgs) -> Result<(), CliError> {
+    logs::open_audit_file(args.audit_log_file.as_deref())?;
     logs::start(global, logs::level(global, "warn,audit=info"))?;
     tidemill_runtime::open_files::raise_limit();
     let runtime = runtime()?;
@@ -68,7 +69,7 @@ async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {
     if args.secure {
         files.install(args, &plan)?;
     }
-    let metrics = Metrics::new();
+    let metrics = roles::process_metrics();
     let pages = Supervisor::new(health.clone());
     pages::announce(args, &plan, &metrics);
     let (title, console) = (pages::title(args, &plan), pages::console(args, &plan));
@@ -157,9 +158,13 @@ impl Cluster {
                 if args.secure {
                     spec.args.extend(secure_files::Files::of(layout.root()).member_flags());
                 }
-                if let Some(file) = &args.metrics_token_file {
+                for (flag, file) in [
+                    ("metrics-token-file", &args.metrics_token_file),
+                    ("audit-log-file", &args.audit_log_file),
+                ] {
+                    let Some(file) = file else { continue };
                     let file = std::path::absolute(file).unwrap_or_else(|_| file.clone());
-                    spec.args.push(format!("--metrics-token-file={}", file.display()));
+                    spec.args.push(format!("--{flag}={}", file.display()));
                 }
                 child::run(&self.processes[role], layout.root(), spec, args.restart)
             }),

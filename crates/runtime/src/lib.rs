@@ -7,6 +7,8 @@
 //! | `test-util` | the simulated disk, switches for safety rules and tokio's paused clock; never in a release binary |
 
 #[cfg(feature = "server")]
+pub mod audit;
+#[cfg(feature = "server")]
 pub mod background;
 #[cfg(feature = "server")]
 pub mod clock;

@@ -4,7 +4,16 @@ use std::{collections::HashMap, io::IsTerminal, sync::Arc};
 
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
-use tracing_subscriber::{EnvFilter, fmt, layer::SubscriberExt, util::SubscriberInitExt};
+use tracing::Subscriber;
+use tracing_subscriber::{
+    EnvFilter, Layer,
+    filter::{FilterExt, LevelFilter, filter_fn},
+    fmt::{self, MakeWriter},
+    layer::SubscriberExt,
+    util::SubscriberInitExt,
+};
+
+use crate::audit::{self, AuditFile};
 
 /// How log lines look.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -21,25 +30,41 @@ pub enum LogFormat {
 }
 
 /// Starts logging to stderr. `filter` follows the syntax of `tracing`'s env filter, such as `info,tidemill_bookie=debug`.
+/// It applies neither to the audit lines of changes, nor to the [`AuditFile`] of the process.
 ///
 /// # Errors
 /// A filter that does not parse, or logging that was started already.
 pub fn init_logs(format: LogFormat, filter: &str) -> Result<(), String> {
     let filter = EnvFilter::try_new(filter).map_err(|e| format!("log filter {filter:?}: {e}"))?;
-    let registry = tracing_subscriber::registry().with(filter);
-    let text = |colours| fmt::layer().with_ansi(colours).with_writer(std::io::stderr);
-    let done = match format {
-        LogFormat::Json => {
-            registry.with(fmt::layer().json().flatten_event(true).with_writer(std::io::stderr)).try_init()
-        }
+    let subscriber = subscriber(format, filter, std::io::stderr, AuditFile::of_process().cloned());
+    subscriber.try_init().map_err(|e| e.to_string())
+}
+
+/// Writes to `output` what `filter` selects and the audit lines of changes, and to `audit_file` all audit lines.
+pub(crate) fn subscriber(
+    format: LogFormat,
+    filter: EnvFilter,
+    output: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
+    audit_file: Option<AuditFile>,
+) -> impl Subscriber + Send + Sync {
+    let general = fmt::layer().with_writer(output);
+    let general = match format {
+        LogFormat::Json => general.json().flatten_event(true).boxed(),
         LogFormat::Text => {
             let wanted = std::env::var_os("NO_COLOR").is_none_or(|v| v.is_empty());
-            registry.with(text(wanted && std::io::stderr().is_terminal())).try_init()
+            general.with_ansi(wanted && std::io::stderr().is_terminal()).boxed()
         }
-        LogFormat::Coloured => registry.with(text(true)).try_init(),
-        LogFormat::Plain => registry.with(text(false)).try_init(),
+        LogFormat::Coloured => general.with_ansi(true).boxed(),
+        LogFormat::Plain => general.with_ansi(false).boxed(),
     };
-    done.map_err(|e| e.to_string())
+    let changes = filter_fn(audit::is_change).with_max_level_hint(LevelFilter::INFO);
+    let mut layers = vec![general.with_filter(filter.or(changes)).boxed()];
+    if let Some(file) = audit_file {
+        let all = filter_fn(|line| line.target() == audit::TARGET).with_max_level_hint(LevelFilter::INFO);
+        let json = fmt::layer().json().flatten_event(true).with_writer(move || file.clone());
+        layers.push(json.with_filter(all).boxed());
+    }
+    tracing_subscriber::registry().with(layers)
 }
 
 /// A registry that all roles of a process share. Names get the prefix `tidemill_`; a role registers under its own

@@ -7,6 +7,7 @@ use tidemill_metadata::State;
 use tidemill_proto::meta::{
     RaiseFeatureLevelRequest, RaiseFeatureLevelResponse, raise_feature_level_response::Outcome,
 };
+use tidemill_runtime::audit::Actor;
 use tidemill_types::{
     ErrorCode,
     meta::{Command, ControlAction, ControlCommand},
@@ -14,13 +15,14 @@ use tidemill_types::{
 use tonic::Status;
 
 use super::{MetaService, peers, proven_term, refuse, refuse_for_now};
-use crate::node::Node;
+use crate::{audit, node::Node};
 
 /// Retry hint, ms.
 const AGAIN_MS: u64 = 200;
 
 pub(super) async fn raise(
     service: &MetaService,
+    actor: Actor,
     r: RaiseFeatureLevelRequest,
 ) -> Result<RaiseFeatureLevelResponse, Status> {
     let node = &service.node;
@@ -51,8 +53,16 @@ pub(super) async fn raise(
         let why = format!("the feature level is {level} and cannot be lowered");
         return Err(refuse(ErrorCode::Conflict, &why));
     }
-    if wanted > level && !propose(node, wanted).await {
-        return Err(refuse_for_now(ErrorCode::NotReady, "the level was not committed yet", AGAIN_MS));
+    if wanted > level {
+        let change =
+            audit::of_cluster("raise feature level").with("level", format_args!("{level} -> {wanted}"));
+        let pending = change.begin(actor);
+        if !propose(node, wanted).await {
+            let status = refuse_for_now(ErrorCode::NotReady, "the level was not committed yet", AGAIN_MS);
+            pending.finish(&audit::failure(&status));
+            return Err(status);
+        }
+        pending.finish(&tidemill_runtime::audit::Outcome::Changed);
     }
     Ok(answer(node.machine.with(State::feature_level), highest))
 }

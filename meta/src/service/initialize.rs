@@ -9,11 +9,12 @@ use std::{
 use openraft::async_runtime::WatchReceiver;
 use tidemill_metadata::State;
 use tidemill_proto::meta::{InitializeRequest, InitializeResponse};
+use tidemill_runtime::audit::{Actor, Outcome};
 use tidemill_types::{ClusterId, ErrorCode, meta::Command};
 use tonic::Status;
 
 use super::{MetaService, feature, invalid, parse_uuid, peers, refuse, refuse_for_now};
-use crate::{config::is_address, node::Node, types::Peer};
+use crate::{audit, config::is_address, node::Node, types::Peer};
 
 /// A first election takes a second or two.
 const ELECTION: Duration = Duration::from_secs(20);
@@ -22,6 +23,7 @@ const AGAIN_MS: u64 = 200;
 
 pub(super) async fn initialize(
     service: &MetaService,
+    actor: Actor,
     r: InitializeRequest,
 ) -> Result<InitializeResponse, Status> {
     let node = &service.node;
@@ -34,10 +36,14 @@ pub(super) async fn initialize(
     let stopping = |e: &dyn std::fmt::Display| refuse(ErrorCode::NotReady, &e.to_string());
     if !node.raft.is_initialized().await.map_err(|e| stopping(&e))? {
         let peers = empty_peers(node, &r.voters).await?;
-        node.raft
-            .initialize(peers)
-            .await
-            .map_err(|e| refuse(ErrorCode::Conflict, &format!("this member is no longer empty: {e}")))?;
+        let change =
+            audit::of_cluster("create quorum").with("id", cluster).with("voters", r.voters.join(","));
+        let pending = change.begin(actor);
+        let created = node.raft.initialize(peers).await;
+        let created =
+            created.map_err(|e| refuse(ErrorCode::Conflict, &format!("this member is no longer empty: {e}")));
+        pending.finish(&created.as_ref().map_or_else(audit::failure, |()| Outcome::Changed));
+        created?;
     }
     name_the_cluster(node, cluster, &r).await?;
     Ok(InitializeResponse { cluster: r.cluster })

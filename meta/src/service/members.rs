@@ -16,11 +16,13 @@ use tidemill_proto::meta::{
     ChangeMembersRequest, ChangeMembersResponse, Voter, change_members_request::Change,
     change_members_response::Outcome,
 };
+use tidemill_runtime::audit::{self, Actor};
 use tidemill_types::ErrorCode;
 use tonic::Status;
 
 use super::{MetaService, invalid, peers, proven_term, refuse, refuse_for_now};
 use crate::{
+    audit::{failure, of_cluster},
     config::is_address,
     node::Node,
     types::{NodeId, Peer, TypeConfig},
@@ -39,11 +41,41 @@ type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 pub(super) async fn change(
     service: &MetaService,
+    actor: Actor,
     r: ChangeMembersRequest,
 ) -> Result<ChangeMembersResponse, Status> {
     let node = &service.node;
     node.cluster.check(&r.cluster)?;
     let change = r.change.ok_or_else(|| invalid("change", "one of add, remove, readdress"))?;
+    let (described, is_local) = (describe(node, &change), matches!(change, Change::Readdress(_)));
+    let is_expected = is_local || node.leader().0 == node.id;
+    let pending = audit::Change { is_expected, ..described }.begin(actor);
+    let result = Box::pin(apply(service, change)).await;
+    pending.finish(&match &result {
+        Ok(response) if is_local || matches!(response.outcome, Some(Outcome::Done(_))) => {
+            audit::Outcome::Changed
+        }
+        Ok(_) => audit::Outcome::Failed(ErrorCode::NotReady, "another member leads".to_owned()),
+        Err(status) => failure(status),
+    });
+    result
+}
+
+fn describe(node: &Node, change: &Change) -> audit::Change {
+    let address = |id| members(node).1.remove(&id).map_or_else(|| "(none)".to_owned(), |peer| peer.address);
+    match change {
+        Change::Add(address) => of_cluster("add quorum member").with("address", address),
+        Change::Remove(id) => {
+            of_cluster("remove quorum member").with("node", id).with("address", address(*id))
+        }
+        Change::Readdress(voter) => of_cluster("readdress quorum member")
+            .with("node", voter.node)
+            .with("address", format_args!("{} -> {}", address(voter.node), voter.address)),
+    }
+}
+
+async fn apply(service: &MetaService, change: Change) -> Result<ChangeMembersResponse, Status> {
+    let node = &service.node;
     if let Change::Readdress(voter) = &change {
         // Local first: it is needed most when the quorum cannot commit.
         readdress_here(node, voter).await?;

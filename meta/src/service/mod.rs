@@ -33,7 +33,7 @@ use uuid::Uuid;
 
 pub(crate) use self::cluster::ClusterCell;
 use self::forward::{Effect, Forward};
-use crate::{check::NotLeading, node::Node};
+use crate::{audit, check::NotLeading, node::Node};
 
 /// The service of one member.
 #[derive(Clone)]
@@ -112,7 +112,7 @@ impl Meta for MetaService {
             let effect = Effect::Command { bytes: r.get_ref().request.len() };
             return forward.send(r, effect, |mut leader, r| async move { leader.propose(r).await }).await;
         }
-        propose::propose(self, r.into_inner()).await.map(Response::new)
+        propose::propose(self, r).await.map(Response::new)
     }
 
     async fn read(&self, r: Request<ReadRequest>) -> Result<Response<ReadResponse>, Status> {
@@ -153,21 +153,25 @@ impl Meta for MetaService {
         &self,
         r: Request<InitializeRequest>,
     ) -> Result<Response<InitializeResponse>, Status> {
-        initialize::initialize(self, r.into_inner()).await.map(Response::new)
+        initialize::initialize(self, audit::actor(&r, "Meta/Initialize"), r.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn change_members(
         &self,
         r: Request<ChangeMembersRequest>,
     ) -> Result<Response<ChangeMembersResponse>, Status> {
-        members::change(self, r.into_inner()).await.map(Response::new)
+        members::change(self, audit::actor(&r, "Meta/ChangeMembers"), r.into_inner()).await.map(Response::new)
     }
 
     async fn raise_feature_level(
         &self,
         r: Request<RaiseFeatureLevelRequest>,
     ) -> Result<Response<RaiseFeatureLevelResponse>, Status> {
-        feature::raise(self, r.into_inner()).await.map(Response::new)
+        feature::raise(self, audit::actor(&r, "Meta/RaiseFeatureLevel"), r.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn export(&self, r: Request<ExportRequest>) -> Result<Response<export::Pieces>, Status> {

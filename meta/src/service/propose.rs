@@ -5,12 +5,14 @@ use tidemill_proto::meta::{ProposeRequest, ProposeResponse, propose_response::Ou
 use tidemill_types::{
     BookieState, ErrorCode, SessionId,
     meta::{Command, ControlAction, ControlCommand, Rejection},
+    restore::RestoreCommand,
 };
 use tokio::sync::SemaphorePermit;
-use tonic::Status;
+use tonic::{Request, Status};
 
 use super::{MetaService, invalid, refuse, refuse_for_now};
 use crate::{
+    audit::{self, PendingCommand},
     check::NotLeading,
     node::{Node, PROPOSAL_BYTES, PROPOSALS, Proposed},
 };
@@ -18,8 +20,13 @@ use crate::{
 /// Retry hint when too much is under way, ms.
 const OVERLOADED_MS: u64 = 50;
 
-pub(super) async fn propose(service: &MetaService, r: ProposeRequest) -> Result<ProposeResponse, Status> {
+pub(super) async fn propose(
+    service: &MetaService,
+    r: Request<ProposeRequest>,
+) -> Result<ProposeResponse, Status> {
     let node = &service.node;
+    let (metadata, extensions, r) = r.into_parts();
+    let sender = Request::from_parts(metadata, extensions, ());
     node.cluster.check(&r.cluster)?;
     if r.request.len() > MAX_REQUEST_LEN {
         let why = format!("a request of {} bytes, at most {MAX_REQUEST_LEN} allowed", r.request.len());
@@ -56,12 +63,22 @@ pub(super) async fn propose(service: &MetaService, r: ProposeRequest) -> Result<
         Command::OpenSession(spec) => node.duties.process_ended(spec.id),
         _ => {}
     }
+    // A command with a session is a broker's, which logs it under its user's name. The pieces of a restore are too large to keep.
+    let is_piece = matches!(request.command, Command::Restore(RestoreCommand::Piece { .. }));
+    let audited =
+        (request.session == SessionId::NONE && !is_piece).then(|| Box::new(request.command.clone()));
     drop(request);
     let _admitted = admit(node, r.request.len())?;
     // The semaphore is never closed.
     let _turn =
         node.proposals_in_raft.acquire().await.map_err(|e| refuse(ErrorCode::Internal, &e.to_string()))?;
-    match node.propose(r.request, None).await {
+    let pending = audited
+        .map(|command| PendingCommand::begin(node, &command, || audit::actor(&sender, "Meta/Propose")));
+    let proposed = node.propose(r.request, None).await;
+    if let Some(pending) = pending {
+        pending.finish(&proposed);
+    }
+    match proposed {
         Proposed::Applied(revision, result) => {
             node.counters.proposals.inc();
             let bytes = encode_result(&result).map_err(|e| {

@@ -24,6 +24,7 @@ const ORDER: &[&str] = &[
     "topic_settings",
     "topic_config",
     "access",
+    "audit",
     "listener_config",
     "memory",
     "api",

@@ -1,42 +1,120 @@
-//! The audit log: structured lines with the target `audit`, for administration, denials and failed authentication.
+//! The audit lines that may be thinned: decisions about access, logins and failed logins. Those of changes are in `crate::audit`.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tidemill_runtime::audit::{Actor, TARGET};
+use tokio::time::Instant;
 
-use super::{RequestContext, metrics::AccessMetrics, principal::Method, quota::Bucket};
+use super::{
+    ListenerName, RequestContext,
+    metrics::AccessMetrics,
+    principal::{Method, Principal},
+    quota::Bucket,
+};
 use crate::error::RequestError;
 
-/// Lines per second for each principal, for its denials and for its allowed requests.
+/// Lines per second for each principal and [`Class`].
 const RATE: u64 = 20;
 /// Lines in a burst.
 const BURST: u64 = 200;
+/// How long the count of suppressed lines waits for a line to carry it, before it gets one of its own.
+const REPORT_DELAY: Duration = Duration::from_secs(1);
+/// The console has no connections or sessions. A user's requests are one login until they pause for this long.
+const CONSOLE_IDLE: Duration = Duration::from_secs(300);
+
+/// Lines that share a limit.
+#[derive(Clone, Copy)]
+enum Class {
+    Allowed,
+    Denied,
+    Login,
+    FailedLogin,
+}
+
+impl Class {
+    /// The message of its lines.
+    fn message(self) -> &'static str {
+        match self {
+            Self::Allowed => "allowed",
+            Self::Denied => "denied",
+            Self::Login => "authenticated",
+            Self::FailedLogin => "authentication failed",
+        }
+    }
+
+    /// Its name in a count of suppressed lines. A search for its message does not find that line.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Allowed => "requests",
+            Self::Denied => "denials",
+            Self::Login => "logins",
+            Self::FailedLogin => "failed logins",
+        }
+    }
+}
 
 /// Limits the lines of one principal, so that it can neither flood the log nor hide the lines of others.
 pub(super) struct Auditor {
     metrics: AccessMetrics,
-    allowed: Mutex<Limit>,
-    denied: Mutex<Limit>,
+    limits: Arc<Mutex<[Limit; 4]>>,
+    /// Where and when it last used the console.
+    console: Mutex<Option<(Option<IpAddr>, Instant)>>,
 }
 
 #[derive(Default)]
 struct Limit {
     bucket: Bucket,
     suppressed: u64,
+    has_report: bool,
 }
 
-impl Limit {
-    /// If a line may be written, the number of lines that were dropped before it.
-    fn pass(&mut self) -> Option<u64> {
-        if self.bucket.try_take(RATE, BURST) {
-            return Some(std::mem::take(&mut self.suppressed));
+/// Logs the lines that no later line has counted. It does so when it is dropped, so that a shutdown does not lose them.
+struct Report {
+    limits: Arc<Mutex<[Limit; 4]>>,
+    class: Class,
+    principal: String,
+}
+
+impl Drop for Report {
+    fn drop(&mut self) {
+        let suppressed = {
+            let limit = &mut self.limits.lock()[self.class as usize];
+            limit.has_report = false;
+            std::mem::take(&mut limit.suppressed)
+        };
+        if suppressed > 0 {
+            tracing::info!(target: TARGET, principal = self.principal, kind = self.class.name(), suppressed, "lines suppressed");
         }
-        self.suppressed += 1;
-        None
     }
 }
 
 impl Auditor {
     pub(super) fn new(metrics: &AccessMetrics) -> Self {
-        Self { metrics: metrics.clone(), allowed: Mutex::default(), denied: Mutex::default() }
+        Self { metrics: metrics.clone(), limits: Arc::default(), console: Mutex::default() }
+    }
+
+    /// If a line may be written, the number of lines that were suppressed before it and are not reported yet.
+    fn pass(&self, class: Class, principal: &Principal) -> Option<u64> {
+        let has_report = {
+            let limit = &mut self.limits.lock()[class as usize];
+            if limit.bucket.try_take(RATE, BURST) {
+                return Some(std::mem::take(&mut limit.suppressed));
+            }
+            limit.suppressed += 1;
+            std::mem::replace(&mut limit.has_report, true)
+        };
+        if !has_report {
+            let report =
+                Report { limits: self.limits.clone(), class, principal: principal.name().to_owned() };
+            if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+                runtime.spawn(async move {
+                    tokio::time::sleep(REPORT_DELAY).await;
+                    drop(report);
+                });
+            }
+        }
+        None
     }
 
     pub(super) fn decision(
@@ -48,12 +126,10 @@ impl Auditor {
         error: Option<&RequestError>,
     ) {
         self.metrics.denials.inc_by(error.is_some().into());
-        let Some(suppressed) = if error.is_some() { &self.denied } else { &self.allowed }.lock().pass()
-        else {
-            return;
-        };
+        let class = if error.is_some() { Class::Denied } else { Class::Allowed };
+        let Some(suppressed) = self.pass(class, &ctx.principal) else { return };
         tracing::info!(
-            target: "audit",
+            target: TARGET,
             principal = ctx.principal.name(),
             method = method.as_str(),
             listener = ctx.listener.0,
@@ -64,23 +140,67 @@ impl Auditor {
             code = error.map(|e| e.code().wire()),
             suppressed,
             "{}",
-            if error.is_some() { "denied" } else { "allowed" },
+            class.message(),
         );
     }
 
-    pub(super) fn failed_authentication(&self, ctx: &RequestContext, error: &RequestError) {
-        self.metrics.failed_authentications.inc();
-        let Some(suppressed) = self.denied.lock().pass() else { return };
+    pub(super) fn login(&self, ctx: &RequestContext, principal: &Principal) {
+        if ctx.listener == ListenerName::CONSOLE {
+            let (address, now) = (ctx.remote.map(|remote| remote.ip()), Instant::now());
+            let last = self.console.lock().replace((address, now));
+            if last.is_some_and(|(last, at)| last == address && now - at < CONSOLE_IDLE) {
+                return;
+            }
+        }
+        let Some(suppressed) = self.pass(Class::Login, principal) else { return };
         tracing::info!(
-            target: "audit",
+            target: TARGET,
+            principal = principal.name(),
+            method = principal.method().as_str(),
+            listener = ctx.listener.0,
+            remote = ctx.remote.map(tracing::field::display),
+            operation = ctx.operation.as_deref(),
+            suppressed,
+            "{}",
+            Class::Login.message(),
+        );
+    }
+
+    /// `user` must exist. Any other name could be a password that was typed into the wrong field.
+    pub(super) fn failed_authentication(
+        &self,
+        ctx: &RequestContext,
+        user: Option<&str>,
+        error: &RequestError,
+    ) {
+        self.metrics.failed_authentications.inc();
+        let Some(suppressed) = self.pass(Class::FailedLogin, &Principal::default()) else { return };
+        tracing::info!(
+            target: TARGET,
+            user,
             listener = ctx.listener.0,
             remote = ctx.remote.map(tracing::field::display),
             operation = ctx.operation.as_deref(),
             code = error.code().wire(),
             reason = error.to_string(),
             suppressed,
-            "authentication failed",
+            "{}",
+            Class::FailedLogin.message(),
         );
+    }
+}
+
+impl RequestContext {
+    /// Who makes this request's changes.
+    pub(crate) fn actor(&self) -> Actor {
+        let is_own_work = self.client.is_none();
+        Actor {
+            principal: self.principal.name().to_owned(),
+            method: self.principal.method().as_str(),
+            listener: (!is_own_work).then_some(self.listener.0),
+            remote: self.remote,
+            operation: self.operation.clone(),
+        }
     }
 }
 
@@ -89,10 +209,14 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_next_line_counts_the_dropped_ones() {
-        let mut limit = Limit::default();
-        assert_eq!((0..BURST + 7).filter_map(|_| limit.pass()).count() as u64, BURST);
-        tokio::time::advance(std::time::Duration::from_secs(1)).await;
-        assert_eq!([limit.pass(), limit.pass()], [Some(7), Some(0)]);
+    async fn suppressed_lines_are_counted_once_by_the_next_line_or_a_report() {
+        let auditor = Auditor::new(&AccessMetrics::default());
+        let pass = || auditor.pass(Class::Denied, &Principal::default());
+        assert_eq!((0..BURST + 7).filter_map(|_| pass()).count() as u64, BURST);
+        assert_eq!(auditor.pass(Class::Login, &Principal::default()), Some(0));
+        tokio::time::advance(Duration::from_millis(110)).await;
+        assert_eq!([pass(), pass(), pass()], [Some(7), Some(0), None]);
+        tokio::time::sleep(2 * REPORT_DELAY).await;
+        assert_eq!(pass(), Some(0));
     }
 }

@@ -209,14 +209,27 @@ impl Access {
             if let Some(principal) = self.without_credentials(ctx.listener, peer) {
                 return Ok(principal);
             }
-            self.verify(ctx, peer, credentials).await.map_err(|error| self.refuse(ctx, error))
+            let user = if let Credentials::Password { user, .. } = credentials { Some(user) } else { None };
+            self.verify(ctx, peer, credentials).await.map_err(|error| self.refuse_user(ctx, user, error))
         })
     }
 
     /// Writes a failed authentication to the audit log, and returns its error.
     #[must_use]
     pub fn refuse(&self, ctx: &RequestContext, error: RequestError) -> RequestError {
-        self.auditor.failed_authentication(ctx, &error);
+        self.refuse_user(ctx, None, error)
+    }
+
+    /// As [`Self::refuse`], for a client that claims to be `user`. The line names the user if it exists.
+    #[must_use]
+    pub fn refuse_user(&self, ctx: &RequestContext, user: Option<&str>, error: RequestError) -> RequestError {
+        let exists = |name: &&str| {
+            self.accounts
+                .cached(Key::Name(name))
+                .or_else(|| self.accounts.cached(Key::BuiltIn(name)))
+                .is_some()
+        };
+        self.auditor.failed_authentication(ctx, user.filter(exists), &error);
         error
     }
 

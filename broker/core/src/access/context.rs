@@ -26,6 +26,8 @@ impl ListenerName {
     pub const ADVERTISED: Self = Self("kafka");
     /// A second advertised listener, for clients that reach the brokers by other addresses.
     pub const ADVERTISED_EXTERNAL: Self = Self("kafka-external");
+    /// The web console, whose requests have no connection in common.
+    pub const CONSOLE: Self = Self("console");
 }
 
 /// A number for a new connection, which is higher than all earlier ones of this process.

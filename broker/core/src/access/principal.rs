@@ -157,6 +157,23 @@ impl Principal {
         }
     }
 
+    /// How it authenticated.
+    pub(super) fn method(&self) -> Method {
+        match &self.0 {
+            Kind::Unauthenticated => Method::None,
+            Kind::System => Method::Role,
+            Kind::Trusted(trusted) => trusted.method,
+            Kind::User(caller) => caller.method,
+        }
+    }
+
+    /// Writes a user's login to the audit log. `ctx` describes the client.
+    pub(crate) fn audit_login(&self, ctx: &RequestContext) {
+        if let Kind::User(caller) = &self.0 {
+            caller.account.auditor.login(ctx, self);
+        }
+    }
+
     /// What it may know about itself.
     #[must_use]
     pub fn profile(&self) -> Profile {

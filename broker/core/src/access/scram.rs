@@ -74,7 +74,13 @@ impl Access {
 }
 
 impl ScramExchange {
-    /// Checks the client's proof. Returns the user and the last message for the client. Pass errors to [`Access::refuse`].
+    /// The user that the client claims to be, if it has a password for the mechanism.
+    #[must_use]
+    pub fn user(&self) -> Option<String> {
+        self.user.as_ref().map(|user| user.record.name.to_string())
+    }
+
+    /// Checks the client's proof. Returns the user and the last message for the client. Pass errors to [`Access::refuse_user`].
     ///
     /// # Errors
     /// `UNAUTHENTICATED`, or `OVERLOADED` if too many logins of this user have failed at the client's address.

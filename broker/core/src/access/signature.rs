@@ -60,13 +60,14 @@ impl Access {
         let failed = |error| SignatureError { fault: None, error: self.refuse(ctx, error) };
         Self::client(peer).map_err(failed)?;
         let signature =
-            Signature::parse(head, SystemTime::now()).map_err(|e| self.refuse_signature(ctx, e))?;
+            Signature::parse(head, SystemTime::now()).map_err(|e| self.refuse_signature(ctx, None, e))?;
         let found = match self.accounts.cached(Key::BuiltIn(signature.access_key)) {
             None => self.accounts.find(Key::Name(signature.access_key)).await.map_err(failed)?,
             administrator => administrator,
         };
         let found = found.filter(|found| found.record.credential.token().is_some());
-        let found = found.ok_or_else(|| self.refuse_signature(ctx, unknown_key()))?;
+        let found =
+            found.ok_or_else(|| self.refuse_signature(ctx, Some(signature.access_key), unknown_key()))?;
         Ok(PendingSignature { signature, found })
     }
 
@@ -99,15 +100,15 @@ impl Access {
                     found = current;
                 }
             }
-            result.map_err(|refusal| self.refuse_signature(ctx, refusal))?;
+            result.map_err(|refusal| self.refuse_signature(ctx, Some(signature.access_key), refusal))?;
             Ok(found.principal(Method::SigV4, None))
         })
     }
 
-    fn refuse_signature(&self, ctx: &RequestContext, refusal: Refusal) -> SignatureError {
+    fn refuse_signature(&self, ctx: &RequestContext, user: Option<&str>, refusal: Refusal) -> SignatureError {
         SignatureError {
             fault: Some(refusal.fault),
-            error: self.refuse(ctx, unauthenticated(refusal.message)),
+            error: self.refuse_user(ctx, user, unauthenticated(refusal.message)),
         }
     }
 }

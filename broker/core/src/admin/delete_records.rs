@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::FetchError;
-use tidemill_types::{Epoch, ErrorCode, Offset};
+use tidemill_types::{Epoch, ErrorCode, Offset, protection::PROTECTION_LEVEL};
 
 use super::Admin;
 use crate::{
     access::{Permission, RequestContext, Resource},
     api::Truncated,
+    audit::Change,
     error::RequestError,
     metadata::name_of,
     peers::Forwarded,
@@ -24,7 +25,8 @@ impl Admin {
     /// forwarded to the owner.
     ///
     /// # Errors
-    /// `OFFSET_OUT_OF_RANGE`, `UNSUPPORTED` for a topic that is only compacted, `TOPIC_READ_ONLY`, or the partition has no owner.
+    /// `OFFSET_OUT_OF_RANGE`, `UNSUPPORTED` for a topic that is only compacted, `TOPIC_READ_ONLY`, `DELETION_PROTECTED`, or the
+    /// partition has no owner.
     pub fn delete_records<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -49,21 +51,37 @@ impl Admin {
                     "0 or above, or -1 for all acknowledged records",
                 ));
             }
+            let change = Change::topic("delete records", &topic.name).with("partition", partition);
             if let Some(owner) = self.ownership.forward_to(ctx, id) {
                 let request = DeleteRecords { topic: topic.name.to_string(), partition, before };
-                return self.router.send(ctx, &owner, request).await;
+                // The owner logs it too, but does not know the client's address.
+                let audit = ctx.audit(change.with_some("before", before));
+                let truncated = self.router.send(ctx, &owner, request).await;
+                return audit.finish_with(truncated, |done, change| change.with("log start", done.log_start));
             }
             let log = self.ownership.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
             // The topic may have become read-only, or writable, through another broker a moment ago.
             self.metadata.refresh_metadata(ctx).await?;
             self.metadata.check_writable("delete records of", &topic)?;
             let before = before.unwrap_or_else(|| log.high_watermark());
-            let moved = ctx
-                .deadline
-                .bound(log.delete_records(before))
-                .await
-                .map_err(|_| RequestError::deadline_unknown())?;
-            let log_start = moved.map_err(|e| match e {
+            let check_protection =
+                || self.metadata.check_topic_unprotected(ctx, "delete records of", &topic.name);
+            check_protection()?;
+            let deletion = match self.metadata.feature_level(ctx).await? {
+                PROTECTION_LEVEL.. => log.delete_unprotected_records(before),
+                _ => log.delete_records(before),
+            };
+            let start = log.log_start();
+            let audit = ctx.audit(change.with_move("log start", Some(start.0), Some(before.max(start).0)));
+            let moved = ctx.deadline.bound(deletion).await.map_err(|_| RequestError::deadline_unknown())?;
+            // The quorum refuses if the topic has become protected meanwhile, and a retry would not help then.
+            if matches!(moved, Err(FetchError::Unavailable(_)))
+                && self.metadata.refresh_metadata(ctx).await.is_ok()
+                && let Err(protected) = check_protection()
+            {
+                return audit.finish(Err(protected));
+            }
+            let moved = moved.map_err(|e| match e {
                 FetchError::NotOwner => self.ownership.not_here(&topic, id),
                 FetchError::OutOfRange { log_start, high_watermark, .. } => {
                     let why = format!("offset {before} is beyond the end of {}", name_of(&topic, id));
@@ -76,7 +94,8 @@ impl Admin {
                     .with_log(log_start, high_watermark)
                 }
                 e => RequestError::new(e.code(), format!("delete records of {}: {e}", name_of(&topic, id))),
-            })?;
+            });
+            let log_start = audit.finish_if(moved, |log_start| *log_start > start)?;
             Ok(Truncated { log_start, high_watermark: log.high_watermark() })
         })
     }

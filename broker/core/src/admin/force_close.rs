@@ -11,6 +11,7 @@ use super::Admin;
 use crate::{
     access::{Permission, RequestContext, Resource},
     api::LedgerInfo,
+    audit::Change,
     error::RequestError,
 };
 
@@ -47,8 +48,17 @@ impl Admin {
                 (record, lost.map_err(failed)?)
             } else {
                 tracing::warn!(ledger = id.0, partition = %record.partition, "closing a ledger by force, as requested");
+                let partition = self.metadata.partition_label(record.partition);
+                let audit =
+                    ctx.audit(Change::new("force-close ledger", "ledger", id).with("partition", partition));
                 let closed = ctx.deadline.bound(force_close(self.ownership.logs(), &view, id)).await;
-                closed.map_err(|_| RequestError::deadline_unknown())?.map_err(failed)?
+                let closed = closed.map_err(|_| RequestError::deadline_unknown())?.map_err(failed);
+                let range = |lost: &LostRecords| {
+                    format!("{}..{}", lost.from, lost.to.map(|to| to.to_string()).unwrap_or_default())
+                };
+                audit.finish_with(closed, |(_, lost), change| {
+                    change.with_each("lost offsets", lost.iter().map(range))
+                })?
             };
             Ok((self.ledger_info(record), lost))
         })

@@ -7,7 +7,9 @@ use super::Admin;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::QuorumStatus,
+    audit::{Change, Outcome},
     error::{RequestError, quoted},
+    metadata::await_decision,
 };
 
 /// The longest `host:port`, in bytes.
@@ -53,11 +55,16 @@ impl Admin {
                 }
             }
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-            let changed = ctx.deadline.bound(self.metadata.client().change_members(change)).await;
-            changed
-                .map_err(|_| RequestError::deadline_unknown())?
-                .map_err(|e| RequestError::quorum("change the quorum", &e))?;
-            Ok(())
+            let audit = ctx.audit(match change {
+                MemberChange::Add(address) => Change::cluster("add quorum member").with("address", address),
+                MemberChange::Remove(node) => Change::cluster("remove quorum member").with("node", node),
+                MemberChange::Readdress { node, address } => {
+                    Change::cluster("readdress quorum member").with("node", node).with("address", address)
+                }
+            });
+            audit.finish(
+                await_decision(ctx, "change the quorum", self.metadata.client().change_members(change)).await,
+            )
         })
     }
 
@@ -87,10 +94,15 @@ impl Admin {
     ) -> BoxFuture<'a, Result<FeatureLevel, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-            let level = ctx.deadline.bound(self.metadata.client().raise_feature_level(level, false)).await;
-            level
-                .map_err(|_| RequestError::deadline_unknown())?
-                .map_err(|e| RequestError::quorum("raise the feature level", &e))
+            let old = self.metadata.feature_level(&ctx.elevated()).await?;
+            let audit = ctx.audit(
+                Change::cluster("raise feature level").with_some("requested", (level > 0).then_some(level)),
+            );
+            let sent = self.metadata.client().raise_feature_level(level, false);
+            audit.finish_each(await_decision(ctx, "raise the feature level", sent).await, |new, _, change| {
+                *change = change.clone().with_move("level", Some(old.into()), Some(new.level.into()));
+                Outcome::changed_if(new.level != old)
+            })
         })
     }
 }

@@ -16,6 +16,7 @@ use tidemill_types::{
 use super::{Bucket, Offload};
 use crate::{
     access::{Permission, RequestContext, Resource},
+    audit::Change,
     deadline::Deadline,
     error::RequestError,
 };
@@ -59,15 +60,16 @@ impl Offload {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             let bucket = self.writable_bucket()?;
+            let audit = ctx.audit(Change::cluster("write catalog"));
             let written = ctx.deadline.bound(self.upload_catalog(bucket, Allow::default())).await;
-            let key =
-                written.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| match error {
-                    CatalogError::Deferred(_) => RequestError::new(ErrorCode::NotReady, error.to_string()),
-                    CatalogError::Store(e) => {
-                        RequestError::new(e.code(), format!("cannot write the catalog: {e}"))
-                    }
-                    CatalogError::Cluster(e) => e,
-                })?;
+            let key = written.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| match error {
+                CatalogError::Deferred(_) => RequestError::new(ErrorCode::NotReady, error.to_string()),
+                CatalogError::Store(e) => {
+                    RequestError::new(e.code(), format!("cannot write the catalog: {e}"))
+                }
+                CatalogError::Cluster(e) => e,
+            });
+            let key = audit.finish(key)?;
             if self.has_recovery_points().await? {
                 bucket.request_point(ctx.deadline).await?;
             }

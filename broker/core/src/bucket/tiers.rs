@@ -10,6 +10,7 @@ use super::Offload;
 use crate::{
     access::{Permission, RequestContext, Resource},
     api::PartitionTiers,
+    audit::Change,
     error::RequestError,
     metadata::name_of,
     peers::Forwarded,
@@ -49,15 +50,17 @@ impl Offload {
             let read_failed = |e: FetchError| self.ownership.read_error(&topic, id, &e);
             let mut target = None;
             if upload {
+                let audit =
+                    ctx.audit(Change::topic("offload partition", &topic.name).with("partition", partition));
                 let started = ctx
                     .deadline
                     .bound(log.offload_now())
                     .await
                     .map_err(|_| RequestError::deadline_unknown())?;
-                target = Some(started.map_err(|error| match error {
+                target = Some(audit.finish(started.map_err(|error| match error {
                     OffloadError::Partition(e) => read_failed(e),
                     e => RequestError::new(e.code(), format!("{}: {e}", name_of(&topic, id))),
-                })?);
+                }))?);
             }
             let status = ctx.deadline.bound(log.tier_status()).await?;
             let status = status.map_err(read_failed)?;

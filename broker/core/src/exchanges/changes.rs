@@ -11,7 +11,13 @@ use tidemill_types::{
 };
 
 use super::Exchanges;
-use crate::{access::RequestContext, error::RequestError, quorum::Batchable, routing::with_retry_deadline};
+use crate::{
+    access::RequestContext,
+    audit::{self, Outcome, outcome_of},
+    error::RequestError,
+    quorum::Batchable,
+    routing::with_retry_deadline,
+};
 
 /// The largest change, which keeps a command far below the limit of the quorum.
 const MAX_CHANGE_BYTES: usize = 1 << 20;
@@ -150,7 +156,26 @@ impl Exchanges {
         }
         // A quorum of an older version could not decode the command, and would not name the reason.
         self.metadata.check_level(ctx, "exchanges", EXCHANGES_LEVEL).await?;
-        let result = if dry_run || ctx.operator_epoch.is_some() {
+        let changes = if dry_run {
+            Vec::new()
+        } else {
+            audit::routing::describe(self.metadata.mirror().table().routing(), &change)
+        };
+        let audit = ctx.audit_each(changes.into_iter().map(Some));
+        let decided = audit.finish_each(self.send(ctx, action, change, dry_run).await, |decision, _, _| {
+            outcome_of(decision, |(done, _)| Outcome::changed_if(*done != RoutingDone::Unchanged))
+        });
+        decided?.map_err(|rejection| rejected(action, &rejection))
+    }
+
+    async fn send(
+        &self,
+        ctx: &RequestContext,
+        action: &str,
+        change: RoutingChange,
+        dry_run: bool,
+    ) -> Result<Result<(RoutingDone, Revision), Rejection>, RequestError> {
+        Ok(if dry_run || ctx.operator_epoch.is_some() {
             let command = ControlAction::ChangeRouting(vec![change]);
             let reply = self.metadata.control_or_dry_run(ctx, action, command, dry_run).await?;
             let ControlReply::Routing { revision, mut results } = reply else {
@@ -162,8 +187,7 @@ impl Exchanges {
                 .map(|done| (done, revision))
         } else {
             self.changes.propose(ctx, action, change).await?
-        };
-        result.map_err(|rejection| rejected(action, &rejection))
+        })
     }
 
     /// One round of requests serves all changes that the mirror has when it begins.

@@ -13,6 +13,7 @@ use tidemill_types::{Assignor, GroupName, Offset, PartitionId};
 use super::{Groups, grants::authorize_subscription, machine::GroupMachine};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
+    audit::{Change, Outcome},
     coordinator::handle::Handle,
     error::RequestError,
 };
@@ -235,9 +236,23 @@ impl Groups {
         Box::pin(async move {
             let coordinator = self.classic_coordinator(ctx, Permission::Delete, &group).await?;
             self.metadata.authorize_partitions(ctx, partitions.iter().copied())?;
-            coordinator
+            let labels: Vec<_> = partitions.iter().map(|id| self.metadata.partition_label(*id)).collect();
+            let change = Change::group("delete offsets", &group);
+            let audit = ctx.audit(change.clone().with_each("partition", &labels));
+            let result = coordinator
                 .try_update(ctx.deadline, move |c, now| c.delete_offsets(&group, &partitions, now))
-                .await
+                .await;
+            audit.finish_each(result, |result, _, logged| match result {
+                Ok(deleted) => {
+                    let deleted = labels
+                        .iter()
+                        .zip(deleted)
+                        .filter_map(|(label, is_deleted)| is_deleted.then_some(label));
+                    *logged = change.clone().with_each("partition", deleted);
+                    Outcome::changed_if(logged.has_details())
+                }
+                Err(error) => Outcome::Failed(error.code(), error.to_string()),
+            })
         })
     }
 

@@ -10,6 +10,7 @@ use tidemill_types::GroupName;
 use super::{Groups, find::group_error};
 use crate::{
     access::{Permission, RequestContext, Resource},
+    audit::{Change, Fields},
     error::RequestError,
 };
 
@@ -20,7 +21,15 @@ impl Groups {
         ctx: &RequestContext,
         declare: Declare,
     ) -> Result<bool, RequestError> {
-        self.update_group(ctx, &declare.group.clone(), move |c, now| c.declare(declare, now)).await
+        let group = declare.group.clone();
+        let old = self.query_group(ctx, &group, |c, name| c.group(name).map(|g| g.declared.clone())).await?;
+        let (old, claimed) = (old.unwrap_or_default(), |claim| Fields::default().with_claim(claim));
+        let change = Change::group("declare group", &group)
+            .with_fields(Some(&claimed(old.claim.as_ref())), &claimed(Some(&declare.claim)))
+            .with_set("topic", &Vec::from_iter(&old.topics), &Vec::from_iter(&declare.topics));
+        let audit = ctx.audit(change.expected_if_different());
+        let declared = self.update_group(ctx, &group, move |c, now| c.declare(declare, now)).await;
+        audit.finish_if(declared, |is_changed| *is_changed)
     }
 
     /// Deletes what the coordinator stores about a group. The caller has authorized it.
@@ -30,7 +39,9 @@ impl Groups {
         group: &GroupName,
     ) -> Result<(), RequestError> {
         let name = group.clone();
-        self.update_group(ctx, group, move |c, _| c.delete(&name)).await
+        let exists = self.query_group(ctx, group, |c, name| c.group(name).is_some()).await?;
+        let audit = ctx.audit(Change::group("delete group", group).expected(exists));
+        audit.finish(self.update_group(ctx, group, move |c, _| c.delete(&name)).await)
     }
 
     /// Releases the claim on a group, and deletes the group if `release` asks for that.
@@ -62,7 +73,10 @@ impl Groups {
                     _ => {}
                 }
             }
-            self.update_group(ctx, &group, move |c, _| c.release(&release)).await
+            let action = if release.delete { "delete group" } else { "release claim" };
+            let audit = ctx.audit(Change::group(action, &group).with("claim uid", &release.uid));
+            let released = self.update_group(ctx, &group, move |c, _| c.release(&release)).await;
+            audit.finish_if(released, |released| *released == Released::Done)
         })
     }
 }

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::BoxFuture;
 use tidemill_group::{Committed, GroupError, Reset, ResetOutcome};
 use tidemill_partition_log::OffsetSpec;
-use tidemill_types::{Offset, PartitionId};
+use tidemill_types::{GroupName, Offset, PartitionId};
 
 use super::{Groups, find::group_error};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, permits},
     api::{Isolation, OffsetChange, PartitionRef, ResetRequest, ResetResult, ResetTarget},
+    audit::Change,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
 };
@@ -24,6 +25,15 @@ pub(super) fn permission(ctx: &RequestContext, r: &ResetRequest) -> Permission {
     let manages =
         r.evict || r.once.is_some() || permits(ctx, Permission::Manage, Resource::Group(r.group.as_str()));
     if manages { Permission::Manage } else { Permission::Read }
+}
+
+/// The audit line of a reset.
+fn describe(group: &GroupName, offsets: &[OffsetChange], evicted: usize) -> Change {
+    let change =
+        Change::group("reset offsets", group).with_some("evicted members", (evicted > 0).then_some(evicted));
+    offsets
+        .iter()
+        .fold(change, |change, o| change.with_move(&format!("{}/{}", o.topic, o.partition), o.from, o.to))
 }
 
 impl Groups {
@@ -74,14 +84,16 @@ impl Groups {
                 from: before.get(p).map(|c| c.offset),
                 to: new.as_ref().map(|c| c.offset),
             };
-            let changes = plan.iter().map(change).collect();
+            let changes: Vec<OffsetChange> = plan.iter().map(change).collect();
             let mut already = false;
             if r.execute {
                 let forget = plan.iter().filter(|(_, c)| c.is_none()).map(|(p, _)| *p).collect();
                 let set = plan.into_iter().filter_map(|(p, c)| Some((p, c?))).collect();
                 let reset = Reset { group: r.group.clone(), once: r.once, set, forget, evict: r.evict };
-                already = self.grow_group(ctx, reset, tidemill_group::Coordinator::reset).await?
-                    == ResetOutcome::Already;
+                let audit = ctx.audit(describe(&r.group, &changes, members));
+                let outcome = self.grow_group(ctx, reset, tidemill_group::Coordinator::reset).await;
+                already =
+                    audit.finish_if(outcome, |done| *done != ResetOutcome::Already)? == ResetOutcome::Already;
             }
             Ok(ResetResult { changes, executed: r.execute && !already, already })
         })

@@ -184,6 +184,7 @@ impl Session {
                 users.insert(principal.name().to_owned(), (principal.clone(), principal.connect()?));
             }
         }
+        principal.audit_login(ctx);
         self.client.add_user(principal.name());
         self.admission.grant();
         Ok(())

@@ -1,10 +1,12 @@
 //! The cluster's metadata: this broker's mirror of it, and requests to the quorum.
 
+mod audit;
 mod brokers;
 mod footprint;
 mod internal;
 mod last_topic;
 mod listing;
+pub(crate) mod protection;
 mod readers;
 mod replicas;
 mod requests;
@@ -39,6 +41,7 @@ pub(crate) use self::{
     internal::InternalTopic,
     last_topic::LastTopic,
     readers::{Readers, is_read_only, listed as listed_topics},
+    requests::await_decision,
     topics::{Topic, name_of},
 };
 

@@ -2,6 +2,8 @@
 
 use std::{sync::atomic::Ordering, time::Duration};
 
+use futures::future::BoxFuture;
+use tidemill_meta_client::MetaError;
 use tidemill_metadata::FEATURE_LEVEL;
 use tidemill_types::{
     ErrorCode, Revision, TopicName, TopicRecord,
@@ -27,6 +29,16 @@ impl<T: Table> Follower<T> {
         let refresh = self.refresh(Instant::now(), Duration::ZERO);
         ctx.deadline.bound(refresh).await?
     }
+}
+
+/// Waits for the quorum's response to a change. After the deadline its outcome is unknown. `action` names it in errors.
+pub(crate) async fn await_decision<T>(
+    ctx: &RequestContext,
+    action: &str,
+    sent: BoxFuture<'_, Result<T, MetaError>>,
+) -> Result<T, RequestError> {
+    let response = ctx.deadline.bound(sent).await.map_err(|_| RequestError::deadline_unknown())?;
+    response.map_err(|e| RequestError::quorum(action, &e))
 }
 
 impl Metadata {
@@ -99,8 +111,8 @@ impl Metadata {
         command: Command,
     ) -> Result<Result<Reply, Rejection>, RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
-        let reply = ctx.deadline.bound(self.client.propose(command)).await;
-        reply.map_err(|_| RequestError::deadline_unknown())?.map_err(|e| RequestError::quorum(action, &e))
+        let audit = self.audit_command(ctx, &command).await;
+        audit.finish_command(await_decision(ctx, action, self.client.propose(command)).await)
     }
 
     /// Proposes a command; a rejection is an error.
@@ -121,9 +133,10 @@ impl Metadata {
         command: ControlAction,
     ) -> Result<ControlReply, RequestError> {
         ctx.principal.charge_work(Work::Lookups(1));
+        let audit = self.audit_control(ctx, &command);
         let sent = self.client.control(ControlCommand { epoch: ctx.operator_epoch, action: command });
-        let reply = ctx.deadline.bound(sent).await.map_err(|_| RequestError::deadline_unknown())?;
-        reply.map_err(|e| RequestError::quorum(action, &e))?.map_err(|r| RequestError::rejected(action, &r))
+        let reply = audit.finish(await_decision(ctx, action, sent).await, self.node.config())?;
+        reply.map_err(|r| RequestError::rejected(action, &r))
     }
 
     /// [`Self::control`], or with `dry_run` the reply that it would get now.

@@ -15,6 +15,7 @@ use super::{Mirrors, cutover::NEVER_COPIED};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe},
     api::ApplyMirror,
+    audit::{self, control_outcome},
     error::{RequestError, quoted},
 };
 
@@ -192,8 +193,16 @@ impl Mirrors {
         Box::pin(async move {
             self.metadata.check_level(ctx, "mirrors", MIRRORS_LEVEL).await?;
             let action = format!("{verb} mirror {name}");
+            let described = if dry_run {
+                None
+            } else {
+                let table = self.read_table(&ctx.elevated()).await?;
+                audit::mirrors::of_mirror(name, table.mirrors.get(name).map(AsRef::as_ref), &change)
+            };
+            let audit = ctx.audit_each([described]);
             let command = ControlAction::ChangeMirror { name: name.to_owned(), change };
             let reply = self.metadata.control_or_dry_run(ctx, &action, command, dry_run).await;
+            let reply = audit.finish_each(reply, |reply, index, _| control_outcome(reply, index));
             self.changed.notify_one();
             reply.map_err(|e| match e.code() {
                 ErrorCode::UnknownTopic => unknown_mirror(name),

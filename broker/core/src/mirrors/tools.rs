@@ -15,6 +15,7 @@ use super::{Mirrors, admin::unknown_mirror, job::MirrorJob, table::OwnTopic};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{JobEvent, JobTopic, MirrorTask, schemas::WhichSchema},
+    audit::Change,
     error::{RequestError, quoted},
     metadata::listed_topics,
 };
@@ -87,6 +88,14 @@ impl Mirrors {
                 let why = format!("the broker already runs {MAX_JOBS} comparisons or reverts");
                 RequestError::new(ErrorCode::Overloaded, why)
             })?;
+            if let MirrorTask::Revert(options) = &task
+                && !options.dry_run
+            {
+                let change = Change::new("start revert", "mirror", name)
+                    .with_some("source", options.source.as_ref())
+                    .with_each("topic", topics.iter().map(|topic| &topic.record.name));
+                ctx.audit(change).finish(Ok(()))?;
+            }
             let (events, receiver) = mpsc::channel(MAX_EVENTS);
             let (job, ctx) =
                 (MirrorJob { mirrors: self.clone(), record, patterns, topics, events }, ctx.clone());

@@ -16,10 +16,11 @@ use super::{Result, import::UpstreamSlot};
 use crate::{
     access::{RequestContext, Work},
     api::schemas::Refusal,
+    audit,
     error::RequestError,
     follower::{Follower, Page, Table, read_pages},
     memory::Charge,
-    metadata::Metadata,
+    metadata::{Metadata, await_decision},
     node::Node,
 };
 
@@ -123,15 +124,19 @@ impl Replica {
         action: SchemaAction,
     ) -> BoxFuture<'a, Result<bool>> {
         let is_exempt = UpstreamSlot::allows(&action);
+        let changes = audit::schemas::describe(seen, subject, &action);
         let command = command(ctx, seen, subject, action);
         Box::pin(async move {
             if !is_exempt {
                 self.upstream.check_writable(ctx).await?;
             }
             ctx.principal.charge_work(Work::Lookups(1));
-            let reply = ctx.deadline.bound(self.metadata.client().control(command)).await;
-            let reply = reply.map_err(|_| RequestError::deadline_unknown())?;
-            is_stored(reply.map_err(|e| RequestError::quorum(CHANGE, &e))?)
+            let audit = ctx.audit_each(changes.into_iter().map(Some));
+            is_stored(
+                audit.finish_command(
+                    await_decision(ctx, CHANGE, self.metadata.client().control(command)).await,
+                )?,
+            )
         })
     }
 

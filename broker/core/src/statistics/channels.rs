@@ -14,6 +14,7 @@ use crate::{
         require_caller,
     },
     api::{ConnectionDetails, ConnectionFilter},
+    audit::{Change, Outcome},
     error::RequestError,
 };
 
@@ -86,12 +87,28 @@ impl Statistics {
             let owner = restriction(ctx, Permission::Manage);
             let request =
                 CloseConnections { filter: filter.clone(), owner: owner.clone(), reason: reason.to_owned() };
+            let change = Change::cluster("close connections")
+                .with_some("name", filter.name.as_ref())
+                .with_some("user", filter.user.as_ref().or(owner.as_ref()))
+                .with_some("virtual host", filter.virtual_host.as_ref())
+                .with_some("queue", filter.queue.as_ref());
+            // Anybody may ask to close their own connections, so that request is logged only if it closes any.
+            let audit = ctx.audit(change.expected(owner.is_none()));
             let (_, mut results) = self.ask_others(ctx.deadline, request).await;
             results.push(Ok(self.close_own(filter, owner.as_deref(), reason)));
             for name in results.iter().flatten().flatten() {
                 ctx.audit_closing(name);
             }
-            let closed = merge(filter, results)?.len();
+            let names: Vec<_> = results.iter().flatten().flatten().cloned().collect();
+            let (is_complete, merged) = (results.iter().all(Result::is_ok), merge(filter, results));
+            audit.finish_each(Ok(()), |(), _, change| {
+                *change = change.clone().with_each("connection", &names);
+                if is_complete || !names.is_empty() {
+                    return Outcome::changed_if(!names.is_empty());
+                }
+                Outcome::Unknown(ErrorCode::OutcomeUnknown, "a broker did not respond".to_owned())
+            })?;
+            let closed = merged?.len();
             // The denial is the same whether another user has such a connection or not.
             if closed == 0 && owner.is_some() && filter.user != owner {
                 authorize(ctx, Permission::Manage, Resource::Cluster)?;

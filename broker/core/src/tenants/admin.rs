@@ -9,6 +9,7 @@ use tidemill_types::{
 use super::Tenants;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
+    audit,
     error::{RequestError, quoted},
 };
 
@@ -27,7 +28,11 @@ impl Tenants {
             tenant.check()?;
             self.metadata.check_level(ctx, "tenants", TENANTS_LEVEL).await?;
             let action = format!("apply tenant {}", tenant.name);
-            self.change(ctx, &action, TenantChange::Put(Box::new(tenant))).await
+            let (all, new) = (self.current(&ctx.elevated()).await?, tenant.clone().normalised());
+            let old = all.iter().map(|status| &status.tenant).find(|old| old.name == new.name);
+            let audit = ctx.audit(audit::users::tenant(&new.name, old, Some(&new)));
+            let stored = self.change(ctx, &action, TenantChange::Put(Box::new(tenant))).await;
+            audit.finish_if(stored, |()| old != Some(&new))
         })
     }
 
@@ -42,11 +47,13 @@ impl Tenants {
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Manage, Resource::Cluster)?;
-            if !self.current(ctx).await?.iter().any(|status| status.tenant.name == name) {
-                return Ok(false);
-            }
+            let all = self.current(ctx).await?;
+            let Some(old) = all.iter().find(|status| status.tenant.name == name) else { return Ok(false) };
+            let audit = ctx.audit(audit::users::tenant(name, Some(&old.tenant), None));
             let action = format!("delete tenant {}", quoted(name));
-            self.change(ctx, &action, TenantChange::Delete(name.to_owned())).await.map(|()| true)
+            audit
+                .finish(self.change(ctx, &action, TenantChange::Delete(name.to_owned())).await)
+                .map(|()| true)
         })
     }
 

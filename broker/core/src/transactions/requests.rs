@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use tidemill_partition_log::PartitionLog;
 use tidemill_transaction::Participant;
-use tidemill_types::{ErrorCode, GroupName, PartitionId};
+use tidemill_types::{ErrorCode, GroupName, PartitionId, user::ResourceKind};
 
 use super::{
     Transactions,
@@ -21,6 +21,7 @@ use crate::{
         TRANSACTIONS_TOPIC, TransactionDescription, TransactionList, TransactionOffsets, TransactionOutcome,
         TransactionalId,
     },
+    audit::Change,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
     metadata::{live_owner, name_of},
@@ -207,7 +208,12 @@ impl Transactions {
         ctx: &'a RequestContext,
         id: &'a TransactionalId,
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
-        Box::pin(async move { self.ask_coordinator(ctx, Permission::Manage, id, Abort(id.clone())).await })
+        Box::pin(async move {
+            let is_allowed = ctx.permits(Permission::Manage, ResourceKind::Transaction, id.as_str());
+            let audit = ctx.audit(Change::new("abort transaction", "transaction", id).expected(is_allowed));
+            let aborted = self.ask_coordinator(ctx, Permission::Manage, id, Abort(id.clone())).await;
+            audit.finish_if(aborted, |was_open| *was_open)
+        })
     }
 
     /// Lists all transactional ids. Coordinators that do not respond are named in [`TransactionList::missing`].

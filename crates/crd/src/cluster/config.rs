@@ -116,6 +116,7 @@ pub(crate) const COMMON_FLAGS: &[(&str, Allowed)] = &[
     ("color", Words(&["auto", "always", "never"])),
     ("config", Text),
     ("metrics-token-file", Text),
+    ("audit-log-file", Text),
     ("server", Text),
     ("context", Text),
     ("connect-to", Text),

@@ -1,6 +1,7 @@
 //! TLS, authentication, authorization and quotas on clusters of `tidemill up --secure`.
 
 mod amqp;
+mod audit;
 mod cli;
 mod client;
 mod grants;

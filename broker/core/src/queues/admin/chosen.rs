@@ -8,6 +8,7 @@ use tidemill_queue::{INSPECTION_LEVEL, SkipReason};
 use super::QueueAdmin;
 use crate::{
     access::{RequestContext, Work},
+    audit::Change,
     error::RequestError,
     limits::MAX_CHOSEN_MESSAGES,
     queues::{
@@ -31,6 +32,11 @@ fn parse_positions(texts: &[String]) -> Result<Vec<Position>, RequestError> {
     Ok(positions)
 }
 
+/// Adds the number of messages that were not skipped.
+fn with_count(change: Change, results: &[Result<(), SkipReason>]) -> Change {
+    change.with("messages", results.iter().flatten().count())
+}
+
 impl QueueAdmin {
     /// Moves the waiting messages at `positions` to the queue `destination`, or else each to the queue that gave it up. Returns
     /// one result for each position, once the messages have arrived.
@@ -49,7 +55,12 @@ impl QueueAdmin {
             let (queue, positions) = self.admit_chosen(ctx, name, positions).await?;
             queue.check_stored("redrive")?;
             let destination = self.redrive_destination(ctx, name, destination).await?;
-            self.calls.call_queue(ctx, queue.name(), RedriveChosen { positions, destination }).await
+            let change =
+                Change::group("redrive messages", name).with_some("destination", destination.as_ref());
+            let audit = ctx.audit(change.with_each("position", &positions));
+            let results =
+                self.calls.call_queue(ctx, queue.name(), RedriveChosen { positions, destination }).await;
+            audit.finish_with(results, |results, change| with_count(change, results))
         })
     }
 
@@ -68,7 +79,9 @@ impl QueueAdmin {
         Box::pin(async move {
             let (queue, positions) = self.admit_chosen(ctx, name, positions).await?;
             queue.check_owner(ctx)?;
-            self.calls.call_queue(ctx, queue.name(), DeleteChosen(positions)).await
+            let audit = ctx.audit(Change::group("delete messages", name).with_each("position", &positions));
+            let results = self.calls.call_queue(ctx, queue.name(), DeleteChosen(positions)).await;
+            audit.finish_with(results, |results, change| with_count(change, results))
         })
     }
 

@@ -11,6 +11,7 @@ use super::{QueueAdmin, stored::exists};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize_or_manage, require_caller},
     api::{DeclaredName, QueueDeclaration, QueueInfo, QueueSpec, QueueState},
+    audit,
     error::{RequestError, quoted},
     limits::MAX_MESSAGE_CEILING,
     names::{check_not_generated, group_name},
@@ -69,6 +70,10 @@ fn settings(declaration: &QueueDeclaration) -> Result<Settings, RequestError> {
     if !options.topics.is_empty() || options.filter != Filter::default() || deduplicates {
         let (why, allowed) = ("a declaration cannot set them", "no topics, filter or deduplication");
         return Err(RequestError::invalid_because("settings", why, allowed));
+    }
+    if options.deletion_protection && declaration.is_temporary() {
+        let why = "a temporary queue ends with its connection or its broker";
+        return Err(RequestError::invalid_because("settings", why, "no deletion protection"));
     }
     Ok(all)
 }
@@ -267,7 +272,11 @@ impl QueueAdmin {
         if let Some(dead) = config.settings.get(keys::DEAD_LETTER_TOPIC) {
             self.metadata.existing_topic(ctx, keys::DEAD_LETTER_TOPIC, dead).await?;
         }
-        if !self.temporary.create_temporary(ctx, name, sharing, config.settings).await? {
+        // The queue of a direct reply-to is part of a channel, and nobody declares it.
+        let audit =
+            ctx.audit_each([(sharing != Sharing::Reply).then(|| audit::groups::temporary(name, &config))]);
+        let created = self.temporary.create_temporary(ctx, name, sharing, config.settings).await;
+        if !audit.finish_if(created, |is_new| *is_new)? {
             return Err(exists(name, "a consumer group has this name"));
         }
         self.catalog.definition(name)

@@ -12,6 +12,7 @@ use super::QueueAdmin;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::DeleteConditions,
+    audit::Change,
     error::RequestError,
     names::group_name,
     queues::{
@@ -38,8 +39,8 @@ impl QueueAdmin {
     /// acknowledgement, and is neither managed by a Topic resource nor read by another queue.
     ///
     /// # Errors
-    /// `UNKNOWN_QUEUE`, `GROUP_CLAIMED` if a ConsumerGroup resource manages it, or `WRONG_STATE` with `QUEUE_LOCKED` if it is
-    /// exclusive to another connection.
+    /// `UNKNOWN_QUEUE`, `GROUP_CLAIMED` if a ConsumerGroup resource manages it, or `WRONG_STATE` with `DELETION_PROTECTED`, or
+    /// with `QUEUE_LOCKED` if it is exclusive to another connection.
     pub fn delete_queue<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -67,10 +68,7 @@ impl QueueAdmin {
             let queue = self.queue_to_delete(ctx, name).await?;
             self.catalog.check_declare_level(ctx).await?;
             if queue.is_temporary() {
-                return self
-                    .calls
-                    .call_queue(ctx, queue.name(), DeleteTemporary { id: queue.options.id, conditions })
-                    .await;
+                return self.delete_temporary(ctx, &queue, conditions).await;
             }
             let topic = self.prepare_deletion(ctx, &queue).await?;
             let waiting = if conditions == DeleteConditions::default() {
@@ -97,7 +95,7 @@ impl QueueAdmin {
     /// Deletes the queue with this ID, for the broker itself.
     ///
     /// # Errors
-    /// `UNKNOWN_QUEUE` if it is gone, or `GROUP_CLAIMED`.
+    /// `UNKNOWN_QUEUE` if it is gone, `GROUP_CLAIMED`, or `DELETION_PROTECTED`.
     pub(in crate::queues) fn discard_queue<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -124,11 +122,21 @@ impl QueueAdmin {
         Ok(queue)
     }
 
+    async fn delete_temporary(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+        conditions: DeleteConditions,
+    ) -> Result<u64, RequestError> {
+        let audit = ctx.audit(Change::group("delete temporary queue", queue.name()));
+        let delete = DeleteTemporary { id: queue.options.id, conditions };
+        audit.finish(self.calls.call_queue(ctx, queue.name(), delete).await)
+    }
+
     async fn delete_defined(&self, ctx: &RequestContext, queue: &Definition) -> Result<(), RequestError> {
-        let (name, id) = (queue.name(), queue.options.id);
+        let name = queue.name();
         if queue.is_temporary() {
-            let delete = DeleteTemporary { id, conditions: DeleteConditions::default() };
-            return self.calls.call_queue(ctx, name, delete).await.map(drop);
+            return self.delete_temporary(ctx, queue, DeleteConditions::default()).await.map(drop);
         }
         let topic = self.prepare_deletion(ctx, queue).await?;
         self.remove_stored(ctx, queue, topic, None).await?;
@@ -147,6 +155,7 @@ impl QueueAdmin {
             let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
             return Err(RequestError::new(ErrorCode::GroupClaimed, why));
         }
+        self.catalog.check_queue_unprotected(queue)?;
         let topic = queue.topics.first().filter(|_| self.catalog.has_own_topic(queue)).map(|topic| topic.id);
         if topic.is_some() {
             authorize(ctx, Permission::Manage, Resource::Topic(name.as_str()))?;

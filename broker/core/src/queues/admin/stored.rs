@@ -13,6 +13,7 @@ use super::QueueAdmin;
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize, authorize_or_manage},
     api::{QueueAccounts, QueueInfo, QueueSpec, QueueStats},
+    audit::Change,
     error::{RequestError, quoted},
     names::group_name,
     queues::{
@@ -312,7 +313,9 @@ impl QueueAdmin {
             let queue = self.catalog.find_queue(ctx, name).await?;
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
             queue.check_owner(ctx)?;
-            let purged = self.calls.call_queue(ctx, queue.name(), Purge).await?;
+            let audit = ctx.audit(Change::group("purge queue", name));
+            let purged = self.calls.call_queue(ctx, queue.name(), Purge).await;
+            let purged = audit.finish_with(purged, |count, change| change.with("messages", count))?;
             // In the other order, the ID of a message that is sent in between would outlive it.
             Box::pin(self.configs.reset_deduplication(ctx, &queue)).await?;
             Ok(purged)
@@ -339,8 +342,11 @@ impl QueueAdmin {
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
             queue.check_stored("redrive")?;
             let destination = self.redrive_destination(ctx, name, destination).await?;
+            let audit = ctx
+                .audit(Change::group("redrive queue", name).with_some("destination", destination.as_ref()));
             let redrive = Redrive { destination, max: max.unwrap_or(u64::MAX) };
-            let moved = self.calls.call_queue(ctx, queue.name(), redrive).await?;
+            let moved = self.calls.call_queue(ctx, queue.name(), redrive).await;
+            let moved = audit.finish_with(moved, |count, change| change.with("messages", count))?;
             ctx.principal.charge_work(Work::Items(usize::try_from(moved).unwrap_or(usize::MAX)));
             Ok(moved)
         })

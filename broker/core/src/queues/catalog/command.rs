@@ -2,12 +2,17 @@
 
 use futures::future::BoxFuture;
 use tidemill_types::{
-    Revision, Settings,
+    GroupConfig, GroupMode, Revision, Settings, Version,
     meta::{Command, QueueChange, Rejection, Reply},
 };
 
 use super::Catalog;
-use crate::{access::RequestContext, error::RequestError, quorum::Batchable};
+use crate::{
+    access::RequestContext,
+    audit::{Change, Outcome, groups, outcome_of, topics},
+    error::RequestError,
+    quorum::Batchable,
+};
 
 /// The command `Queues`.
 pub(super) struct QueueChanges;
@@ -42,6 +47,42 @@ impl Batchable for QueueChanges {
 }
 
 impl Catalog {
+    /// The lines of a change. The record of a temporary queue only follows the queue, whose requests are logged.
+    fn describe(&self, change: &QueueChange) -> Vec<Change> {
+        let table = self.metadata.mirror().table();
+        match change {
+            QueueChange::Create { config, .. } if config.host_session().is_some() => Vec::new(),
+            QueueChange::Create { name, config, topic } => {
+                let created = |(partitions, config): &(u32, _)| {
+                    topics::created(name.as_str(), (*partitions, config), self.node.config())
+                };
+                groups::configured(&table, name, Some(Version(0)), config)
+                    .into_iter()
+                    .chain(topic.as_ref().map(created))
+                    .collect()
+            }
+            QueueChange::Configure { name, version, settings, .. } => {
+                let old = table.group(name).map(|old| old.config.clone());
+                let base =
+                    old.unwrap_or_else(|| GroupConfig { mode: GroupMode::Queue, ..GroupConfig::default() });
+                let new = GroupConfig { settings: settings.clone(), ..base };
+                groups::configured(&table, name, Some(*version), &new)
+                    .filter(|_| new.host_session().is_none())
+                    .into_iter()
+                    .collect()
+            }
+            QueueChange::Delete { name, id, topic, .. } => {
+                // Whoever deletes a stored queue has just found it in this table.
+                let Some(old) = table.group(name).filter(|old| old.queue_id() == *id) else {
+                    return Vec::new();
+                };
+                let topic = topic.filter(|id| topics::claim_of(&table, *id).is_none());
+                let deleted = topic.map(|id| topics::by_id("delete topic", &table, id));
+                [groups::removed(name, &old.config)].into_iter().chain(deleted).collect()
+            }
+        }
+    }
+
     /// Returns the quorum's decision once this broker's mirror shows it, or what was in its way. `action` names it in errors.
     pub(in crate::queues) fn change_queue<'a>(
         &'a self,
@@ -53,7 +94,11 @@ impl Catalog {
             if ctx.deadline.passed() {
                 return Err(RequestError::deadline_not_written());
             }
-            let decided = self.changes.propose(ctx, action, change).await?;
+            let audit = ctx.audit_each(self.describe(&change).into_iter().map(Some));
+            let decided =
+                audit.finish_each(self.changes.propose(ctx, action, change).await, |decision, _, _| {
+                    outcome_of(decision, |(_, result)| outcome_of(result, |()| Outcome::Changed))
+                })?;
             let (revision, result) =
                 decided.map_err(|rejection| RequestError::rejected(action, &rejection))?;
             if result.is_err() {

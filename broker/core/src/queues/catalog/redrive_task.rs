@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Followed by a task's id: the task as JSON. Only the task itself updates it.
-const PREFIX: &str = "sqs.move.task.";
+const PREFIX: &str = crate::audit::groups::REDRIVE_TASK_PREFIX;
 /// The id of the task that was cancelled last.
 pub(in crate::queues) const CANCEL: &str = "sqs.move.cancel";
 /// A task that has not reported for this long has lost its broker. One step takes at most three request timeouts.

@@ -11,6 +11,7 @@ use super::{Consumers, UnsentLeases};
 use crate::{
     access::{Patience, Permission, ReadTurn, RequestContext, Resource, authorize},
     api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
+    audit::Change,
     error::{RequestError, quoted},
     limits::{MAX_FETCH_WAIT_MS, MAX_QUEUE_MESSAGES},
     queues::{
@@ -276,7 +277,9 @@ impl Consumers {
             self.catalog.check_declare_level(ctx).await?;
             let queue = self.catalog.find_queue(ctx, queue).await?;
             authorize_reader(ctx, &queue)?;
-            self.calls.call_queue(ctx, queue.name(), PurgeWaiting).await
+            let audit = ctx.audit(Change::group("purge queue", queue.name()));
+            let purged = self.calls.call_queue(ctx, queue.name(), PurgeWaiting).await;
+            audit.finish_with(purged, |count, change| change.with("messages", count))
         })
     }
 }

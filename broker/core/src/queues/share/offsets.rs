@@ -10,6 +10,7 @@ use super::ShareGroups;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{SettledOffsets, ShareOffset},
+    audit::Change,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
     queues::{
@@ -88,8 +89,12 @@ impl ShareGroups {
                 return Ok(());
             }
             self.add_share_topics(ctx, group, &topics.iter().collect()).await?;
+            let with_start = |change: Change, (id, start): &(PartitionId, Offset)| {
+                change.with("start", format_args!("{}@{start}", self.metadata.partition_label(*id)))
+            };
+            let audit = ctx.audit(starts.iter().fold(Change::group("reset offsets", group), with_start));
             let starts = starts.iter().map(|(id, start)| (*id, unsigned(*start))).collect();
-            self.calls.call_queue(ctx, group, ResetShare(starts)).await
+            audit.finish(self.calls.call_queue(ctx, group, ResetShare(starts)).await)
         })
     }
 
@@ -114,6 +119,7 @@ impl ShareGroups {
                     format!("share group {group} does not exist"),
                 ));
             }
+            self.metadata.check_messages_unprotected("delete the offsets of", group)?;
             self.remove_share_topics(ctx, group, topics).await?;
             self.forget_share_state(ctx, group).await;
             Ok(())
