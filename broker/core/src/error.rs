@@ -228,6 +228,7 @@ impl RequestError {
             Rejection::FeatureLevel { .. } => ErrorCode::FeatureLevelTooLow,
             Rejection::TenantLimit { why } => return Self::tenant_limit(action, why),
             Rejection::ReadOnly { why } => return Self::read_only(action, why),
+            Rejection::Protected { why } => return Self::protected(action, why),
             Rejection::VersionMismatch { .. }
             | Rejection::LedgerState { .. }
             | Rejection::OtherEnd { .. }
@@ -252,6 +253,17 @@ impl RequestError {
     /// `action` would change a topic that is read-only, for the reason `why`.
     pub(crate) fn read_only(action: &str, why: &str) -> Self {
         Self::new(ErrorCode::WrongState, format!("{action}: {why}")).with_subcode(Subcode::TOPIC_READ_ONLY)
+    }
+
+    /// `action` would delete records that are protected. `why` says by what, and how to lift that.
+    pub(crate) fn protected(action: &str, why: &str) -> Self {
+        Self::new(ErrorCode::WrongState, format!("{action}: {why}")).with_subcode(Subcode::DELETION_PROTECTED)
+    }
+
+    /// Whether deletion protection refused the request.
+    #[must_use]
+    pub fn is_protected(&self) -> bool {
+        self.has_subcode(Subcode::DELETION_PROTECTED)
     }
 
     /// Whether the request was refused because its topic is a mirror or has `read.only` set.

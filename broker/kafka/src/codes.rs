@@ -48,7 +48,7 @@ pub(crate) fn outcome<T>(result: Result<T, Refusal>) -> (Code, Option<String>) {
 /// The codes that are the same in every API. `temporary` is used for other faults that a retry can cure.
 fn common(e: &RequestError, temporary: Code) -> Code {
     match e.code() {
-        _ if e.is_over_limit() || e.is_read_only() => Code::POLICY_VIOLATION,
+        _ if e.is_over_limit() || e.is_read_only() || e.is_protected() => Code::POLICY_VIOLATION,
         ErrorCode::UnknownTopic | ErrorCode::UnknownPartition | ErrorCode::TopicTombstoned => {
             Code::UNKNOWN_TOPIC_OR_PARTITION
         }

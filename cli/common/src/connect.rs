@@ -240,6 +240,7 @@ fn subcode_help(subcode: Subcode<'_>) -> Option<&'static str> {
             Subcode::TOPIC_READ_ONLY,
             "write to the other cluster, promote the mirror with `tidemill mirror promote`, or turn the topic's read.only off",
         ),
+        (Subcode::DELETION_PROTECTED, "nothing was deleted; lift the protection only if the records may go"),
         (Subcode::UNKNOWN_SUBJECT, "list the subjects with `tidemill schema list`"),
         (Subcode::UNKNOWN_SCHEMA, "`tidemill schema describe SUBJECT` shows the versions of a subject"),
         (Subcode::INVALID_SCHEMA, "correct the definition, and register the schemas that it uses first"),

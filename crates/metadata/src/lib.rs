@@ -14,6 +14,7 @@ pub mod schema_rules;
 mod command;
 mod cow;
 mod mirrors;
+mod protection;
 mod rebuild;
 mod reject;
 mod restore;

@@ -34,6 +34,7 @@ impl Subcode<'static> {
         Self::INVALID_SCHEMA,
         Self::SUBJECT_CLAIMED,
         Self::SCHEMA_REFERENCED,
+        Self::DELETION_PROTECTED,
     ];
     /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
     pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
@@ -75,6 +76,8 @@ impl Subcode<'static> {
     pub const SUBJECT_CLAIMED: Self = Self("SUBJECT_CLAIMED");
     /// With `WRONG_STATE`: a version cannot be deleted, because another schema references it.
     pub const SCHEMA_REFERENCED: Self = Self("SCHEMA_REFERENCED");
+    /// With `WRONG_STATE`: the request would delete records of a topic or queue that has deletion protection.
+    pub const DELETION_PROTECTED: Self = Self("DELETION_PROTECTED");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }

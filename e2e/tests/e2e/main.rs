@@ -18,6 +18,7 @@ mod mirror_commands;
 mod offload;
 mod orders;
 mod plan;
+mod protection;
 mod queues;
 mod repair;
 #[cfg(test)]

@@ -230,6 +230,8 @@ async fn delete(call: Call<'_>, input: Input) -> Result<Reply> {
     let mut queues = Vec::new();
     for queue in stored_queues(call).await? {
         if covers(Some(vhost), &VirtualHost::of(&queue.name, &queue.settings)) {
+            // Nothing is deleted if one queue would be refused.
+            broker.queues().catalog().check_unprotected(ctx, &queue.name)?;
             queues.push(QueueDelete {
                 queue: vhost.client_name(&queue.name, &queue.settings),
                 ..QueueDelete::default()

@@ -58,6 +58,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     reply["overflowed"] = json!(accounts.overflowed);
     reply["maxLength"] = json!(queue.options.max_length);
     reply["maxLengthBytes"] = json!(queue.options.max_length_bytes);
+    reply["deletionProtection"] = json!(queue.options.deletion_protection);
     reply["policy"] = json!(queue.policies.policy);
     reply["operatorPolicy"] = json!(queue.policies.operator_policy);
     reply["warnings"] = json!(call.broker.queues().catalog().warnings(&queue));

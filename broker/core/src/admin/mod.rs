@@ -8,6 +8,7 @@ mod ledgers;
 mod lookups;
 mod partition;
 mod placement;
+mod protection;
 mod queue_rules;
 mod quorum;
 mod status;

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_types::meta::{ControlAction, ControlReply, TopicApplied, TopicDone, TopicWish};
+use tidemill_types::{
+    TopicId, Version,
+    meta::{ControlAction, ControlReply, TopicApplied, TopicDone, TopicWish},
+};
 
 use super::{
     Control, differences,
@@ -19,6 +22,9 @@ use crate::{
 /// Longest wait for owners, ms.
 const MAX_WAIT_MS: u32 = 30_000;
 const ACTION: &str = "apply topics";
+
+/// The record of a protected topic that a spec was checked against.
+type Checked = Option<(TopicId, Version)>;
 
 impl Control {
     /// Applies each spec and returns one result for each. It then waits up to `wait_ms` for all partitions to have owners.
@@ -41,18 +47,26 @@ impl Control {
                 return Err(RequestError::deadline_not_written());
             }
             let (mut results, mut valid, mut applied) = (Vec::new(), Vec::new(), Vec::new());
-            let mut added = 0;
+            let (mut added, mut checked) = (0, vec![None; specs.len()]);
+            // Another broker may just have turned a topic's protection on or off. The quorum rejects what was checked against an
+            // old record, so an election that outlasts this read need not fail the request.
+            if let Err(error) = self.metadata.refresh_metadata(ctx).await {
+                tracing::debug!(%error, "topics are checked against metadata that may be out of date");
+            }
             for (position, spec) in specs.into_iter().enumerate() {
                 let spec = Box::pin(self.validate_spec(ctx, spec)).await;
-                match spec.and_then(|spec| self.check_memory(&spec, &mut added).map(|()| spec)) {
-                    Ok(spec) => valid.push((position, spec)),
+                match spec.and_then(|spec| self.check_memory(&spec.0, &mut added).map(|()| spec)) {
+                    Ok((spec, record)) => {
+                        checked[position] = record;
+                        valid.push((position, spec));
+                    }
                     Err(e) => results.push((position, Err(e))),
                 }
             }
             for batch in batches(valid) {
                 let names: Vec<_> =
                     batch.iter().map(|(position, spec)| (*position, spec.name.clone())).collect();
-                let command = ControlAction::ApplyTopics(batch.into_iter().map(|(_, spec)| spec).collect());
+                let command = command(batch, &checked);
                 let each = match self.metadata.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
                     ControlReply::Applied(each) if each.len() == names.len() => each,
                     _ => return Err(RequestError::unexpected_response(ACTION)),
@@ -76,7 +90,11 @@ impl Control {
         })
     }
 
-    async fn validate_spec(&self, ctx: &RequestContext, spec: TopicSpec) -> Result<TopicWish, RequestError> {
+    async fn validate_spec(
+        &self,
+        ctx: &RequestContext,
+        spec: TopicSpec,
+    ) -> Result<(TopicWish, Checked), RequestError> {
         authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
         let (name, config) = self.admin.validate_topic(&spec.name, spec.partitions, &spec.config)?;
         self.admin.admit_config(ctx, &spec.name, &spec.config).await?;
@@ -86,14 +104,17 @@ impl Control {
             Some(old) => topic_config::with_annotations_of(config, &old.config),
             None => config,
         };
+        let protected = old.as_ref().filter(|old| self.metadata.topic_protector(ctx, old).is_some());
+        // After a rebuild, a topic with unknown settings keeps everything only until its manifest is applied again.
+        if let Some(old) = protected.filter(|old| !old.config.is_unknown()) {
+            self.admin.check_protection(ctx, old, &config).await?;
+        }
         self.admin.check_queues(ctx, &name, old.as_deref(), (spec.partitions, &config)).await?;
-        Ok(TopicWish {
-            name,
-            partitions: spec.partitions,
-            config,
-            claim: spec.claim,
-            adoption: spec.adoption,
-        })
+        let TopicSpec { partitions, claim, adoption, .. } = spec;
+        Ok((
+            TopicWish { name, partitions, config, claim, adoption },
+            protected.map(|old| (old.id, old.version)),
+        ))
     }
 
     /// Adds the new partitions of `spec` to `added`, unless there is no memory for them all.
@@ -145,6 +166,17 @@ impl Control {
         });
         AppliedTopic { state, done: a.done, changes }
     }
+}
+
+/// The command for a batch. `checked` is indexed by position. Only a cluster with a protected topic is known to have the feature
+/// level of the checked form.
+fn command(batch: Vec<(usize, TopicWish)>, checked: &[Checked]) -> ControlAction {
+    if batch.iter().all(|(position, _)| checked[*position].is_none()) {
+        return ControlAction::ApplyTopics(batch.into_iter().map(|(_, spec)| spec).collect());
+    }
+    ControlAction::ApplyCheckedTopics(
+        batch.into_iter().map(|(position, spec)| (spec, checked[position])).collect(),
+    )
 }
 
 /// Splits the specs so that one command creates at most 100 000 partitions.

@@ -125,6 +125,8 @@ impl Control {
     ) -> Result<TopicDeletion, RequestError> {
         authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
         let name = topic_name(&spec.name)?;
+        // First, because the operator waits after the other refusals, and keeps the topic after this one.
+        self.metadata.check_topic_unprotected(ctx, "delete", &spec.name)?;
         if spec.claim_uid.is_none() || spec.protect_queue != Some(false) {
             self.admin.check_not_own_topic(ctx, &spec.name, spec.claim_uid.is_some())?;
         }

@@ -17,6 +17,7 @@ use crate::{
     api::{MirrorProblemKind, SettingDifferences, SourceTopic},
     config::BrokerConfig,
     error::quoted,
+    metadata::protection::refuse_deletions,
 };
 
 /// The local topic with the name of a source's topic.
@@ -27,6 +28,8 @@ pub(super) struct LocalTopic {
     pub(super) is_deleted: bool,
     /// Whether none of its partitions has ever had a ledger.
     pub(super) is_unwritten: bool,
+    /// What protects its records from deletion.
+    pub(super) protector: Option<tidemill_types::protection::Protector>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -197,8 +200,11 @@ impl Planner<'_> {
             return step(stop(copy, StopReason::SourceRecreated, detail));
         }
         let partitions = source.partitions.max(topic.partitions);
-        let config = match self.wanted(source, Some(local)) {
-            Ok(wanted) => wanted.config,
+        let config = match self
+            .wanted(source, Some(local))
+            .and_then(|wanted| self.unless_protected(local, wanted.config))
+        {
+            Ok(config) => config,
             Err(_) if partitions > topic.partitions => topic.config.clone(),
             Err(why) => return cannot_copy(&why),
         };
@@ -213,6 +219,15 @@ impl Planner<'_> {
             config,
             source_digest,
         })
+    }
+
+    /// Returns `config`, unless it would delete records of a protected topic.
+    fn unless_protected(&self, local: &LocalTopic, config: TopicConfig) -> Result<TopicConfig, String> {
+        let defaults = tidemill_topic_config::Defaults::new(self.broker.retention_ms);
+        let deletions = tidemill_topic_config::deletions(&local.record.config, &config, defaults);
+        refuse_deletions("the source's settings cannot be copied", &deletions, local.protector.clone())
+            .map(|()| config)
+            .map_err(|error| error.to_string())
     }
 
     /// Warns if a claimed topic's own configuration can delete records that the source keeps.
@@ -351,7 +366,14 @@ mod tests {
             deleting: false,
         };
         let (record, copy) = (Arc::new(record), copy.map(Arc::new));
-        LocalTopic { record, copy, is_claimed: false, is_deleted: false, is_unwritten: false }
+        LocalTopic {
+            record,
+            copy,
+            is_claimed: false,
+            is_deleted: false,
+            is_unwritten: false,
+            protector: None,
+        }
     }
 
     /// The decision in a word.
@@ -399,6 +421,16 @@ mod tests {
             (SourceTopic { id: None, ..source(1, &[]) }, &own, "stop"),
         ] {
             assert_eq!(decide(&mirror, &source, Some(local)), expected, "{source:?}");
+        }
+    }
+
+    #[test]
+    fn a_protected_topic_gets_no_setting_from_its_source_that_deletes_records() {
+        let mut protected = local(Some(copy(MirrorState::Mirroring)), &[]);
+        protected.protector = Some(tidemill_types::protection::Protector::UnnamedQueue);
+        for (retention, expected) in [("1000", "CopyFailed"), ("7200000", "update")] {
+            let source = source(2, &[("retention.ms", retention)]);
+            assert_eq!(decide(&record(None), &source, Some(&protected)), expected, "{retention}");
         }
     }
 

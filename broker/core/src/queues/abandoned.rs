@@ -53,8 +53,8 @@ async fn try_discard(queues: &Queues, name: &GroupName) -> Result<(), RequestErr
         return Ok(());
     }
     match queues.admin().discard_queue(ctx, name, activity.queue_id).await {
-        Err(error) if error.code() == ErrorCode::GroupClaimed => {
-            tracing::debug!(queue = %name, "an unused queue stays, because a resource manages it");
+        Err(error) if error.code() == ErrorCode::GroupClaimed || error.is_protected() => {
+            tracing::debug!(queue = %name, %error, "an unused queue stays");
             let kept = activity.observe(ctx.deadline, |store, name, now| {
                 if let Some(queue) = store.queue_mut(name) {
                     queue.keep(now);

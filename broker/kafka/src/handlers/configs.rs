@@ -213,12 +213,13 @@ async fn alter_one(
     if resource.kind != TOPIC {
         return Err(Refusal::invalid("only the configuration of topics and share groups can be changed"));
     }
-    let current = topics::unclaimed(call, Permission::Configure, &resource.name).await?.config;
+    let topic = topics::unclaimed(call, Permission::Configure, &resource.name).await?;
+    let current = topic.config.clone();
     let entries = topic_entries(call, &current);
     let repeated = repeated_keys(&entries, &resource.configs);
-    let reset = entries
-        .iter()
-        .filter(|(key, e)| replaces && e.is_set && !e.read_only && !repeated.contains(key.as_str()));
+    // A tool that does not know the protection must not lift it by leaving it out.
+    let is_kept = |key: &str| repeated.contains(key) || key == tidemill_types::protection::TOPIC_KEY;
+    let reset = entries.iter().filter(|(key, e)| replaces && e.is_set && !e.read_only && !is_kept(key));
     let mut given: Vec<(String, Option<String>)> = reset.map(|(key, _)| (key.clone(), None)).collect();
     let has_effect = |key: &str| !repeated.contains(key) && key != warnings::KEY;
     for change in resource.configs.iter().filter(|change| has_effect(&change.name)) {
@@ -231,7 +232,9 @@ async fn alter_one(
     topic_config::annotate(&mut changes, &given, &after, &admin.effective_topic_config(&after));
     annotations::drop_unsupported(call, &mut changes).await?;
     let after = admin.validate_topic_changes(current.clone(), &changes)?;
-    if !validate_only && !changes.is_empty() {
+    if validate_only {
+        admin.check_protection(&call.ctx, &topic, &after).await?;
+    } else if !changes.is_empty() {
         admin.alter_topic(&call.ctx, &resource.name, None, &changes).await?;
         warnings::log(call, &resource.name, Some(&current), &after);
     }

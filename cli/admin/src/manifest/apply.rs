@@ -176,7 +176,9 @@ pub(super) fn refusals(done: &[(&Manifest, Done)], dry_run: bool) -> Result<(), 
         "WaitingForEmptyGroup" => ErrorCode::GroupNotEmpty,
         "WaitingForTopic" | "WaitingForExchange" | "WaitingForReference" => ErrorCode::UnknownTopic,
         "Conflict" | "Exists" => ErrorCode::TopicClaimed,
-        "ReadOnly" | "LimitExceeded" | "Incompatible" | "Referenced" => ErrorCode::WrongState,
+        "ReadOnly" | "DeletionProtected" | "LimitExceeded" | "Incompatible" | "Referenced" => {
+            ErrorCode::WrongState
+        }
         "NotEmpty" => ErrorCode::TopicNotEmpty,
         // A code that has no reason of its own is at the end of the message.
         "Refused" => code_at_end(message).unwrap_or(ErrorCode::QuorumUnavailable),

@@ -6,6 +6,7 @@ use tidemill_cli_common::{connect::failed, error::CliError, output};
 use tidemill_client::{Client, v1};
 use tidemill_crd::{
     Outcome, plan,
+    topic::DeletionPolicy,
     wire::{self, topic::Request},
 };
 use tidemill_types::ErrorCode;
@@ -14,7 +15,7 @@ use super::{
     apply, bindings, exchanges, groups,
     kind::Kind,
     mirrors, observe,
-    read::Manifest,
+    read::{Manifest, Object},
     schemas, show,
     topics::{self, Done},
     users,
@@ -73,7 +74,11 @@ pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) 
             if matches!(result.done(), v1::DeletionDone::Tombstoned | v1::DeletionDone::Already) {
                 deleted_topics.insert(&deletion.name);
             }
-            if let Some(refused) = told(&m.full_name(), result, dry_run)? {
+            // A protected queue reads it, or it has just become protected.
+            if wire::topic::is_protected(&result) {
+                let (name, claim_uid) = (deletion.name.clone(), deletion.claim_uid.clone());
+                releases.push((m, v1::ClaimRelease { name, claim_uid }));
+            } else if let Some(refused) = told(&m.full_name(), result, dry_run)? {
                 done.push((m, refused));
             }
         }
@@ -90,9 +95,10 @@ pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) 
     }
     for (m, _) in &releases {
         output::print(&format!("{} deleted{}\n", m.full_name(), if dry_run { " (dry run)" } else { "" }))?;
-        output::note(
-            "note: the topic is kept and no longer managed by the manifest (deletionPolicy: Retain)",
-        );
+        let retains =
+            matches!(&m.object, Object::Topic(topic) if topic.spec.deletion_policy == DeletionPolicy::Retain);
+        let cause = if retains { "deletionPolicy: Retain" } else { "deletion protection" };
+        output::note(&format!("note: the topic is kept and no longer managed by the manifest ({cause})"));
     }
     done.extend(groups::delete(client, all, &deleted_topics, dry_run).await?);
     done.extend(Box::pin(exchanges::delete(client, all, dry_run)).await?);

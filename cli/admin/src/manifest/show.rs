@@ -87,6 +87,9 @@ fn add_settings(spec: &mut Map<String, Value>, t: &v1::TopicState, defaults: &BT
             tidemill_types::mirror::READ_ONLY if value == "true" => {
                 spec.insert("readOnly".to_owned(), json!(true))
             }
+            tidemill_types::protection::TOPIC_KEY => {
+                spec.insert("deletionProtection".to_owned(), json!(value == "true"))
+            }
             "max.message.bytes" => spec.insert("maxMessageBytes".to_owned(), spelled(format_size)),
             "cleanup.policy" => {
                 let policy = match value.as_str() {

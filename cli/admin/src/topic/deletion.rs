@@ -19,6 +19,8 @@ pub(crate) async fn request(
     let Err(refusal) = wire::topic::deleted(&result) else { return Ok(result) };
     let code = if wire::topic::is_kept_for_queue(&result) {
         ErrorCode::InvalidArgument
+    } else if wire::topic::is_protected(&result) {
+        ErrorCode::WrongState
     } else {
         ErrorCode::Conflict
     };

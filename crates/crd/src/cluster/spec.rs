@@ -339,4 +339,7 @@ pub struct TopicDefaults {
     /// Maximum size of each partition, such as 10Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_bytes: Option<Quantity>,
+    /// If true, each Topic has deletion protection unless it sets `deletionProtection` to false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion_protection: Option<bool>,
 }

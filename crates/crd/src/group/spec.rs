@@ -62,6 +62,8 @@ crate::object::kind!(
     .message("filter requires mode Queue or FifoQueue")))]
 #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self.mode != 'Stream' || !has(self.bindings)")
     .message("bindings requires mode Queue or FifoQueue: bind the group's Topic instead")))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self.mode != 'Stream' || !has(self.deletionProtection) || !self.deletionProtection")
+    .message("deletionProtection requires mode Queue or FifoQueue")))]
 pub struct ConsumerGroupSpec {
     /// The Cluster that the group belongs to. Immutable.
     #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new ConsumerGroup instead")))]
@@ -115,6 +117,10 @@ pub struct ConsumerGroupSpec {
     /// Resets the committed offsets, once for each new `id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset: Option<Reset>,
+    /// If true, the queue and its topics refuse their deletion, a purge and every change that removes messages sooner, through any
+    /// protocol. Deleting this object then keeps the queue. For the modes Queue and FifoQueue only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion_protection: Option<bool>,
     /// What happens to the group when this object is deleted. Retain keeps its offsets and configuration. Delete deletes them once the
     /// group has no members.
     #[serde(default)]

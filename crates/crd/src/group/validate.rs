@@ -45,6 +45,8 @@ pub fn validate(group: &ConsumerGroup, old: Option<&ConsumerGroup>) -> Vec<Viola
     let queues = "delivery requires mode Queue or FifoQueue";
     check(!stream || s.delivery.is_none(), "spec.delivery", queues);
     check(!stream || s.filter.is_none(), "spec.filter", "filter requires mode Queue or FifoQueue");
+    let protection = "deletionProtection requires mode Queue or FifoQueue";
+    check(!stream || s.deletion_protection != Some(true), "spec.deletionProtection", protection);
     let bindings = "bindings requires mode Queue or FifoQueue: bind the group's Topic instead";
     check(!stream || s.bindings.is_empty(), "spec.bindings", bindings);
     check(

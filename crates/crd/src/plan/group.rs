@@ -36,6 +36,14 @@ pub struct GroupWish {
     pub settings: BTreeMap<String, String>,
 }
 
+impl GroupWish {
+    /// Whether it is a queue with deletion protection.
+    #[must_use]
+    pub fn is_protected(&self) -> bool {
+        self.settings.get(tidemill_types::protection::QUEUE_KEY).is_some_and(|value| value == "true")
+    }
+}
+
 /// A group as the cluster has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupSeen {
@@ -377,7 +385,11 @@ pub fn shown_retention(ms: Option<u64>) -> String {
 /// The delete branch: what is gone is done, somebody else's is left alone (rules 1 and 8).
 fn delete(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
     let done = |why: &str| GroupPlan::new(Outcome::Done, "Deleted", why);
-    let retain = object.group.spec.deletion_policy == GroupDeletionPolicy::Retain;
+    // A protected queue is kept, so that the object and its namespace can go. One side may be ahead of the other.
+    let stored = seen.group.as_ref().and_then(|group| group.config.as_ref());
+    let is_protected =
+        object.group.spec.deletion_protection == Some(true) || stored.is_some_and(GroupWish::is_protected);
+    let retain = is_protected || object.group.spec.deletion_policy == GroupDeletionPolicy::Retain;
     match &seen.gate {
         ClusterGate::Missing { cluster } => return done(&format!("Cluster {cluster} no longer exists")),
         ClusterGate::NotReady { why } if !retain => {
@@ -395,7 +407,11 @@ fn delete(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
     };
     let (name, uid) = (object.group.group_name().to_owned(), object.uid.to_owned());
     if retain {
-        let why = "the configuration and committed offsets are kept (deletionPolicy Retain)";
+        let why = if is_protected {
+            "the queue is kept, because it has deletion protection"
+        } else {
+            "the configuration and committed offsets are kept (deletionPolicy Retain)"
+        };
         let mut plan = GroupPlan::new(Outcome::Working, "Deleting", why);
         plan.actions.push(GroupAction::Release { name, uid });
         return plan;

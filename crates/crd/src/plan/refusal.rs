@@ -43,6 +43,7 @@ pub fn refused(r: &Refusal) -> Verdict {
         _ if r.subcode == Subcode::EXCHANGE_CLAIMED.wire() => rejected("Conflict"),
         _ if r.subcode == Subcode::MIRROR_CLAIMED.wire() => rejected("Conflict"),
         _ if r.subcode == Subcode::TOPIC_READ_ONLY.wire() => rejected("ReadOnly"),
+        _ if r.subcode == Subcode::DELETION_PROTECTED.wire() => rejected("DeletionProtected"),
         _ if r.subcode == Subcode::TENANT_LIMIT.wire() => rejected("LimitExceeded"),
         _ if r.subcode == Subcode::TOPIC_OF_QUEUE.wire() => {
             Verdict::new(Outcome::Working, "UsedByQueue", message)

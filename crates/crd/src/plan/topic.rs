@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_types::{mirror::MIRROR_STATE, rebuild::RESTORE_SETTINGS};
+use tidemill_types::{mirror::MIRROR_STATE, protection::TOPIC_KEY, rebuild::RESTORE_SETTINGS};
 
 use super::{ClusterGate, difference::differences, is_former};
 use crate::{
@@ -359,10 +359,14 @@ fn conditions(wish: &TopicWish, seen: &TopicObserved) -> Vec<ConditionChange> {
 fn delete(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
     let spec = &object.topic.spec;
     let done = |why: &str| TopicPlan::new(Verdict::new(Outcome::Done, "Deleted", why));
+    // A protected topic is kept, so that the object and its namespace can go. One side may be ahead of the other.
+    let has_protection = |topic: &TopicSeen| topic.config.get(TOPIC_KEY).is_some_and(|value| value == "true");
+    let is_protected = spec.is_protected(object.defaults) || seen.topic.as_ref().is_some_and(has_protection);
+    let policy = if is_protected { DeletionPolicy::Retain } else { spec.deletion_policy };
     match &seen.gate {
         ClusterGate::Missing { cluster } => return done(&format!("Cluster {cluster} no longer exists")),
         // Nothing is known of the topic: not a reason to give up, nor to do anything.
-        ClusterGate::NotReady { why } if spec.deletion_policy != DeletionPolicy::Retain => {
+        ClusterGate::NotReady { why } if policy != DeletionPolicy::Retain => {
             let why = format!("the topic's deletion is waiting for the Cluster: {why}");
             return TopicPlan::new(Verdict::new(Outcome::Retrying, Reason::WaitingForCluster, why));
         }
@@ -375,7 +379,7 @@ fn delete(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
     };
     let mut plan =
         TopicPlan::new(Verdict::new(Outcome::Working, "Deleting", format!("topic {name} is being released")));
-    plan.actions = vec![match spec.deletion_policy {
+    plan.actions = vec![match policy {
         DeletionPolicy::Retain => TopicAction::Release { name, uid: object.uid.to_owned() },
         policy => TopicAction::Delete {
             name,

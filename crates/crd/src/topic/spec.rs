@@ -102,6 +102,10 @@ pub struct TopicSpec {
     /// this spec, and Take adopts and updates it.
     #[serde(default)]
     pub adoption: Adoption,
+    /// If true, the topic refuses its deletion, a truncation, a mirror's resync and every change that deletes records sooner, through
+    /// any protocol. Deleting this object then keeps the topic. Defaults to the Cluster's `topicDefaults`, or else to false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion_protection: Option<bool>,
     /// What happens to the topic when this object is deleted. Delete deletes it, Retain keeps it, and DeleteIfEmpty waits until it has no
     /// records.
     #[serde(default)]
@@ -266,6 +270,15 @@ pub enum DeletionPolicy {
     Retain,
     /// It goes when it has no records; else the deletion waits and says so.
     DeleteIfEmpty,
+}
+
+impl TopicSpec {
+    /// Whether it asks for deletion protection, itself or through the `defaults` of its Cluster.
+    #[must_use]
+    pub fn is_protected(&self, defaults: Option<&crate::cluster::TopicDefaults>) -> bool {
+        let in_config = self.config.get(tidemill_types::protection::TOPIC_KEY).map(|value| value == "true");
+        self.deletion_protection.or(in_config).or_else(|| defaults?.deletion_protection) == Some(true)
+    }
 }
 
 impl Topic {

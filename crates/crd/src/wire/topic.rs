@@ -148,6 +148,12 @@ pub fn is_kept_for_queue(result: &v1::DeletionResult) -> bool {
     result.refused.as_ref().is_some_and(|e| e.subcode == Subcode::TOPIC_OF_QUEUE.wire())
 }
 
+/// Whether a deletion was refused because the topic or one of its queues has deletion protection.
+#[must_use]
+pub fn is_protected(result: &v1::DeletionResult) -> bool {
+    result.refused.as_ref().is_some_and(|e| e.subcode == Subcode::DELETION_PROTECTED.wire())
+}
+
 #[cfg(test)]
 mod tests {
     use tidemill_types::ErrorCode;

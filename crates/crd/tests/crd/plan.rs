@@ -298,6 +298,30 @@ fn a_conflict_names_the_holder_and_ends_when_it_is_free() {
 }
 
 #[test]
+fn deleting_the_object_of_a_protected_topic_keeps_the_topic_and_waits_for_nothing() {
+    let mut w = World::new();
+    let plain = topic("t", 1);
+    w.carry_out(&plan_topic(object(&plain, "1", "Topic a/t", false), &w.observe("t")));
+    let mut protected = plain.clone();
+    protected.spec.deletion_protection = Some(true);
+    let defaults =
+        tidemill_crd::cluster::TopicDefaults { deletion_protection: Some(true), ..Default::default() };
+    let deleted = |topic| object(topic, "1", "Topic a/t", true);
+    let by_default = TopicObject { defaults: Some(&defaults), ..deleted(&plain) };
+    let mut stored = w.observe("t");
+    stored.topic.as_mut().unwrap().config.insert("deletion.protection".to_owned(), "true".to_owned());
+    for (object, seen) in
+        [(deleted(&protected), w.observe("t")), (by_default, w.observe("t")), (deleted(&plain), stored)]
+    {
+        assert!(matches!(plan_topic(object, &seen).actions[..], [TopicAction::Release { .. }]), "{object:?}");
+    }
+    let away =
+        TopicObserved { gate: ClusterGate::NotReady { why: String::new() }, topic: None, ..w.observe("t") };
+    assert!(plan_topic(by_default, &away).is_done());
+    assert!(!plan_topic(deleted(&plain), &away).is_done());
+}
+
+#[test]
 fn a_tombstone_comes_back_to_its_owner() {
     let mut w = World::new();
     let t = topic("t", 2);

@@ -80,6 +80,7 @@ impl State {
         if let Some(same) = old.filter(|g| g.config == *config) {
             return Ok(Reply::Group(GroupRecord::clone(same)));
         }
+        old.map_or(Ok(()), |old| self.check_group_change(old, config, version.is_some()))?;
         self.check_bound_topic(name, config)?;
         Ok(Reply::Group(self.put_group(name, config, out)))
     }
@@ -108,7 +109,8 @@ impl State {
         let version = Version(self.groups.get(name).map_or(0, |g| g.version.0) + 1);
         let record = GroupRecord { name: name.clone(), version, config: config.clone() };
         out.push(Change::Group(record.clone()));
-        self.groups.insert(name.clone(), Arc::new(record.clone()));
+        let old = self.groups.insert(name.clone(), Arc::new(record.clone()));
+        self.note_group_protection(old.as_deref(), Some(&record), out);
         record
     }
 
@@ -120,6 +122,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let old = self.group(name).filter(|g| !g.is_temporary()).ok_or_else(|| not_found("group", name))?;
         check_version(version, old.version)?;
+        self.check_queue_unprotected(old)?;
         self.drop_group(name, out);
         Ok(Reply::Done)
     }
@@ -134,7 +137,8 @@ impl State {
         } else {
             self.routing.remove_destination(&queue, out);
         }
-        self.groups.remove(name);
+        let old = self.groups.remove(name);
+        self.note_group_protection(old.as_deref(), None, out);
         out.push(Change::GroupRemoved(name.clone()));
     }
 }

@@ -1,12 +1,27 @@
-//! `AdvanceLogStart`: retention and deletion of records.
+//! `AdvanceLogStart` and `DeleteRecords`: retention and deletion of records.
 
 use tidemill_types::meta::{Change, Rejection, Reply};
 use tidemill_types::{Epoch, LedgerState, Offset, PartitionId, SessionId, Version};
 
 use crate::State;
-use crate::reject::invalid;
+use crate::reject::{invalid, not_found};
 
 impl State {
+    pub(crate) fn delete_records(
+        &mut self,
+        session: SessionId,
+        partition: PartitionId,
+        epoch: Epoch,
+        to: Offset,
+        out: &mut Vec<Change>,
+    ) -> Result<Reply, Rejection> {
+        self.check_protection_level()?;
+        self.owned(partition, epoch, session)?;
+        let topic = self.topic(partition.topic).ok_or_else(|| not_found("topic", partition.topic))?;
+        self.check_topic_unprotected(topic)?;
+        self.advance_log_start(session, partition, epoch, to, out)
+    }
+
     /// Moves the start and takes ledgers wholly below it out of the chain, records and all (R20(a)). The last one stays
     /// whatever it holds: the state of producers and the fence of its writer live in it, and an `Append` that is under
     /// way names it.

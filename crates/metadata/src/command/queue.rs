@@ -118,7 +118,9 @@ impl State {
         let is_free = |id: &TopicId| {
             self.topic(*id).is_some() && self.topic_control(*id).is_none_or(|control| control.claim.is_none())
         };
+        self.check_queue_unprotected(queue)?;
         if let Some(topic) = topic.filter(is_free) {
+            self.check_may_remove(topic)?;
             self.remove_topic(topic, out)?;
         }
         self.drop_group(name, out);

@@ -119,7 +119,7 @@ impl State {
     }
 
     /// A configuration that somebody has set is no longer unknown.
-    fn config_to_store(&self, topic: Option<TopicId>, config: &TopicConfig) -> TopicConfig {
+    pub(crate) fn config_to_store(&self, topic: Option<TopicId>, config: &TopicConfig) -> TopicConfig {
         let mut config = self.with_mirror_keys(topic, config);
         if self.check_rebuild_level().is_ok() {
             config.settings.set(tidemill_types::rebuild::RESTORE_SETTINGS, None);
@@ -155,6 +155,9 @@ impl State {
             return Err(Rejection::VersionMismatch { current: old.version });
         }
         self.check_no_tombstone(topic)?;
+        if let (None, Some(config)) = (version, config) {
+            self.check_unversioned_topic(&old, config)?;
+        }
         self.check_may_grow(&old, partitions, config)?;
         self.changed_topic(&old, partitions, config, out).map(Reply::Topic)
     }
@@ -187,6 +190,7 @@ impl State {
         if new != *old {
             new.version.0 += 1;
             self.put_topic(new.clone(), out);
+            self.note_topic_protection(old, &new, out);
             self.add_partitions(old.id, old.partitions..new.partitions, out);
             if !tidemill_types::mirror::refuses_writes(&new.config) {
                 self.mirrors.cancel_resync(old.id);
@@ -203,7 +207,14 @@ impl State {
             let why = format!("topic {name} is claimed by {}", holder.owner);
             return Err(Rejection::Claimed { holder: Some(holder), why });
         }
+        self.check_may_remove(topic)?;
         self.remove_topic(topic, out).map(|()| Reply::Done)
+    }
+
+    /// A tombstone was not protected when it was deleted, and a queue that lists it later must not keep it from being purged.
+    pub(crate) fn check_may_remove(&self, topic: TopicId) -> Result<(), Rejection> {
+        let live = self.topic(topic).filter(|_| self.check_no_tombstone(topic).is_ok());
+        live.map_or(Ok(()), |topic| self.check_topic_unprotected(topic))
     }
 
     /// The records of all its ledgers go with it: for bookies they are gone for good, which R20(a) asks for.

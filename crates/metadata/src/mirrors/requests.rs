@@ -187,6 +187,7 @@ impl State {
         record: &MirrorRecord,
         topic: &TopicRecord,
     ) -> Result<(), Rejection> {
+        self.check_topic_unprotected(topic)?;
         let copy = self.mirror_topic(topic.id).filter(|_| mirror::is_mirrored(&topic.config));
         let other = copy.and_then(|copy| copy.mirror.as_ref()).filter(|name| **name != record.name);
         let why = if !mirror::refuses_writes(&topic.config) {

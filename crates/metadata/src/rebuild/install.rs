@@ -232,6 +232,7 @@ impl State {
         self.tiers = from.tiers;
         self.garbage = from.garbage;
         self.groups = from.groups;
+        self.protected_readers = from.protected_readers;
         self.mirrors = from.mirrors;
         self.restore.rebuild.surveyed = from.restore.rebuild.surveyed;
         self.restore.rebuild.orphans = from.restore.rebuild.orphans;

@@ -181,6 +181,7 @@ impl State {
         self.partitions = from.partitions;
         self.tiers = from.tiers;
         self.groups = from.groups;
+        self.protected_readers = from.protected_readers;
         // The operator may have stored the new cluster's virtual hosts already.
         let own = std::mem::replace(&mut self.routing, from.routing);
         self.routing.overlay_hosts(&own);

@@ -344,6 +344,7 @@ impl State {
             state.put_ledger(LedgerRecord::clone(l));
         }
         state.routing.rebuild_indexes();
+        state.protected_readers = state.count_protected_readers();
         state.check().map_err(SnapshotError::Inconsistent)?;
         Ok(state)
     }

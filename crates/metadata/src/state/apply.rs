@@ -56,6 +56,7 @@ fn sender(command: &Command) -> Sender {
         | Command::Roll(_)
         | Command::Append(_)
         | Command::AdvanceLogStart { .. }
+        | Command::DeleteRecords { .. }
         | Command::DropChain { .. }
         | Command::SetLogStart { .. }
         | Command::AllocateProducerIds { .. }
@@ -182,6 +183,9 @@ impl State {
             }
             Command::AdvanceLogStart { partition, epoch, to } => {
                 self.advance_log_start(session, *partition, *epoch, *to, out)
+            }
+            Command::DeleteRecords { partition, epoch, to } => {
+                self.delete_records(session, *partition, *epoch, *to, out)
             }
             Command::SetLogStart { partition, epoch, to } => {
                 self.set_log_start(session, *partition, *epoch, *to, out)

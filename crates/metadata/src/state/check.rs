@@ -19,6 +19,9 @@ impl State {
         self.check_routing()?;
         self.check_mirrors()?;
         self.schemas.check()?;
+        if !self.count_protected_readers().iter().eq(self.protected_readers.iter()) {
+            return Err("the protected queues of topics differ from a recount".into());
+        }
         let mut linked = BTreeSet::new();
         for p in self.partitions() {
             self.check_chain(p)?;

@@ -67,6 +67,7 @@ impl State {
     fn try_control(&self, command: &ControlCommand) -> Result<ControlReply, Rejection> {
         match command.action {
             ControlAction::ApplyTopics(_)
+            | ControlAction::ApplyCheckedTopics(_)
             | ControlAction::TombstoneTopics(_)
             | ControlAction::ChangeMirror { .. }
             | ControlAction::ChangeSchemas(_)

@@ -33,7 +33,7 @@ use crate::reject::not_found;
 /// 1 ledgers and partitions, 2 configurations of groups, 3 control commands, 4 starts of many recoveries in one command,
 /// 5 key compaction, 6 partitions taken away before a session ends, 7 forced closes, 10 users. Level 11 adds no command,
 /// only formats that brokers write.
-pub const FEATURE_LEVEL: u32 = 17;
+pub const FEATURE_LEVEL: u32 = 18;
 /// Level of a state that was never raised.
 pub(crate) const FIRST_FEATURE_LEVEL: u32 = 2;
 
@@ -78,6 +78,7 @@ pub struct State {
     pub(crate) created_for: CowMap<(PartitionId, LedgerId), ()>,
     /// Ledgers with a repair under way.
     pub(crate) repairing: CowMap<LedgerId, ()>,
+    pub(crate) protected_readers: crate::protection::ProtectedReaders,
 }
 
 /// The scalar values of the state.
@@ -194,6 +195,8 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Control(ControlCommand { action: ControlAction::ChangeSchemas(_), .. }) => {
             tidemill_types::schema::SCHEMAS_LEVEL
         }
+        Command::Control(ControlCommand { action: ControlAction::ApplyCheckedTopics(_), .. })
+        | Command::DeleteRecords { .. } => tidemill_types::protection::PROTECTION_LEVEL,
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,
         Command::Restore(RestoreCommand::AddWriterToken { .. }) => tidemill_types::recovery::RECOVERY_LEVEL,

@@ -47,7 +47,8 @@ names!(name_of_command, Command:
     BookieBoot OpenSession ReportBookies Assign Acquire Release CreateLedger ChangeEnsemble TakeOver Roll Append
         StartRepair FinishRepair Control StartRecoveries Compact Evict ForceClose Tier Restore Queues;
     Init ExpireSession Tick SetMemberState CreateTopic AlterTopic DeleteTopic StartRecovery Close AdvanceLogStart
-        AllocateProducerIds RemoveLedger MarkChecked ConfigureGroup RemoveGroup EndSession DropChain SetLogStart);
+        AllocateProducerIds RemoveLedger MarkChecked ConfigureGroup RemoveGroup EndSession DropChain SetLogStart
+        DeleteRecords);
 names!(name_of_reply, Reply:
     Done;
     Topic Acquired Each Ledger Partition Group Control Ledgers;
@@ -56,7 +57,7 @@ names!(name_of_rejection, Rejection:
     SessionExpired OutcomeUnknown NotInitialised Rebuilding;
     ;
     WrongCluster NotFound Exists EpochMismatch VersionMismatch LedgerState OtherEnd NotAvailable BookieNotEligible
-        Conflict Invalid StaleOperatorEpoch Claimed Tombstoned FeatureLevel TenantLimit ReadOnly);
+        Conflict Invalid StaleOperatorEpoch Claimed Tombstoned FeatureLevel TenantLimit ReadOnly Protected);
 names!(name_of_change, Change: Tenants;
     Topic TopicRemoved Partition PartitionRemoved Member MemberRemoved Time Group GroupRemoved TopicControl
         Routing; );
@@ -67,7 +68,7 @@ names!(name_of_answer, Answer: ; Cluster Members Topic Topics Partition Ledger L
 names!(name_of_action, ControlAction:
     CheckEpoch;
     ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims SetBucket PutUser ChangeRouting ChangeTenants
-        ChangeSchemas;
+        ChangeSchemas ApplyCheckedTopics;
     AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser ChangeMirror SetNode);
 names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel Mirror; Routing);
 names!(name_of_control_query, ControlQuery: Operator Bucket Listeners; TopicsNamed Try BookieStanding User Tenants
@@ -78,14 +79,14 @@ names!(name_of_outcome, RepairOutcome: Filled Abandoned; ; Replaced Grown);
 
 /// How many variants there are of each, so that none goes without a sample.
 const VARIANTS: [(&str, usize); 11] = [
-    ("command", 40),
+    ("command", 41),
     ("reply", 13),
-    ("rejection", 21),
+    ("rejection", 22),
     ("change", 12),
     ("query", 17),
     ("answer", 14),
     ("outcome", 4),
-    ("action", 18),
+    ("action", 19),
     ("control-reply", 9),
     ("control-query", 14),
     ("control-answer", 12),
@@ -461,6 +462,7 @@ fn results(s: &mut Samples, c: &Cluster) {
         Rejection::TenantLimit { why: text() },
         Rejection::ReadOnly { why: text() },
         Rejection::Rebuilding,
+        Rejection::Protected { why: text() },
     ] {
         s.add("rejection", name_of_rejection(&r), &Err(r.clone()), encode_result, decode_result);
     }
@@ -738,6 +740,15 @@ fn rebuilds(s: &mut Samples) {
     s.lines.insert("snapshot/rebuilt".into(), snapshot);
 }
 
+/// What feature level 18 adds for deletion protection.
+fn protection(s: &mut Samples) {
+    s.command("", Command::DeleteRecords { partition: p(3), epoch: Epoch(4), to: Offset(300) });
+    let spec = || crate::protection::spec(crate::protection::topic_config(true, Some(1_000)));
+    let action =
+        ControlAction::ApplyCheckedTopics(vec![(spec(), Some((TopicId(1), Version(300)))), (spec(), None)]);
+    s.command("", Command::Control(ControlCommand { epoch: Some(300), action }));
+}
+
 /// A user with what feature level 12 adds: passwords and narrow grants.
 fn passwords(s: &mut Samples) {
     use tidemill_types::user::{Grant, ScramHash, ScramKeys};
@@ -835,6 +846,7 @@ fn golden_bytes() {
     restores(&mut s);
     recoveries(&mut s);
     rebuilds(&mut s);
+    protection(&mut s);
     passwords(&mut s);
     routing(&mut s);
     policies(&mut s);

@@ -20,6 +20,7 @@ mod mirrors;
 mod nodes;
 mod ownership;
 mod policies;
+mod protection;
 mod queries;
 mod queues;
 mod random;

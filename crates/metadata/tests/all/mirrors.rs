@@ -416,6 +416,21 @@ fn a_tenants_limit_refuses_new_partitions_and_leaves_a_topic_to_be_resynced_whol
 }
 
 #[test]
+fn a_protected_topic_is_not_resynced_even_if_the_resync_was_requested_first() {
+    let mut c = mirrored();
+    c.control(ControlAction::RaiseFeatureLevel { level: tidemill_types::protection::PROTECTION_LEVEL });
+    request(&mut c, MirrorChange::Resync(resync("1", "a"))).unwrap();
+    alter(&mut c, "a", None, &[(tidemill_types::protection::TOPIC_KEY, "true")]).unwrap();
+    assert!(matches!(recreate(&mut c, "a", 2), Err(Rejection::Protected { .. })));
+    assert!(matches!(
+        request(&mut c, MirrorChange::Resync(resync("2", "a"))),
+        Err(Rejection::Protected { .. })
+    ));
+    alter(&mut c, "a", None, &[]).unwrap();
+    assert_eq!(recreate(&mut c, "a", 2), Ok(()));
+}
+
+#[test]
 fn a_gap_is_counted_once() {
     let mut c = mirrored();
     for (from, to) in [(5, 9), (5, 9), (5, 12), (20, 21)] {

@@ -108,7 +108,7 @@ impl PartitionLog {
             if to <= position.log_start {
                 return Ok(position.log_start);
             }
-            Ok(self.retention().delete_records(to).await?)
+            Ok(self.retention().delete_records(to, super::Protection::Ignored).await?)
         })
     }
 }

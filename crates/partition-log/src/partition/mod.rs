@@ -46,7 +46,7 @@ use self::{
     offloader::{Offloader, OffloaderState},
     owner::Owner,
     reader::{Reader, ReaderState},
-    retention::{Retention, RetentionState},
+    retention::{Retention, RetentionState, log_start::Protection},
     tail::Tail,
 };
 use crate::{
@@ -348,7 +348,18 @@ impl PartitionLog {
     /// # Errors
     /// [`FetchError`]; with `Unavailable` the log start may move later.
     pub fn delete_records(self: &Arc<Self>, before: Offset) -> BoxFuture<'_, Result<Offset, FetchError>> {
-        Box::pin(async move { self.retention().delete_records(before).await })
+        Box::pin(async move { self.retention().delete_records(before, Protection::Ignored).await })
+    }
+
+    /// [`PartitionLog::delete_records`], unless the quorum finds the topic protected. It needs feature level 18.
+    ///
+    /// # Errors
+    /// As [`PartitionLog::delete_records`]. The quorum's refusal is `Unavailable`.
+    pub fn delete_unprotected_records(
+        self: &Arc<Self>,
+        before: Offset,
+    ) -> BoxFuture<'_, Result<Offset, FetchError>> {
+        Box::pin(async move { self.retention().delete_records(before, Protection::Enforced).await })
     }
 
     /// Gives the partition up in order: takes nothing new, finishes what is in flight, closes the open ledger. When it

@@ -222,6 +222,15 @@ pub enum Command {
         /// The log start, and the base offset of the first ledger.
         to: Offset,
     },
+    /// `AdvanceLogStart` for a user's truncation, which is rejected if the topic is protected. Requires feature level 18.
+    DeleteRecords {
+        /// The partition.
+        partition: PartitionId,
+        /// The owner's epoch.
+        epoch: Epoch,
+        /// The new log start.
+        to: Offset,
+    },
 }
 
 /// Partitions to revoke from the session that owns them.

@@ -89,6 +89,9 @@ pub enum ControlAction {
     },
     /// Changes the schema registry. Requires feature level 16.
     ChangeSchemas(Box<crate::schema::SchemaChange>),
+    /// `ApplyTopics` that can also change a topic which stays protected. Each element may name the topic and the version for
+    /// which the sender has checked that the change deletes no records. Requires feature level 18.
+    ApplyCheckedTopics(Vec<(TopicWish, Option<(TopicId, Version)>)>),
 }
 
 /// The policy for a topic that already exists and is unclaimed.

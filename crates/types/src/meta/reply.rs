@@ -196,4 +196,10 @@ pub enum Rejection {
     /// The quorum was restored, and waits for its ledgers to be rebuilt. The command can be retried. From feature level 17.
     #[error("the metadata is being rebuilt from the bookies; see `tidemill admin rebuild status`")]
     Rebuilding,
+    /// The command would delete a protected topic or queue, or its records. From feature level 18.
+    #[error("{why}")]
+    Protected {
+        /// What is protected, and how to lift that.
+        why: String,
+    },
 }

@@ -16,7 +16,7 @@ use tidemill_e2e::security::{SecureCluster, tls_stream};
 
 const CHANNEL: u16 = 1;
 
-pub(super) struct Amqp {
+pub(crate) struct Amqp {
     stream: StreamOwned<ClientConnection, TcpStream>,
     input: BytesMut,
     assembler: Assembler,
@@ -24,7 +24,7 @@ pub(super) struct Amqp {
 
 impl Amqp {
     /// Logs in as the administrator, without heartbeats.
-    pub(super) fn login(secure: &SecureCluster, address: SocketAddr, vhost: &str) -> Result<Self> {
+    pub(crate) fn login(secure: &SecureCluster, address: SocketAddr, vhost: &str) -> Result<Self> {
         let stream = tls_stream(address, &secure.ca_file())?;
         let mut amqp = Self { stream, input: BytesMut::new(), assembler: Assembler::new(usize::MAX) };
         amqp.stream.write_all(&PROTOCOL_HEADER)?;
@@ -48,14 +48,14 @@ impl Amqp {
     }
 
     /// Sends a method that must succeed, and returns its response.
-    pub(super) fn call(&mut self, method: impl Into<Method>) -> Result<Command> {
+    pub(crate) fn call(&mut self, method: impl Into<Method>) -> Result<Command> {
         let method = method.into();
         self.send(CHANNEL, &method)?;
         self.require(&format!("{}-ok", method.name()))
     }
 
     /// Sends a method that must close the channel, and returns the reply code.
-    pub(super) fn refusal(mut self, method: impl Into<Method>) -> Result<u16> {
+    pub(crate) fn refusal(mut self, method: impl Into<Method>) -> Result<u16> {
         self.send(CHANNEL, &method.into())?;
         match self.receive()?.method {
             Method::ChannelClose(close) => Ok(close.reply_code),
@@ -64,14 +64,14 @@ impl Amqp {
     }
 
     /// The message is stored before the next call returns.
-    pub(super) fn publish(&mut self, method: BasicPublish, properties: &Properties) -> Result<()> {
+    pub(crate) fn publish(&mut self, method: BasicPublish, properties: &Properties) -> Result<()> {
         let mut encoder = Encoder::new(FRAME_MAX);
         encoder.content(CHANNEL, &method.into(), properties, &Bytes::from_static(b"message"));
         Ok(self.stream.write_all(&encoder.take().concat())?)
     }
 
     /// The next method from the broker, which must have this name.
-    pub(super) fn require(&mut self, name: &str) -> Result<Command> {
+    pub(crate) fn require(&mut self, name: &str) -> Result<Command> {
         let command = self.receive()?;
         ensure!(command.method.name() == name, "expected {name}, got {command:?}");
         Ok(command)

@@ -11,11 +11,11 @@ use serde_json::Value;
 use tidemill_e2e::security::{SecureCluster, tls_stream};
 
 /// A request that has been sent.
-pub(super) struct Request(BufReader<StreamOwned<ClientConnection, TcpStream>>);
+pub(crate) struct Request(BufReader<StreamOwned<ClientConnection, TcpStream>>);
 
 impl Request {
     /// `line` has the method and the path.
-    pub(super) fn send(secure: &SecureCluster, address: SocketAddr, line: &str, body: &str) -> Result<Self> {
+    pub(crate) fn send(secure: &SecureCluster, address: SocketAddr, line: &str, body: &str) -> Result<Self> {
         let mut stream = tls_stream(address, &secure.ca_file())?;
         let headers = format!("Authorization: Bearer {}\r\nContent-Length: {}", secure.admin, body.len());
         write!(stream, "{line} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n\r\n{body}")?;
@@ -23,14 +23,19 @@ impl Request {
         Ok(Self(BufReader::new(stream)))
     }
 
-    /// The body of its response, which must be a success in JSON.
-    pub(super) fn json(mut self) -> Result<Value> {
-        let mut head = String::new();
+    /// The status and the body of its response.
+    pub(crate) fn response(mut self) -> Result<(u16, String)> {
+        let (mut head, mut body) = (String::new(), String::new());
         while self.0.read_line(&mut head)? > 2 {}
-        let length =
-            head.lines().find_map(|line| line.strip_prefix("content-length: ")).context("no length")?;
-        let response: Value = serde_json::from_reader(self.0.take(length.parse()?))?;
-        ensure!(head.starts_with("HTTP/1.1 200"), "{response}");
-        Ok(response)
+        let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).unwrap_or("0");
+        self.0.take(length.parse()?).read_to_string(&mut body)?;
+        Ok((head.split(' ').nth(1).context("no status")?.parse()?, body))
+    }
+
+    /// The body of its response, which must be a success in JSON.
+    pub(crate) fn json(self) -> Result<Value> {
+        let (status, body) = self.response()?;
+        ensure!(status == 200, "{body}");
+        Ok(serde_json::from_str(&body)?)
     }
 }

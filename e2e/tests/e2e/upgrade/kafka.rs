@@ -13,10 +13,10 @@ use tidemill_kafka_wire::{
     messages::{SaslAuthenticateRequest, SaslHandshakeRequest},
 };
 
-pub(super) struct Kafka(StreamOwned<ClientConnection, TcpStream>);
+pub(crate) struct Kafka(StreamOwned<ClientConnection, TcpStream>);
 
 impl Kafka {
-    pub(super) fn login(secure: &SecureCluster, name: &str, token: &str) -> Result<Self> {
+    pub(crate) fn login(secure: &SecureCluster, name: &str, token: &str) -> Result<Self> {
         let mut kafka = Self(tls_stream(secure.kafka, &secure.ca_file())?);
         kafka.call(&SaslHandshakeRequest { mechanism: "PLAIN".into() })?;
         let response = kafka.call(&SaslAuthenticateRequest { token: format!("\0{name}\0{token}").into() })?;
@@ -25,7 +25,7 @@ impl Kafka {
     }
 
     /// Sends a request in its latest version.
-    pub(super) fn call<R: Request>(&mut self, request: &R) -> Result<R::Response> {
+    pub(crate) fn call<R: Request>(&mut self, request: &R) -> Result<R::Response> {
         let version = *R::API.versions().end();
         self.0.write_all(&encode_request(version, 1, request).concat())?;
         let mut length = [0; 4];

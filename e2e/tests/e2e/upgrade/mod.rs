@@ -1,14 +1,14 @@
 //! The current binary keeps the data, the gRPC API and the command line of every release in `e2e/releases`.
 
-mod amqp;
+pub(crate) mod amqp;
 mod api;
 mod archive;
 mod commands;
 mod data;
 mod features;
 mod fixture;
-mod https;
-mod kafka;
+pub(crate) mod https;
+pub(crate) mod kafka;
 mod level_10;
 mod level_11;
 mod level_12;
@@ -17,10 +17,11 @@ mod level_14;
 mod level_15;
 mod level_16;
 mod level_17;
+mod level_18;
 mod level_9;
 mod record;
 mod recording;
-mod set;
+pub(crate) mod set;
 mod unfinished;
 mod unpacked;
 
@@ -40,7 +41,7 @@ fn releases_dir() -> PathBuf {
 }
 
 /// Polls `is_done` until it returns true or an error.
-fn wait_until(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
+pub(crate) fn wait_until(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
     let end = Instant::now() + LIMIT;
     while !is_done()? {
         ensure!(Instant::now() < end, "waited {LIMIT:?} for {what}");

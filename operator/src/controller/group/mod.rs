@@ -77,7 +77,9 @@ impl Kind for ConsumerGroup {
     const CONCURRENCY: u16 = 128;
 
     fn needs_finalizer(&self) -> Option<bool> {
-        (!self.spec.paused).then_some(self.spec.deletion_policy == GroupDeletionPolicy::Delete)
+        let is_protected = self.spec.deletion_protection == Some(true);
+        (!self.spec.paused)
+            .then_some(self.spec.deletion_policy == GroupDeletionPolicy::Delete && !is_protected)
     }
 
     fn apply<'a>(

@@ -20,7 +20,7 @@ pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) ->
         owner: &claim.owner,
         deleted: true,
         was_ready: false,
-        defaults: None,
+        defaults: cluster.spec.topic_defaults.as_ref(),
     };
     let none =
         |gate| TopicObserved { gate, ..wire::topic::observed(None, &v1::ListTopicsResponse::default()) };
@@ -48,6 +48,10 @@ pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) ->
                 response = batches.delete(v1::TopicDeletion { protect_queue: None, ..deletion }).await;
             }
             Ok(match response {
+                // A protected queue reads it, or it has just become protected. The sweep frees the claim.
+                Ok(result) if wire::topic::is_protected(&result) => {
+                    done("the topic is kept (deletionProtection)")
+                }
                 Ok(result) => match wire::topic::deleted(&result) {
                     Ok(()) => done("the topic was released"),
                     Err(refusal) => plan::refused(&refusal),
@@ -59,7 +63,9 @@ pub(super) async fn delete(topic: &Topic, shared: &Shared, cluster: &Cluster) ->
             })
         }
         // Its claim is freed by the sweep (rule 8): nothing waits for that.
-        Some(Request::Release(_)) => Ok(done("the topic is kept (deletionPolicy Retain)")),
+        Some(Request::Release(_)) => {
+            Ok(done("the topic is kept (deletionPolicy Retain, or deletionProtection)"))
+        }
         Some(Request::Apply(_)) | None => Ok(planned.verdict),
     }
 }

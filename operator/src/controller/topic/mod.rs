@@ -48,7 +48,8 @@ impl Kind for Topic {
     const CONCURRENCY: u16 = 512;
 
     fn needs_finalizer(&self) -> Option<bool> {
-        (!self.spec.paused).then_some(self.spec.deletion_policy != DeletionPolicy::Retain)
+        let is_kept = self.spec.deletion_policy == DeletionPolicy::Retain || self.spec.is_protected(None);
+        (!self.spec.paused).then_some(!is_kept)
     }
 
     fn apply<'a>(

@@ -25,7 +25,7 @@ impl QueueAdmin {
     /// Deletes a topic and its data permanently. The messages that queues have in it count as dropped.
     ///
     /// # Errors
-    /// `UNKNOWN_TOPIC`, or the topic is internal, claimed or a queue's own.
+    /// `UNKNOWN_TOPIC`, or the topic is internal, claimed, protected or a queue's own.
     pub fn delete_topic<'a>(
         &'a self,
         ctx: &'a RequestContext,

@@ -9,6 +9,7 @@ mod lookup;
 mod mirrored;
 mod owner;
 pub(super) mod policy;
+mod protection;
 mod reach;
 mod read_only;
 pub(super) mod redact;

@@ -138,7 +138,7 @@ impl GroupConfigs {
         for (key, value) in stored.settings.iter().filter(|(key, _)| is_kept(key)) {
             config.settings.set(key, Some(value.to_owned()));
         }
-        self.catalog.mark_policies(queue.name(), config);
+        self.catalog.mark_allowed_policies(&queue.record, config)?;
         let (old, new) = (&*queue.options, Options::stored(&config.settings));
         self.check_bound_topic(queue, &new)?;
         Box::pin(self.check_new_limits(ctx, queue, &new)).await?;

@@ -70,6 +70,7 @@ impl Coordinator {
         let (activity, queue) = self.open_for_chosen(ctx, name).await?;
         let options = queue.options.clone();
         let from_move = self.mover.can_remove_from_moves(ctx).await?;
+        self.metadata.confirm_messages_unprotected(ctx, "delete messages of", name).await?;
         let deleted = self.mover.update_between_moves(ctx, &activity, move |store, name, now| {
             if let Some(state) = store.queue_mut(name) {
                 state.advance(&options, now);

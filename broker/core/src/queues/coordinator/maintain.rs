@@ -82,6 +82,7 @@ impl Coordinator {
         name: &GroupName,
         scope: PurgeScope,
     ) -> Result<u64, RequestError> {
+        self.metadata.confirm_messages_unprotected(ctx, "purge", name).await?;
         self.wait_for_transactions(ctx, name, "purge").await?;
         if self.needs_truncation(ctx, name).await? {
             if scope == PurgeScope::Waiting {
@@ -91,8 +92,11 @@ impl Coordinator {
         }
         let activity = &self.machines.activity(name, ctx.deadline).await?;
         let (_, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
+        let metadata = self.metadata.clone();
         let first_step = move |store: &mut Store, name: &GroupName, now: Now| {
-            if ends.iter().any(|(id, _)| store.partition(name, *id).is_none()) {
+            // The queue may have become protected while it caught up.
+            let is_protected = metadata.check_messages_unprotected("purge", name).is_err();
+            if is_protected || ends.iter().any(|(id, _)| store.partition(name, *id).is_none()) {
                 return None;
             }
             let (mut purged, mut left) = (0, Vec::new());
@@ -110,7 +114,10 @@ impl Coordinator {
             PurgeScope::All => self.mover.update_between_moves(ctx, activity, first_step).await?,
             PurgeScope::Waiting => activity.update(ctx.deadline, first_step).await?,
         };
-        let (purged, left) = done.ok_or_else(|| RequestError::not_ready("the queue is being opened"))?;
+        let Some((purged, left)) = done else {
+            self.metadata.check_messages_unprotected("purge", name)?;
+            return Err(RequestError::not_ready("the queue is being opened"));
+        };
         let may_remove_moving =
             scope == PurgeScope::All || permits(ctx, Permission::Manage, Resource::Group(name.as_str()));
         if left.is_empty() || !may_remove_moving {

@@ -76,6 +76,7 @@ impl Coordinator {
         for ((_, start), [first, end]) in starts.iter_mut().zip(found.as_chunks::<2>().0) {
             *start = (*start).min(unsigned(end.clone()?)).max(unsigned(first.clone()?));
         }
+        self.metadata.confirm_messages_unprotected(ctx, "reset the offsets of", name).await?;
         let opening = activity.opening(&queue);
         let reopened = activity.apply(ctx.deadline, move |machine, name, now| {
             let mut records = Vec::new();

@@ -1,7 +1,7 @@
 //! `ApplyTopics`: makes topics be as wished, never smaller, never gone.
 
 use tidemill_types::meta::{Adoption, Change, ControlReply, Rejection, TopicApplied, TopicDone, TopicWish};
-use tidemill_types::{Claim, TopicControl, TopicRecord};
+use tidemill_types::{Claim, TopicControl, TopicId, TopicRecord, Version};
 
 use crate::State;
 use crate::command::topic::check_config;
@@ -89,15 +89,23 @@ fn may_undelete(w: &TopicWish, have: &TopicRecord, former: Option<&Claim>) -> Re
 }
 
 impl State {
-    pub(crate) fn apply_topics(&mut self, wishes: &[TopicWish], out: &mut Vec<Change>) -> ControlReply {
+    /// Each element may name the record that its sender has checked it against.
+    pub(crate) fn apply_topics<'a>(
+        &mut self,
+        wishes: impl Iterator<Item = (&'a TopicWish, Option<(TopicId, Version)>)>,
+        out: &mut Vec<Change>,
+    ) -> ControlReply {
         // One command stays small however much it asks for: the rest of the wishes goes into another one.
         let mut room = MAX_PARTITIONS;
-        ControlReply::Applied(wishes.iter().map(|w| self.apply_topic(w, &mut room, out)).collect())
+        ControlReply::Applied(
+            wishes.map(|(w, checked)| self.apply_topic(w, checked, &mut room, out)).collect(),
+        )
     }
 
     fn apply_topic(
         &mut self,
         w: &TopicWish,
+        checked: Option<(TopicId, Version)>,
         room: &mut u32,
         out: &mut Vec<Change>,
     ) -> Result<TopicApplied, Rejection> {
@@ -133,6 +141,9 @@ impl State {
                     old.partitions
                 ),
             ));
+        }
+        if checked != Some((old.id, old.version)) {
+            self.check_unversioned_topic(&old, &w.config)?;
         }
         self.check_may_grow(&old, Some(w.partitions), Some(&w.config))?;
         more(w.partitions - old.partitions, room)?;

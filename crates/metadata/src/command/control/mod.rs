@@ -25,6 +25,7 @@ pub(crate) const CONTROL_LEVEL: u32 = 3;
 fn batch_len(action: &ControlAction) -> usize {
     match action {
         ControlAction::ApplyTopics(v) => v.len(),
+        ControlAction::ApplyCheckedTopics(v) => v.len(),
         ControlAction::TombstoneTopics(v) => v.len(),
         ControlAction::RestoreTopics(v) | ControlAction::PurgeTopics(v) => v.len(),
         ControlAction::ReleaseClaims(v) => v.len(),
@@ -53,7 +54,13 @@ impl State {
         }
         match &c.action {
             ControlAction::AcquireOperatorEpoch { holder } => self.acquire_operator_epoch(holder),
-            ControlAction::ApplyTopics(wishes) => Ok(self.apply_topics(wishes, out)),
+            ControlAction::ApplyTopics(wishes) => {
+                Ok(self.apply_topics(wishes.iter().map(|w| (w, None)), out))
+            }
+            ControlAction::ApplyCheckedTopics(wishes) => {
+                self.check_protection_level()?;
+                Ok(self.apply_topics(wishes.iter().map(|(w, checked)| (w, *checked)), out))
+            }
             ControlAction::TombstoneTopics(deletions) => Ok(self.tombstone_topics(deletions, out)),
             ControlAction::RestoreTopics(refs) => Ok(self.restore_topics(refs, out)),
             ControlAction::PurgeTopics(refs) => Ok(self.purge_topics(refs, out)),

@@ -42,6 +42,7 @@ impl State {
         if control.claim.as_ref().map(|c| &c.uid) != d.uid.as_ref() {
             return Ok(TopicTombstoned::NotHolder(control.claim));
         }
+        self.check_topic_unprotected(&topic)?;
         // Without a first tick its time would count from 1970.
         let now = self.counters.wall_ms;
         if now == 0 {

@@ -19,9 +19,22 @@ use crate::{
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 const NO_LIMIT: Offset = Offset(i64::MAX);
 
+/// Whether the quorum refuses to move the log start of a protected topic.
+#[derive(Clone, Copy)]
+pub(in crate::partition) enum Protection {
+    /// It does not, as for retention.
+    Ignored,
+    /// It does. This needs feature level 18.
+    Enforced,
+}
+
 impl Retention<'_> {
     /// Deletes the records before `before`.
-    pub(in crate::partition) async fn delete_records(&self, before: Offset) -> Result<Offset, FetchError> {
+    pub(in crate::partition) async fn delete_records(
+        &self,
+        before: Offset,
+        protection: Protection,
+    ) -> Result<Offset, FetchError> {
         self.appender.check_readable()?;
         // Only the owner knows the end of the log.
         self.appender.prove_ownership().await?;
@@ -44,7 +57,7 @@ impl Retention<'_> {
         } else if before > self.limit().await? {
             self.try_open_ledger(Offset(0)).await?;
         }
-        match self.advance_log_start(before).await? {
+        match self.move_log_start(before, protection).await? {
             moved if moved >= before => Ok(moved),
             moved => Err(FetchError::Unavailable(format!(
                 "records before offset {moved} were deleted, but deleting up to {before} needs a new ledger and none could be \
@@ -64,10 +77,18 @@ impl Retention<'_> {
 
     /// Moves the log start as far towards `to` as is allowed, and returns it.
     pub(in crate::partition) async fn advance_log_start(&self, to: Offset) -> Result<Offset, FetchError> {
+        self.move_log_start(to, Protection::Ignored).await
+    }
+
+    async fn move_log_start(&self, to: Offset, protection: Protection) -> Result<Offset, FetchError> {
         self.appender.check_readable()?;
         let to = to.min(self.appender.last_stable_offset()).min(self.limit().await?);
         if to > self.chain.log_start() {
-            let command = Command::AdvanceLogStart { partition: self.owner.id, epoch: self.owner.epoch, to };
+            let (partition, epoch) = (self.owner.id, self.owner.epoch);
+            let command = match protection {
+                Protection::Ignored => Command::AdvanceLogStart { partition, epoch, to },
+                Protection::Enforced => Command::DeleteRecords { partition, epoch, to },
+            };
             match self.owner.ctx.meta.propose(command).await {
                 Ok(Ok(Reply::Partition(p))) => self.chain.update(&p),
                 Ok(Ok(other)) => return Err(FetchError::Unavailable(format!("unexpected reply {other:?}"))),

@@ -1,7 +1,7 @@
 //! Retention and truncation: decides when to check a partition, and applies [`crate::retention::decide`] (broker rules 2.7).
 
 mod full_disks;
-mod log_start;
+pub(super) mod log_start;
 mod reclaim;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};

@@ -2,6 +2,7 @@
 
 mod effects;
 mod files;
+mod protection;
 mod warnings;
 
 use serde_json::{Value, json};

@@ -1,0 +1,91 @@
+//! Finds the object whose deletion protection refuses a change, or keeps a topic whose Topic is removed.
+
+use tidemill_client::v1;
+use tidemill_crd::{ConsumerGroup, Topic, group::GroupMode, plan::Declares};
+use tidemill_types::protection::{DELETE_ON_ACK, TOPIC_KEY};
+
+use super::{
+    clusters::Clusters,
+    finding::Effect,
+    objects::{Change, Item},
+    readers::topics_of,
+};
+
+/// The objects that are protected in the base, and whose protection the change does not lift. Removing an object lifts nothing.
+pub(super) struct Protected<'a> {
+    queues: Vec<&'a Item<ConsumerGroup>>,
+    /// Only those that protect their queues, because they delete records on acknowledgement.
+    topics: Vec<&'a Item<Topic>>,
+}
+
+fn reads(queue: &ConsumerGroup, topic: &Topic) -> bool {
+    queue.spec.mode != GroupMode::Stream
+        && queue.cluster_key() == topic.cluster_key()
+        && topics_of(queue).iter().any(|name| name == topic.topic_name())
+}
+
+fn is_protected(queue: &Item<ConsumerGroup>) -> bool {
+    queue.object.spec.deletion_protection == Some(true)
+}
+
+impl<'a> Protected<'a> {
+    pub(super) fn new(
+        topics: &'a Change<Topic>,
+        groups: &'a Change<ConsumerGroup>,
+        clusters: &Clusters,
+    ) -> Self {
+        let queues = groups
+            .old
+            .iter()
+            .filter(|(id, old)| is_protected(old) && groups.new.get(*id).is_none_or(is_protected));
+        let protects_queues = |topic: &Topic, cluster: Option<&tidemill_crd::Cluster>| {
+            let spec = &topic.spec;
+            let is_consumed = spec.delete_on_ack == Some(true)
+                || spec.config.get(DELETE_ON_ACK).is_some_and(|on| on == "true");
+            is_consumed && spec.is_protected(cluster.and_then(|cluster| cluster.spec.topic_defaults.as_ref()))
+        };
+        let kept = topics.old.iter().filter(|(id, old)| {
+            protects_queues(&old.object, clusters.before(&old.object))
+                && topics
+                    .new
+                    .get(*id)
+                    .is_none_or(|new| protects_queues(&new.object, clusters.after(&new.object)))
+        });
+        Self { queues: queues.map(|(_, item)| item).collect(), topics: kept.map(|(_, item)| item).collect() }
+    }
+
+    /// The protected queue that reads a topic.
+    pub(super) fn reader_of(&self, topic: &Topic) -> Option<String> {
+        self.queues.iter().find(|queue| reads(&queue.object, topic)).map(|queue| queue.origin.id.to_string())
+    }
+
+    /// What protects a topic that changes from `before` to `after`.
+    pub(super) fn of_topic(
+        &self,
+        topic: &Item<Topic>,
+        before: &v1::TopicState,
+        after: &v1::TopicState,
+    ) -> Option<String> {
+        let is_on = |state: &v1::TopicState| state.config.get(TOPIC_KEY).is_some_and(|on| on == "true");
+        let own = (is_on(before) && is_on(after)).then(|| topic.origin.id.to_string());
+        own.or_else(|| self.reader_of(&topic.object))
+    }
+
+    /// What protects the messages of a queue that changes from `old` to `new`.
+    pub(super) fn of_queue(&self, old: &Item<ConsumerGroup>, new: &Item<ConsumerGroup>) -> Option<String> {
+        let own = (is_protected(old) && is_protected(new)).then_some(&new.origin);
+        let topic =
+            || self.topics.iter().find(|topic| reads(&old.object, &topic.object)).map(|topic| &topic.origin);
+        own.or_else(topic).map(|origin| origin.id.to_string())
+    }
+}
+
+/// The effect of a change of which `message` says that it deletes records, and the text of its finding.
+pub(super) fn deletion(protector: Option<String>, message: String) -> (Effect, String) {
+    let Some(protector) = protector else { return (Effect::RecordsDeleted, message) };
+    let remedy = "set its deletionProtection to false to allow that";
+    (
+        Effect::Rejected,
+        format!("DeletionProtected: {message}, but {protector} has deletion protection; {remedy}"),
+    )
+}
