@@ -1,4 +1,4 @@
-"""The questions of `alter` and `apply` before a change that deletes. The tables of settings test each setting themselves."""
+"""The questions of `alter` and `apply` before a change that deletes. The tables have tests for each setting."""
 
 import json
 import os
