@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt, fs,
+    ops::Range,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{
@@ -20,19 +21,20 @@ use crate::workspace::Workspace;
 const KEPT: &str = "sim/cluster/seeds.txt";
 /// The other scenarios, each with the seeds that every run includes, in the same format. A scenario's name is its flag, and
 /// begins the names of its rare situations.
-const SCENARIOS: [(&str, &str); 4] = [
+const SCENARIOS: [(&str, &str); 5] = [
     ("mixed", "sim/cluster/mixed-seeds.txt"),
     ("mirror", "sim/cluster/mirror-seeds.txt"),
     ("overload", "sim/cluster/overload-seeds.txt"),
     ("rebuild", "sim/cluster/rebuild-seeds.txt"),
+    ("deletion", "sim/cluster/deletion-seeds.txt"),
 ];
 
 /// How a run tells of a rare situation.
 const SOMETIMES: &str = "sometimes: ";
 /// A run of so many seeds has to reach every rare situation.
 const LONG: usize = 300;
-/// Begins the names of the situations that every run with the fixed mixed seeds has to reach.
-const PROGRESS: &str = "mixed: progress: ";
+/// These begin the names of the situations that every run with their scenario's fixed seeds has to reach.
+const REQUIRED: [&str; 2] = ["mixed: progress: ", "deletion: allowed: "];
 
 /// For each rare situation, how often it occurred and in how many seeds.
 type Seen = BTreeMap<String, (u64, u64)>;
@@ -55,6 +57,9 @@ pub(crate) struct Args {
     /// The same for the rebuild scenario
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload"])]
     rebuild: bool,
+    /// The same for the deletion scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild"])]
+    deletion: bool,
     /// This seed alone
     #[arg(long)]
     seed: Option<u64>,
@@ -105,7 +110,8 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         .then_some("mixed")
         .or(args.mirror.then_some("mirror"))
         .or(args.overload.then_some("overload"))
-        .or(args.rebuild.then_some("rebuild"));
+        .or(args.rebuild.then_some("rebuild"))
+        .or(args.deletion.then_some("deletion"));
     if let Some(number) = args.seed {
         let mut command = Command::new(&program.0);
         command.args(Seed { scenario, number }.flags());
@@ -116,8 +122,10 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     }
     let mut seeds = fixed(workspace, scenario)?;
     let regressions = seeds.len();
-    let others = (args.from..args.from.saturating_add(args.seeds)).map(|number| Seed { scenario, number });
+    let is_full = std::env::var_os("TIDEMILL_FULL").is_some();
+    let others = numbered(scenario, args.from..args.from.saturating_add(args.seeds), is_full);
     seeds.extend(others.filter(|seed| !seeds.contains(seed)).collect::<Vec<_>>());
+    let added = seeds[regressions..].iter().filter(|seed| seed.scenario != scenario).count();
     let jobs = args.jobs.or_else(|| std::thread::available_parallelism().ok().map(Into::into)).unwrap_or(1);
     let begin = Instant::now();
     let (passed, seen) = run_all(&program.0, &seeds, jobs);
@@ -130,10 +138,12 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         begin.elapsed().as_secs()
     );
     let all = all_rare(workspace)?;
-    let progress =
-        all.iter().filter(|name| name.starts_with(PROGRESS) && matches!(scenario, None | Some("mixed")));
+    let required = all.iter().filter(|name| {
+        REQUIRED.iter().any(|prefix| name.starts_with(prefix))
+            && (scenario.is_none() || scenario == scenario_of(name))
+    });
     let mut missed = Vec::new();
-    for name in progress {
+    for name in required {
         let (times, in_seeds) = seen.get(name).copied().unwrap_or_default();
         println!("{times:>5} times in {in_seeds:>4} seeds: {name}");
         missed.extend((times == 0).then_some(name.as_str()));
@@ -143,7 +153,17 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     println!("rare situations: {} came, {} did not: {}", came.len(), never.len(), never.join(", "));
     ensure!(failed.is_empty(), "these seeds failed or did not run: {}", failed.join(", "));
     ensure!(missed.is_empty(), "no seed reached these situations: {}", missed.join(", "));
-    Ok(never.is_empty() || seeds.len() < LONG)
+    Ok(never.is_empty() || seeds.len() - added < LONG)
+}
+
+/// The seeds with these numbers. The long form of the tests runs those of the usual scenario in the deletion scenario too.
+fn numbered(
+    scenario: Option<&'static str>,
+    numbers: Range<u64>,
+    is_full: bool,
+) -> impl Iterator<Item = Seed> {
+    let scenarios = [scenario].into_iter().chain((is_full && scenario.is_none()).then_some(Some("deletion")));
+    scenarios.flat_map(move |scenario| numbers.clone().map(move |number| Seed { scenario, number }))
 }
 
 /// The scenario that a rare situation belongs to.
@@ -292,6 +312,15 @@ mod tests {
     }
 
     #[test]
+    fn the_long_form_also_runs_the_deletion_scenario() {
+        let names =
+            |scenario, is_full| numbered(scenario, 7..8, is_full).map(|s| s.to_string()).collect::<Vec<_>>();
+        assert_eq!(names(None, false), ["seed 7"]);
+        assert_eq!(names(None, true), ["seed 7", "deletion seed 7"]);
+        assert_eq!(names(Some("mixed"), true), ["mixed seed 7"]);
+    }
+
+    #[test]
     fn the_regression_seeds_are_read() {
         let seeds = kept(&Workspace::find().unwrap().root().join(KEPT)).unwrap();
         assert!(seeds.contains(&5) && seeds.contains(&849), "{seeds:?}");
@@ -300,12 +329,14 @@ mod tests {
     #[test]
     fn every_run_includes_the_fixed_seeds_of_each_scenario() {
         let workspace = Workspace::find().unwrap();
-        let [all, mixed, mirror, overload, rebuild] =
-            [None, Some("mixed"), Some("mirror"), Some("overload"), Some("rebuild")]
+        let [all, mixed, mirror, overload, rebuild, deletion] =
+            [None, Some("mixed"), Some("mirror"), Some("overload"), Some("rebuild"), Some("deletion")]
                 .map(|only| fixed(&workspace, only).unwrap());
         assert!(
             all[0].scenario.is_none()
-                && all.ends_with(&[&mixed[..], &mirror[..], &overload[..], &rebuild[..]].concat()),
+                && all.ends_with(
+                    &[&mixed[..], &mirror[..], &overload[..], &rebuild[..], &deletion[..]].concat()
+                ),
             "{all:?}"
         );
         assert_eq!(mixed[0].to_string(), "mixed seed 43");

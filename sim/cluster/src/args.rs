@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Parser, ValueEnum};
 use tidemill_runtime::MirrorRules;
 use tidemill_sim_cluster::{
-    idle, overload,
+    deletion, idle, overload,
     plan::Plan,
     round_trips,
     run::{Outcome, run},
@@ -44,6 +44,9 @@ pub(crate) struct Args {
     /// Run the rebuild scenario
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "round_trips", "idle", "sabotage"])]
     rebuild: bool,
+    /// Run the deletion scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "round_trips", "idle", "sabotage"])]
+    deletion: bool,
     /// Count the round trips to the bookies that a write and a delivery take
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "sabotage", "calm"])]
     round_trips: bool,
@@ -90,6 +93,7 @@ impl Args {
             (_, true) => ("mirror ", "cargo xtask sim --mirror"),
             _ if self.overload => ("overload ", "cargo xtask sim --overload"),
             _ if self.rebuild => ("rebuild ", "cargo xtask sim --rebuild"),
+            _ if self.deletion => ("deletion ", "cargo xtask sim --deletion"),
             _ if self.round_trips => ("round trip ", "sim-cluster --round-trips"),
             _ if self.idle => ("idle ", "sim-cluster --idle"),
             _ => ("", "cargo xtask sim"),
@@ -102,6 +106,9 @@ impl Args {
         }
         if self.overload {
             return overload::run(self.seed, trace);
+        }
+        if self.deletion {
+            return deletion::run(self.seed, !self.calm, trace);
         }
         if self.round_trips {
             return round_trips::run(self.seed, trace);

@@ -20,7 +20,7 @@ use crate::{
         self, Pace, Topic, Views, Written,
         group::{self, Steps},
         kept::{self, Asked},
-        operator, rotation, topic, transactions,
+        operator, removed, rotation, topic, transactions,
     },
     plan::Plan,
     settle,
@@ -191,10 +191,10 @@ impl Clients {
             let live = u.reading.await?.context("a reader beside the producers")?;
             trace.line(format_args!("client: the reader of {} is at the end", u.topic.name));
             records += u.written.iter().map(|w| w.lock().len()).sum::<usize>();
+            let began = crate::now();
             let last = settle::history(&client, &u.topic, &u.written, live, &trace).await?;
-            if u.topic.kept_bytes > 0 {
-                kept::enough(&u.topic, *asked.lock(), last.get(&0).context("a partition was not read")?)?;
-            }
+            let truncated = if u.topic.kept_bytes > 0 { *asked.lock() } else { 0 };
+            removed::check_last_read(&u.topic, &u.written, truncated, &last, &(began..crate::now()), &trace)?;
             if u.topic.name == topic::PLAIN
                 && let Some(group) = group.take()
             {

@@ -25,6 +25,8 @@ struct State {
     frozen_at: Option<Duration>,
     /// Wall time is ahead by this, ms.
     ahead_ms: i64,
+    /// Parts per million by which the wall clock alone has run too fast since the last change.
+    drift_ppm: i64,
 }
 
 impl State {
@@ -38,11 +40,21 @@ impl State {
         self.base + Duration::from_nanos(u64::try_from(own).unwrap_or(0))
     }
 
+    /// How far wall time is ahead of the boot clock, ms.
+    fn wall_ahead_ms(&self) -> i64 {
+        self.ahead_ms + millis(crate::now().saturating_sub(self.since)) * self.drift_ppm / 1_000_000
+    }
+
     fn change(&mut self, f: impl FnOnce(&mut Self)) {
+        self.ahead_ms = self.wall_ahead_ms();
         self.base = self.boottime();
         self.since = crate::now();
         f(self);
     }
+}
+
+fn millis(time: Duration) -> i64 {
+    i64::try_from(time.as_millis()).unwrap_or(0)
 }
 
 impl HostClock {
@@ -71,10 +83,23 @@ impl HostClock {
         self.0.lock().ahead_ms += by_ms;
     }
 
+    /// From now on the wall clock alone runs by so many parts per million too fast.
+    pub fn drift(&self, ppm: i64) {
+        self.0.lock().change(|s| s.drift_ppm = ppm);
+    }
+
+    /// Both clocks run at the right rate again, and the wall clock is set to the true time.
+    pub fn correct(&self) {
+        self.0.lock().change(|s| {
+            (s.ppm, s.drift_ppm) = (0, 0);
+            s.ahead_ms = millis(s.since) - millis(s.base);
+        });
+    }
+
     /// Right again.
     pub fn heal(&self) {
         self.0.lock().change(|s| {
-            s.ppm = 0;
+            (s.ppm, s.drift_ppm) = (0, 0);
             s.frozen_at = None;
             s.ahead_ms = 0;
         });
@@ -88,6 +113,6 @@ impl Clock for HostClock {
 
     fn realtime_ms(&self) -> i64 {
         let s = self.0.lock();
-        BEGIN_MS + i64::try_from(s.boottime().as_millis()).unwrap_or(0) + s.ahead_ms
+        BEGIN_MS + millis(s.boottime()) + s.wall_ahead_ms()
     }
 }

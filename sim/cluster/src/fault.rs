@@ -55,6 +55,10 @@ pub enum Fault {
     Jump(String, i64),
     /// The clock runs too fast by so many parts per million.
     Skew(String, i64),
+    /// The wall clock alone runs too fast by so many parts per million.
+    Drift(String, i64),
+    /// The wall clock shows the true time again, and both clocks run at the right rate.
+    CorrectClock(String),
     /// The object store behaves like this from now on.
     Bucket(tidemill_offload::Faults),
     /// Everything works again and every host runs, but the clients continue as during faults.

@@ -243,6 +243,8 @@ impl<'a> Faults<'a> {
             Fault::Flip(name, number) => self.with(name, |h| h.flip(*number)),
             Fault::Jump(name, ms) => self.with(name, |h| h.clock.jump(*ms)),
             Fault::Skew(name, ppm) => self.with(name, |h| h.clock.skew(*ppm)),
+            Fault::Drift(name, ppm) => self.with(name, |h| h.clock.drift(*ppm)),
+            Fault::CorrectClock(name) => self.with(name, |h| h.clock.correct()),
         }
     }
 

@@ -30,6 +30,8 @@ pub const PORT: u16 = 7450;
 pub const CLIENT: &str = "client";
 /// The name of a cluster's only mirror source.
 pub(crate) const SOURCE: &str = "peer";
+/// The usual [`Settings::time_settle_ms`].
+pub(crate) const TIME_SETTLE_MS: u64 = 5_000;
 /// Bytes of a simulated disk.
 const DISK_BYTES: u64 = 256 << 20;
 /// Bytes of a bookie's segment.
@@ -90,8 +92,12 @@ pub struct Settings {
     pub amqp: bool,
     /// Brokers follow the users and schemas, and AMQP needs a password. Bookies scan their ledgers as rarely as in production.
     pub idle: bool,
-    /// The hosts of another cluster's brokers. If there are any, brokers serve Kafka's protocol, run mirrors and use one bookie.
+    /// The hosts of another cluster's brokers. If there are any, brokers serve Kafka's protocol and run mirrors.
     pub source_brokers: &'static [&'static str],
+    /// How long brokers wait until a time may delete records, ms.
+    pub time_settle_ms: u64,
+    /// Ledgers have one replica, because there is only one bookie.
+    pub one_bookie: bool,
     /// The network of the overload scenario. With it, the roles have that scenario's settings.
     pub network: Option<Network>,
 }
@@ -317,8 +323,9 @@ impl Host {
                     ensemble_change_delay_restart_ms: 6_000,
                     roll_ms: u64::try_from(self.settings.roll.as_millis()).unwrap_or(u64::MAX),
                     idle_close_ms: 3_000,
-                    time_settle_ms: 5_000,
+                    time_settle_ms: self.settings.time_settle_ms,
                     internal_partitions: 1,
+                    max_copies: self.settings.one_bookie.then_some(1),
                     drain_deadline_ms: 3_000,
                     offload: self.bucket().map(|bucket| bucket.0.location().to_string()),
                     restore_from: self.settings.restore_from.clone(),
@@ -370,7 +377,6 @@ impl Host {
                 bootstrap_servers,
                 ..SourceConfig::default()
             }],
-            max_copies: Some(1),
             ..config
         }
     }

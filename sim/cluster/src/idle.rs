@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use crate::{
     clients::Stage,
     faults::{Faults, Requests},
-    hosts::{CLIENT, Host, PORT, Role, Settings},
+    hosts::{CLIENT, Host, PORT, Role, Settings, TIME_SETTLE_MS},
     lines::Lines,
     load::idle::{self, BOOKIE, BROKER, METAS, OPEN_BROKER, SOURCE_BOOKIE, SOURCE_BROKER, SOURCE_META},
     plan::Plan,
@@ -44,6 +44,8 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
             amqp: true,
             idle: true,
             source_brokers: &[SOURCE_BROKER],
+            time_settle_ms: TIME_SETTLE_MS,
+            one_bookie: true,
             network: None,
         };
         let metas = metas.iter().map(|name| (*name, Role::Meta));

@@ -4,6 +4,7 @@
 pub mod bucket;
 mod clients;
 pub mod clock;
+pub mod deletion;
 pub mod fault;
 mod faults;
 pub mod hosts;
@@ -12,6 +13,7 @@ pub mod lines;
 pub mod links;
 pub mod load;
 pub mod network;
+pub mod oracle;
 pub mod overload;
 pub mod plan;
 pub mod quorum_loss;

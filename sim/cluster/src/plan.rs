@@ -21,6 +21,8 @@ const MIXED_BASIC: [u64; 4] = [43, 395, 1_154, 1_297];
 pub struct Plan {
     /// The seed.
     pub seed: u64,
+    /// Members of the quorum.
+    pub quorum: usize,
     /// Bookies.
     pub bookies: usize,
     /// Brokers.
@@ -82,6 +84,7 @@ impl Plan {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut plan = Self {
             seed,
+            quorum: 3,
             bookies: rng.random_range(3..=5),
             brokers: rng.random_range(2..=3),
             partitions: rng.random_range(1..=4),
@@ -172,7 +175,7 @@ impl Plan {
     /// Names of the members of the quorum.
     #[must_use]
     pub fn metas(&self) -> Vec<String> {
-        (0..3).map(|i| format!("meta-{i}")).collect()
+        (0..self.quorum).map(|i| format!("meta-{i}")).collect()
     }
 
     /// Names of the bookies.

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use crate::{
     clients::Stage,
     faults::{Faults, Requests},
-    hosts::{CLIENT, Host, PORT, Role, Settings},
+    hosts::{CLIENT, Host, PORT, Role, Settings, TIME_SETTLE_MS},
     lines::Lines,
     load::round_trips::{self, BOOKIES, BROKERS, META, ROUND_TRIP},
     plan::Plan,
@@ -39,6 +39,8 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         amqp: true,
         idle: false,
         source_brokers: &[],
+        time_settle_ms: TIME_SETTLE_MS,
+        one_bookie: false,
         network: None,
     };
     let roles = std::iter::once((META, Role::Meta))

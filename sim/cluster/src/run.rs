@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     clients::{Clients, Stage},
     faults::{Done, Faults, Requests},
-    hosts::{CLIENT, Host, PORT, Role, Settings},
+    hosts::{CLIENT, Host, PORT, Role, Settings, TIME_SETTLE_MS},
     lines::Lines,
     load::restore::{self, Disaster},
     plan::Plan,
@@ -51,6 +51,8 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
         amqp: plan.routing || plan.restore,
         idle: false,
         source_brokers: &[],
+        time_settle_ms: TIME_SETTLE_MS,
+        one_bookie: false,
         network: None,
     };
     let mut hosts = BTreeMap::new();

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use crate::{
     clients::Stage,
     faults::{Faults, Requests},
-    hosts::{CLIENT, Host, PORT, Settings},
+    hosts::{CLIENT, Host, PORT, Settings, TIME_SETTLE_MS},
     lines::Lines,
     load::mirror::{self, EAST, WEST},
     plan::Plan,
@@ -41,6 +41,8 @@ pub fn run(seed: u64, has_kills: bool, trace: &Trace) -> Result<Outcome> {
             amqp: false,
             idle: false,
             source_brokers: other.brokers,
+            time_settle_ms: TIME_SETTLE_MS,
+            one_bookie: true,
             network: None,
         };
         for (name, role) in own.hosts() {

@@ -7,14 +7,10 @@ use anyhow::{Result, ensure};
 use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tidemill_client::{At, Client};
-use tidemill_history::View;
 use tokio_util::sync::CancellationToken;
 
 use super::{Topic, offsets};
 use crate::trace::Trace;
-
-/// Bytes of a record besides its value, about: of a batch that has one.
-const AROUND: u64 = 200;
 
 /// The highest offset below which somebody asked to delete. Clones share it.
 pub type Asked = Arc<Mutex<i64>>;
@@ -58,21 +54,5 @@ pub async fn delete(
             Err(e) => trace.line(format_args!("client: {} below {before}: {e}", topic.name)),
         }
     }
-    Ok(())
-}
-
-/// What the last read found is not less than what the topic keeps, unless somebody asked for it.
-///
-/// # Errors
-/// It is.
-pub fn enough(topic: &Topic, asked: i64, last: &View) -> Result<()> {
-    let there = last.seen.len() as u64 * (AROUND + 1_000);
-    ensure!(
-        last.start <= asked || there >= topic.kept_bytes / 2,
-        "{} begins at {}: about {there} bytes are left of {}, and deletion was asked for below {asked}",
-        topic.name,
-        last.start,
-        topic.kept_bytes
-    );
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 mod amqp;
 pub mod churn;
+pub(crate) mod deletion;
 pub mod group;
 pub(crate) mod idle;
 mod idle_queues;
@@ -13,9 +14,11 @@ mod produce;
 pub(crate) mod queues;
 mod read;
 pub mod record;
+pub(crate) mod removed;
 pub(crate) mod restore;
 pub(crate) mod rotation;
 pub(crate) mod round_trips;
+mod timing;
 pub mod topic;
 pub(crate) mod transactions;
 

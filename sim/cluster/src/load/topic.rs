@@ -4,7 +4,7 @@ use anyhow::Result;
 use tidemill_client::Client;
 use tidemill_types::ErrorCode;
 
-use crate::plan::Plan;
+use crate::{oracle::Setting, plan::Plan};
 
 /// A topic, and what may go from it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,16 +59,25 @@ impl Topic {
         Ok(())
     }
 
+    /// The settings by which its records may go.
+    pub(super) fn limits(&self) -> Vec<(Setting, u64)> {
+        let mut limits = Vec::new();
+        if self.keys > 0 {
+            limits.extend([(Setting::CompactionLag, 0), (Setting::TombstoneRetention, 2_000)]);
+        }
+        limits.extend((self.kept_bytes > 0).then_some((Setting::RetentionBytes, self.kept_bytes)));
+        limits
+    }
+
     fn config(&self) -> Vec<(String, String)> {
         let mut config = vec![("retention.ms", "-1".to_owned())];
         if self.keys > 0 {
             config.push(("cleanup.policy", "compact".to_owned()));
             config.push(("min.cleanable.dirty.ratio", "0.1".to_owned()));
-            config.push(("delete.retention.ms", "2000".to_owned()));
         }
-        if self.kept_bytes > 0 {
-            config.push(("retention.bytes", self.kept_bytes.to_string()));
-        }
+        // The lag is the default.
+        let limits = self.limits().into_iter().filter(|(setting, _)| *setting != Setting::CompactionLag);
+        config.extend(limits.map(|(setting, value)| (setting.key(), value.to_string())));
         config.into_iter().map(|(k, v)| (k.to_owned(), v)).collect()
     }
 }

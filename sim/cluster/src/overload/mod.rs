@@ -17,7 +17,7 @@ use self::{case::Case, clients::Clients, members::Members};
 use crate::{
     clients::Stage,
     faults::{Faults, Requests},
-    hosts::{CLIENT, Host, PORT, Settings},
+    hosts::{CLIENT, Host, PORT, Settings, TIME_SETTLE_MS},
     lines::Lines,
     network::Network,
     plan::Plan,
@@ -49,6 +49,8 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         amqp: false,
         idle: false,
         source_brokers: &[],
+        time_settle_ms: TIME_SETTLE_MS,
+        one_bookie: false,
         network: Some(network.clone()),
     };
     let (machines, mut hosts) = (Machines::default(), BTreeMap::new());

@@ -152,7 +152,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::load::mixed::{history::Operation, timing::Span};
+    use crate::{load::mixed::history::Operation, oracle::Span};
 
     /// A request of 100 ms at this second.
     fn at(second: u64) -> Span {

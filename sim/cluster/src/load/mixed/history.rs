@@ -2,10 +2,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::{
-    queue::{LEASE_MS, Queue},
-    timing::Span,
-};
+use super::queue::{LEASE_MS, Queue};
+use crate::oracle::{Request, Span, Timeline};
 
 /// Large enough for size retention to delete something.
 const BODY_BYTES: usize = 200;
@@ -181,7 +179,7 @@ impl History {
         self.messages.push(Message {
             topic,
             key,
-            sent: Span::open(),
+            sent: Span::since(crate::now()),
             outcome: Outcome::Unknown,
             position: None,
         });
@@ -215,12 +213,12 @@ impl History {
 
     /// Whether `setting` may have been enabled at some moment from `from` to `to`.
     pub(super) fn may_apply(&self, queue: Queue, setting: Setting, from: Duration, to: Duration) -> bool {
-        self.requests(queue, Change::Enable(setting)).any(|enable| {
-            let disables = |op: &&Operation| op.is_certain() && op.span.began >= enable.span.ended;
-            let disable = self.requests(queue, Change::Disable(setting)).find(disables);
-            let until = disable.map_or(Duration::MAX, |op| op.span.horizon()).max(enable.span.horizon());
-            enable.span.began <= to && from <= until
-        })
+        let requests = self.operations.iter().filter(|op| op.queue == queue).filter_map(|op| {
+            let value = op.change == Change::Enable(setting);
+            let request = Request { value, span: op.span, succeeded: op.succeeded };
+            (value || op.change == Change::Disable(setting)).then_some(request)
+        });
+        Timeline(requests.collect()).between(from, to).any(|(is_enabled, _)| is_enabled)
     }
 
     /// Whether `setting` was enabled during all of `span`.

@@ -16,7 +16,6 @@ pub(crate) mod rebuilt;
 mod routing;
 mod scratch;
 mod senders;
-mod timing;
 mod workers;
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
@@ -32,10 +31,10 @@ use tokio_util::sync::CancellationToken;
 use self::{
     history::{History, Outcome, Violation},
     queue::Queue,
-    timing::{Disturbances, Span},
 };
 pub(crate) use self::{progress::disk_faults, queue::create};
-use crate::{hosts::Host, plan::Plan, trace::Trace};
+use super::timing::Disturbances;
+use crate::{hosts::Host, oracle::Span, plan::Plan, trace::Trace};
 
 /// How long the group, and then the queues, get to catch up in a healed cluster. A request that a fault has stalled can take a minute.
 const PATIENCE: Duration = Duration::from_secs(90);

@@ -11,8 +11,8 @@ use super::{
     PATIENCE, PAUSE, Run, counts,
     history::{Action, Change, Delivery, Violation},
     queue::{EVENTS, Queue},
-    timing::Span,
 };
+use crate::oracle::Span;
 
 /// The state of the drained queues.
 pub(super) struct End {
@@ -103,7 +103,7 @@ fn record(
             response,
             received,
             action,
-            settled: Span::open(),
+            settled: Span::since(crate::now()),
             accepted: None,
         });
     }

@@ -5,35 +5,17 @@
 
 use std::{ops::Range, time::Duration};
 
-use crate::{fault::Fault, hosts::CLIENT, plan::Plan};
+use crate::{
+    fault::Fault,
+    hosts::CLIENT,
+    oracle::{SLACK, Span},
+    plan::Plan,
+};
 
 /// A request that takes longer may have had an attempt that timed out.
 const PROMPT: Duration = Duration::from_secs(4);
-/// An attempt that ran at the same time as the last one ends within this time after the response.
-const SLACK: Duration = Duration::from_secs(1);
 /// A fault disturbs requests for this long after its end: a broker drains, and delayed messages arrive.
 const AFTERMATH: Duration = Duration::from_secs(3);
-
-/// The time from a request to its response.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Span {
-    pub(super) began: Duration,
-    pub(super) ended: Duration,
-    /// No attempt of the request is still under way.
-    pub(super) is_final: bool,
-}
-
-impl Span {
-    /// The span of a request that has just been made.
-    pub(super) fn open() -> Self {
-        Self { began: crate::now(), ended: Duration::MAX, is_final: false }
-    }
-
-    /// The last moment at which the request may take effect.
-    pub(super) fn horizon(&self) -> Duration {
-        if self.is_final { self.ended + SLACK } else { Duration::MAX }
-    }
-}
 
 /// What the faults of a plan do to requests and clocks.
 pub(super) struct Disturbances {
@@ -77,8 +59,9 @@ impl Disturbances {
             };
             periods.push(loaded + *at..loaded + end + AFTERMATH);
         }
-        let moves_clock =
-            |fault: &Fault| matches!(fault, Fault::Jump(..) | Fault::Skew(..) | Fault::Pause(_));
+        let moves_clock = |fault: &Fault| {
+            matches!(fault, Fault::Jump(..) | Fault::Drift(..) | Fault::Skew(..) | Fault::Pause(_))
+        };
         let wakes_broker = |fault: &Fault| matches!(fault, Fault::Wake(host, _) if brokers.contains(host));
         Self {
             periods,
