@@ -47,6 +47,8 @@ pub(crate) struct Client {
     managed: OnceLock<Weak<dyn ManagedConnection>>,
     users: Mutex<BTreeSet<String>>,
     receives: Mutex<BTreeMap<Worker, Receives>>,
+    /// The last group for which it has committed offsets without being a member.
+    committed_for: Mutex<Option<GroupName>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,6 +96,7 @@ impl Clients {
             managed: OnceLock::new(),
             users: Mutex::default(),
             receives: Mutex::default(),
+            committed_for: Mutex::default(),
         });
         self.open.lock().insert(client.id, client.clone());
         client
@@ -206,6 +209,18 @@ pub(crate) struct Receiving {
 }
 
 impl RequestContext {
+    /// Whether the caller's connection has committed for `group` before, and for no other group since.
+    pub(crate) fn has_committed_for(&self, group: &GroupName) -> bool {
+        self.client.as_ref().is_some_and(|client| client.committed_for.lock().as_ref() == Some(group))
+    }
+
+    /// Notes that the caller has committed offsets for `group` without being a member.
+    pub(crate) fn note_commit(&self, group: GroupName) {
+        if let Some(client) = &self.client {
+            *client.committed_for.lock() = Some(group);
+        }
+    }
+
     /// For one request for messages. The caller stays listed between its requests, until it disconnects.
     pub(crate) fn polls_queue(&self, queue: &GroupName, queue_id: u64) -> Receiving {
         self.receiving(queue, queue_id, true)

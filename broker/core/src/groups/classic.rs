@@ -198,13 +198,56 @@ impl Groups {
         Box::pin(async move {
             let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
             self.metadata.authorize_partitions(ctx, offsets.iter().map(|(id, _)| *id))?;
-            let request = Commit { group: who.group.clone(), member: None, number: 0, offsets };
+            let group = who.group.clone();
+            let change = match generation {
+                Some(_) => None,
+                None => self.describe_commit(ctx, &group, &offsets).await?,
+            };
+            let (is_logged, audit) = (change.is_some(), ctx.audit_each([change]));
+            let request = Commit { group: group.clone(), member: None, number: 0, offsets };
             let commit = move |c: &mut Coordinator, request: Commit, now| match generation {
                 Some(generation) => c.classic_commit(who, generation, request.offsets, now),
                 None => c.commit(request, now),
             };
-            coordinator.grow(ctx, ctx.deadline, request, commit).await
+            let result = coordinator.grow(ctx, ctx.deadline, request, commit).await;
+            if is_logged && matches!(result, Ok(Ok(_))) {
+                ctx.note_commit(group);
+            }
+            audit.finish_each(result, |result, _, _| match result {
+                Ok(each) => Outcome::changed_if(each.iter().any(Result::is_ok)),
+                Err(error) => Outcome::Failed(error.code(), error.to_string()),
+            })
         })
+    }
+
+    /// The audit line of a commit without membership, if it looks like a reset. Tools reset a group with the same request that a
+    /// consumer with its own assignment sends all the time, but that one keeps its connection and only moves forward.
+    async fn describe_commit(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+        offsets: &[(PartitionId, Committed)],
+    ) -> Result<Option<Change>, RequestError> {
+        let new: Vec<_> =
+            offsets.iter().map(|(id, new)| (*id, Some(new.offset).filter(|offset| *offset >= 0))).collect();
+        let read = move |c: &Coordinator, name: &GroupName| {
+            let group = c.group(name);
+            let old = |id: &PartitionId| Some(group?.offsets.get(id)?.offset);
+            let moves = new.into_iter().map(|(id, new)| (id, old(&id), new));
+            (
+                group.is_none_or(|group| group.members.is_empty()),
+                moves.filter(|(_, old, new)| old != new).collect::<Vec<_>>(),
+            )
+        };
+        let (is_empty, moves) = self.query_group(ctx, group, read).await?;
+        let is_progress = ctx.has_committed_for(group) && moves.iter().all(|(_, old, new)| old < new);
+        if moves.is_empty() || is_progress {
+            return Ok(None);
+        }
+        let change = Change::group("set offsets", group).expected(is_empty);
+        let with_move =
+            |change: Change, (id, old, new)| change.with_move(&self.metadata.partition_label(id), old, new);
+        Ok(Some(moves.into_iter().fold(change, with_move)))
     }
 
     /// The first stored offset of each partition, for a commit that moves a group there.
