@@ -170,6 +170,11 @@ spec:
                 - Retain
                 - Delete
                 type: string
+              deletionProtection:
+                description: |-
+                  If true, the queue and its topics refuse their deletion, a purge and every change that removes messages sooner, through any
+                  protocol. Deleting this object then keeps the queue. For the modes Queue and FifoQueue only.
+                type: boolean
               delivery:
                 description: Lease and dead-letter settings, for the modes Queue and FifoQueue only.
                 properties:
@@ -491,6 +496,10 @@ spec:
               rule: self.mode != 'Stream' || !has(self.filter)
             - message: "bindings requires mode Queue or FifoQueue: bind the group's Topic instead"
               rule: self.mode != 'Stream' || !has(self.bindings)
+            - message: deletionProtection requires mode Queue or FifoQueue
+              rule: >-
+                self.mode != 'Stream' || !has(self.deletionProtection) ||
+                !self.deletionProtection
             - fieldPath: .assignment
               message: assignment requires mode Stream
               optionalOldSelf: true

@@ -149,16 +149,14 @@ spec:
                 maxProperties: 64
                 type: object
                 x-kubernetes-validations:
-                - message: "unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, fetch.merge.batches, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms"
-                  messageExpression: "'%s: unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, fetch.merge.batches, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms'.format([self.filter(k, !(k in ['dedup.window.ms','delete.on.ack','delete.retention.ms','fetch.merge.batches','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','cleanup.policy','copies','ackQuorum','retention.ms','retention.bytes','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.')))[0]])"
+                - message: "unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, deletion.protection, fetch.merge.batches, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms"
+                  messageExpression: "'%s: unknown key: the keys are dedup.window.ms, delete.on.ack, delete.retention.ms, deletion.protection, fetch.merge.batches, local.retention.bytes, local.retention.ms, max.compaction.lag.ms, message.timestamp.type, min.cleanable.dirty.ratio, min.compaction.lag.ms, offload.enabled, offload.max.wait.ms, placement.bookie.pools, placement.owner.brokers, placement.owner.partitions, placement.owner.zones, read.only, retention.overflow, roll.bytes, roll.ms'.format([self.filter(k, !(k in ['dedup.window.ms','delete.on.ack','delete.retention.ms','deletion.protection','fetch.merge.batches','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','copies','ackQuorum','retention.ms','retention.bytes','cleanup.policy','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.')))[0]])"
                   rule: >-
                     self.all(k, k in
-                    ['dedup.window.ms','delete.on.ack','delete.retention.ms','fetch.merge.batches','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','cleanup.policy','copies','ackQuorum','retention.ms','retention.bytes','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.'))
+                    ['dedup.window.ms','delete.on.ack','delete.retention.ms','deletion.protection','fetch.merge.batches','local.retention.bytes','local.retention.ms','max.compaction.lag.ms','message.timestamp.type','min.cleanable.dirty.ratio','min.compaction.lag.ms','offload.enabled','offload.max.wait.ms','placement.bookie.pools','placement.owner.brokers','placement.owner.partitions','placement.owner.zones','read.only','retention.overflow','roll.bytes','roll.ms','mirror.state','mirror.source.topic.id','mirror.promoted.digest','copies','ackQuorum','retention.ms','retention.bytes','cleanup.policy','max.message.bytes'] || k.startsWith('annotation.') || k.startsWith('schema.'))
                 - message: set spec.schema instead
                   messageExpression: "'%s: set spec.schema instead'.format([self.filter(k, !(!k.startsWith('schema.')))[0]])"
                   rule: self.all(k, !k.startsWith('schema.'))
-                - message: "cleanup.policy: set spec.cleanupPolicy instead"
-                  rule: "!('cleanup.policy' in self)"
                 - message: "copies: set spec.replication.copies instead"
                   rule: "!('copies' in self)"
                 - message: "ackQuorum: set spec.replication.ackQuorum instead"
@@ -167,27 +165,31 @@ spec:
                   rule: "!('retention.ms' in self)"
                 - message: "retention.bytes: set spec.retention.bytes instead"
                   rule: "!('retention.bytes' in self)"
+                - message: "cleanup.policy: set spec.cleanupPolicy instead"
+                  rule: "!('cleanup.policy' in self)"
                 - message: "max.message.bytes: set spec.maxMessageBytes instead"
                   rule: "!('max.message.bytes' in self)"
                 - message: a key that takes a whole number must have one within its range
-                  messageExpression: "[{'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'delete.retention.ms':[0,3162240000000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807],'dedup.window.ms':[1000,86400000],'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807]}].map(t, self.map(k, k in t && !(self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1])), '%s must be a whole number from %d to %d'.format([k, t[k][0], t[k][1]]))[0])[0]"
-                  rule: "[{'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'delete.retention.ms':[0,3162240000000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807],'dedup.window.ms':[1000,86400000],'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807]}].all(t, self.all(k, !(k in t) || (self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1]))))"
-                - message: read.only must be true or false
-                  rule: "!('read.only' in self) || self['read.only'].matches('^(true|false)?$')"
-                - message: offload.enabled must be true or false
-                  rule: "!('offload.enabled' in self) || self['offload.enabled'].matches('^(true|false)?$')"
-                - message: delete.on.ack must be true or false
-                  rule: "!('delete.on.ack' in self) || self['delete.on.ack'].matches('^(true|false)?$')"
-                - message: fetch.merge.batches must be true or false
-                  rule: "!('fetch.merge.batches' in self) || self['fetch.merge.batches'].matches('^(true|false)?$')"
+                  messageExpression: "[{'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807],'delete.retention.ms':[0,3162240000000],'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'dedup.window.ms':[1000,86400000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807]}].map(t, self.map(k, k in t && !(self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1])), '%s must be a whole number from %d to %d'.format([k, t[k][0], t[k][1]]))[0])[0]"
+                  rule: "[{'min.compaction.lag.ms':[0,9223372036854775807],'max.compaction.lag.ms':[1,9223372036854775807],'delete.retention.ms':[0,3162240000000],'roll.bytes':[1048576,68719476736],'roll.ms':[1000,3162240000000],'dedup.window.ms':[1000,86400000],'offload.max.wait.ms':[1000,9223372036854775807],'local.retention.ms':[-1,9223372036854775807],'local.retention.bytes':[-1,9223372036854775807]}].all(t, self.all(k, !(k in t) || (self[k] == '' || self[k].matches('^[-+]?[0-9]{1,19}$') && double(self[k]) >= double(t[k][0]) && double(self[k]) <= double(t[k][1]))))"
                 - message: retention.overflow must be drop-oldest or reject
                   rule: "!('retention.overflow' in self) || self['retention.overflow'].matches('^(drop-oldest|reject)?$')"
-                - message: message.timestamp.type must be CreateTime or LogAppendTime
-                  rule: "!('message.timestamp.type' in self) || self['message.timestamp.type'].matches('^(CreateTime|LogAppendTime)?$')"
                 - message: >-
                     min.cleanable.dirty.ratio must be a number from 0 to 1 with at most three
                     decimals
                   rule: "!('min.cleanable.dirty.ratio' in self) || self['min.cleanable.dirty.ratio'].matches('^(0+[.]?|0*[.][0-9]{1,3}|0*1([.]0{0,3})?)?$')"
+                - message: message.timestamp.type must be CreateTime or LogAppendTime
+                  rule: "!('message.timestamp.type' in self) || self['message.timestamp.type'].matches('^(CreateTime|LogAppendTime)?$')"
+                - message: fetch.merge.batches must be true or false
+                  rule: "!('fetch.merge.batches' in self) || self['fetch.merge.batches'].matches('^(true|false)?$')"
+                - message: read.only must be true or false
+                  rule: "!('read.only' in self) || self['read.only'].matches('^(true|false)?$')"
+                - message: deletion.protection must be true or false
+                  rule: "!('deletion.protection' in self) || self['deletion.protection'].matches('^(true|false)?$')"
+                - message: delete.on.ack must be true or false
+                  rule: "!('delete.on.ack' in self) || self['delete.on.ack'].matches('^(true|false)?$')"
+                - message: offload.enabled must be true or false
+                  rule: "!('offload.enabled' in self) || self['offload.enabled'].matches('^(true|false)?$')"
                 - message: placement.bookie.pools must be a comma-separated list of names
                   rule: "!('placement.bookie.pools' in self) || self['placement.bookie.pools'].matches('^([A-Za-z0-9._-]+(,[A-Za-z0-9._-]+)*)?$')"
                 - message: placement.owner.zones must be a comma-separated list of names
@@ -223,6 +225,11 @@ spec:
                 - Retain
                 - DeleteIfEmpty
                 type: string
+              deletionProtection:
+                description: |-
+                  If true, the topic refuses its deletion, a truncation, a mirror's resync and every change that deletes records sooner, through
+                  any protocol. Deleting this object then keeps the topic. Defaults to the Cluster's `topicDefaults`, or else to false.
+                type: boolean
               maxMessageBytes:
                 description: Maximum size of a record batch, such as 1Mi.
                 maxLength: 24
@@ -504,21 +511,25 @@ spec:
                 has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) ||
                 self.topicName == oldSelf.topicName)
             - fieldPath: .config
-              message: "read.only and spec.readOnly are both set: remove one of them"
-              optionalOldSelf: true
-              rule: "(!(has(self.config) && 'read.only' in self.config && has(self.readOnly))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.readOnly) ? has(oldSelf.value().readOnly) && self.readOnly == oldSelf.value().readOnly : !has(oldSelf.value().readOnly))"
-            - fieldPath: .config
               message: "retention.overflow and spec.retentionOverflow are both set: remove one of them"
               optionalOldSelf: true
               rule: "(!(has(self.config) && 'retention.overflow' in self.config && has(self.retentionOverflow) && self.retentionOverflow == 'Reject')) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.retentionOverflow) ? has(oldSelf.value().retentionOverflow) && self.retentionOverflow == oldSelf.value().retentionOverflow : !has(oldSelf.value().retentionOverflow))"
             - fieldPath: .config
-              message: "dedup.window.ms and spec.dedupWindow are both set: remove one of them"
+              message: "read.only and spec.readOnly are both set: remove one of them"
               optionalOldSelf: true
-              rule: "(!(has(self.config) && 'dedup.window.ms' in self.config && has(self.dedupWindow))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.dedupWindow) ? has(oldSelf.value().dedupWindow) && self.dedupWindow == oldSelf.value().dedupWindow : !has(oldSelf.value().dedupWindow))"
+              rule: "(!(has(self.config) && 'read.only' in self.config && has(self.readOnly))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.readOnly) ? has(oldSelf.value().readOnly) && self.readOnly == oldSelf.value().readOnly : !has(oldSelf.value().readOnly))"
+            - fieldPath: .config
+              message: "deletion.protection and spec.deletionProtection are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'deletion.protection' in self.config && has(self.deletionProtection))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.deletionProtection) ? has(oldSelf.value().deletionProtection) && self.deletionProtection == oldSelf.value().deletionProtection : !has(oldSelf.value().deletionProtection))"
             - fieldPath: .config
               message: "delete.on.ack and spec.deleteOnAck are both set: remove one of them"
               optionalOldSelf: true
               rule: "(!(has(self.config) && 'delete.on.ack' in self.config && has(self.deleteOnAck))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.deleteOnAck) ? has(oldSelf.value().deleteOnAck) && self.deleteOnAck == oldSelf.value().deleteOnAck : !has(oldSelf.value().deleteOnAck))"
+            - fieldPath: .config
+              message: "dedup.window.ms and spec.dedupWindow are both set: remove one of them"
+              optionalOldSelf: true
+              rule: "(!(has(self.config) && 'dedup.window.ms' in self.config && has(self.dedupWindow))) || oldSelf.hasValue() && (has(self.config) ? has(oldSelf.value().config) && self.config == oldSelf.value().config : !has(oldSelf.value().config)) && (has(self.dedupWindow) ? has(oldSelf.value().dedupWindow) && self.dedupWindow == oldSelf.value().dedupWindow : !has(oldSelf.value().dedupWindow))"
             - fieldPath: .config
               message: "offload.enabled and spec.offload.enabled are both set: remove one of them"
               optionalOldSelf: true

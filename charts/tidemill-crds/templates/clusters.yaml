@@ -1983,6 +1983,11 @@ spec:
                     maximum: 7
                     minimum: 1
                     type: integer
+                  deletionProtection:
+                    description: >-
+                      If true, each Topic has deletion protection unless it sets `deletionProtection`
+                      to false.
+                    type: boolean
                   retentionBytes:
                     description: Maximum size of each partition, such as 10Gi.
                     maxLength: 24
