@@ -86,7 +86,7 @@ impl Collector for Gauges {
             "How far a member's clock is ahead of the cluster's time, negative if it is behind (leader only)";
         let mut family = out.encode_descriptor("clock_offset_seconds", help, None, MetricType::Gauge)?;
         for offset in node.duties.time.offsets(&node) {
-            let labels = [("member_role", offset.role), ("member", &offset.name)];
+            let labels = [("peer_role", offset.role), ("peer", &offset.name)];
             ConstGauge::new(offset.ahead_ms / 1_000).encode(family.encode_family(&labels)?)?;
         }
         Ok(())

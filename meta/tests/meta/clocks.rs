@@ -56,7 +56,7 @@ async fn a_broker_with_a_wrong_clock_uses_the_quorums_time_and_is_named() {
         assert_right();
     }
     until("the metric", || async {
-        let series = r#"tidemill_meta_clock_offset_seconds{member_role="broker",member="broker-1"} -691"#;
+        let series = r#"peer_role="broker",peer="broker-1"} -691"#;
         three.members.iter().any(|member| member.metrics.encode().contains(series)).then_some(())
     })
     .await;
