@@ -268,6 +268,12 @@ fn claim(object: GroupObject<'_>, wish: &GroupWish, group: &GroupSeen) -> (Group
         );
         return (GroupPlan::new(Outcome::Rejected, "Conflict", why), false);
     }
+    let is_adopted = holder.is_none() || other.is_some();
+    let is_protected = group.config.as_ref().is_some_and(GroupWish::is_protected);
+    if is_adopted && is_protected && object.group.spec.deletion_protection.is_none() {
+        let why = super::refusal::unstated_protection("queue", name);
+        return (GroupPlan::new(Outcome::Rejected, "DeletionProtected", why), false);
+    }
     let own = Claim { uid: object.uid.to_owned(), owner: object.owner.to_owned() };
     if holder == Some(&own) && group.config.as_ref() == Some(wish) {
         let why = format!("group {name} matches the spec");

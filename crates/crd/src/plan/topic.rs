@@ -298,6 +298,12 @@ fn of_existing(
                 return TopicPlan::rejected("Exists", why);
             }
             None if shrinks => return shrink(wish, topic),
+            None if has_protection(topic) && object.topic.spec.protection(object.defaults).is_none() => {
+                return TopicPlan::rejected(
+                    "DeletionProtected",
+                    super::refusal::unstated_protection("topic", name),
+                );
+            }
             None => {
                 let mut plan = apply(object, wish, "Adopting", format!("topic {name} is being adopted"));
                 plan.differences = differences;
@@ -316,6 +322,10 @@ fn of_existing(
     };
     plan.differences = differences;
     plan
+}
+
+fn has_protection(topic: &TopicSeen) -> bool {
+    topic.config.get(TOPIC_KEY).is_some_and(|value| value == "true")
 }
 
 fn shrink(wish: &TopicWish, topic: &TopicSeen) -> TopicPlan {
@@ -360,7 +370,6 @@ fn delete(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
     let spec = &object.topic.spec;
     let done = |why: &str| TopicPlan::new(Verdict::new(Outcome::Done, "Deleted", why));
     // A protected topic is kept, so that the object and its namespace can go. One side may be ahead of the other.
-    let has_protection = |topic: &TopicSeen| topic.config.get(TOPIC_KEY).is_some_and(|value| value == "true");
     let is_protected = spec.is_protected(object.defaults) || seen.topic.as_ref().is_some_and(has_protection);
     let policy = if is_protected { DeletionPolicy::Retain } else { spec.deletion_policy };
     match &seen.gate {

@@ -276,8 +276,13 @@ impl TopicSpec {
     /// Whether it asks for deletion protection, itself or through the `defaults` of its Cluster.
     #[must_use]
     pub fn is_protected(&self, defaults: Option<&crate::cluster::TopicDefaults>) -> bool {
+        self.protection(defaults) == Some(true)
+    }
+
+    /// `None` if neither it nor its Cluster mentions deletion protection.
+    pub(crate) fn protection(&self, defaults: Option<&crate::cluster::TopicDefaults>) -> Option<bool> {
         let in_config = self.config.get(tidemill_types::protection::TOPIC_KEY).map(|value| value == "true");
-        self.deletion_protection.or(in_config).or_else(|| defaults?.deletion_protection) == Some(true)
+        self.deletion_protection.or(in_config).or_else(|| defaults?.deletion_protection)
     }
 }
 

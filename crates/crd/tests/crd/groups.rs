@@ -440,6 +440,21 @@ proptest! {
 }
 
 #[test]
+fn adopting_a_protected_queue_needs_a_word_on_the_protection() {
+    let mut queue = group("billing", json!({"mode": "Queue", "deletionProtection": true}));
+    let actions = plan_group(object(&queue, "1"), &observed(None)).actions;
+    let [GroupAction::Declare { wish, .. }] = &actions[..] else { panic!("{actions:?}") };
+    let seen = observed(Some(GroupSeen { config: Some(wish.clone()), ..GroupSeen::default() }));
+    for (field, reason) in
+        [(None, "DeletionProtected"), (Some(true), "Configuring"), (Some(false), "Configuring")]
+    {
+        queue.spec.deletion_protection = field;
+        let plan = plan_group(object(&queue, "1"), &seen);
+        assert_eq!((plan.verdict.reason.as_str(), plan.actions.is_empty()), (reason, field.is_none()));
+    }
+}
+
+#[test]
 fn deleting_the_object_of_a_protected_queue_keeps_the_queue() {
     let queue = |is_protected: bool| {
         group(

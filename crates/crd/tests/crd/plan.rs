@@ -322,6 +322,24 @@ fn deleting_the_object_of_a_protected_topic_keeps_the_topic_and_waits_for_nothin
 }
 
 #[test]
+fn adopting_a_protected_topic_needs_a_word_on_the_protection() {
+    let mut w = World::new();
+    let mut t = topic("t", 1);
+    w.carry_out(&plan_topic(object(&t, "1", "Topic a/t", false), &w.observe("t")));
+    let mut seen = w.observe("t");
+    let stored = seen.topic.as_mut().unwrap();
+    stored.config.insert("deletion.protection".to_owned(), "true".to_owned());
+    stored.claim = None;
+    t.spec.adoption = Adoption::Take;
+    for (field, reason) in [(None, "DeletionProtected"), (Some(true), "Adopting"), (Some(false), "Adopting")]
+    {
+        t.spec.deletion_protection = field;
+        let plan = plan_topic(object(&t, "2", "Topic b/t", false), &seen);
+        assert_eq!((plan.verdict.reason.as_str(), plan.actions.is_empty()), (reason, field.is_none()));
+    }
+}
+
+#[test]
 fn a_tombstone_comes_back_to_its_owner() {
     let mut w = World::new();
     let t = topic("t", 2);
