@@ -8,7 +8,7 @@ use std::{
 use tidemill_runtime::audit;
 use tidemill_types::{Claim, Settings};
 
-use super::text::{cleaned, value, word};
+use super::text::{cleaned, label, value, word};
 
 /// The settings of a resource by name, for comparing two of its states.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl Change {
     /// Adds `key: old -> new`. The key is the name of something, such as a partition.
     pub(crate) fn with_move(self, key: &str, old: Option<i64>, new: Option<i64>) -> Self {
         let shown = |number: Option<i64>| number.map_or_else(|| NONE.to_owned(), |number| number.to_string());
-        Self(self.0.with(&word(key), format_args!("{} -> {}", shown(old), shown(new))))
+        Self(self.0.with(&label(key), format_args!("{} -> {}", shown(old), shown(new))))
     }
 
     /// Adds `key: old -> new` for each field that differs. Without `old`, it lists the fields of `new`.
@@ -89,11 +89,7 @@ impl Change {
         for key in keys {
             let shown =
                 |fields: &Fields| fields.0.get(key).map_or_else(|| NONE.to_owned(), |text| value(key, text));
-            let key_text = if key.chars().all(|c| c.is_ascii_alphabetic() || c == ' ') {
-                cleaned(key)
-            } else {
-                word(key)
-            };
+            let key_text = label(key);
             self.0 = match old {
                 None => self.0.with(&key_text, shown(new)),
                 Some(old) if old.0.get(key) == new.0.get(key) => self.0,

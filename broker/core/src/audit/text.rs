@@ -33,6 +33,11 @@ pub(super) fn cleaned(text: &str) -> String {
     text
 }
 
+/// The key of a detail. Plain words need no quotes.
+pub(super) fn label(key: &str) -> String {
+    if key.chars().all(|c| c.is_ascii_alphabetic() || c == ' ') { cleaned(key) } else { word(key) }
+}
+
 /// A key or a value, in quotes if it could be mistaken for the punctuation between details.
 pub(super) fn word(text: &str) -> String {
     let text = cleaned(text);
