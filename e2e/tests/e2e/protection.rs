@@ -113,7 +113,7 @@ fn protected_topics_and_queues_survive_every_protocol() -> Result<()> {
         for line in [
             "delete # --yes",
             "delete # --purge-after 1h --yes",
-            "truncate # --before 2 --yes",
+            "truncate # --partition 0 --before 2 --yes",
             "alter # --retention 7d",
             "alter # --config retention.ms=",
             "alter # --retention-bytes 1MiB",
@@ -140,7 +140,7 @@ fn protected_topics_and_queues_survive_every_protocol() -> Result<()> {
     assert_eq!(set.counts("reader")?, "accepted=3 available=3");
 
     set.run("topic alter orders --deletion-protection=false --retention 7d")?;
-    set.run("topic truncate orders --before 2 --yes")?;
+    set.run("topic truncate orders --partition 0 --before 2 --yes")?;
     assert_eq!(set.run("consume orders --until-end -o %o")?, "2\n");
     set.run("topic delete orders --yes")?;
     set.run("queue alter jobs --deletion-protection=false --ttl 1h")?;

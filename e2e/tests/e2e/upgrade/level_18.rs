@@ -19,7 +19,7 @@ fn data_of_feature_level_18_opens_whole() -> Result<()> {
     for set in FIXTURE.sets(&secure) {
         for line in [
             "topic delete @kept --yes",
-            "topic truncate @declared --before 1 --yes",
+            "topic truncate @declared --partition 0 --before 1 --yes",
             "queue purge @jobs --yes",
             "topic delete @jobs --yes",
         ] {
@@ -37,7 +37,7 @@ fn data_of_feature_level_18_opens_whole() -> Result<()> {
 fn record(set: &Set<'_>) -> Result<()> {
     set.create_topic("@kept")?;
     set.write("produce @kept", 3)?;
-    set.run("topic truncate @kept --before 2 --yes")?;
+    set.run("topic truncate @kept --partition 0 --before 2 --yes")?;
     set.run("topic alter @kept --deletion-protection")?;
     set.create("@jobs", " --deletion-protection")?;
     set.write("queue send @jobs", 3)?;
