@@ -189,14 +189,12 @@ fn a_change_whose_client_gives_up_is_still_logged() -> Result<()> {
     );
 
     cluster.freeze("meta-0")?;
-    let created = tidemill(&[&server, "--timeout=2s", "exchange", "create", "events"], b"", LIMIT);
+    let created = tidemill(&[&server, "--timeout=2s", "topic", "create", "events"], b"", LIMIT);
     cluster.thaw("meta-0")?;
     ensure!(created?.code != Some(0));
     let end = std::time::Instant::now() + LIMIT;
     let is_logged = |message| {
-        Ok::<_, anyhow::Error>(
-            lines(&file, message)?.iter().any(|line| line["resource"] == "exchange:events"),
-        )
+        Ok::<_, anyhow::Error>(lines(&file, message)?.iter().any(|line| line["resource"] == "topic:events"))
     };
     assert!(is_logged("change requested")?);
     while !is_logged("change outcome unknown")? && !is_logged("changed")? {
