@@ -137,7 +137,9 @@ fn ends_in_order(processes: bool) -> Result<()> {
         read.lines().filter_map(|l| l.split_once(' ')).map(|(_, v)| format!("{v}\n")).collect();
     ensure!(sorted(&reading.printed(&cluster, "out")?)? == sorted(&values)?, "the reader saw other records");
 
-    let warnings = cluster.warnings().split_off(before);
+    let mut warnings = cluster.warnings().split_off(before);
+    // These depend on the machine that runs the test.
+    warnings.retain(|line| !line.contains("use ext4 or XFS"));
     ensure!(warnings.len() < PARTITIONS as usize, "{warnings:#?}");
     cluster.stop()
 }
