@@ -63,7 +63,10 @@ fn without_dead_letters(had_target: bool, new: &Options) -> Option<String> {
 }
 
 pub(super) fn dead_letter_topic(old: &Options, new: &Options) -> Option<String> {
-    without_dead_letters(old.dead_letter_topic.is_some(), new)
+    // A topic keeps every dead letter. An exchange drops those that it does not route, and need not even exist.
+    let is_replaced = old.dead_letter_topic.is_some() && new.dead_letter_topic.is_none();
+    without_dead_letters(is_replaced, new)
+        .or_else(|| is_replaced.then(|| "drops the dead letters that the exchange does not route".to_owned()))
 }
 
 pub(super) fn dead_letter_exchange(old: &Options, new: &Options) -> Option<String> {
@@ -167,7 +170,7 @@ mod tests {
         ("dead.letter.topic=d", "max.deliveries=1", ""),
         ("", "dead.letter.topic=d", ""),
         ("dead.letter.topic=d", "dead.letter.topic=", "dead.letter.topic"),
-        ("dead.letter.topic=d", "dead.letter.topic= dead.letter.exchange=x", ""),
+        ("dead.letter.topic=d", "dead.letter.topic= dead.letter.exchange=x", "dead.letter.topic"),
         ("dead.letter.exchange=x", "dead.letter.exchange=", "dead.letter.exchange"),
         ("dead.letter.exchange=x", "dead.letter.exchange= dead.letter.topic=d", "dead.letter.expired"),
         ("dead.letter.topic=d dead.letter.expired=true", "dead.letter.expired=", "dead.letter.expired"),
@@ -226,7 +229,7 @@ mod tests {
             ("message-ttl=5", "ttl.ms=100", "ttl.ms=50", ""),
             ("max-length=5", "overflow=reject-publish", "overflow=", "overflow"),
             ("overflow=reject-publish", "", "max.length=5", ""),
-            ("dead-letter-exchange=x", "dead.letter.topic=d", "dead.letter.topic=", ""),
+            ("dead-letter-exchange=x", "dead.letter.topic=d", "dead.letter.topic=", "dead.letter.topic"),
             ("dead-letter-exchange=x", "", "topics=q,t", "dead.letter.exchange"),
         ] {
             assert_eq!(reported(policy, stored, given), keys, "{policy}: {stored} -> {given}");

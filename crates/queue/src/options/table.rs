@@ -142,7 +142,7 @@ pub static TABLE: &[Row] = &[
         )
         .flag(Flag::new("dead-letter").alias("dead-letter-topic").value_name("TOPIC"))
         .field("delivery.deadLetterTopic"),
-        deletes: If { change: "removing it without setting an exchange", reason: deletions::dead_letter_topic },
+        deletes: If { change: "removing it, also in favour of an exchange", reason: deletions::dead_letter_topic },
         store: |options, given| given.topic(given.value).map(|topic| options.dead_letter_topic = Some(topic)),
     },
     Row {
