@@ -12,6 +12,8 @@ use crate::{
 const MAX_EXPIRED: usize = 10 * MAX_ITEMS;
 /// A message with a time to live of 0 is offered to consumers if the queue reads it within this time.
 const INSTANT_MS: i64 = 5_000;
+/// An append time that is further ahead than this is not explained by the difference between two brokers' clocks.
+const MAX_AHEAD_MS: i64 = 5_000;
 
 impl PartitionQueue {
     /// Takes in the messages of one batch, in ascending order, and continues at `to`. Those before the cursor are ignored.
@@ -32,6 +34,8 @@ impl PartitionQueue {
         if to <= self.header.cursor {
             return;
         }
+        // Append times never go back, so they stay ahead after a wrong jump of the time. The message exists now, so its time starts now.
+        let time_ms = if time_ms.saturating_sub(now.wall_ms) > MAX_AHEAD_MS { now.wall_ms } else { time_ms };
         // `advance` expires messages by the time to live of the oldest. While that is longer, later ones need their own timers.
         let queue_ttl_ms = options.ttl_at(time_ms);
         let oldest_ttl_ms =

@@ -83,3 +83,15 @@ fn a_message_that_is_first_read_after_a_jump_keeps_its_delay() {
     w.pass(1);
     assert_eq!(received(&mut w), [0]);
 }
+
+#[test]
+fn an_append_time_that_a_wrong_jump_has_left_ahead_counts_as_now() {
+    let mut w = World::new(false, &[]);
+    let append_ms = w.now.wall_ms + HOUR_MS.cast_signed();
+    let messages = [with_delay(2_000), Message { offset: 1, ..with_ttl(50) }];
+    w.run(|queue, options, now| queue.index(&messages, append_ms, 2, options, now));
+    w.pass(1_999);
+    assert_eq!(received(&mut w), [0; 0]);
+    w.pass(1);
+    assert_eq!(received(&mut w), [0]);
+}
