@@ -95,7 +95,8 @@ impl Builder<'_> {
                 self.add(from, Fault::Drift(host.clone(), ppm));
                 "drifts"
             }
-            3 | 4 if turn.start.is_zero() => {
+            // The only member of a new quorum sets the time before it has heard any other clock.
+            3 | 4 if turn.start.is_zero() && self.plan.metas() != [host.as_str()] => {
                 self.schedule.wrong_at_first = Some((host.clone(), sign * self.jump_ms()));
                 "is wrong from the first start"
             }

@@ -137,6 +137,11 @@ pub(crate) async fn run(
                 None => bail!("a delay, or one of {REQUIRED:?}, never took effect: {totals:?}"),
             }
         }
+        if unlisted.is_none() {
+            for subject in &subjects {
+                subject.extend(&run).await?;
+            }
+        }
         sleep(LIST_PAUSE).await;
     }
 }

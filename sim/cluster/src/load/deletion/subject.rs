@@ -98,6 +98,12 @@ impl Subject {
         }
     }
 
+    /// Writes one more record to a topic. Compaction spares the last ledger, which can hold every record after an outage.
+    pub(super) async fn extend(&self, run: &Run) -> Result<()> {
+        let Kind::Topic(log) = &self.kind else { return Ok(()) };
+        Box::pin(log.probe(run)).await
+    }
+
     /// Lists what is there, until the run ends.
     pub(super) async fn watch(self: Arc<Self>, run: Arc<Run>) -> Result<()> {
         loop {
@@ -135,7 +141,7 @@ impl Subject {
         match self.kind {
             Kind::Topic(_) => drop(run.client.admin().alter_topic(self.name, 0, change).await?),
             Kind::IdleQueue | Kind::DelayQueue => {
-                drop(run.client.queues().alter(self.name, change.into()).await?)
+                drop(run.client.queues().alter(self.name, change.into()).await?);
             }
         }
         let span = run.disturbances.span(began, crate::now());

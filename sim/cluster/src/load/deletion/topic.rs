@@ -1,6 +1,6 @@
 //! The producer and the reader of a topic.
 
-use std::{slice, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use parking_lot::Mutex;
@@ -11,6 +11,7 @@ use super::Run;
 use crate::{
     load::{self, Pace, Topic, Written, removed},
     oracle::Account,
+    settle::ALIVE_WITHIN,
 };
 
 const PACE: Pace = Pace { pause: Duration::from_millis(600), patience: Duration::from_secs(20) };
@@ -20,14 +21,15 @@ const READ_PATIENCE: Duration = Duration::from_secs(2);
 /// A topic, and what was written to it.
 pub(super) struct Log {
     topic: Topic,
-    written: Written,
+    /// By the producer, and by the probes after it.
+    written: [Written; 2],
 }
 
 impl Log {
     /// The topic is compacted if it has `keys`.
     pub(super) fn new(name: &'static str, keys: u64) -> Self {
         let topic = Topic { name, partitions: 1, producers: 1, keys, kept_bytes: 0, padding: 0 };
-        Self { topic, written: Written::default() }
+        Self { topic, written: Default::default() }
     }
 
     /// The settings that make removals prompt. Only closed ledgers are removed or compacted.
@@ -42,8 +44,12 @@ impl Log {
     }
 
     pub(super) async fn write(&self, run: &Run) -> Result<()> {
-        let (client, topic, written) = (run.client.clone(), self.topic.clone(), self.written.clone());
+        let (client, topic, written) = (run.client.clone(), self.topic.clone(), self.written[0].clone());
         load::produce(client, (topic, 0), PACE, run.stop.clone(), written, run.trace.clone()).await
+    }
+
+    pub(super) async fn probe(&self, run: &Run) -> Result<()> {
+        load::probe(&run.client, &self.topic, &self.written[1], ALIVE_WITHIN, &run.trace).await
     }
 
     /// Reads the topic from offset 0, and brings `account` up to date.
@@ -53,7 +59,7 @@ impl Log {
         let views = load::read(&run.client, &self.topic, &mut ends.subscribe(), READ_PATIENCE).await?;
         let view = views.get(&0).context("the partition was not read")?;
         let mut account = account.lock();
-        account.records = removed::records(&self.topic, 0, slice::from_ref(&self.written));
+        account.records = removed::records(&self.topic, 0, &self.written);
         account.observations.push(removed::observation(view, began..crate::now()));
         Ok(())
     }
