@@ -58,7 +58,7 @@ fn a_topic_shows_the_default_that_a_setting_replaces() {
     };
     assert_eq!(
         altered(4, Some(8_000_000_000)).details,
-        ["partitions: 1 -> 4", "retention.ms: 9000000000 -> 8000000000"]
+        ["partitions: 1 -> 4", "retention.ms: 9000000000 -> 8000000000", "roll.ms: 281250000 -> 250000000"]
     );
     assert!(altered(1, Some(9_000_000_000)).is_expected && !altered(1, None).is_expected);
 }
