@@ -478,3 +478,11 @@ fn deleting_the_object_of_a_protected_queue_keeps_the_queue() {
         assert_eq!((plan.actions.len(), keeps), (1, in_spec || in_cluster), "{plan:?}");
     }
 }
+
+#[test]
+fn only_a_queue_can_be_protected() {
+    let stream = group("billing", json!({"topics": ["a"], "deletionProtection": true}));
+    let verdict = plan_group(object(&stream, "1"), &observed(None)).verdict;
+    assert_eq!(verdict.outcome, Outcome::Rejected);
+    assert!(verdict.message.contains("deletionProtection requires mode Queue"), "{verdict:?}");
+}
