@@ -2,7 +2,7 @@
 
 use super::job::Job;
 
-/// The arguments of `cargo xtask sim` without `--full`. A seed takes 10 to 20 CPU seconds, so each scenario gets only a few.
+/// The arguments of `cargo xtask sim` without `--full`. Seeds are slow in the development build, so each scenario gets only a few.
 const SHORT: &[&[&str]] = &[
     // Seeds 1 to 4 include each workload that the seed's number selects in `sim/cluster/src/plan.rs`.
     &["--seed", "1"],
