@@ -103,6 +103,13 @@ impl Clocks {
         Some(if is_alone { own.continued_ms } else { own.continued_ms.clamp(low, high).max(1) })
     }
 
+    /// Whether the time has jumped ahead since the last tick was proposed. The time that the tick took to commit does not count, or a
+    /// slow disk would get more ticks.
+    pub(crate) fn has_jumped_ahead(&self, agreed_ms: i64, now: Duration) -> bool {
+        let continued_ms = self.last.map(|(wall, at)| wall.saturating_add(millis(now.saturating_sub(at))));
+        continued_ms.is_some_and(|ms| agreed_ms > ms && disagree(agreed_ms, ms))
+    }
+
     /// The next tick. `now` is a monotonic clock that stops while the machine sleeps, so that waking up is a jump.
     pub(crate) fn tick(&mut self, own: Own, now: Duration) -> Option<Tick> {
         self.heard.retain(|_, readings| own.boottime.saturating_sub(readings.heard) <= FRESH);

@@ -105,7 +105,7 @@ impl Duties {
     }
 
     /// The own monotonic clock. Time in which the machine is suspended does not count: being late is safe.
-    fn now(&self) -> Duration {
+    pub(super) fn now(&self) -> Duration {
         self.begin.elapsed()
     }
 

@@ -63,8 +63,9 @@ impl Time {
     /// See [`Clocks::agreed_ms`].
     pub(crate) fn agreed_ms(&self, node: &Node, term: u64) -> Option<i64> {
         let own = own(node, term);
-        let agreed_ms = self.clocks.lock().agreed_ms(own)?;
-        if agreed_ms > own.continued_ms && disagree(agreed_ms, own.continued_ms) {
+        let mut clocks = self.clocks.lock();
+        let agreed_ms = clocks.agreed_ms(own)?;
+        if clocks.has_jumped_ahead(agreed_ms, node.duties.now()) {
             self.tick_now.notify_waiters();
         }
         Some(agreed_ms)
