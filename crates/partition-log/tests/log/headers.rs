@@ -164,7 +164,7 @@ async fn a_new_owner_reports_not_written_only_after_its_header_is_acknowledged()
     let found = header(&b, &ledgers[1], EntryId::FIRST).await.unwrap();
     assert_eq!(found.predecessor, Some(LedgerEnd::of(&ledgers[0], Offset(0)).unwrap()));
 
-    b.tick(&log, DAY);
+    b.tick(&log, DAY / 2);
     until(&log, "the close", || log.describe().open_ledger.is_none()).await;
     assert_eq!(log.batch_outcome(SECOND, false).await, Ok(BatchOutcome::NotWritten));
     assert_eq!(chain(&c).len(), 2, "one header is enough");

@@ -42,7 +42,8 @@ pub(crate) struct Deeds {
 
 impl Production {
     pub(crate) async fn start() -> Self {
-        let cluster = Cluster::new();
+        // Each roll takes a day, and the one producer must outlast them all.
+        let cluster = Cluster::with(|config| config.producer_expiry = 1_000 * DAY);
         let record: Record = Arc::default();
         let (partition, note) = (cluster.partition, record.clone());
         note.lock().0.push(Seen::of(&cluster.quorum.state.lock(), partition, Vec::new()));
