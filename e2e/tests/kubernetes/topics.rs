@@ -95,9 +95,26 @@ impl Place {
     }
 }
 
+/// The broker raises `roll.ms` for such a retention, which must not count as a difference from the spec.
+fn a_protected_topic_with_a_long_retention_is_ready_and_kept(place: &Place) -> Result<()> {
+    let keeping = |time: &str| {
+        let spec = json!({ "spec": { "deletionProtection": true, "retention": { "time": time } } });
+        apply(place.ns(), &merged(&topic("salaries", 1), &spec).to_string())
+    };
+    keeping("90d")?;
+    place.ready("salaries")?;
+    keeping("1s")?;
+    place.says("salaries", "DeletionProtected")?;
+    delete(place.ns(), "topic", "salaries", LIMIT)?;
+    let kept = place.describe("salaries")?.map_err(anyhow::Error::msg)?;
+    ensure!(kept["state"] == "ready" && kept["config"]["retention.ms"] == "7776000000", "{kept}");
+    Ok(())
+}
+
 #[test]
 fn a_topic_lives_from_its_creation_to_its_purge() -> Result<()> {
     let place = Place::new("topics")?;
+    a_protected_topic_with_a_long_retention_is_ready_and_kept(&place)?;
     let all = created_and_grown(&place)
         .and_then(|()| deleted_and_undeleted(&place))
         .and_then(|()| only_when_empty(&place))

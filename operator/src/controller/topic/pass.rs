@@ -184,7 +184,13 @@ async fn work(
     };
     Ok(match wire::topic::applied(&result) {
         Ok(state) => {
-            let after = plan_topic(object, &wire::topic::observed(Some(state), &look.page));
+            // The broker fits these to the retention, so they can differ from a spec that it has just applied.
+            let mut applied = state.clone();
+            for key in ["roll.ms", "roll.bytes"] {
+                let requested = wish.config.get(key).or_else(|| look.page.defaults.get(key));
+                applied.config.extend(requested.map(|value| (key.to_owned(), value.clone())));
+            }
+            let after = plan_topic(object, &wire::topic::observed(Some(&applied), &look.page));
             Judged::of(after, Some(state.clone()))
         }
         Err(refusal) => Judged { conditions: planned.conditions, ..Judged::only(plan::refused(&refusal)) },
