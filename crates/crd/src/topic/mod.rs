@@ -18,6 +18,5 @@ pub use spec::{
 };
 pub use status::{EffectiveConfig, TopicPlacement, TopicStatus};
 pub use validate::{Violation, validate};
-#[cfg(feature = "kube")]
 pub use wish::TopicConfigWish;
 pub(crate) use wish::wish;
