@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the jar, installs it in the local Maven repository, and prints a folder that holds it and its dependencies.
+# Builds the jar, installs it in the local Maven repository, and prints a folder that holds it and its newest dependencies.
 # check.sh, the conformance program and the examples share this build, because the generated stubs are slow to compile.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -19,6 +19,11 @@ if [[ $(cat "$build/stubs.sum" 2>/dev/null) != "$stubs" ]]; then
     rm -rf "$build/maven" "$build/lib" "$build"/*.sum
 fi
 
+maven() {
+    MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms512m" \
+        mvn --quiet --batch-mode -f sdk/java/pom.xml -Doutput.directory="$build/maven" "$@" >&2
+}
+
 is_installed() {
     local jar
     for jar in ~/.m2/repository/dev/tidemill/tidemill/*/*.jar; do
@@ -30,9 +35,8 @@ is_installed() {
 if [[ $(cat "$build/sources.sum" 2>/dev/null) != "$sources" ]] || ! is_installed; then
     # With its change detection off, Maven compiles only the sources that have no current class file, and so keeps the stubs.
     rm -rf "$build/maven/classes/dev" "$build"/maven/*.jar "$build/sources.sum"
-    MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xms512m" mvn --quiet --batch-mode -f sdk/java/pom.xml \
-        -Doutput.directory="$build/maven" -Dmaven.test.skip -Dmaven.compiler.useIncrementalCompilation=false \
-        -DincludeScope=runtime -DoutputDirectory="$build/lib" install dependency:copy-dependencies >&2
+    maven -Dmaven.test.skip -Dmaven.compiler.useIncrementalCompilation=false install
+    [[ -e $build/stubs.sum ]] || maven '-P!oldest' -DincludeScope=runtime -DoutputDirectory="$build/lib" dependency:copy-dependencies
     cp "$build"/maven/tidemill-*.jar "$build/lib/tidemill.jar"
     echo "$stubs" >"$build/stubs.sum"
     echo "$sources" >"$build/sources.sum"

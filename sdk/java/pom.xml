@@ -15,6 +15,7 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+    <!-- An application gets these versions, unless it chooses others. -->
     <grpc.version>1.86.0</grpc.version>
     <protobuf.version>4.37.1</protobuf.version>
     <output.directory>${project.basedir}/target</output.directory>
@@ -49,6 +50,26 @@
       <scope>test</scope>
     </dependency>
   </dependencies>
+
+  <profiles>
+    <!--
+      Protobuf refuses generated code that is newer than its runtime, and frameworks choose that runtime. So the library is
+      generated and compiled with the oldest versions that it supports. This profile is active only beside the sources.
+      An older grpc-java would change the methods of the generated stubs.
+    -->
+    <profile>
+      <id>oldest</id>
+      <activation>
+        <file>
+          <exists>${basedir}/src/main/java/dev/tidemill/Client.java</exists>
+        </file>
+      </activation>
+      <properties>
+        <grpc.version>1.75.0</grpc.version>
+        <protobuf.version>3.25.8</protobuf.version>
+      </properties>
+    </profile>
+  </profiles>
 
   <build>
     <directory>${output.directory}</directory>

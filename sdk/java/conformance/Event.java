@@ -26,6 +26,11 @@ final class Event {
     return this;
   }
 
+  Event with(String name, boolean value) {
+    fields.addProperty(name, value);
+    return this;
+  }
+
   Event with(TidemillException error) {
     fields.addProperty("retryable", error.retryable());
     return with("code", error.code()).with("subcode", error.subcode());

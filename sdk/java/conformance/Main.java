@@ -19,10 +19,16 @@ public final class Main {
     Client client = Client.connect(settings);
     var roles = new Roles(client, arguments);
     // Only halt can replace the exit code 143 that the JVM has after SIGTERM.
-    Runtime.getRuntime().addShutdownHook(new Thread(() -> exit(roles, 0)));
+    var onSigterm = new Thread(() -> exit(roles, 0));
+    Runtime.getRuntime().addShutdownHook(onSigterm);
     new Event("ready").print();
     try {
       roles.run();
+      if (arguments.flag("exit_without_close")) {
+        Runtime.getRuntime().removeShutdownHook(onSigterm);
+        // Returning from main is no exit in Java: pending records keep the JVM alive.
+        System.exit(0);
+      }
       exit(roles, 0);
     } catch (TidemillException error) {
       new Event("error").with(error).print();

@@ -8,12 +8,13 @@ import dev.tidemill.ConsumeOptions;
 import dev.tidemill.Delivery;
 import dev.tidemill.Job;
 import dev.tidemill.Message;
+import dev.tidemill.QueueOptions;
 import dev.tidemill.Received;
 import dev.tidemill.Subscription;
 import dev.tidemill.TidemillException;
+import dev.tidemill.TopicOptions;
 import dev.tidemill.Transformation;
 import dev.tidemill.WorkOptions;
-import dev.tidemill.Written;
 import io.grpc.StatusRuntimeException;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -34,6 +35,7 @@ import tidemill.v1.MessagesGrpc;
 final class Roles {
   private final Client client;
   private final Arguments arguments;
+  private final Publishing publishing;
   private final BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
   private final AtomicInteger failures = new AtomicInteger();
   // Keeps SIGTERM from closing the client while the main thread is handing it something.
@@ -43,11 +45,13 @@ final class Roles {
   Roles(Client client, Arguments arguments) {
     this.client = client;
     this.arguments = arguments;
+    publishing = new Publishing(client, arguments);
   }
 
   void run() throws IOException, InterruptedException {
     switch (arguments.text("role")) {
-      case "publish" -> publish();
+      case "publish" -> publishing.run(input);
+      case "create" -> create();
       case "consume" -> await(this::consume);
       case "work" -> await(this::work);
       case "transform" -> await(this::transform);
@@ -59,7 +63,11 @@ final class Roles {
 
   void close() {
     unlessClosed(() -> closed = true);
-    client.close();
+    if (arguments.has("close_timeout_ms")) {
+      publishing.closeWithLimit();
+    } else {
+      publishing.close();
+    }
   }
 
   /** Returns the action's result, or null if the program is stopping. */
@@ -79,46 +87,22 @@ final class Roles {
     }
   }
 
-  private void publish() throws IOException {
-    for (String line = input.readLine(); line != null; line = input.readLine()) {
-      var item = Arguments.parse(line);
-      Number id = item.fields().get("id").getAsNumber();
-      Message message = message(item);
-      if (unlessClosed(() -> write(message).whenComplete((w, e) -> report(id, w, e))) == null) {
-        return;
-      }
-    }
-  }
-
-  private Message message(Arguments item) {
-    byte[] text = item.text("value").getBytes(UTF_8);
-    byte[] value = Arrays.copyOf(text, Math.max(text.length, item.number("size", 0)));
-    Arrays.fill(value, text.length, value.length, (byte) ' ');
-    Message message = Message.of(value).key(item.text("key"));
-    if (arguments.has("partition")) {
-      message.partition(arguments.number("partition", 0));
-    }
-    return arguments.has("traceparent")
-        ? message.traceparent(arguments.text("traceparent"))
-        : message;
-  }
-
-  private CompletableFuture<Written> write(Message message) {
-    return arguments.has("queue")
-        ? client.sendAsync(arguments.text("queue"), message)
-        : client.publishAsync(arguments.text("topic"), message);
-  }
-
-  private static void report(Number id, Written written, Throwable failure) {
-    var event = new Event("result").with("id", id);
-    if (failure == null) {
-      event.with("outcome", "written");
-      event.with("partition", written.partition()).with("offset", written.offset());
+  private void create() {
+    boolean keep = arguments.flag("keep_existing");
+    if (arguments.has("queue")) {
+      var queue = QueueOptions.queue(arguments.text("queue")).settings(arguments.map("settings"));
+      client.createQueue(keep ? queue.keepExisting() : queue);
     } else {
-      var error = TidemillException.from(failure);
-      event.with("outcome", error.outcomeUnknown() ? "unknown" : "not_written").with(error);
+      var topic = TopicOptions.topic(arguments.text("topic"), arguments.number("partitions", 1));
+      topic.config(arguments.map("settings"));
+      client.createTopic(keep ? topic.keepExisting() : topic);
     }
-    event.print();
+    new Event("created").print();
+  }
+
+  private ConsumeOptions inGroup(ConsumeOptions options) {
+    options.group(arguments.text("group"));
+    return arguments.flag("wait_for_creation") ? options.waitForCreation() : options;
   }
 
   private Subscription consume() {
@@ -126,7 +110,6 @@ final class Roles {
         arguments.has("pattern")
             ? ConsumeOptions.pattern(arguments.text("pattern"))
             : ConsumeOptions.topics(arguments.texts("topics"));
-    options.group(arguments.text("group"));
     options.onGap(
         g ->
             new Event("gap")
@@ -136,7 +119,7 @@ final class Roles {
     if (arguments.flag("skip")) {
       options.onError((record, error, attempt) -> ConsumeOptions.Decision.SKIP);
     }
-    return client.consume(options, this::handleRecord);
+    return client.consume(inGroup(options), this::handleRecord);
   }
 
   private void handleRecord(Received record) throws IOException, InterruptedException {
@@ -155,6 +138,9 @@ final class Roles {
     }
     if (arguments.has("lease_ms")) {
       options.lease(Duration.ofMillis(arguments.number("lease_ms", 0)));
+    }
+    if (arguments.flag("wait_for_creation")) {
+      options.waitForCreation();
     }
     return client.work(options, this::handleJob);
   }
@@ -189,7 +175,7 @@ final class Roles {
 
   private Subscription transform() {
     return client.transform(
-        ConsumeOptions.topics(arguments.text("from")).group(arguments.text("group")),
+        inGroup(ConsumeOptions.topics(arguments.text("from"))),
         arguments.text("transactional_id"),
         record -> {
           byte[] value = record.value();

@@ -12,18 +12,19 @@ final class Backoff {
 
   private long delayMs = FIRST_MS;
 
-  /** Repeats a request until it succeeds, fails for good, or the caller gives up. */
+  /** Repeats a request until it succeeds, fails for good, is cancelled, or the caller gives up. */
   static <T> T retry(Signal signal, BooleanSupplier giveUp, Supplier<T> request) {
     var backoff = new Backoff();
+    BooleanSupplier over = () -> signal.cancelled() || giveUp.getAsBoolean();
     while (true) {
       try {
         return request.get();
       } catch (StatusRuntimeException | TidemillException failure) {
         var error = TidemillException.from(failure);
-        if (error.retryable() && !giveUp.getAsBoolean()) {
-          signal.await(backoff.after(error), giveUp);
+        if (error.retryable() && !over.getAsBoolean()) {
+          signal.await(backoff.after(error), over);
         }
-        if (!error.retryable() || giveUp.getAsBoolean()) {
+        if (!error.retryable() || over.getAsBoolean()) {
           throw error;
         }
       }

@@ -1,5 +1,7 @@
 package dev.tidemill;
 
+import java.time.Duration;
+
 /** Validates arguments. */
 final class Checks {
   private Checks() {}
@@ -10,6 +12,17 @@ final class Checks {
           "invalid " + name + " " + value + ": expected " + min + " to " + max);
     }
     return value;
+  }
+
+  /** Returns the limit in milliseconds. One of many decades is the same as none. */
+  static long timeLimit(String name, Duration limit) {
+    if (limit == null || limit.isNegative()) {
+      throw new IllegalArgumentException(
+          "invalid " + name + " " + limit + ": expected zero or more");
+    }
+    return limit.compareTo(Duration.ofMillis(Signal.FOREVER_MS)) > 0
+        ? Signal.FOREVER_MS
+        : limit.toMillis();
   }
 
   static String notEmpty(String name, String value) {

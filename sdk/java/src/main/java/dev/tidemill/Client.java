@@ -3,16 +3,11 @@ package dev.tidemill;
 import io.grpc.Channel;
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.util.HashSet;
-import java.util.List;
+import java.time.Duration;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.Function;
 import java.util.function.Supplier;
-import tidemill.v1.AdminOuterClass.CreateTopicRequest;
-import tidemill.v1.CreateQueueRequest;
 
 /**
  * A connection to a Tidemill cluster. It is safe for concurrent use, and one is enough for a
@@ -24,16 +19,17 @@ public final class Client implements AutoCloseable {
   private final Outbox outbox;
   private final long timeoutMs;
   private final Supplier<String> tracer;
-  // The set's monitor guards it and `closing`.
-  private final Set<Subscription> subscriptions = new HashSet<>();
-  private boolean closing;
+  private final long closeTimeoutMs;
+  private final Lifecycle lifecycle;
 
   private Client(Settings settings) throws IOException {
     connection = new Connection(settings);
     stubs = new Stubs(connection);
     timeoutMs = settings.deliveryTimeout.toMillis();
     tracer = settings.traceparent;
+    closeTimeoutMs = settings.closeTimeoutMs;
     outbox = new Outbox(stubs, timeoutMs);
+    lifecycle = new Lifecycle(connection, outbox);
   }
 
   /** Returns a client that is configured by the environment. */
@@ -67,8 +63,8 @@ public final class Client implements AutoCloseable {
   }
 
   /**
-   * Publishes a record, and waits only while the client holds 32 MiB of records. Cancelling the
-   * future does not withdraw the record.
+   * Publishes a record, and waits only while the client has no room for it, which can happen once
+   * it holds 32 MiB of records. Cancelling the future does not withdraw the record.
    *
    * <p>The future's callbacks run on the thread that sends the topic's next request. They must be
    * quick, and must not wait for another future of this client.
@@ -104,16 +100,17 @@ public final class Client implements AutoCloseable {
   /** Starts a consumer, which calls the handler for one record at a time and commits after it. */
   public Subscription consume(ConsumeOptions options, Handler<Received> handler) {
     Objects.requireNonNull(handler, "handler");
-    return start(signal -> new GroupConsumer(stubs, signal, options, handler));
+    return lifecycle.start(signal -> new GroupConsumer(stubs, signal, options, handler));
   }
 
   /**
    * Starts a worker. It acknowledges a message when the handler returns, and releases it for the
-   * queue's backoff if the handler throws. See also {@link Job.Reject} and {@link Job.RetryAfter}.
+   * queue's backoff, or a growing delay if it has none, if the handler throws. See also {@link
+   * Job.Reject} and {@link Job.RetryAfter}.
    */
   public Subscription work(WorkOptions options, Handler<Job> handler) {
     Objects.requireNonNull(handler, "handler");
-    return start(signal -> new Worker(stubs, signal, options, handler));
+    return lifecycle.start(signal -> new Worker(stubs, signal, options, handler));
   }
 
   /**
@@ -125,31 +122,46 @@ public final class Client implements AutoCloseable {
       ConsumeOptions options, String transactionalId, Transformation function) {
     Checks.notEmpty("transactionalId", transactionalId);
     Objects.requireNonNull(function, "function");
-    return start(signal -> new Transformer(stubs, signal, options, transactionalId, function));
+    return lifecycle.start(
+        signal -> new Transformer(stubs, signal, options, transactionalId, function));
   }
 
-  /** Creates a topic with the default configuration, unless the same topic exists. */
+  /** Creates a topic with the default configuration, unless it exists with enough partitions. */
   public void createTopic(String name, int partitions) {
     createTopic(name, partitions, Map.of());
   }
 
-  /** Creates a topic with settings such as {@code retention.ms}, unless the same topic exists. */
+  /** Creates a topic with settings such as {@code retention.ms}, unless it exists with them. */
   public void createTopic(String name, int partitions, Map<String, String> config) {
-    var request = CreateTopicRequest.newBuilder().setName(name).setPartitions(partitions);
-    request.putAllConfig(config).setIfNotExists(true);
-    retry(() -> stubs.admin().createTopic(request.build()));
+    createTopic(TopicOptions.topic(name, partitions).config(config));
   }
 
-  /** Creates a standard queue with the default settings, unless the same queue exists. */
+  /**
+   * Creates a topic, unless it exists with the settings that the options name and at least their
+   * partitions. It never changes an existing topic.
+   */
+  public void createTopic(TopicOptions options) {
+    var request = options.request.build();
+    retry(() -> stubs.admin().createTopic(request));
+  }
+
+  /** Creates a standard queue with the default settings, unless it exists. */
   public void createQueue(String name) {
     createQueue(name, false, Map.of());
   }
 
-  /** Creates a queue with settings such as {@code queue.lease.ms}, unless the same queue exists. */
+  /** Creates a queue with settings such as {@code queue.lease.ms}, unless it exists with them. */
   public void createQueue(String name, boolean fifo, Map<String, String> settings) {
-    var request = CreateQueueRequest.newBuilder().setName(name).setFifo(fifo);
-    request.putAllSettings(settings).setIfNotExists(true);
-    retry(() -> stubs.queues(Stubs.TIMEOUT_MS).createQueue(request.build()));
+    createQueue(QueueOptions.queue(name).fifo(fifo).settings(settings));
+  }
+
+  /**
+   * Creates a queue, unless it exists with the settings that the options name. It never changes an
+   * existing queue.
+   */
+  public void createQueue(QueueOptions options) {
+    var request = options.request.build();
+    retry(() -> stubs.queues(Stubs.TIMEOUT_MS).createQueue(request));
   }
 
   /**
@@ -162,23 +174,25 @@ public final class Client implements AutoCloseable {
 
   /**
    * Stops the subscriptions, waits for their handlers and for all records, and disconnects. It can
-   * be called more than once and from a shutdown hook, but not from a handler or callback.
+   * be called more than once and from a shutdown hook, but not from a handler or callback. It has
+   * no time limit unless {@link Settings#closeTimeout} sets one.
+   *
+   * @throws TidemillException with {@code DEADLINE_EXCEEDED} if it reaches that limit
    */
   @Override
   public void close() {
-    if (Threads.isOwn()) {
-      throw new IllegalStateException(
-          "a handler or callback cannot close the client: call Subscription.stop instead");
-    }
-    List<Subscription> running;
-    synchronized (subscriptions) {
-      closing = true;
-      running = List.copyOf(subscriptions);
-    }
-    running.forEach(Subscription::stop);
-    running.forEach(Subscription::close);
-    outbox.close();
-    connection.close();
+    lifecycle.close(Deadline.in(closeTimeoutMs));
+  }
+
+  /**
+   * Closes the client within a time limit, and at most a second more. At the limit it interrupts
+   * the handlers, and the future of each unconfirmed record fails with {@code DEADLINE_EXCEEDED}.
+   *
+   * @throws TidemillException with {@code DEADLINE_EXCEEDED} and the numbers of these records, if
+   *     it reaches the limit
+   */
+  public void close(Duration timeout) {
+    lifecycle.close(Deadline.in(Checks.timeLimit("timeout", timeout)));
   }
 
   private String traceparent(Message message) {
@@ -188,26 +202,7 @@ public final class Client implements AutoCloseable {
   private void retry(Supplier<?> request) {
     Deadline deadline = Deadline.in(timeoutMs);
     Thread caller = Thread.currentThread();
-    Backoff.retry(new Signal(), () -> deadline.passed() || caller.isInterrupted(), request);
-  }
-
-  private Subscription start(Function<Signal, Runnable> makeLoop) {
-    var signal = new Signal();
-    Runnable loop = makeLoop.apply(signal);
-    var subscription = new Subscription(signal);
-    synchronized (subscriptions) {
-      if (closing) {
-        throw new IllegalStateException("the client is closed");
-      }
-      subscription.start(loop, this::forget);
-      subscriptions.add(subscription);
-    }
-    return subscription;
-  }
-
-  private void forget(Subscription subscription) {
-    synchronized (subscriptions) {
-      subscriptions.remove(subscription);
-    }
+    Backoff.retry(
+        lifecycle.disconnected, () -> deadline.passed() || caller.isInterrupted(), request);
   }
 }

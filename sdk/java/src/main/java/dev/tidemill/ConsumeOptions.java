@@ -20,7 +20,9 @@ public final class ConsumeOptions {
       ConsumeRequest.newBuilder()
           .setReportRevocations(true)
           .setReportFailures(true)
+          .setAllowRenewal(true)
           .setRevokeTimeoutMs(REVOKE_TIMEOUT_MS);
+  boolean waitForCreation;
   ErrorCallback onError = ConsumeOptions::logAndRetry;
   Consumer<ConsumedGap> onGap = ConsumeOptions::logGap;
   Consumer<ConsumeFailure> onUnreadable = ConsumeOptions::logUnreadable;
@@ -56,6 +58,15 @@ public final class ConsumeOptions {
   /** Starts at this time in partitions without a committed offset. */
   public ConsumeOptions startAt(Instant time) {
     request.setStartAt(StartAt.newBuilder().setTimestampMs(time.toEpochMilli()));
+    return this;
+  }
+
+  /**
+   * Waits for a topic that does not exist, instead of failing, and logs what it waits for. A
+   * transformation also waits for the topics of its outputs.
+   */
+  public ConsumeOptions waitForCreation() {
+    waitForCreation = true;
     return this;
   }
 

@@ -25,6 +25,13 @@ record Destination(String name, boolean queue, int partition) {
     return records == 0 || records < MAX_REQUEST_RECORDS && bytes + nextBytes <= MAX_REQUEST_BYTES;
   }
 
+  /** Returns the topic or queue, without a partition. */
+  Destination whole() {
+    return partition == Message.ANY_PARTITION
+        ? this
+        : new Destination(name, queue, Message.ANY_PARTITION);
+  }
+
   Common.Publisher init(Stubs stubs, long timeoutMs, Common.Publisher previous) {
     var request = InitPublisherRequest.newBuilder();
     if (previous != null) {

@@ -39,7 +39,7 @@ final class GroupConsumer implements Runnable {
         reader.read((inbox, response) -> new Batch(inbox, response).process());
         reader.pause(null);
       } catch (TidemillException error) {
-        if (!error.retryable()) {
+        if (!reader.reopening.allowedAfter(error)) {
           throw error;
         }
         reader.pause(error);

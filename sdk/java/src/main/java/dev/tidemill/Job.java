@@ -25,8 +25,8 @@ public final class Job extends Delivery {
   }
 
   /**
-   * Returns whether the lease is lost, so that another worker may have the message. The handler's
-   * thread is interrupted when that happens.
+   * Returns whether the lease is lost, so that another worker may have the message, or closing the
+   * client has reached its time limit. The handler's thread is interrupted when that happens.
    */
   public boolean cancelled() {
     return cancelled;

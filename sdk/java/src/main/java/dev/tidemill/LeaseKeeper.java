@@ -17,23 +17,30 @@ final class LeaseKeeper {
   private static final long EXTEND_RETRY_MS = 200;
   private static final long MIN_EXTEND_TIMEOUT_MS = 2000;
   private static final long SETTLE_MS = 60_000;
+  private static final long FIRST_FALLBACK_MS = 100;
+  private static final long LAST_FALLBACK_MS = 30_000;
   private static final int MAX_ERROR_CHARS = 1024;
 
   private final Stubs stubs;
   private final Signal signal;
   private final String queue;
+  private final Reopening reopening;
 
-  LeaseKeeper(Stubs stubs, Signal signal, String queue) {
+  LeaseKeeper(Stubs stubs, Signal signal, String queue, Reopening reopening) {
     this.stubs = stubs;
     this.signal = signal;
     this.queue = queue;
+    this.reopening = reopening;
   }
 
-  /** Cancels the leases that have run out, and starts to extend those that are due. */
+  /**
+   * Cancels the leases that have run out or are no longer wanted, and starts to extend those that
+   * are due.
+   */
   void check(Collection<Lease> leases) {
     var due = new ArrayList<Lease>();
     for (Lease lease : leases) {
-      if (lease.expiry.passed()) {
+      if (lease.expiry.passed() || signal.cancelled()) {
         lease.lose();
       } else if (!lease.extending && !lease.job.cancelled() && lease.extension.passed()) {
         lease.extending = true;
@@ -60,9 +67,15 @@ final class LeaseKeeper {
       var request = ReleaseRequest.newBuilder().setDelayMs(retry.delayMs);
       release(lease, request.setError(shorten(failure.getMessage())));
     } else {
-      release(lease, ReleaseRequest.newBuilder().setError(shorten(failure.toString())));
+      var request = ReleaseRequest.newBuilder().setError(shorten(failure.toString()));
+      release(lease, request.setFallbackDelayMs(fallbackDelayMs(lease.job.deliveries())));
     }
     return false;
+  }
+
+  /** Returns the delay after a failure, for a queue that has no backoff of its own. */
+  static long fallbackDelayMs(int deliveries) {
+    return (long) Math.min(LAST_FALLBACK_MS, FIRST_FALLBACK_MS * Math.pow(2, deliveries - 1));
   }
 
   /** Returns a message whose handler never ran, without counting the delivery. */
@@ -92,7 +105,7 @@ final class LeaseKeeper {
       return true;
     } catch (TidemillException error) {
       boolean stale = List.of("RECEIPT_EXPIRED", "INVALID_RECEIPT").contains(error.code());
-      if (!error.retryable() && !stale) {
+      if (!reopening.allowedAfter(error) && !stale) {
         throw error;
       }
       Log.warn(lease.job + " is not settled and may be delivered again: " + error.getMessage());

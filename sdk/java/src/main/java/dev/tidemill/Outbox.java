@@ -7,13 +7,11 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import tidemill.v1.Common;
 
 /** Collects records into requests, in one lane per destination and within one memory limit. */
 final class Outbox {
-  private static final int MAX_BYTES = 32 << 20;
   private static final int MAX_RECORD_BYTES = 16 << 20;
   // Accounts for a record's objects, so that empty records are limited too.
   private static final int OVERHEAD_BYTES = 192;
@@ -23,12 +21,18 @@ final class Outbox {
 
   private final Stubs stubs;
   private final long timeoutMs;
-  // It is fair, so that small records do not starve a large one.
-  private final Semaphore room = new Semaphore(MAX_BYTES, true);
+  private final Signal senders = new Signal();
   // This monitor guards the following fields and the lanes' fields.
   private final Signal signal = new Signal();
+  private final Room room = new Room(signal);
   private final Map<Destination, Lane> lanes = new HashMap<>();
   private Deadline nextSweep = Deadline.in(LANE_IDLE_MS);
+  private long unfinished;
+  // The records that have failed since the outbox was last empty, and until when an exit reports
+  // them.
+  private long failed;
+  private Deadline failuresRecent = Deadline.in(0);
+  private boolean abandonedReported;
 
   Outbox(Stubs stubs, long timeoutMs) {
     this.stubs = stubs;
@@ -46,30 +50,22 @@ final class Outbox {
   CompletableFuture<Written> add(Destination destination, MessageLite item) {
     int size = item.getSerializedSize();
     if (size > MAX_RECORD_BYTES) {
-      return refuse("MESSAGE_TOO_LARGE", false, "the record has " + size + " bytes, over 16 MiB");
+      String text = "the record has " + size + " bytes, over 16 MiB";
+      return CompletableFuture.failedFuture(
+          TidemillException.local("MESSAGE_TOO_LARGE", false, text));
     }
     int bytes = size + OVERHEAD_BYTES;
-    try {
-      if (!IN_LANE.get()) {
-        room.acquire(bytes);
-      } else if (!room.tryAcquire(bytes)) {
-        return refuse(
-            "OVERLOADED", true, "the client is full, and a callback cannot wait for room");
-      }
-    } catch (InterruptedException interrupted) {
-      Thread.currentThread().interrupt();
-      return refuse("NOT_WRITTEN", true, "the thread was interrupted while it waited for room");
-    }
-    var record = new Pending(item, bytes, Deadline.in(timeoutMs), room);
     synchronized (signal) {
       if (signal.stopped()) {
-        room.release(bytes);
         throw new IllegalStateException("the client is closed");
       }
+      TidemillException refusal = takeRoom(destination, bytes);
+      if (refusal != null) {
+        return CompletableFuture.failedFuture(refusal);
+      }
       Lane lane = lanes.get(destination);
-      (lane == null ? newLane(destination) : lane).add(record);
+      return (lane == null ? newLane(destination) : lane).add(item, bytes);
     }
-    return record.future;
   }
 
   /** Waits for the records that were accepted before the call. */
@@ -77,18 +73,91 @@ final class Outbox {
     synchronized (signal) {
       var targets = new HashMap<Lane, Long>();
       lanes.values().forEach(lane -> targets.put(lane, lane.accepted));
-      while (targets.entrySet().stream().anyMatch(t -> t.getKey().finished < t.getValue())) {
+      while (!abandonedReported
+          && targets.entrySet().stream().anyMatch(t -> t.getKey().finished < t.getValue())) {
         signal.wait();
       }
     }
   }
 
-  /** Waits for all records, including those that callbacks add, and then refuses further ones. */
-  void close() {
+  /**
+   * Waits for all records, including those that callbacks add, and then refuses further ones.
+   * Returns false if the limit passes first.
+   */
+  boolean close(Deadline limit) {
     synchronized (signal) {
-      signal.await(Signal.FOREVER_MS, () -> lanes.values().stream().noneMatch(l -> l.running));
-      signal.stop();
+      signal.await(limit.remainingMillis() + 1, () -> signal.stopped() || idle());
+      if (idle()) {
+        signal.stop();
+      }
+      return signal.stopped();
     }
+  }
+
+  /** Refuses further records, and takes the unfinished ones from their lanes. */
+  Abandoned abandon() {
+    synchronized (signal) {
+      senders.cancel();
+      signal.stop();
+      var records = new Abandoned(room.waiting());
+      lanes.values().forEach(lane -> lane.abandon(records));
+      return records;
+    }
+  }
+
+  /** Fails the records' futures. The result completes when their callbacks have run. */
+  CompletableFuture<Void> report(Abandoned records) {
+    records.failThoseWithoutCallbacks();
+    return CompletableFuture.runAsync(
+        () -> {
+          IN_LANE.set(true);
+          records.failAll();
+          IN_LANE.remove();
+          synchronized (signal) {
+            abandonedReported = true;
+            signal.wake();
+          }
+        },
+        Threads::run);
+  }
+
+  /**
+   * Waits for all records, and returns how many are unconfirmed at the limit. Those that have just
+   * failed count too, because they may be all that kept the JVM from exiting.
+   */
+  long unconfirmedAfter(Deadline limit) {
+    synchronized (signal) {
+      signal.await(limit.remainingMillis(), () -> signal.stopped() || room.empty());
+      return signal.stopped()
+          ? 0
+          : unfinished + room.waiting() + (failuresRecent.passed() ? 0 : failed);
+    }
+  }
+
+  private boolean idle() {
+    return room.waiting() == 0 && lanes.values().stream().noneMatch(lane -> lane.running);
+  }
+
+  /** Returns why the record gets no room, or null. */
+  private TidemillException takeRoom(Destination destination, int bytes) {
+    if (IN_LANE.get()) {
+      String text = "the client is full, and a callback cannot wait for room";
+      return room.tryTake(destination, bytes)
+          ? null
+          : TidemillException.local("OVERLOADED", true, text);
+    }
+    try {
+      if (!Thread.currentThread().isInterrupted()) {
+        String text = "the client was closed while the record waited for room";
+        return room.take(destination, bytes)
+            ? null
+            : TidemillException.local("DEADLINE_EXCEEDED", true, text);
+      }
+    } catch (InterruptedException interrupted) {
+      Thread.currentThread().interrupt();
+    }
+    return TidemillException.local(
+        "NOT_WRITTEN", true, "the thread was interrupted while it waited for room");
   }
 
   private Lane newLane(Destination destination) {
@@ -96,35 +165,56 @@ final class Outbox {
       nextSweep = Deadline.in(LANE_IDLE_MS);
       lanes.values().removeIf(lane -> !lane.running && lane.expiry.passed());
     }
-    var lane = new Lane(new Sender(stubs, destination, timeoutMs));
+    var lane = new Lane(destination);
     lanes.put(destination, lane);
     return lane;
   }
 
-  private static CompletableFuture<Written> refuse(String code, boolean retryable, String text) {
-    return CompletableFuture.failedFuture(TidemillException.local(code, retryable, text));
-  }
-
   /** The records of one destination. It has a thread only while it has records. */
   private final class Lane {
+    private final Destination destination;
     private final Sender sender;
     private final ArrayDeque<Pending> queue = new ArrayDeque<>();
+    private List<Pending> sending = List.of();
     private long accepted;
     private long finished;
     private boolean running;
     private Deadline expiry = Deadline.in(LANE_IDLE_MS);
 
-    Lane(Sender sender) {
-      this.sender = sender;
+    Lane(Destination destination) {
+      this.destination = destination;
+      sender = new Sender(stubs, destination, timeoutMs, senders);
     }
 
-    void add(Pending record) {
+    CompletableFuture<Written> add(MessageLite item, int bytes) {
       if (!running) {
         Threads.run(this::run);
         running = true;
       }
+      var record = new Pending(item, bytes, Deadline.in(timeoutMs), this::release);
       queue.add(record);
       accepted++;
+      if (unfinished++ == 0) {
+        failed = 0;
+      }
+      return record.future;
+    }
+
+    void abandon(Abandoned records) {
+      sending.forEach(record -> records.add(record, sender.lastError()));
+      queue.forEach(record -> records.add(record, sender.lastError()));
+      queue.clear();
+    }
+
+    private void release(Pending record) {
+      synchronized (signal) {
+        unfinished--;
+        if (record.failed()) {
+          failed++;
+          failuresRecent = Deadline.in(ExitFlush.FLUSH_MS);
+        }
+        room.release(destination, record.bytes);
+      }
     }
 
     private void run() {
@@ -151,7 +241,8 @@ final class Outbox {
           bytes += queue.peek().bytes;
           batch.add(queue.remove());
         }
-        finished += done;
+        finished += senders.cancelled() ? 0 : done;
+        sending = batch;
         running = !batch.isEmpty();
         expiry = Deadline.in(LANE_IDLE_MS);
         signal.wake();

@@ -16,7 +16,7 @@ final class Reader {
   private final ConsumeOptions.ErrorCallback onError;
   private final Consumer<ConsumedGap> onGap;
   private final Consumer<ConsumeFailure> onUnreadable;
-  private final Backoff reopening = new Backoff();
+  final Reopening reopening;
 
   /** Processes a response, and returns whether its stream can continue. */
   interface Processor {
@@ -28,6 +28,7 @@ final class Reader {
     this.signal = signal;
     request = options.request.build();
     Checks.notEmpty("group", request.getGroup());
+    reopening = new Reopening(options.waitForCreation);
     onError = options.onError;
     onGap = options.onGap;
     onUnreadable = options.onUnreadable;
@@ -49,7 +50,9 @@ final class Reader {
 
   /** Waits before the next stream. The error that ended the last one may be null. */
   void pause(TidemillException error) {
-    signal.await(error == null ? reopening.next() : reopening.after(error), signal::stopped);
+    if (!signal.stopped()) {
+      signal.await(reopening.delayMs(error), signal::stopped);
+    }
   }
 
   /**
@@ -62,8 +65,12 @@ final class Reader {
     for (int attempt = 1; !inbox.ended(); attempt++) {
       try {
         handler.handle(record);
-        return true;
+        // A handler that returns after it was cancelled may not have done its work.
+        return !signal.cancelled();
       } catch (Exception failure) {
+        if (signal.cancelled()) {
+          return false;
+        }
         var decision = decide(record, failure, attempt);
         if (decision == ConsumeOptions.Decision.SKIP) {
           return true;

@@ -16,17 +16,25 @@ final class Sender {
   private final Stubs stubs;
   private final Destination destination;
   private final long timeoutMs;
-  private final Signal pause = new Signal();
+  // It is cancelled when the outbox takes the records back. No attempt starts after that.
+  private final Signal signal;
+  private volatile TidemillException lastError;
   private Common.Publisher publisher;
   private Deadline publisherUsable = Deadline.in(0);
 
-  Sender(Stubs stubs, Destination destination, long timeoutMs) {
+  Sender(Stubs stubs, Destination destination, long timeoutMs, Signal signal) {
+    this.signal = signal;
     this.stubs = stubs;
     this.destination = destination;
     this.timeoutMs = timeoutMs;
   }
 
-  /** Finishes every one of these records. */
+  /** Returns the error that holds up the lane, or null. */
+  TidemillException lastError() {
+    return lastError;
+  }
+
+  /** Finishes every one of these records, unless it is cancelled. */
   void deliver(List<Pending> waiting) {
     for (Pending record : waiting) {
       if (!record.turn.passed()) {
@@ -42,17 +50,18 @@ final class Sender {
     Deadline deadline = Deadline.in(timeoutMs);
     try {
       if (publisherUsable.passed()) {
-        publisher =
-            Backoff.retry(
-                pause,
-                deadline::passed,
-                () -> destination.init(stubs, prepare(deadline), publisher));
+        publisher = Backoff.retry(signal, deadline::passed, () -> init(deadline));
       }
     } catch (TidemillException error) {
-      batch.forEach(record -> record.fail(error));
+      if (!signal.cancelled()) {
+        batch.forEach(record -> record.fail(error));
+      }
       return;
     }
     write(batch, deadline);
+    if (signal.cancelled()) {
+      return;
+    }
     if (batch.size() > 1
         && batch.stream().allMatch(r -> !r.finished && !r.inDoubt && r.error.invalidRequest())) {
       deliver(batch.subList(0, batch.size() / 2));
@@ -62,16 +71,29 @@ final class Sender {
     }
   }
 
+  private Common.Publisher init(Deadline deadline) {
+    try {
+      Common.Publisher fresh = destination.init(stubs, prepare(deadline), publisher);
+      lastError = null;
+      return fresh;
+    } catch (StatusRuntimeException failure) {
+      lastError = TidemillException.from(failure);
+      throw lastError;
+    }
+  }
+
   /** Repeats the unchanged request while a retry can help. */
   private void write(List<Pending> batch, Deadline deadline) {
     List<MessageLite> items = batch.stream().map(record -> record.item).toList();
     publisherUsable = Deadline.in(0);
     var backoff = new Backoff();
-    while (true) {
+    while (startAttempt(batch)) {
       Common.Publisher next = attempt(batch, items, deadline);
       TidemillException retry = slowestRetry(batch);
-      if (retry != null) {
-        pause.await(Math.min(backoff.after(retry), deadline.remainingMillis() + 1), () -> false);
+      lastError = retry;
+      if (retry != null && !signal.cancelled()) {
+        long delayMs = Math.min(backoff.after(retry), deadline.remainingMillis() + 1);
+        signal.await(delayMs, signal::cancelled);
       }
       if (retry == null || deadline.passed()) {
         if (next != null) {
@@ -80,6 +102,15 @@ final class Sender {
         }
         return;
       }
+    }
+  }
+
+  private boolean startAttempt(List<Pending> batch) {
+    synchronized (signal) {
+      if (!signal.cancelled()) {
+        batch.forEach(Pending::attemptStarted);
+      }
+      return !signal.cancelled();
     }
   }
 

@@ -23,6 +23,7 @@ public final class Settings {
   private final Map<String, String> values;
   private final Path podFolder;
   Duration deliveryTimeout = Duration.ofMinutes(2);
+  long closeTimeoutMs = Signal.FOREVER_MS;
   Supplier<String> traceparent = () -> null;
 
   /** Starts from the environment variables of this process. */
@@ -45,7 +46,10 @@ public final class Settings {
     return set(SERVER, server);
   }
 
-  /** Sets the PEM file with the certificates that sign those of the brokers. */
+  /**
+   * Sets the PEM file with the certificates that sign those of the brokers. Changes apply to the
+   * next connection.
+   */
   public Settings caFile(Path file) {
     return set(CA_FILE, file);
   }
@@ -60,7 +64,10 @@ public final class Settings {
     return set(TOKEN, "").set(TOKEN_FILE, file);
   }
 
-  /** Sets the PEM files of a client certificate and of its PKCS #8 key. */
+  /**
+   * Sets the PEM files of a client certificate and of its PKCS #8 key. Changes apply to the next
+   * connection.
+   */
   public Settings certificate(Path certFile, Path keyFile) {
     return set(CERT_FILE, certFile).set(KEY_FILE, keyFile);
   }
@@ -74,6 +81,15 @@ public final class Settings {
   public Settings deliveryTimeout(Duration timeout) {
     Checks.range("deliveryTimeout in ms", timeout.toMillis(), 1, Integer.MAX_VALUE);
     deliveryTimeout = timeout;
+    return this;
+  }
+
+  /**
+   * Sets the time limit of {@link Client#close()}, which has none by default. See {@link
+   * Client#close(Duration)}.
+   */
+  public Settings closeTimeout(Duration timeout) {
+    closeTimeoutMs = Checks.timeLimit("closeTimeout", timeout);
     return this;
   }
 

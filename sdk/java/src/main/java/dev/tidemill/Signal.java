@@ -7,6 +7,7 @@ final class Signal {
   static final long FOREVER_MS = Long.MAX_VALUE / 4_000_000;
 
   private volatile boolean stopped;
+  private volatile boolean cancelled;
 
   void stop() {
     stopped = true;
@@ -15,6 +16,16 @@ final class Signal {
 
   boolean stopped() {
     return stopped;
+  }
+
+  /** Stops the loop, which must not finish its work any more. */
+  void cancel() {
+    cancelled = true;
+    stop();
+  }
+
+  boolean cancelled() {
+    return cancelled;
   }
 
   synchronized void wake() {

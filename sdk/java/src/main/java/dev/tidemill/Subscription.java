@@ -8,6 +8,8 @@ import java.util.function.Consumer;
 public final class Subscription implements AutoCloseable {
   private final Signal signal;
   private final CompletableFuture<Void> done = new CompletableFuture<>();
+  // The thread that runs the loop, or null. The signal's monitor guards it.
+  private Thread thread;
 
   Subscription(Signal signal) {
     this.signal = signal;
@@ -17,7 +19,7 @@ public final class Subscription implements AutoCloseable {
     Threads.run(
         () -> {
           try {
-            loop.run();
+            run(loop);
             done.complete(null);
           } catch (RuntimeException | Error failure) {
             Log.error("the subscription has ended with an error", failure);
@@ -28,6 +30,51 @@ public final class Subscription implements AutoCloseable {
         });
   }
 
+  private void run(Runnable loop) {
+    synchronized (signal) {
+      thread = Thread.currentThread();
+    }
+    try {
+      loop.run();
+    } finally {
+      synchronized (signal) {
+        thread = null;
+        Thread.interrupted();
+      }
+    }
+    if (signal.cancelled()) {
+      throw cancellation();
+    }
+  }
+
+  /** Returns whether it has ended in time. */
+  boolean awaitEnd(Deadline limit) {
+    return Futures.await(done, limit);
+  }
+
+  /** Interrupts its handlers. Their work is neither committed nor acknowledged. */
+  void cancel() {
+    synchronized (signal) {
+      signal.cancel();
+      if (thread != null) {
+        thread.interrupt();
+      }
+    }
+  }
+
+  /** Waits for cancelled handlers, and then releases those who wait for one that ignores it. */
+  void abandon(Deadline limit) {
+    if (!awaitEnd(limit)) {
+      Threads.run(() -> done.completeExceptionally(cancellation()));
+    }
+  }
+
+  private static TidemillException cancellation() {
+    String text =
+        "the subscription was cancelled, because closing the client reached its time limit";
+    return TidemillException.local("DEADLINE_EXCEEDED", false, text);
+  }
+
   /** Asks it to stop and returns at once. A handler may call this. */
   public void stop() {
     signal.stop();
@@ -36,7 +83,8 @@ public final class Subscription implements AutoCloseable {
   /**
    * Waits until it has stopped. A handler must not call this.
    *
-   * @throws TidemillException if it ended with an error that no retry can cure
+   * @throws TidemillException if it ended with an error that no retry can cure, or if closing the
+   *     client cancelled it
    * @throws CompletionException with a handler's exception as its cause, if the error callback
    *     stopped it
    */

@@ -53,6 +53,9 @@ public final class TidemillException extends RuntimeException {
     } catch (InvalidProtocolBufferException malformed) {
       error.setCode("INTERNAL").setMessage(text + ": the status has malformed details");
     }
+    if (status.getCause() instanceof Rotation.Expected) {
+      error.setCode("UNAUTHENTICATED").setRetryable(true);
+    }
     if (!error.getCode().isEmpty()) {
       return new TidemillException(
           error.build(), DOUBTFUL_CODES.contains(error.getCode()), failure);

@@ -64,7 +64,7 @@ final class Transformer implements Runnable {
   }
 
   private void recover(TidemillException error) {
-    boolean fatal = !error.retryable() && !RESTARTABLE.contains(error.code());
+    boolean fatal = !reader.reopening.allowedAfter(error) && !RESTARTABLE.contains(error.code());
     // Initialising again would take the id back from a newer instance, so the transaction is
     // aborted.
     if (open && !error.code().equals("PRODUCER_FENCED")) {

@@ -9,6 +9,7 @@ public final class WorkOptions {
   final String queue;
   int concurrency = 1;
   int leaseMs;
+  boolean waitForCreation;
   BiConsumer<Job, Throwable> onError = WorkOptions::log;
 
   private WorkOptions(String queue) {
@@ -30,6 +31,12 @@ public final class WorkOptions {
   public WorkOptions lease(Duration lease) {
     leaseMs =
         (int) Checks.range("lease in ms", lease.toMillis(), 1, Duration.ofHours(12).toMillis());
+    return this;
+  }
+
+  /** Waits for a queue that does not exist, instead of failing, and logs what it waits for. */
+  public WorkOptions waitForCreation() {
+    waitForCreation = true;
     return this;
   }
 

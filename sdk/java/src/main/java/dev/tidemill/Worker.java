@@ -1,6 +1,7 @@
 package dev.tidemill;
 
 import com.google.protobuf.ByteString;
+import io.grpc.StatusRuntimeException;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -33,11 +34,12 @@ final class Worker implements Runnable {
   private final Handler<Job> handler;
   private final BiConsumer<Job, Throwable> onError;
   private final LeaseKeeper keeper;
-  private final Backoff reopening = new Backoff();
+  private final Reopening reopening;
   private final Set<Lease> held = new HashSet<>();
   // For each FIFO key that is being worked on: the messages that wait for it.
   private final Map<ByteString, ArrayDeque<Lease>> waiting = new HashMap<>();
   private Deadline nextCheck = Deadline.in(0);
+  private boolean described;
   private boolean fifo;
   private JobStream stream;
   private RuntimeException fatal;
@@ -48,8 +50,9 @@ final class Worker implements Runnable {
     this.handler = handler;
     concurrency = options.concurrency;
     onError = options.onError;
-    keeper = new LeaseKeeper(stubs, signal, options.queue);
-    first = ReceiveStreamRequest.newBuilder().setQueue(options.queue);
+    reopening = new Reopening(options.waitForCreation);
+    keeper = new LeaseKeeper(stubs, signal, options.queue, reopening);
+    first = ReceiveStreamRequest.newBuilder().setQueue(options.queue).setAllowRenewal(true);
     if (options.leaseMs > 0) {
       first.setLeaseMs(options.leaseMs);
     }
@@ -57,22 +60,18 @@ final class Worker implements Runnable {
 
   @Override
   public void run() {
-    var describe = DescribeQueueRequest.newBuilder().setName(first.getQueue()).build();
-    try {
-      fifo =
-          Backoff.retry(
-              signal,
-              signal::stopped,
-              () -> stubs.queues(Stubs.TIMEOUT_MS).describeQueue(describe).getFifo());
-    } catch (TidemillException error) {
-      if (!error.retryable()) {
-        throw error;
+    while (!signal.stopped()) {
+      describe();
+      synchronized (signal) {
+        while (described && !signal.stopped()) {
+          receive();
+        }
+        // A queue that is created again can be of the other kind, so the old one's messages end
+        // first.
+        keepLeases(Signal.FOREVER_MS, () -> signal.stopped() || held.isEmpty());
       }
     }
     synchronized (signal) {
-      while (!signal.stopped()) {
-        receive();
-      }
       for (var followers : waiting.values()) {
         followers.forEach(lease -> Threads.run(() -> giveBack(List.of(lease))));
         followers.clear();
@@ -80,6 +79,23 @@ final class Worker implements Runnable {
       keepLeases(Signal.FOREVER_MS, held::isEmpty);
       if (fatal != null) {
         throw fatal;
+      }
+    }
+  }
+
+  /** Tries once to learn whether the queue is FIFO. The worker holds no message meanwhile. */
+  private void describe() {
+    var request = DescribeQueueRequest.newBuilder().setName(first.getQueue()).build();
+    try {
+      fifo = stubs.queues(Stubs.TIMEOUT_MS).describeQueue(request).getFifo();
+      described = true;
+      reopening.reset();
+    } catch (StatusRuntimeException failure) {
+      var error = TidemillException.from(failure);
+      if (!reopening.allowedAfter(error)) {
+        throw error;
+      } else if (!signal.stopped()) {
+        signal.await(reopening.delayMs(error), signal::stopped);
       }
     }
   }
@@ -99,8 +115,9 @@ final class Worker implements Runnable {
       keepLeases(DRAIN_MS, () -> current.credit <= 0 || current.error != null);
       current.cancel();
       keepLeases(Signal.FOREVER_MS, () -> current.error != null);
-    } else if (current.error.retryable()) {
-      keepLeases(reopening.after(current.error), signal::stopped);
+    } else if (reopening.allowedAfter(current.error)) {
+      described = !reopening.awaitsCreation(current.error);
+      keepLeases(reopening.delayMs(current.error), signal::stopped);
     } else {
       fail(current.error);
     }
@@ -180,7 +197,7 @@ final class Worker implements Runnable {
     }
     boolean cancelled;
     synchronized (signal) {
-      cancelled = lease.job.cancelled();
+      cancelled = lease.job.cancelled() || signal.cancelled();
       lease.handler = null;
       // A pending interrupt would cancel the next request.
       Thread.interrupted();

@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
-import dev.tidemill.testing.TestCluster;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -13,32 +12,30 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.extension.ExtendWith;
 
 @Timeout(300)
+@ExtendWith(SharedCluster.class)
 class ClusterTest {
   private static final String TRACE = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
-  private static TestCluster cluster;
   private static Client client;
 
   @BeforeAll
-  static void start() throws IOException, InterruptedException {
-    cluster = TestCluster.start();
-    client = cluster.connect();
+  static void start() {
+    client = SharedCluster.connect();
   }
 
   @AfterAll
-  static void stop() throws IOException {
-    if (cluster != null) {
-      client.close();
-      cluster.close();
-    }
+  static void stop() {
+    client.close();
   }
 
   private static Received first(String topic, String group) throws InterruptedException {
@@ -107,6 +104,32 @@ class ClusterTest {
             });
     assertEquals("123", handled.take() + handled.take() + handled.take());
     worker.close();
+  }
+
+  @Test
+  void theFallbackDelayDoublesUpToItsLimit() {
+    var delays = List.of(1, 2, 9, 10, 5000).stream().map(LeaseKeeper::fallbackDelayMs);
+    assertEquals(List.of(100L, 200L, 25_600L, 30_000L, 30_000L), delays.toList());
+  }
+
+  @Test
+  void aTransformationWaitsForTheTopicOfItsOutputs() throws InterruptedException {
+    client.createTopic("early", 1);
+    client.publish("early", Message.of("x"));
+    var attempts = new CountDownLatch(2);
+    Subscription copier =
+        client.transform(
+            ConsumeOptions.topics("early").group("patient").waitForCreation(),
+            "patient-0",
+            record -> {
+              attempts.countDown();
+              return List.of(new Transformation.Output("late", Message.of(record.text())));
+            });
+    attempts.await();
+    client.createTopic("late", 1);
+    assertEquals("x", first("late", "late-reader").text());
+    copier.stop();
+    copier.await();
   }
 
   @Test

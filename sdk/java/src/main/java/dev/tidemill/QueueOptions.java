@@ -1,0 +1,43 @@
+package dev.tidemill;
+
+import java.util.Map;
+import tidemill.v1.Common.IfExists;
+import tidemill.v1.CreateQueueRequest;
+
+/** A queue to create. */
+public final class QueueOptions {
+  final CreateQueueRequest.Builder request =
+      CreateQueueRequest.newBuilder()
+          .setIfNotExists(true)
+          .setIfExists(IfExists.IF_EXISTS_MATCH_NAMED);
+
+  private QueueOptions() {}
+
+  /** Names the queue. */
+  public static QueueOptions queue(String name) {
+    var options = new QueueOptions();
+    options.request.setName(name);
+    return options;
+  }
+
+  /** Sets whether messages with the same key are delivered in order. By default they are not. */
+  public QueueOptions fifo(boolean fifo) {
+    request.setFifo(fifo);
+    return this;
+  }
+
+  /** Adds settings such as {@code queue.lease.ms}. */
+  public QueueOptions settings(Map<String, String> settings) {
+    request.putAllSettings(settings);
+    return this;
+  }
+
+  /**
+   * Accepts an existing queue whatever its settings are, and leaves it as it is. It must still be
+   * FIFO exactly if these options say so.
+   */
+  public QueueOptions keepExisting() {
+    request.setIfExists(IfExists.IF_EXISTS_KEEP);
+    return this;
+  }
+}

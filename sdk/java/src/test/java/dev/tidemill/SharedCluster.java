@@ -1,0 +1,35 @@
+package dev.tidemill;
+
+import dev.tidemill.testing.TestCluster;
+import java.io.IOException;
+import java.util.Map;
+import org.junit.jupiter.api.extension.BeforeAllCallback;
+import org.junit.jupiter.api.extension.ExtensionContext;
+
+/** Starts one cluster for all test classes. JUnit closes it after the last one. */
+final class SharedCluster implements BeforeAllCallback {
+  private static TestCluster cluster;
+
+  @Override
+  public void beforeAll(ExtensionContext context) throws IOException, InterruptedException {
+    if (cluster == null) {
+      cluster = TestCluster.start();
+      context
+          .getRoot()
+          .getStore(ExtensionContext.Namespace.GLOBAL)
+          .put(SharedCluster.class, cluster);
+    }
+  }
+
+  static String server() {
+    return cluster.server();
+  }
+
+  static Settings settings() {
+    return new Settings(Map.of()).server(server());
+  }
+
+  static Client connect() {
+    return cluster.connect();
+  }
+}
