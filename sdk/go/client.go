@@ -3,12 +3,10 @@ package tidemill
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
 	pb "tidemill.dev/sdk/go/tidemillv1"
@@ -25,18 +23,24 @@ type Client struct {
 	log             *slog.Logger
 	traceparent     func(context.Context) string
 	deliveryTimeout time.Duration
-	room            *semaphore.Weighted // Bytes that the lanes can still accept.
+	closeTimeout    time.Duration
+	room            room
+	rotation        rotation
 
 	closing      context.Context // Ends when Close is called.
 	stopAll      context.CancelFunc
-	running      sync.WaitGroup // Calls of Consume, Work and Transform.
+	abandoned    context.Context // Ends only if Close reaches its time limit.
+	abandon      context.CancelCauseFunc
 	shutdown     func() error
 	disconnected chan struct{} // Closed when Close has finished.
 
 	mu         sync.Mutex // Also guards the queues of the lanes.
 	lanes      map[destination]*lane
 	unreported error // The first failure of an asynchronous call since the last Flush.
+	running    int   // Calls of Consume, Work and Transform, and those that create a topic or queue.
+	callEnded  sync.Cond
 	closed     bool
+	cutShort   abandonment
 }
 
 // Connect returns a client. The zero Config takes all settings from the environment.
@@ -48,20 +52,25 @@ func Connect(config Config) (*Client, error) {
 	if config.DeliveryTimeout < 0 {
 		return nil, invalid("invalid DeliveryTimeout %v: it must not be negative", config.DeliveryTimeout)
 	}
-	config.Logger = cmp.Or(config.Logger, slog.Default())
-	conn, err := dial(config)
-	if err != nil {
-		return nil, err
+	if config.CloseTimeout < 0 {
+		return nil, invalid("invalid CloseTimeout %v: it must not be negative", config.CloseTimeout)
 	}
+	config.Logger = cmp.Or(config.Logger, slog.Default())
 	c := &Client{
-		conn: conn, messages: pb.NewMessagesClient(conn), queues: pb.NewQueuesClient(conn),
 		log: config.Logger, traceparent: config.Traceparent,
 		deliveryTimeout: cmp.Or(config.DeliveryTimeout, defaultDeliveryTimeout),
-		room:            semaphore.NewWeighted(maxBufferedBytes),
+		closeTimeout:    config.CloseTimeout,
 		disconnected:    make(chan struct{}),
 		lanes:           map[destination]*lane{},
 	}
+	conn, err := dial(config, &c.rotation)
+	if err != nil {
+		return nil, err
+	}
+	c.conn, c.messages, c.queues = conn, pb.NewMessagesClient(conn), pb.NewQueuesClient(conn)
+	c.callEnded.L = &c.mu
 	c.closing, c.stopAll = context.WithCancel(context.Background())
+	c.abandoned, c.abandon = context.WithCancelCause(context.Background())
 	c.shutdown = sync.OnceValue(c.close)
 	return c, nil
 }
@@ -70,48 +79,21 @@ func Connect(config Config) (*Client, error) {
 // [FromGRPC] converts their errors.
 func (c *Client) Conn() grpc.ClientConnInterface { return c.conn }
 
-// Close stops the running calls of Consume, Work and Transform, waits for them and for all records, and closes the connection.
-// It returns the error of [Client.Flush]. A handler must not call it, because it waits for the handlers.
-func (c *Client) Close() error { return c.shutdown() }
-
-func (c *Client) close() error {
-	defer close(c.disconnected)
-	c.mu.Lock()
-	c.stopAll()
-	c.mu.Unlock()
-	// Handlers may still publish until they have finished.
-	c.running.Wait()
-	c.mu.Lock()
-	c.closed = true
-	c.mu.Unlock()
-	return errors.Join(c.Flush(context.Background()), c.conn.Close())
-}
-
-// run calls loop with a context that also ends when the client closes, and makes Close wait for it.
-func (c *Client) run(ctx context.Context, loop func(context.Context) error) error {
-	c.mu.Lock()
-	if c.closing.Err() != nil {
-		c.mu.Unlock()
-		return ErrClosed
-	}
-	c.running.Add(1)
-	c.mu.Unlock()
-	defer c.running.Done()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(c.closing, cancel)()
-	return loop(ctx)
-}
-
 // TopicConfig describes a new topic.
 type TopicConfig struct {
 	Partitions uint32            // The default is 1.
 	Settings   map[string]string // Such as "retention.ms".
+	// KeepExisting accepts an existing topic whatever its partitions and settings are.
+	KeepExisting bool
 }
 
-// CreateTopic creates a topic. It succeeds if the topic exists with the same configuration.
+// CreateTopic creates a topic. It also succeeds, and changes nothing, if the topic exists with the named settings and at least
+// as many partitions. Brokers before 0.5.0 require the same configuration, and ignore KeepExisting.
 func (c *Client) CreateTopic(ctx context.Context, name string, config TopicConfig) error {
-	request := &pb.CreateTopicRequest{Name: name, Partitions: max(config.Partitions, 1), Config: config.Settings, IfNotExists: true}
+	request := &pb.CreateTopicRequest{
+		Name: name, Partitions: max(config.Partitions, 1), Config: config.Settings,
+		IfNotExists: true, IfExists: ifExistsRule(config.KeepExisting),
+	}
 	return create(ctx, c, pb.NewAdminClient(c.conn).CreateTopic, request)
 }
 
@@ -120,14 +102,24 @@ type QueueConfig struct {
 	FIFO       bool              // Deliver messages with the same key in order.
 	Partitions uint32            // The default is 1.
 	Settings   map[string]string // Such as "queue.lease.ms".
+	// KeepExisting accepts an existing queue whatever its partitions and settings are. FIFO must still match.
+	KeepExisting bool
 }
 
-// CreateQueue creates a queue. It succeeds if the queue exists with the same configuration.
+// CreateQueue creates a queue. It treats an existing one as [Client.CreateTopic] does.
 func (c *Client) CreateQueue(ctx context.Context, name string, config QueueConfig) error {
 	request := &pb.CreateQueueRequest{
-		Name: name, Fifo: config.FIFO, Partitions: config.Partitions, Settings: config.Settings, IfNotExists: true,
+		Name: name, Fifo: config.FIFO, Partitions: config.Partitions, Settings: config.Settings,
+		IfNotExists: true, IfExists: ifExistsRule(config.KeepExisting),
 	}
 	return create(ctx, c, c.queues.CreateQueue, request)
+}
+
+func ifExistsRule(keepExisting bool) pb.IfExists {
+	if keepExisting {
+		return pb.IfExists_IF_EXISTS_KEEP
+	}
+	return pb.IfExists_IF_EXISTS_MATCH_NAMED
 }
 
 func create[Request, Response any](ctx context.Context, c *Client, method rpc[Request, Response], request Request) error {

@@ -15,7 +15,7 @@ import (
 )
 
 // Config has the settings of a [Client]. An empty field takes the environment variable in its comment, or its default.
-// An https:// server, a CA, a certificate or a token turns TLS on.
+// An https:// server, a CA, a certificate or a token turns TLS on. All files may be replaced while the client runs.
 type Config struct {
 	// Server is host:port with an optional http:// or https://, or several of them separated by commas.
 	// TIDEMILL_SERVER; the default is 127.0.0.1:7450.
@@ -24,17 +24,19 @@ type Config struct {
 	CAFile string
 	// Token is a user's token. TIDEMILL_TOKEN.
 	Token string
-	// TokenFile has a token, and may change while the client runs. TIDEMILL_TOKEN_FILE.
+	// TokenFile has a token. TIDEMILL_TOKEN_FILE.
 	TokenFile string
 	// CertFile and KeyFile are a PEM client certificate and its key. TIDEMILL_CERT_FILE and TIDEMILL_KEY_FILE.
 	CertFile, KeyFile string
 	// TLSServerName is the name that the brokers' certificates must have. TIDEMILL_TLS_SERVER_NAME; the default is the host.
 	TLSServerName string
-	// IgnoreEnvironment makes the client use neither the variables nor the files in /var/run/tidemill.
+	// IgnoreEnvironment makes the client use neither the variables, including https_proxy, nor the files in /var/run/tidemill.
 	IgnoreEnvironment bool
 
 	// DeliveryTimeout limits how long a record waits for its turn, and then how long it is retried. The default is 2 minutes.
 	DeliveryTimeout time.Duration
+	// CloseTimeout limits how long [Client.Close] waits for handlers and records. The default is no limit.
+	CloseTimeout time.Duration
 	// Traceparent returns the W3C trace context for a record that has none, or "". It gets the context of the publishing call.
 	Traceparent func(context.Context) string
 	// Logger receives warnings about retries, gaps and failed handlers. The default is [slog.Default].

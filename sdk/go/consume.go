@@ -58,6 +58,8 @@ type ConsumeConfig struct {
 	Pattern string // A regular expression for whole topic names, including topics that are created later.
 	Group   string
 	Start   Start
+	// WaitForCreation waits for a topic that does not exist, and logs that, instead of failing with UNKNOWN_TOPIC.
+	WaitForCreation bool
 
 	// OnError is called for each failure of the handler. The default action is Retry.
 	OnError func(record ConsumedRecord, err error) Action
@@ -71,31 +73,33 @@ type ConsumeConfig struct {
 // after the handler has returned nil for them, so delivery is at-least-once. A panic counts as a failure.
 //
 // When ctx ends, Consume lets the running handler finish, commits and returns nil. The handler's context has the values of ctx
-// and is never cancelled. Consume returns an error if a retry cannot cure it, or if the last commit fails.
+// and is cancelled only at the time limit of [Client.Shutdown]. Consume returns an error if a retry cannot cure it, or if the
+// last commit fails.
 func (c *Client) Consume(ctx context.Context, config ConsumeConfig, handler func(context.Context, ConsumedRecord) error) error {
 	if err := config.validate(); err != nil {
 		return err
 	}
-	return c.run(ctx, func(ctx context.Context) error {
-		for b := (backoff{}); ; {
+	return c.runHandlers(ctx, func(ctx context.Context) error {
+		streams := reopener{client: c, what: "consume as " + config.Group, waitForCreation: config.WaitForCreation}
+		for {
 			s := c.subscribe(ctx, config)
 			err := s.each(func(response *pb.ConsumeResponse) error {
 				err := s.consume(response, handler)
 				if err == nil {
-					b = backoff{}
+					streams.backoff = backoff{}
 				}
 				return err
 			})
 			if stop := (stopped{}); errors.As(err, &stop) {
 				return stop.error
 			}
-			if lostPartition(err) && ctx.Err() != nil {
+			if (lostPartition(err) || streams.awaits(err)) && ctx.Err() != nil {
 				return nil
 			}
-			if err == nil || !isRetryable(err) && !lostPartition(err) || ctx.Err() != nil {
+			if err == nil || !streams.canRetry(err) && !lostPartition(err) || ctx.Err() != nil {
 				return err
 			}
-			if !c.pause(ctx, &b, "consume as "+config.Group, err) {
+			if !streams.pause(ctx, err) {
 				return nil
 			}
 		}

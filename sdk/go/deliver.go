@@ -1,6 +1,7 @@
 package tidemill
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -32,17 +33,18 @@ func (l *lane) deliver(batch []*entry, deadline time.Time) {
 	if len(batch) == 0 {
 		return
 	}
-	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	abandoned := l.client.abandoned
+	ctx, cancel := context.WithDeadline(abandoned, deadline)
 	defer cancel()
 	if err := l.initPublisher(ctx); err != nil {
 		for _, e := range batch {
-			l.client.fail(e, err)
+			l.fail(e, err)
 		}
 		return
 	}
 	send := l.request(batch)
 	var failure *Error
-	for b := (backoff{}); ; {
+	for b := (backoff{}); abandoned.Err() == nil; {
 		failure = l.try(send, batch, min(max(time.Until(deadline), minAttemptTimeout), attemptTimeout))
 		if failure == nil || !failure.Retryable || !l.client.pause(ctx, &b, "write to "+l.to.name, failure) {
 			break
@@ -56,13 +58,33 @@ func (l *lane) deliver(batch []*entry, deadline time.Time) {
 		return
 	}
 	for _, e := range rest {
-		l.client.fail(e, e.failure)
+		l.fail(e, e.failure)
 	}
 }
 
+// fail resolves an entry with the cause, or with the time limit of closing if that has passed.
+func (l *lane) fail(e *entry, cause error) {
+	c := l.client
+	if c.abandoned.Err() != nil {
+		detail := "the record was not confirmed"
+		if last := cmp.Or(e.failure, l.failure); last != nil {
+			detail = "the last error was: " + last.Error()
+		}
+		cause = c.limitError(detail)
+		c.mu.Lock()
+		if e.inDoubt {
+			c.cutShort.unknown++
+		} else {
+			c.cutShort.notWritten++
+		}
+		c.mu.Unlock()
+	}
+	c.fail(e, cause)
+}
+
 func (l *lane) initPublisher(ctx context.Context) error {
-	if time.Now().Before(l.renewAt) {
-		return nil
+	if err := l.client.abandoned.Err(); err != nil || time.Now().Before(l.renewAt) {
+		return err
 	}
 	request := &pb.InitPublisherRequest{Topic: l.to.name, Previous: l.publisher}
 	if l.to.isQueue {
@@ -72,13 +94,14 @@ func (l *lane) initPublisher(ctx context.Context) error {
 	if err == nil {
 		l.publisher = response.Publisher
 	}
+	l.failure = err
 	return err
 }
 
 // try makes one attempt, and resolves the entries that it wrote. It returns the failure of the whole call, or else
 // the retryable failure of an entry that asks for the longest delay.
 func (l *lane) try(send attempt, batch []*entry, timeout time.Duration) (failure *Error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(l.client.abandoned, timeout)
 	defer cancel()
 	outcomes, next, err := send(ctx)
 	l.renewAt = time.Time{}
@@ -89,7 +112,14 @@ func (l *lane) try(send attempt, batch []*entry, timeout time.Duration) (failure
 		err = &Error{Code: "INTERNAL", Message: "the response does not have one result for each record"}
 	}
 	if err != nil {
-		failure = convert(err)
+		failure = l.client.convert(err)
+	}
+	if failure != nil && failure.transport && l.client.abandoned.Err() != nil {
+		// The attempt was cancelled in flight. The entries keep the earlier failure, which says why they were late.
+		for _, e := range batch {
+			e.inDoubt = true
+		}
+		return failure
 	}
 	for i, e := range batch {
 		switch {
@@ -105,6 +135,10 @@ func (l *lane) try(send attempt, batch []*entry, timeout time.Duration) (failure
 				failure = own
 			}
 		}
+	}
+	l.failure = nil
+	if failure != nil {
+		l.failure = failure
 	}
 	return failure
 }

@@ -2,18 +2,17 @@ package tidemill
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/attributes"
 	grpcbackoff "google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/resolver"
@@ -29,18 +28,30 @@ const (
 	pingInterval      = 10 * time.Second
 )
 
-func dial(config Config) (*grpc.ClientConn, error) {
+func dial(config Config, rotation *rotation) (*grpc.ClientConn, error) {
 	addresses, err := config.addresses()
-	if err != nil {
-		return nil, err
-	}
-	transport, err := transportCredentials(config)
 	if err != nil {
 		return nil, err
 	}
 	// The dialer looks the names up for each connection, so it follows changes in DNS.
 	servers := manual.NewBuilderWithScheme("tidemill")
 	servers.InitialState(resolver.State{Addresses: addresses})
+	transport := insecure.NewCredentials()
+	if config.usesTLS() {
+		files, err := newTLSFiles(config)
+		if err != nil {
+			return nil, err
+		}
+		transport = files
+		if config.CertFile != "" {
+			// A connection keeps the certificate that it began with.
+			rotation.onRefusal = func() {
+				if _, newCertificate := files.reload(); newCertificate {
+					reconnect(servers, addresses)
+				}
+			}
+		}
+	}
 	options := []grpc.DialOption{
 		grpc.WithResolvers(servers),
 		grpc.WithNoProxy(),
@@ -56,6 +67,13 @@ func dial(config Config) (*grpc.ClientConn, error) {
 			MinConnectTimeout: 2 * pingInterval,
 		}),
 	}
+	if !config.IgnoreEnvironment {
+		options = append(options, grpc.WithContextDialer(dialWithProxy))
+	}
+	// Waiting cannot cure a token that is given as a value.
+	if config.Token == "" && (config.TokenFile != "" || config.CertFile != "") {
+		options = append(options, grpc.WithUnaryInterceptor(rotation.interceptCall), grpc.WithStreamInterceptor(rotation.interceptStream))
+	}
 	if config.Token != "" || config.TokenFile != "" {
 		token, err := newBearer(config)
 		if err != nil {
@@ -66,32 +84,14 @@ func dial(config Config) (*grpc.ClientConn, error) {
 	return grpc.NewClient("tidemill:///"+addresses[0].Addr, options...)
 }
 
-func transportCredentials(config Config) (credentials.TransportCredentials, error) {
-	if !config.usesTLS() {
-		return insecure.NewCredentials(), nil
+// reconnect replaces the connection, and lets the calls on the old one finish.
+func reconnect(servers *manual.Resolver, addresses []resolver.Address) {
+	// gRPC keeps a connection while its address is unchanged, and attributes are part of an address.
+	addresses = slices.Clone(addresses)
+	for i := range addresses {
+		addresses[i].Attributes = attributes.New("generation", new(int))
 	}
-	settings := &tls.Config{MinVersion: tls.VersionTLS12}
-	if config.CAFile != "" {
-		pem, err := os.ReadFile(config.CAFile)
-		if err != nil {
-			return nil, invalid("cannot read the CA file: %v", err)
-		}
-		settings.RootCAs = x509.NewCertPool()
-		if !settings.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, invalid("the CA file %q has no PEM certificate", config.CAFile)
-		}
-	}
-	if config.CertFile != "" || config.KeyFile != "" {
-		// Each connection loads the files, so that it uses a renewed certificate.
-		settings.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			certificate, err := tls.LoadX509KeyPair(config.CertFile, config.KeyFile)
-			return &certificate, err
-		}
-		if _, err := settings.GetClientCertificate(nil); err != nil {
-			return nil, invalid("cannot load the certificate file %q with the key file %q: %v", config.CertFile, config.KeyFile, err)
-		}
-	}
-	return credentials.NewTLS(settings), nil
+	servers.UpdateState(resolver.State{Addresses: addresses})
 }
 
 // bearer adds the token to each request.

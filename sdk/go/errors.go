@@ -23,7 +23,7 @@ var (
 	ErrOutcomeUnknown = errors.New("outcome unknown")
 	// ErrLeaseLost is the [context.Cause] of a worker's handler whose message may now be with another worker.
 	ErrLeaseLost = errors.New("lease lost")
-	// ErrClosed means that [Client.Close] has been called.
+	// ErrClosed means that [Client.Close] or [Client.Shutdown] has been called.
 	ErrClosed = errors.New("the client is closed")
 )
 

@@ -9,7 +9,6 @@ import (
 )
 
 const (
-	maxBufferedBytes  = 32 << 20
 	maxRequestBytes   = 4 << 20
 	maxRequestRecords = 10_000
 	// An idle lane is kept for longer than any broker works on a request, because its Publisher fences one that was given up.
@@ -31,6 +30,9 @@ func topicDestination(topic string, partition *uint32) destination {
 	return destination{name: topic, named: true, partition: *partition}
 }
 
+// whole returns the topic or queue.
+func (d destination) whole() destination { return destination{name: d.name, isQueue: d.isQueue} }
+
 func (d destination) publishRequest(records []*pb.Record) *pb.PublishRequest {
 	request := &pb.PublishRequest{Topic: d.name, Records: records}
 	if d.named {
@@ -48,18 +50,22 @@ type lane struct {
 
 	publisher *pb.Publisher
 	renewAt   time.Time // From then on, the next request needs InitPublisher.
+	failure   error     // Of the last attempt, if that failed.
 }
 
 // enqueue waits for room and adds the entry to its lane.
 func (c *Client) enqueue(ctx context.Context, to destination, e *entry) error {
-	if err := c.room.Acquire(ctx, e.size); err != nil {
+	if err := c.room.acquire(ctx, to, e.size); err != nil {
 		return err
 	}
 	e.accepted = time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed {
-		c.room.Release(e.size)
+	if abandoned := c.abandoned.Err() != nil; abandoned || c.closed {
+		c.room.release(to, e.size)
+		if abandoned {
+			return c.limitError("the record was not accepted")
+		}
 		return ErrClosed
 	}
 	l := c.lanes[to]
@@ -83,7 +89,7 @@ func (l *lane) run() {
 		batch := slices.DeleteFunc(slices.Clone(entries[:count]), func(e *entry) bool {
 			expired := time.Since(e.accepted) > c.deliveryTimeout
 			if expired {
-				c.fail(e, &Error{Code: "NOT_WRITTEN", Message: "the delivery timeout passed behind earlier records", Retryable: true})
+				l.fail(e, &Error{Code: "NOT_WRITTEN", Message: "the delivery timeout passed behind earlier records", Retryable: true})
 			}
 			return expired
 		})
@@ -91,7 +97,7 @@ func (l *lane) run() {
 		c.mu.Lock()
 		l.entries = slices.Delete(l.entries, 0, count)
 		c.mu.Unlock()
-		c.room.Release(size)
+		c.room.release(l.to, size)
 	}
 }
 

@@ -89,6 +89,7 @@ func TestInvalidSettingsAreRefused(t *testing.T) {
 	for _, config := range []Config{
 		{Server: "127.0.0.1"}, {Server: "127.0.0.1:1,"}, {Server: "ftp://127.0.0.1:1"}, {Server: "127.0.0.1:70000"},
 		{Token: "a", TokenFile: "b"}, {Token: "a\nb"}, {CAFile: os.DevNull}, {KeyFile: os.DevNull}, {DeliveryTimeout: -1},
+		{CloseTimeout: -1},
 	} {
 		config.IgnoreEnvironment = true
 		if _, err := Connect(config); !hasCode(err, "INVALID_ARGUMENT") {
@@ -117,7 +118,7 @@ func TestProgressNamesTheFirstUnprocessedOffsetOfEachPartition(t *testing.T) {
 }
 
 func TestDoubtOutlastsALaterRefusal(t *testing.T) {
-	l := &lane{client: &Client{}}
+	l := &lane{client: &Client{abandoned: context.Background()}}
 	batch := []*entry{{Result: Result{done: make(chan struct{})}}, {Result: Result{done: make(chan struct{})}}}
 	for _, code := range []string{"OUTCOME_UNKNOWN", "NOT_WRITTEN"} {
 		failure := l.try(func(context.Context) ([]outcome, *pb.Publisher, error) {

@@ -55,7 +55,8 @@ func (c *Client) Publish(ctx context.Context, topic string, record Record) (Posi
 }
 
 // PublishAsync copies a record and publishes it in the background, after the earlier ones. It blocks only while the client
-// holds 32 MiB of records, and ctx limits only that wait. Check the Result, or the error of [Client.Flush].
+// holds 32 MiB of records, and ctx limits only that wait. A topic that holds less than 1 MiB is exempt, up to 64 MiB in total.
+// Check the Result, or the error of [Client.Flush].
 func (c *Client) PublishAsync(ctx context.Context, topic string, record Record) *Result {
 	return c.publish(ctx, topic, record, &entry{async: true})
 }

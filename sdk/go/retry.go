@@ -59,6 +59,7 @@ type rpc[Request, Response any] = func(context.Context, Request, ...grpc.CallOpt
 func retry[Request, Response any](
 	ctx context.Context, c *Client, what string, method rpc[Request, Response], request Request,
 ) (Response, error) {
+	var failure *Error
 	for b := (backoff{}); ; {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		response, err := method(attempt, request)
@@ -66,7 +67,10 @@ func retry[Request, Response any](
 		if err == nil {
 			return response, nil
 		}
-		failure := convert(err)
+		// The cancellation at the time limit of closing would hide why the earlier attempts failed.
+		if failure == nil || c.abandoned.Err() == nil {
+			failure = c.convert(err)
+		}
 		if !failure.Retryable {
 			return response, failure
 		}

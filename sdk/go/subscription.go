@@ -35,7 +35,7 @@ type subscription struct {
 	client      *Client
 	config      ConsumeConfig
 	caller      context.Context
-	detached    context.Context // Has the caller's values, and never ends.
+	detached    context.Context // Has the caller's values, and ends only at the time limit of closing.
 	active      context.Context // Ends when the caller stops or the stream breaks. Its cause tells which.
 	close       func()
 	responses   chan *pb.ConsumeResponse
@@ -45,7 +45,7 @@ type subscription struct {
 // subscribe opens a stream. The caller must call each, which closes it.
 func (c *Client) subscribe(ctx context.Context, config ConsumeConfig) *subscription {
 	s := &subscription{
-		client: c, config: config, detached: context.WithoutCancel(ctx),
+		client: c, config: config, detached: c.detach(ctx),
 		responses: make(chan *pb.ConsumeResponse, maxQueuedResponses),
 	}
 	active, interrupt := context.WithCancelCause(s.detached)
@@ -53,14 +53,14 @@ func (c *Client) subscribe(ctx context.Context, config ConsumeConfig) *subscript
 	// The stream outlives ctx, because only a member can commit.
 	streamCtx, leave := context.WithCancel(s.detached)
 	s.active, s.caller, s.close = active, ctx, func() { unlink(); leave() }
-	go func() { interrupt(convert(s.read(streamCtx))) }()
+	go func() { interrupt(c.convert(s.read(streamCtx))) }()
 	return s
 }
 
 func (s *subscription) read(ctx context.Context) error {
 	stream, err := s.client.messages.Consume(ctx, &pb.ConsumeRequest{
 		Topics: s.config.Topics, Pattern: s.config.Pattern, Group: s.config.Group, StartAt: s.config.Start.at,
-		ReportRevocations: true, ReportFailures: true, RevokeTimeoutMs: uint32(revokeTimeout.Milliseconds()),
+		ReportRevocations: true, ReportFailures: true, RevokeTimeoutMs: uint32(revokeTimeout.Milliseconds()), AllowRenewal: true,
 	})
 	if err != nil {
 		return err
@@ -148,6 +148,9 @@ func (s *subscription) handle(r *pb.ConsumedRecord, handler func(context.Context
 			return err
 		}
 		err := s.client.protect(func() error { return handler(s.detached, record) })
+		if s.detached.Err() != nil {
+			return errStopping // A handler that returns after it was cancelled may not have done its work.
+		}
 		if err == nil {
 			return nil
 		}

@@ -12,8 +12,13 @@ import (
 	pb "tidemill.dev/sdk/go/tidemillv1"
 )
 
-// The broker keeps this much of a handler's error.
-const maxErrorBytes = 1024
+const (
+	// The broker keeps this much of a handler's error.
+	maxErrorBytes = 1024
+	// On a queue without a backoff, a message that always fails would return at once and keep the others waiting.
+	minFallbackDelay = 100 * time.Millisecond
+	maxFallbackDelay = 30 * time.Second
+)
 
 // RetryAfter wraps the error of a worker's handler, so that the message is delivered again after this delay.
 func RetryAfter(err error, delay time.Duration) error { return &verdict{cause: err, delay: delay} }
@@ -40,7 +45,7 @@ type task struct {
 }
 
 func (t *task) run(stopping context.Context, previous *task, leaseMs uint32) {
-	detached := context.WithoutCancel(stopping)
+	detached := t.client.detach(stopping)
 	leased, end := context.WithCancelCause(detached)
 	defer end(nil)
 	go t.extend(leased, end, time.Now(), leaseMs)
@@ -108,6 +113,7 @@ func (t *task) settle(ctx context.Context, started bool, failure error) error {
 	release := &pb.ReleaseRequest{Queue: queue, Receipts: receipts, NotStarted: !started}
 	if failure != nil {
 		t.warn("the handler failed", failure)
+		release.FallbackDelayMs = milliseconds(fallbackDelay(t.message.Deliveries))
 		text := failure.Error()
 		release.Error = strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "?")
 	}
@@ -118,6 +124,11 @@ func (t *task) settle(ctx context.Context, started bool, failure error) error {
 		release.DelayMs = new(milliseconds(v.delay))
 	}
 	return useReceipt(ctx, c, "release", c.queues.Release, release)
+}
+
+// fallbackDelay doubles with each earlier delivery. The limit on the shift only prevents an overflow.
+func fallbackDelay(deliveries uint32) time.Duration {
+	return min(minFallbackDelay<<min(max(deliveries, 1)-1, 20), maxFallbackDelay)
 }
 
 func (t *task) warn(text string, err error) {

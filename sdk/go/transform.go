@@ -18,6 +18,7 @@ type Output struct {
 // Transform reads, transforms and writes exactly once: it commits the outputs and the group's offsets in one transaction.
 // The function may be called again for a record whose transaction did not commit, so it should have no other effects.
 // Its failures are treated as in [Client.Consume]. An output without a traceparent gets that of its input.
+// WaitForCreation also applies to the topics of the outputs.
 //
 // Each running instance needs its own transactionalID, and should keep it across restarts. Transform fails with
 // PRODUCER_FENCED when another instance takes the ID over. When ctx ends, it completes a commit that has begun and returns nil.
@@ -27,11 +28,12 @@ func (c *Client) Transform(
 	if err := config.validate(); err != nil {
 		return err
 	}
-	return c.run(ctx, func(ctx context.Context) error {
-		finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	return c.runHandlers(ctx, func(ctx context.Context) error {
+		finishing, cancel := context.WithCancel(c.detach(ctx))
 		defer cancel()
 		defer context.AfterFunc(ctx, func() { time.AfterFunc(settleTimeout, cancel) })()
 		t := &transformer{client: c, stub: pb.NewTransactionsClient(c.conn), finishing: finishing, transform: transform}
+		t.streams = reopener{client: c, what: "transform as " + transactionalID, waitForCreation: config.WaitForCreation}
 		return t.run(ctx, transactionalID, config)
 	})
 }
@@ -43,7 +45,7 @@ type transformer struct {
 	transform   func(context.Context, ConsumedRecord) ([]Output, error)
 	transaction *pb.Transaction
 	open        bool // The transaction may have records or offsets.
-	backoff     backoff
+	streams     reopener
 }
 
 func (t *transformer) run(ctx context.Context, id string, config ConsumeConfig) error {
@@ -68,10 +70,10 @@ func (t *transformer) run(ctx context.Context, id string, config ConsumeConfig) 
 		if failure := t.abort(); failure != nil {
 			return errors.Join(failure, err)
 		}
-		if !isRetryable(err) && !lostPartition(err) && !hasCode(err, "TRANSACTION_ABORTED", "UNKNOWN_TRANSACTION", "UNKNOWN_PRODUCER") {
+		if !t.streams.canRetry(err) && !lostPartition(err) && !hasCode(err, "TRANSACTION_ABORTED", "UNKNOWN_TRANSACTION", "UNKNOWN_PRODUCER") {
 			return err
 		}
-		if !t.client.pause(ctx, &t.backoff, "transform as "+id, err) {
+		if !t.streams.pause(ctx, err) {
 			return nil
 		}
 	}
@@ -110,7 +112,7 @@ func (t *transformer) process(s *subscription, response *pb.ConsumeResponse) err
 	request := &pb.CommitTransactionRequest{Transaction: t.transaction, Token: response.Token}
 	next, err := retry(t.finishing, t.client, "commit", t.stub.CommitTransaction, request)
 	if err == nil {
-		t.transaction, t.open, t.backoff = next.Transaction, false, backoff{}
+		t.transaction, t.open, t.streams.backoff = next.Transaction, false, backoff{}
 	}
 	return err
 }
@@ -145,7 +147,7 @@ func (t *transformer) publish(to destination, entries []*entry) error {
 		response, err := t.client.messages.Publish(ctx, request)
 		cancel()
 		if err != nil {
-			return convert(err)
+			return t.client.convert(err)
 		}
 		t.transaction, entries = response.Transaction, entries[count:]
 	}

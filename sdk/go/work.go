@@ -20,6 +20,8 @@ type WorkConfig struct {
 	Queue       string
 	Concurrency int           // How many handlers run at once, up to 10,000. The default is 1.
 	Lease       time.Duration // How long a message stays leased after its worker dies, up to 12 hours. The default is the queue's.
+	// WaitForCreation waits for a queue that does not exist, and logs that, instead of failing with UNKNOWN_QUEUE.
+	WaitForCreation bool
 }
 
 // Delivery is a message that a worker has leased.
@@ -35,10 +37,12 @@ type Delivery struct {
 
 // Work calls the handler for the messages of a queue, and extends their leases while it runs. Messages of a FIFO queue that
 // share a key run one after the other. If the handler returns nil, the message is acknowledged. After an error or a panic it is
-// delivered again after the queue's backoff; see [RetryAfter] and [Reject] for other choices.
+// delivered again after the queue's backoff, or after 100 ms to 30 seconds if the queue has none; see [RetryAfter] and [Reject]
+// for other choices.
 //
-// The handler's context has the values of ctx, and is cancelled only with [ErrLeaseLost]. When ctx ends, Work returns the
-// unstarted messages, waits for the running handlers and returns nil. It returns an error if a retry cannot cure it.
+// The handler's context has the values of ctx, and is cancelled only with [ErrLeaseLost] or at the time limit of
+// [Client.Shutdown]. When ctx ends, Work returns the unstarted messages, waits for the running handlers and returns nil.
+// It returns an error if a retry cannot cure it.
 func (c *Client) Work(ctx context.Context, config WorkConfig, handler func(context.Context, Delivery) error) error {
 	if config.Concurrency < 0 || config.Concurrency > maxConcurrency {
 		return invalid("invalid Concurrency %d: use 1 to %d", config.Concurrency, maxConcurrency)
@@ -51,7 +55,7 @@ func (c *Client) Work(ctx context.Context, config WorkConfig, handler func(conte
 		free: make(chan struct{}, max(config.Concurrency, 1)), lastOfKey: map[string]*task{},
 	}
 	w.addFree(cap(w.free))
-	return c.run(ctx, w.run)
+	return c.runHandlers(ctx, w.run)
 }
 
 type worker struct {
@@ -67,38 +71,51 @@ type worker struct {
 }
 
 func (w *worker) run(ctx context.Context) error {
-	c, what := w.client, "work on "+w.config.Queue
-	queue, err := retry(ctx, c, what, c.queues.DescribeQueue, &pb.DescribeQueueRequest{Name: w.config.Queue})
-	if ctx.Err() != nil {
-		return nil
-	} else if err != nil && !hasCode(err, "PERMISSION_DENIED") {
-		return err
-	}
-	// Keeping the order is correct for any queue, so it is the choice of a user who may not describe this one.
-	w.fifo = err != nil || queue.Fifo
 	defer w.tasks.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	for b := (backoff{}); ; {
-		err := w.receive(ctx, &b)
-		if ctx.Err() == nil && !err.Retryable {
+	streams := reopener{client: w.client, what: "work on " + w.config.Queue, waitForCreation: w.config.WaitForCreation}
+	for described := false; ; {
+		var err error
+		if !described {
+			err = w.describe(ctx, streams.what)
+		}
+		if err == nil && ctx.Err() == nil {
+			err = w.receive(ctx, &streams.backoff)
+		}
+		if ctx.Err() != nil {
+			return nil
+		} else if !streams.canRetry(err) {
 			return err
 		}
-		if !c.pause(ctx, &b, what, err) {
+		// A queue that is created again can be of the other kind.
+		described = !streams.awaits(err)
+		if !streams.pause(ctx, err) {
 			return nil
 		}
 	}
 }
 
+// describe finds out whether the queue is FIFO.
+func (w *worker) describe(ctx context.Context, what string) error {
+	queue, err := retry(ctx, w.client, what, w.client.queues.DescribeQueue, &pb.DescribeQueueRequest{Name: w.config.Queue})
+	if err != nil && !hasCode(err, "PERMISSION_DENIED") {
+		return err
+	}
+	// Keeping the order is correct for any queue, so it is the choice of a user who may not describe this one.
+	w.fifo = err != nil || queue.Fifo
+	return nil
+}
+
 // receive runs one stream until it ends.
-func (w *worker) receive(ctx context.Context, b *backoff) *Error {
-	streamCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+func (w *worker) receive(ctx context.Context, b *backoff) error {
+	streamCtx, cancel := context.WithCancel(w.client.detach(ctx))
 	defer cancel()
 	unlink := context.AfterFunc(ctx, cancel)
 	stream, err := w.client.queues.ReceiveStream(streamCtx)
 	unlink()
 	if err != nil {
-		return convert(err)
+		return w.client.convert(err)
 	}
 	responses, ended := make(chan *pb.ReceiveResponse), make(chan error, 1)
 	go func() {
@@ -122,7 +139,7 @@ func (w *worker) receive(ctx context.Context, b *backoff) *Error {
 		// A failed Send ends the stream, and Recv returns the reason.
 		_ = stream.Send(request)
 	}
-	first := &pb.ReceiveStreamRequest{Queue: w.config.Queue}
+	first := &pb.ReceiveStreamRequest{Queue: w.config.Queue, AllowRenewal: true}
 	if w.config.Lease > 0 {
 		first.LeaseMs = new(uint32(milliseconds(w.config.Lease)))
 	}
@@ -140,7 +157,7 @@ func (w *worker) receive(ctx context.Context, b *backoff) *Error {
 			free, stopping = nil, nil
 			time.AfterFunc(drainTimeout, cancel)
 		case err := <-ended:
-			return convert(err)
+			return w.client.convert(err)
 		}
 		if stopping == nil && credit <= 0 {
 			cancel()

@@ -5,13 +5,14 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"time"
 
 	tidemill "tidemill.dev/sdk/go"
 )
 
 func main() {
 	ctx, stop := context.WithCancel(context.Background())
-	client, err := tidemill.Connect(tidemill.Config{}) // Reads the address, CA and token from the environment.
+	client, err := tidemill.Connect(tidemill.Config{CloseTimeout: 20 * time.Second}) // The environment has the rest.
 	check(err)
 	defer client.Close()
 	check(client.CreateTopic(ctx, "orders", tidemill.TopicConfig{Partitions: 4}))
@@ -25,8 +26,7 @@ func main() {
 			return err
 		}))
 	}()
-	workers := tidemill.WorkConfig{Queue: "invoices", Concurrency: 8}
-	check(client.Work(ctx, workers, func(_ context.Context, job tidemill.Delivery) error {
+	check(client.Work(ctx, tidemill.WorkConfig{Queue: "invoices", Concurrency: 8}, func(_ context.Context, job tidemill.Delivery) error {
 		defer stop() // A service would stop at SIGTERM instead.
 		_, err := fmt.Printf("invoice for %s\n", job.Body)
 		return err

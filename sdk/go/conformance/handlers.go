@@ -25,7 +25,7 @@ func finish(args *arguments, value, place fields) error {
 }
 
 func consume(ctx context.Context, client *tidemill.Client, args *arguments) error {
-	config := tidemill.ConsumeConfig{Topics: args.Topics, Pattern: args.Pattern, Group: args.Group}
+	config := tidemill.ConsumeConfig{Topics: args.Topics, Pattern: args.Pattern, Group: args.Group, WaitForCreation: args.WaitForCreation}
 	config.OnGap = func(gap tidemill.Gap) { emit("gap", fields{"topic": gap.Topic, "partition": gap.Partition}) }
 	if args.Skip {
 		config.OnError = func(tidemill.ConsumedRecord, error) tidemill.Action { return tidemill.Skip }
@@ -37,7 +37,9 @@ func consume(ctx context.Context, client *tidemill.Client, args *arguments) erro
 }
 
 func work(ctx context.Context, client *tidemill.Client, args *arguments) error {
-	config := tidemill.WorkConfig{Queue: args.Queue, Concurrency: args.Concurrency, Lease: milliseconds(args.LeaseMs)}
+	config := tidemill.WorkConfig{
+		Queue: args.Queue, Concurrency: args.Concurrency, Lease: milliseconds(args.LeaseMs), WaitForCreation: args.WaitForCreation,
+	}
 	return client.Work(ctx, config, func(ctx context.Context, d tidemill.Delivery) error {
 		value, place := valueFields(d.Key, d.Body, d.Headers), fields{"id": d.ID, "deliveries": d.Deliveries}
 		emit("started", value, place)
@@ -56,7 +58,7 @@ func work(ctx context.Context, client *tidemill.Client, args *arguments) error {
 }
 
 func transform(ctx context.Context, client *tidemill.Client, args *arguments) error {
-	config := tidemill.ConsumeConfig{Topics: []string{args.From}, Group: args.Group}
+	config := tidemill.ConsumeConfig{Topics: []string{args.From}, Group: args.Group, WaitForCreation: args.WaitForCreation}
 	return client.Transform(ctx, args.TransactionalID, config, func(_ context.Context, r tidemill.ConsumedRecord) ([]tidemill.Output, error) {
 		return []tidemill.Output{{Topic: args.To, Record: tidemill.Record{Key: r.Key, Value: r.Value}}}, nil
 	})

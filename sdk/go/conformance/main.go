@@ -23,6 +23,8 @@ type arguments struct {
 
 	Topics                     []string
 	Partition                  *uint32
+	Partitions                 uint32
+	Settings                   map[string]string
 	Skip, Reject               bool
 	Concurrency, Records, Size int
 	DeliveryTimeoutMs          int64   `json:"delivery_timeout_ms"`
@@ -31,12 +33,17 @@ type arguments struct {
 	FailValue                  *string `json:"fail_value"`
 	FailTimes                  *int    `json:"fail_times"`
 	TransactionalID            string  `json:"transactional_id"`
+	CloseTimeoutMs             *int64  `json:"close_timeout_ms"`
+	FloodQueue                 string  `json:"flood_queue"`
+	WaitForCreation            bool    `json:"wait_for_creation"`
+	KeepExisting               bool    `json:"keep_existing"`
 }
 
 type fields map[string]any
 
 var roles = map[string]func(context.Context, *tidemill.Client, *arguments) error{
-	"publish": publish, "consume": consume, "work": work, "transform": transform, "errors": convertErrors, "bench": bench,
+	"publish": publish, "consume": consume, "work": work, "transform": transform,
+	"create": create, "errors": convertErrors, "bench": bench,
 }
 
 func main() {
@@ -49,7 +56,12 @@ func main() {
 	emit("ready")
 	client, err := tidemill.Connect(tidemill.Config{DeliveryTimeout: milliseconds(args.DeliveryTimeoutMs)})
 	if err == nil {
-		err = errors.Join(roles[args.Role](ctx, client, &args), closeClient(client))
+		err = roles[args.Role](ctx, client, &args)
+		if closeErr := closeClient(client, &args); args.CloseTimeoutMs != nil {
+			emit("closed", fields{"ok": closeErr == nil})
+		} else {
+			err = errors.Join(err, closeErr)
+		}
 	}
 	if err != nil {
 		emit("error", errorFields(err))
@@ -58,10 +70,30 @@ func main() {
 }
 
 // closeClient leaves out the failures of single records, which have their own events.
-func closeClient(client *tidemill.Client) error {
-	err := client.Close()
-	if errors.Is(err, tidemill.ErrNotWritten) || errors.Is(err, tidemill.ErrOutcomeUnknown) {
+func closeClient(client *tidemill.Client, args *arguments) error {
+	ctx := context.Background()
+	if args.CloseTimeoutMs != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, milliseconds(*args.CloseTimeoutMs))
+		defer cancel()
+	}
+	err := client.Shutdown(ctx)
+	reachedLimit := errors.Is(err, tidemill.ErrClosed) && errors.Is(err, context.DeadlineExceeded)
+	if !reachedLimit && (errors.Is(err, tidemill.ErrNotWritten) || errors.Is(err, tidemill.ErrOutcomeUnknown)) {
 		return nil
+	}
+	return err
+}
+
+func create(ctx context.Context, client *tidemill.Client, args *arguments) (err error) {
+	if args.Queue != "" {
+		err = client.CreateQueue(ctx, args.Queue, tidemill.QueueConfig{Settings: args.Settings, KeepExisting: args.KeepExisting})
+	} else {
+		config := tidemill.TopicConfig{Partitions: args.Partitions, Settings: args.Settings, KeepExisting: args.KeepExisting}
+		err = client.CreateTopic(ctx, args.Topic, config)
+	}
+	if err == nil {
+		emit("created")
 	}
 	return err
 }

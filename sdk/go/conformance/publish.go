@@ -45,7 +45,17 @@ func eachLine(ctx context.Context, use func(string) error) error {
 func publish(ctx context.Context, client *tidemill.Client, args *arguments) error {
 	var results sync.WaitGroup
 	defer results.Wait()
+	closing, startClosing := context.WithCancel(ctx)
+	defer startClosing()
+	if args.CloseTimeoutMs != nil {
+		// The results depend on the time limit, so closing starts here. A second call returns the same error to main.
+		context.AfterFunc(closing, func() { _ = closeClient(client, args) })
+	}
+	if args.FloodQueue != "" {
+		results.Go(func() { flood(closing, client, args.FloodQueue) })
+	}
 	accepted := context.WithoutCancel(ctx)
+	value := []byte{}
 	return eachLine(ctx, func(line string) error {
 		var input struct {
 			ID    json.RawMessage
@@ -60,7 +70,7 @@ func publish(ctx context.Context, client *tidemill.Client, args *arguments) erro
 		if input.Key != nil {
 			key = []byte(*input.Key)
 		}
-		value := append([]byte(input.Value), bytes.Repeat([]byte(" "), max(input.Size-len(input.Value), 0))...)
+		value = append(append(value[:0], input.Value...), bytes.Repeat([]byte(" "), max(input.Size-len(input.Value), 0))...)
 		var result *tidemill.Result
 		if args.Queue != "" {
 			result = client.SendAsync(accepted, args.Queue, tidemill.Message{Key: key, Body: value, Traceparent: args.Traceparent})
@@ -68,6 +78,7 @@ func publish(ctx context.Context, client *tidemill.Client, args *arguments) erro
 			record := tidemill.Record{Key: key, Value: value, Partition: args.Partition, Traceparent: args.Traceparent}
 			result = client.PublishAsync(accepted, args.Topic, record)
 		}
+		clear(value)
 		results.Go(func() {
 			switch position, err := result.Wait(accepted); {
 			case err == nil:
@@ -80,6 +91,17 @@ func publish(ctx context.Context, client *tidemill.Client, args *arguments) erro
 		})
 		return nil
 	})
+}
+
+func flood(ctx context.Context, client *tidemill.Client, queue string) {
+	message := tidemill.Message{Body: bytes.Repeat([]byte("x"), 1<<20)}
+	for {
+		client.SendAsync(ctx, queue, message)
+		if ctx.Err() != nil {
+			return
+		}
+		emit("flooded")
+	}
 }
 
 func convertErrors(ctx context.Context, client *tidemill.Client, _ *arguments) error {

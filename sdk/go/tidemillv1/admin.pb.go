@@ -31,7 +31,9 @@ type CreateTopicRequest struct {
 	// cleanup.policy, min.cleanable.dirty.ratio, delete.retention.ms. Unknown keys are refused.
 	Config map[string]string `protobuf:"bytes,3,rep,name=config,proto3" json:"config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Succeed if the topic already exists with the same partitions and configuration.
-	IfNotExists   bool `protobuf:"varint,4,opt,name=if_not_exists,json=ifNotExists,proto3" json:"if_not_exists,omitempty"`
+	IfNotExists bool `protobuf:"varint,4,opt,name=if_not_exists,json=ifNotExists,proto3" json:"if_not_exists,omitempty"`
+	// Takes precedence over `if_not_exists`. Brokers before 0.5.0 ignore this field, so set both.
+	IfExists      IfExists `protobuf:"varint,5,opt,name=if_exists,json=ifExists,proto3,enum=tidemill.v1.IfExists" json:"if_exists,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -92,6 +94,13 @@ func (x *CreateTopicRequest) GetIfNotExists() bool {
 		return x.IfNotExists
 	}
 	return false
+}
+
+func (x *CreateTopicRequest) GetIfExists() IfExists {
+	if x != nil {
+		return x.IfExists
+	}
+	return IfExists_IF_EXISTS_UNSPECIFIED
 }
 
 type CreateTopicResponse struct {
@@ -4848,14 +4857,15 @@ var File_tidemill_v1_admin_proto protoreflect.FileDescriptor
 
 const file_tidemill_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17tidemill/v1/admin.proto\x12\vtidemill.v1\x1a\x1atidemill/v1/metadata.proto\"\xec\x01\n" +
+	"\x17tidemill/v1/admin.proto\x12\vtidemill.v1\x1a\x18tidemill/v1/common.proto\x1a\x1atidemill/v1/metadata.proto\"\xa0\x02\n" +
 	"\x12CreateTopicRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x02 \x01(\rR\n" +
 	"partitions\x12C\n" +
 	"\x06config\x18\x03 \x03(\v2+.tidemill.v1.CreateTopicRequest.ConfigEntryR\x06config\x12\"\n" +
-	"\rif_not_exists\x18\x04 \x01(\bR\vifNotExists\x1a9\n" +
+	"\rif_not_exists\x18\x04 \x01(\bR\vifNotExists\x122\n" +
+	"\tif_exists\x18\x05 \x01(\x0e2\x15.tidemill.v1.IfExistsR\bifExists\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
@@ -5351,117 +5361,119 @@ var file_tidemill_v1_admin_proto_goTypes = []any{
 	(*StatisticsPayload)(nil),           // 73: tidemill.v1.StatisticsPayload
 	nil,                                 // 74: tidemill.v1.CreateTopicRequest.ConfigEntry
 	nil,                                 // 75: tidemill.v1.AlterTopicRequest.ConfigEntry
-	(*Topic)(nil),                       // 76: tidemill.v1.Topic
-	(*Partition)(nil),                   // 77: tidemill.v1.Partition
+	(IfExists)(0),                       // 76: tidemill.v1.IfExists
+	(*Topic)(nil),                       // 77: tidemill.v1.Topic
+	(*Partition)(nil),                   // 78: tidemill.v1.Partition
 }
 var file_tidemill_v1_admin_proto_depIdxs = []int32{
 	74, // 0: tidemill.v1.CreateTopicRequest.config:type_name -> tidemill.v1.CreateTopicRequest.ConfigEntry
-	76, // 1: tidemill.v1.CreateTopicResponse.topic:type_name -> tidemill.v1.Topic
-	75, // 2: tidemill.v1.AlterTopicRequest.config:type_name -> tidemill.v1.AlterTopicRequest.ConfigEntry
-	76, // 3: tidemill.v1.AlterTopicResponse.topic:type_name -> tidemill.v1.Topic
-	14, // 4: tidemill.v1.ClusterStatusResponse.members:type_name -> tidemill.v1.Member
-	15, // 5: tidemill.v1.ClusterStatusResponse.quorum:type_name -> tidemill.v1.QuorumMember
-	13, // 6: tidemill.v1.ClusterStatusResponse.repair:type_name -> tidemill.v1.RepairStatus
-	40, // 7: tidemill.v1.ClusterStatusResponse.offload:type_name -> tidemill.v1.OffloadStatus
-	10, // 8: tidemill.v1.DescribeHealthResponse.problems:type_name -> tidemill.v1.HealthProblem
-	10, // 9: tidemill.v1.DescribeHealthResponse.warnings:type_name -> tidemill.v1.HealthProblem
-	18, // 10: tidemill.v1.ListLedgersResponse.ledgers:type_name -> tidemill.v1.Ledger
-	21, // 11: tidemill.v1.Ledger.fragments:type_name -> tidemill.v1.LedgerFragment
-	20, // 12: tidemill.v1.Ledger.repair:type_name -> tidemill.v1.Repair
-	19, // 13: tidemill.v1.Ledger.copies:type_name -> tidemill.v1.LedgerCopy
-	77, // 14: tidemill.v1.DescribePartitionResponse.partition:type_name -> tidemill.v1.Partition
-	18, // 15: tidemill.v1.DescribePartitionResponse.chain:type_name -> tidemill.v1.Ledger
-	24, // 16: tidemill.v1.DescribePartitionResponse.compaction:type_name -> tidemill.v1.Compaction
-	33, // 17: tidemill.v1.DrainBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	33, // 18: tidemill.v1.MarkBookieLostResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	33, // 19: tidemill.v1.RetireBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	33, // 20: tidemill.v1.DescribeBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
-	14, // 21: tidemill.v1.BookieNeeds.member:type_name -> tidemill.v1.Member
-	34, // 22: tidemill.v1.BookieNeeds.needs:type_name -> tidemill.v1.BookieNeed
-	18, // 23: tidemill.v1.ForceCloseLedgerResponse.ledger:type_name -> tidemill.v1.Ledger
-	37, // 24: tidemill.v1.ForceCloseLedgerResponse.lost:type_name -> tidemill.v1.LostRecords
-	40, // 25: tidemill.v1.DescribeOffloadResponse.status:type_name -> tidemill.v1.OffloadStatus
-	51, // 26: tidemill.v1.ExportOffsetsResponse.groups:type_name -> tidemill.v1.ExportedGroup
-	52, // 27: tidemill.v1.ExportedGroup.offsets:type_name -> tidemill.v1.ExportedOffset
-	55, // 28: tidemill.v1.ListSummary.missing:type_name -> tidemill.v1.MissingBroker
-	53, // 29: tidemill.v1.ListTopicStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	58, // 30: tidemill.v1.ListTopicStatisticsResponse.topics:type_name -> tidemill.v1.TopicStatistics
-	54, // 31: tidemill.v1.ListTopicStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	65, // 32: tidemill.v1.TopicStatistics.declared:type_name -> tidemill.v1.DeclaredName
-	53, // 33: tidemill.v1.ListGroupStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	61, // 34: tidemill.v1.ListGroupStatisticsResponse.groups:type_name -> tidemill.v1.GroupStatistics
-	54, // 35: tidemill.v1.ListGroupStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	53, // 36: tidemill.v1.ListQueueStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
-	64, // 37: tidemill.v1.ListQueueStatisticsResponse.queues:type_name -> tidemill.v1.QueueStatistics
-	54, // 38: tidemill.v1.ListQueueStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
-	65, // 39: tidemill.v1.QueueStatistics.declared:type_name -> tidemill.v1.DeclaredName
-	53, // 40: tidemill.v1.ListConnectionsRequest.query:type_name -> tidemill.v1.ListQuery
-	53, // 41: tidemill.v1.ListWorkersRequest.query:type_name -> tidemill.v1.ListQuery
-	69, // 42: tidemill.v1.ListConnectionsResponse.connections:type_name -> tidemill.v1.ClientConnection
-	54, // 43: tidemill.v1.ListConnectionsResponse.summary:type_name -> tidemill.v1.ListSummary
-	72, // 44: tidemill.v1.DescribeTrafficResponse.points:type_name -> tidemill.v1.TrafficPoint
-	55, // 45: tidemill.v1.DescribeTrafficResponse.missing:type_name -> tidemill.v1.MissingBroker
-	0,  // 46: tidemill.v1.Admin.CreateTopic:input_type -> tidemill.v1.CreateTopicRequest
-	2,  // 47: tidemill.v1.Admin.AlterTopic:input_type -> tidemill.v1.AlterTopicRequest
-	4,  // 48: tidemill.v1.Admin.DeleteTopic:input_type -> tidemill.v1.DeleteTopicRequest
-	6,  // 49: tidemill.v1.Admin.ClusterStatus:input_type -> tidemill.v1.ClusterStatusRequest
-	8,  // 50: tidemill.v1.Admin.DescribeHealth:input_type -> tidemill.v1.DescribeHealthRequest
-	56, // 51: tidemill.v1.Admin.ListTopicStatistics:input_type -> tidemill.v1.ListTopicStatisticsRequest
-	59, // 52: tidemill.v1.Admin.ListGroupStatistics:input_type -> tidemill.v1.ListGroupStatisticsRequest
-	62, // 53: tidemill.v1.Admin.ListQueueStatistics:input_type -> tidemill.v1.ListQueueStatisticsRequest
-	66, // 54: tidemill.v1.Admin.ListConnections:input_type -> tidemill.v1.ListConnectionsRequest
-	67, // 55: tidemill.v1.Admin.ListWorkers:input_type -> tidemill.v1.ListWorkersRequest
-	70, // 56: tidemill.v1.Admin.DescribeTraffic:input_type -> tidemill.v1.DescribeTrafficRequest
-	73, // 57: tidemill.v1.Admin.CollectStatistics:input_type -> tidemill.v1.StatisticsPayload
-	11, // 58: tidemill.v1.Admin.ForgetBucket:input_type -> tidemill.v1.ForgetBucketRequest
-	16, // 59: tidemill.v1.Admin.ListLedgers:input_type -> tidemill.v1.ListLedgersRequest
-	22, // 60: tidemill.v1.Admin.DescribePartition:input_type -> tidemill.v1.DescribePartitionRequest
-	38, // 61: tidemill.v1.Admin.DeleteRecords:input_type -> tidemill.v1.DeleteRecordsRequest
-	25, // 62: tidemill.v1.Admin.DrainBookie:input_type -> tidemill.v1.DrainBookieRequest
-	27, // 63: tidemill.v1.Admin.MarkBookieLost:input_type -> tidemill.v1.MarkBookieLostRequest
-	29, // 64: tidemill.v1.Admin.RetireBookie:input_type -> tidemill.v1.RetireBookieRequest
-	31, // 65: tidemill.v1.Admin.DescribeBookie:input_type -> tidemill.v1.DescribeBookieRequest
-	35, // 66: tidemill.v1.Admin.ForceCloseLedger:input_type -> tidemill.v1.ForceCloseLedgerRequest
-	41, // 67: tidemill.v1.Admin.DescribeOffload:input_type -> tidemill.v1.DescribeOffloadRequest
-	43, // 68: tidemill.v1.Admin.DescribeTiers:input_type -> tidemill.v1.TiersRequest
-	43, // 69: tidemill.v1.Admin.OffloadPartition:input_type -> tidemill.v1.TiersRequest
-	45, // 70: tidemill.v1.Admin.WriteCatalog:input_type -> tidemill.v1.WriteCatalogRequest
-	49, // 71: tidemill.v1.Admin.ExportOffsets:input_type -> tidemill.v1.ExportOffsetsRequest
-	47, // 72: tidemill.v1.Admin.RunRecoveryStep:input_type -> tidemill.v1.RecoveryStep
-	48, // 73: tidemill.v1.Admin.RunMirrorRequest:input_type -> tidemill.v1.MirrorPayload
-	1,  // 74: tidemill.v1.Admin.CreateTopic:output_type -> tidemill.v1.CreateTopicResponse
-	3,  // 75: tidemill.v1.Admin.AlterTopic:output_type -> tidemill.v1.AlterTopicResponse
-	5,  // 76: tidemill.v1.Admin.DeleteTopic:output_type -> tidemill.v1.DeleteTopicResponse
-	7,  // 77: tidemill.v1.Admin.ClusterStatus:output_type -> tidemill.v1.ClusterStatusResponse
-	9,  // 78: tidemill.v1.Admin.DescribeHealth:output_type -> tidemill.v1.DescribeHealthResponse
-	57, // 79: tidemill.v1.Admin.ListTopicStatistics:output_type -> tidemill.v1.ListTopicStatisticsResponse
-	60, // 80: tidemill.v1.Admin.ListGroupStatistics:output_type -> tidemill.v1.ListGroupStatisticsResponse
-	63, // 81: tidemill.v1.Admin.ListQueueStatistics:output_type -> tidemill.v1.ListQueueStatisticsResponse
-	68, // 82: tidemill.v1.Admin.ListConnections:output_type -> tidemill.v1.ListConnectionsResponse
-	68, // 83: tidemill.v1.Admin.ListWorkers:output_type -> tidemill.v1.ListConnectionsResponse
-	71, // 84: tidemill.v1.Admin.DescribeTraffic:output_type -> tidemill.v1.DescribeTrafficResponse
-	73, // 85: tidemill.v1.Admin.CollectStatistics:output_type -> tidemill.v1.StatisticsPayload
-	12, // 86: tidemill.v1.Admin.ForgetBucket:output_type -> tidemill.v1.ForgetBucketResponse
-	17, // 87: tidemill.v1.Admin.ListLedgers:output_type -> tidemill.v1.ListLedgersResponse
-	23, // 88: tidemill.v1.Admin.DescribePartition:output_type -> tidemill.v1.DescribePartitionResponse
-	39, // 89: tidemill.v1.Admin.DeleteRecords:output_type -> tidemill.v1.DeleteRecordsResponse
-	26, // 90: tidemill.v1.Admin.DrainBookie:output_type -> tidemill.v1.DrainBookieResponse
-	28, // 91: tidemill.v1.Admin.MarkBookieLost:output_type -> tidemill.v1.MarkBookieLostResponse
-	30, // 92: tidemill.v1.Admin.RetireBookie:output_type -> tidemill.v1.RetireBookieResponse
-	32, // 93: tidemill.v1.Admin.DescribeBookie:output_type -> tidemill.v1.DescribeBookieResponse
-	36, // 94: tidemill.v1.Admin.ForceCloseLedger:output_type -> tidemill.v1.ForceCloseLedgerResponse
-	42, // 95: tidemill.v1.Admin.DescribeOffload:output_type -> tidemill.v1.DescribeOffloadResponse
-	44, // 96: tidemill.v1.Admin.DescribeTiers:output_type -> tidemill.v1.PartitionTiers
-	44, // 97: tidemill.v1.Admin.OffloadPartition:output_type -> tidemill.v1.PartitionTiers
-	46, // 98: tidemill.v1.Admin.WriteCatalog:output_type -> tidemill.v1.WriteCatalogResponse
-	50, // 99: tidemill.v1.Admin.ExportOffsets:output_type -> tidemill.v1.ExportOffsetsResponse
-	47, // 100: tidemill.v1.Admin.RunRecoveryStep:output_type -> tidemill.v1.RecoveryStep
-	48, // 101: tidemill.v1.Admin.RunMirrorRequest:output_type -> tidemill.v1.MirrorPayload
-	74, // [74:102] is the sub-list for method output_type
-	46, // [46:74] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	76, // 1: tidemill.v1.CreateTopicRequest.if_exists:type_name -> tidemill.v1.IfExists
+	77, // 2: tidemill.v1.CreateTopicResponse.topic:type_name -> tidemill.v1.Topic
+	75, // 3: tidemill.v1.AlterTopicRequest.config:type_name -> tidemill.v1.AlterTopicRequest.ConfigEntry
+	77, // 4: tidemill.v1.AlterTopicResponse.topic:type_name -> tidemill.v1.Topic
+	14, // 5: tidemill.v1.ClusterStatusResponse.members:type_name -> tidemill.v1.Member
+	15, // 6: tidemill.v1.ClusterStatusResponse.quorum:type_name -> tidemill.v1.QuorumMember
+	13, // 7: tidemill.v1.ClusterStatusResponse.repair:type_name -> tidemill.v1.RepairStatus
+	40, // 8: tidemill.v1.ClusterStatusResponse.offload:type_name -> tidemill.v1.OffloadStatus
+	10, // 9: tidemill.v1.DescribeHealthResponse.problems:type_name -> tidemill.v1.HealthProblem
+	10, // 10: tidemill.v1.DescribeHealthResponse.warnings:type_name -> tidemill.v1.HealthProblem
+	18, // 11: tidemill.v1.ListLedgersResponse.ledgers:type_name -> tidemill.v1.Ledger
+	21, // 12: tidemill.v1.Ledger.fragments:type_name -> tidemill.v1.LedgerFragment
+	20, // 13: tidemill.v1.Ledger.repair:type_name -> tidemill.v1.Repair
+	19, // 14: tidemill.v1.Ledger.copies:type_name -> tidemill.v1.LedgerCopy
+	78, // 15: tidemill.v1.DescribePartitionResponse.partition:type_name -> tidemill.v1.Partition
+	18, // 16: tidemill.v1.DescribePartitionResponse.chain:type_name -> tidemill.v1.Ledger
+	24, // 17: tidemill.v1.DescribePartitionResponse.compaction:type_name -> tidemill.v1.Compaction
+	33, // 18: tidemill.v1.DrainBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	33, // 19: tidemill.v1.MarkBookieLostResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	33, // 20: tidemill.v1.RetireBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	33, // 21: tidemill.v1.DescribeBookieResponse.bookie:type_name -> tidemill.v1.BookieNeeds
+	14, // 22: tidemill.v1.BookieNeeds.member:type_name -> tidemill.v1.Member
+	34, // 23: tidemill.v1.BookieNeeds.needs:type_name -> tidemill.v1.BookieNeed
+	18, // 24: tidemill.v1.ForceCloseLedgerResponse.ledger:type_name -> tidemill.v1.Ledger
+	37, // 25: tidemill.v1.ForceCloseLedgerResponse.lost:type_name -> tidemill.v1.LostRecords
+	40, // 26: tidemill.v1.DescribeOffloadResponse.status:type_name -> tidemill.v1.OffloadStatus
+	51, // 27: tidemill.v1.ExportOffsetsResponse.groups:type_name -> tidemill.v1.ExportedGroup
+	52, // 28: tidemill.v1.ExportedGroup.offsets:type_name -> tidemill.v1.ExportedOffset
+	55, // 29: tidemill.v1.ListSummary.missing:type_name -> tidemill.v1.MissingBroker
+	53, // 30: tidemill.v1.ListTopicStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	58, // 31: tidemill.v1.ListTopicStatisticsResponse.topics:type_name -> tidemill.v1.TopicStatistics
+	54, // 32: tidemill.v1.ListTopicStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	65, // 33: tidemill.v1.TopicStatistics.declared:type_name -> tidemill.v1.DeclaredName
+	53, // 34: tidemill.v1.ListGroupStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	61, // 35: tidemill.v1.ListGroupStatisticsResponse.groups:type_name -> tidemill.v1.GroupStatistics
+	54, // 36: tidemill.v1.ListGroupStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	53, // 37: tidemill.v1.ListQueueStatisticsRequest.query:type_name -> tidemill.v1.ListQuery
+	64, // 38: tidemill.v1.ListQueueStatisticsResponse.queues:type_name -> tidemill.v1.QueueStatistics
+	54, // 39: tidemill.v1.ListQueueStatisticsResponse.summary:type_name -> tidemill.v1.ListSummary
+	65, // 40: tidemill.v1.QueueStatistics.declared:type_name -> tidemill.v1.DeclaredName
+	53, // 41: tidemill.v1.ListConnectionsRequest.query:type_name -> tidemill.v1.ListQuery
+	53, // 42: tidemill.v1.ListWorkersRequest.query:type_name -> tidemill.v1.ListQuery
+	69, // 43: tidemill.v1.ListConnectionsResponse.connections:type_name -> tidemill.v1.ClientConnection
+	54, // 44: tidemill.v1.ListConnectionsResponse.summary:type_name -> tidemill.v1.ListSummary
+	72, // 45: tidemill.v1.DescribeTrafficResponse.points:type_name -> tidemill.v1.TrafficPoint
+	55, // 46: tidemill.v1.DescribeTrafficResponse.missing:type_name -> tidemill.v1.MissingBroker
+	0,  // 47: tidemill.v1.Admin.CreateTopic:input_type -> tidemill.v1.CreateTopicRequest
+	2,  // 48: tidemill.v1.Admin.AlterTopic:input_type -> tidemill.v1.AlterTopicRequest
+	4,  // 49: tidemill.v1.Admin.DeleteTopic:input_type -> tidemill.v1.DeleteTopicRequest
+	6,  // 50: tidemill.v1.Admin.ClusterStatus:input_type -> tidemill.v1.ClusterStatusRequest
+	8,  // 51: tidemill.v1.Admin.DescribeHealth:input_type -> tidemill.v1.DescribeHealthRequest
+	56, // 52: tidemill.v1.Admin.ListTopicStatistics:input_type -> tidemill.v1.ListTopicStatisticsRequest
+	59, // 53: tidemill.v1.Admin.ListGroupStatistics:input_type -> tidemill.v1.ListGroupStatisticsRequest
+	62, // 54: tidemill.v1.Admin.ListQueueStatistics:input_type -> tidemill.v1.ListQueueStatisticsRequest
+	66, // 55: tidemill.v1.Admin.ListConnections:input_type -> tidemill.v1.ListConnectionsRequest
+	67, // 56: tidemill.v1.Admin.ListWorkers:input_type -> tidemill.v1.ListWorkersRequest
+	70, // 57: tidemill.v1.Admin.DescribeTraffic:input_type -> tidemill.v1.DescribeTrafficRequest
+	73, // 58: tidemill.v1.Admin.CollectStatistics:input_type -> tidemill.v1.StatisticsPayload
+	11, // 59: tidemill.v1.Admin.ForgetBucket:input_type -> tidemill.v1.ForgetBucketRequest
+	16, // 60: tidemill.v1.Admin.ListLedgers:input_type -> tidemill.v1.ListLedgersRequest
+	22, // 61: tidemill.v1.Admin.DescribePartition:input_type -> tidemill.v1.DescribePartitionRequest
+	38, // 62: tidemill.v1.Admin.DeleteRecords:input_type -> tidemill.v1.DeleteRecordsRequest
+	25, // 63: tidemill.v1.Admin.DrainBookie:input_type -> tidemill.v1.DrainBookieRequest
+	27, // 64: tidemill.v1.Admin.MarkBookieLost:input_type -> tidemill.v1.MarkBookieLostRequest
+	29, // 65: tidemill.v1.Admin.RetireBookie:input_type -> tidemill.v1.RetireBookieRequest
+	31, // 66: tidemill.v1.Admin.DescribeBookie:input_type -> tidemill.v1.DescribeBookieRequest
+	35, // 67: tidemill.v1.Admin.ForceCloseLedger:input_type -> tidemill.v1.ForceCloseLedgerRequest
+	41, // 68: tidemill.v1.Admin.DescribeOffload:input_type -> tidemill.v1.DescribeOffloadRequest
+	43, // 69: tidemill.v1.Admin.DescribeTiers:input_type -> tidemill.v1.TiersRequest
+	43, // 70: tidemill.v1.Admin.OffloadPartition:input_type -> tidemill.v1.TiersRequest
+	45, // 71: tidemill.v1.Admin.WriteCatalog:input_type -> tidemill.v1.WriteCatalogRequest
+	49, // 72: tidemill.v1.Admin.ExportOffsets:input_type -> tidemill.v1.ExportOffsetsRequest
+	47, // 73: tidemill.v1.Admin.RunRecoveryStep:input_type -> tidemill.v1.RecoveryStep
+	48, // 74: tidemill.v1.Admin.RunMirrorRequest:input_type -> tidemill.v1.MirrorPayload
+	1,  // 75: tidemill.v1.Admin.CreateTopic:output_type -> tidemill.v1.CreateTopicResponse
+	3,  // 76: tidemill.v1.Admin.AlterTopic:output_type -> tidemill.v1.AlterTopicResponse
+	5,  // 77: tidemill.v1.Admin.DeleteTopic:output_type -> tidemill.v1.DeleteTopicResponse
+	7,  // 78: tidemill.v1.Admin.ClusterStatus:output_type -> tidemill.v1.ClusterStatusResponse
+	9,  // 79: tidemill.v1.Admin.DescribeHealth:output_type -> tidemill.v1.DescribeHealthResponse
+	57, // 80: tidemill.v1.Admin.ListTopicStatistics:output_type -> tidemill.v1.ListTopicStatisticsResponse
+	60, // 81: tidemill.v1.Admin.ListGroupStatistics:output_type -> tidemill.v1.ListGroupStatisticsResponse
+	63, // 82: tidemill.v1.Admin.ListQueueStatistics:output_type -> tidemill.v1.ListQueueStatisticsResponse
+	68, // 83: tidemill.v1.Admin.ListConnections:output_type -> tidemill.v1.ListConnectionsResponse
+	68, // 84: tidemill.v1.Admin.ListWorkers:output_type -> tidemill.v1.ListConnectionsResponse
+	71, // 85: tidemill.v1.Admin.DescribeTraffic:output_type -> tidemill.v1.DescribeTrafficResponse
+	73, // 86: tidemill.v1.Admin.CollectStatistics:output_type -> tidemill.v1.StatisticsPayload
+	12, // 87: tidemill.v1.Admin.ForgetBucket:output_type -> tidemill.v1.ForgetBucketResponse
+	17, // 88: tidemill.v1.Admin.ListLedgers:output_type -> tidemill.v1.ListLedgersResponse
+	23, // 89: tidemill.v1.Admin.DescribePartition:output_type -> tidemill.v1.DescribePartitionResponse
+	39, // 90: tidemill.v1.Admin.DeleteRecords:output_type -> tidemill.v1.DeleteRecordsResponse
+	26, // 91: tidemill.v1.Admin.DrainBookie:output_type -> tidemill.v1.DrainBookieResponse
+	28, // 92: tidemill.v1.Admin.MarkBookieLost:output_type -> tidemill.v1.MarkBookieLostResponse
+	30, // 93: tidemill.v1.Admin.RetireBookie:output_type -> tidemill.v1.RetireBookieResponse
+	32, // 94: tidemill.v1.Admin.DescribeBookie:output_type -> tidemill.v1.DescribeBookieResponse
+	36, // 95: tidemill.v1.Admin.ForceCloseLedger:output_type -> tidemill.v1.ForceCloseLedgerResponse
+	42, // 96: tidemill.v1.Admin.DescribeOffload:output_type -> tidemill.v1.DescribeOffloadResponse
+	44, // 97: tidemill.v1.Admin.DescribeTiers:output_type -> tidemill.v1.PartitionTiers
+	44, // 98: tidemill.v1.Admin.OffloadPartition:output_type -> tidemill.v1.PartitionTiers
+	46, // 99: tidemill.v1.Admin.WriteCatalog:output_type -> tidemill.v1.WriteCatalogResponse
+	50, // 100: tidemill.v1.Admin.ExportOffsets:output_type -> tidemill.v1.ExportOffsetsResponse
+	47, // 101: tidemill.v1.Admin.RunRecoveryStep:output_type -> tidemill.v1.RecoveryStep
+	48, // 102: tidemill.v1.Admin.RunMirrorRequest:output_type -> tidemill.v1.MirrorPayload
+	75, // [75:103] is the sub-list for method output_type
+	47, // [47:75] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_admin_proto_init() }
@@ -5469,6 +5481,7 @@ func file_tidemill_v1_admin_proto_init() {
 	if File_tidemill_v1_admin_proto != nil {
 		return
 	}
+	file_tidemill_v1_common_proto_init()
 	file_tidemill_v1_metadata_proto_init()
 	file_tidemill_v1_admin_proto_msgTypes[16].OneofWrappers = []any{}
 	file_tidemill_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}

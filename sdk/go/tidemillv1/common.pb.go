@@ -134,6 +134,59 @@ func (Isolation) EnumDescriptor() ([]byte, []int) {
 	return file_tidemill_v1_common_proto_rawDescGZIP(), []int{1}
 }
 
+// What a request to create a topic or queue does if that exists. It never changes the existing one.
+type IfExists int32
+
+const (
+	// The request's `if_not_exists` decides.
+	IfExists_IF_EXISTS_UNSPECIFIED IfExists = 0
+	// Succeed if the settings that the request names have these values, and a topic has at least the requested partitions.
+	IfExists_IF_EXISTS_MATCH_NAMED IfExists = 1
+	// Succeed whatever its settings and partitions are. A queue must still be FIFO exactly if the request says so.
+	IfExists_IF_EXISTS_KEEP IfExists = 2
+)
+
+// Enum value maps for IfExists.
+var (
+	IfExists_name = map[int32]string{
+		0: "IF_EXISTS_UNSPECIFIED",
+		1: "IF_EXISTS_MATCH_NAMED",
+		2: "IF_EXISTS_KEEP",
+	}
+	IfExists_value = map[string]int32{
+		"IF_EXISTS_UNSPECIFIED": 0,
+		"IF_EXISTS_MATCH_NAMED": 1,
+		"IF_EXISTS_KEEP":        2,
+	}
+)
+
+func (x IfExists) Enum() *IfExists {
+	p := new(IfExists)
+	*p = x
+	return p
+}
+
+func (x IfExists) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (IfExists) Descriptor() protoreflect.EnumDescriptor {
+	return file_tidemill_v1_common_proto_enumTypes[2].Descriptor()
+}
+
+func (IfExists) Type() protoreflect.EnumType {
+	return &file_tidemill_v1_common_proto_enumTypes[2]
+}
+
+func (x IfExists) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use IfExists.Descriptor instead.
+func (IfExists) EnumDescriptor() ([]byte, []int) {
+	return file_tidemill_v1_common_proto_rawDescGZIP(), []int{2}
+}
+
 // Identifies a partition.
 type PartitionRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -536,6 +589,8 @@ func (x *Transaction) GetSequences() []*TransactionSequence {
 
 // Makes one Publish or Send safe to repeat, through any broker. Pass it on unchanged. To retry, repeat the whole request with the same
 // Publisher. A request with other records needs the next Publisher, from the response or from Messages.InitPublisher.
+// A retry gets the results of the records that are stored, also if the queue, the topic or the disks have filled up since.
+// Timestamps and the headers of tracers may differ between its attempts.
 // A Publisher has one request in flight, because a later request stops the earlier one from being written.
 type Publisher struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -886,7 +941,11 @@ const file_tidemill_v1_common_proto_rawDesc = "" +
 	"\x10COMPRESSION_ZSTD\x10\x04*I\n" +
 	"\tIsolation\x12\x1c\n" +
 	"\x18ISOLATION_READ_COMMITTED\x10\x00\x12\x1e\n" +
-	"\x1aISOLATION_READ_UNCOMMITTED\x10\x01B8\n" +
+	"\x1aISOLATION_READ_UNCOMMITTED\x10\x01*T\n" +
+	"\bIfExists\x12\x19\n" +
+	"\x15IF_EXISTS_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15IF_EXISTS_MATCH_NAMED\x10\x01\x12\x12\n" +
+	"\x0eIF_EXISTS_KEEP\x10\x02B8\n" +
 	"\vtidemill.v1Z)tidemill.dev/proto/tidemill/v1;tidemillv1b\x06proto3"
 
 var (
@@ -901,28 +960,29 @@ func file_tidemill_v1_common_proto_rawDescGZIP() []byte {
 	return file_tidemill_v1_common_proto_rawDescData
 }
 
-var file_tidemill_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_tidemill_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_tidemill_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_tidemill_v1_common_proto_goTypes = []any{
 	(Compression)(0),            // 0: tidemill.v1.Compression
 	(Isolation)(0),              // 1: tidemill.v1.Isolation
-	(*PartitionRef)(nil),        // 2: tidemill.v1.PartitionRef
-	(*Header)(nil),              // 3: tidemill.v1.Header
-	(*Record)(nil),              // 4: tidemill.v1.Record
-	(*Error)(nil),               // 5: tidemill.v1.Error
-	(*Transaction)(nil),         // 6: tidemill.v1.Transaction
-	(*Publisher)(nil),           // 7: tidemill.v1.Publisher
-	(*TransactionSequence)(nil), // 8: tidemill.v1.TransactionSequence
-	(*Owner)(nil),               // 9: tidemill.v1.Owner
-	(*AppliedPolicies)(nil),     // 10: tidemill.v1.AppliedPolicies
-	nil,                         // 11: tidemill.v1.AppliedPolicies.DefinitionEntry
-	nil,                         // 12: tidemill.v1.AppliedPolicies.SettingsEntry
+	(IfExists)(0),               // 2: tidemill.v1.IfExists
+	(*PartitionRef)(nil),        // 3: tidemill.v1.PartitionRef
+	(*Header)(nil),              // 4: tidemill.v1.Header
+	(*Record)(nil),              // 5: tidemill.v1.Record
+	(*Error)(nil),               // 6: tidemill.v1.Error
+	(*Transaction)(nil),         // 7: tidemill.v1.Transaction
+	(*Publisher)(nil),           // 8: tidemill.v1.Publisher
+	(*TransactionSequence)(nil), // 9: tidemill.v1.TransactionSequence
+	(*Owner)(nil),               // 10: tidemill.v1.Owner
+	(*AppliedPolicies)(nil),     // 11: tidemill.v1.AppliedPolicies
+	nil,                         // 12: tidemill.v1.AppliedPolicies.DefinitionEntry
+	nil,                         // 13: tidemill.v1.AppliedPolicies.SettingsEntry
 }
 var file_tidemill_v1_common_proto_depIdxs = []int32{
-	3,  // 0: tidemill.v1.Record.headers:type_name -> tidemill.v1.Header
-	8,  // 1: tidemill.v1.Transaction.sequences:type_name -> tidemill.v1.TransactionSequence
-	11, // 2: tidemill.v1.AppliedPolicies.definition:type_name -> tidemill.v1.AppliedPolicies.DefinitionEntry
-	12, // 3: tidemill.v1.AppliedPolicies.settings:type_name -> tidemill.v1.AppliedPolicies.SettingsEntry
+	4,  // 0: tidemill.v1.Record.headers:type_name -> tidemill.v1.Header
+	9,  // 1: tidemill.v1.Transaction.sequences:type_name -> tidemill.v1.TransactionSequence
+	12, // 2: tidemill.v1.AppliedPolicies.definition:type_name -> tidemill.v1.AppliedPolicies.DefinitionEntry
+	13, // 3: tidemill.v1.AppliedPolicies.settings:type_name -> tidemill.v1.AppliedPolicies.SettingsEntry
 	4,  // [4:4] is the sub-list for method output_type
 	4,  // [4:4] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
@@ -942,7 +1002,7 @@ func file_tidemill_v1_common_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tidemill_v1_common_proto_rawDesc), len(file_tidemill_v1_common_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,

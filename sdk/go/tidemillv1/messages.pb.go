@@ -140,7 +140,8 @@ type PublishRequest struct {
 	// Records without a key go to one partition per request, and requests take turns over the partitions.
 	Records []*Record `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
 	// Up to 128 bytes. A retry with the same key and records within the topic's dedup.window.ms writes nothing twice, and returns
-	// the original offsets. The same key with other records is a new request, whose records are all written.
+	// the original offsets. The same key with other records is a new request, whose records are all written. Timestamps and
+	// the headers of tracers may differ between the attempts.
 	// UNSUPPORTED on a topic without a window, and together with atomic, transaction or publisher.
 	IdempotencyKey string `protobuf:"bytes,3,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Write all records or none, across partitions, in a transaction of their own. The call succeeds or fails as a whole. After
@@ -317,6 +318,7 @@ type PublishResult struct {
 	// The record's offset. -1 if it failed, or if a retry found it already written and its offset is no longer known.
 	Offset int64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Absent if the record is durable. OUTCOME_UNKNOWN means that it may have been written; any other code means that it was not.
+	// If a retry cannot reach the partition, or fails with PRODUCER_FENCED, its error says nothing about earlier attempts.
 	Error         *Error `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -408,13 +410,18 @@ type ConsumeRequest struct {
 	Filter *ConsumeFilter `protobuf:"bytes,11,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Instead of `topics`: read every topic whose whole name matches this regular expression, including topics that are created later.
 	Pattern string `protobuf:"bytes,12,opt,name=pattern,proto3" json:"pattern,omitempty"`
-	// With a group: fill `revoked` in the responses. A response may then have neither records nor gaps.
+	// With a group: fill `revoked` in the responses. A response may then have neither records nor gaps. The consumer must commit
+	// each response, because the stream pauses after a few uncommitted ones.
 	ReportRevocations bool `protobuf:"varint,13,opt,name=report_revocations,json=reportRevocations,proto3" json:"report_revocations,omitempty"`
 	// With a group: the stream pauses while this many delivered records are uncommitted, and a response has at most a quarter of
-	// them. 0: the limit follows the consumer's pace, so that it holds a few seconds of work.
+	// them. 0: the limit follows the consumer's pace, so that it holds a few seconds of work. Without `report_revocations`, the
+	// stream then only slows down at that limit, and ignores it if no commit arrives.
 	MaxUncommittedRecords uint32 `protobuf:"varint,14,opt,name=max_uncommitted_records,json=maxUncommittedRecords,proto3" json:"max_uncommitted_records,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// When the broker renews the connection, it waits until every delivered record is committed, and ends this stream with the
+	// subcode CONNECTION_RENEWED. Open a new stream at once. It has no effect without a group.
+	AllowRenewal  bool `protobuf:"varint,15,opt,name=allow_renewal,json=allowRenewal,proto3" json:"allow_renewal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumeRequest) Reset() {
@@ -543,6 +550,13 @@ func (x *ConsumeRequest) GetMaxUncommittedRecords() uint32 {
 		return x.MaxUncommittedRecords
 	}
 	return 0
+}
+
+func (x *ConsumeRequest) GetAllowRenewal() bool {
+	if x != nil {
+		return x.AllowRenewal
+	}
+	return false
 }
 
 // Conditions on a record. It must meet those on its key, those on its headers, and the one on its text.
@@ -1260,7 +1274,7 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\rPublishResult\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12(\n" +
-	"\x05error\x18\x03 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\"\xd8\x04\n" +
+	"\x05error\x18\x03 \x01(\v2\x12.tidemill.v1.ErrorR\x05error\"\xfd\x04\n" +
 	"\x0eConsumeRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12/\n" +
@@ -1277,7 +1291,8 @@ const file_tidemill_v1_messages_proto_rawDesc = "" +
 	"\x06filter\x18\v \x01(\v2\x1a.tidemill.v1.ConsumeFilterR\x06filter\x12\x18\n" +
 	"\apattern\x18\f \x01(\tR\apattern\x12-\n" +
 	"\x12report_revocations\x18\r \x01(\bR\x11reportRevocations\x126\n" +
-	"\x17max_uncommitted_records\x18\x0e \x01(\rR\x15maxUncommittedRecords\"\xdd\x01\n" +
+	"\x17max_uncommitted_records\x18\x0e \x01(\rR\x15maxUncommittedRecords\x12#\n" +
+	"\rallow_renewal\x18\x0f \x01(\bR\fallowRenewal\"\xdd\x01\n" +
 	"\rConsumeFilter\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x12A\n" +
 	"\aheaders\x18\x02 \x03(\v2'.tidemill.v1.ConsumeFilter.HeadersEntryR\aheaders\x12\x1d\n" +

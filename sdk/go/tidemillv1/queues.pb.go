@@ -260,6 +260,7 @@ type SendResult struct {
 	// The message was not stored again, and the other fields describe the original.
 	Duplicate bool `protobuf:"varint,4,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// Absent if the message is durable. OUTCOME_UNKNOWN means that it may have been stored; any other code means that it was not.
+	// If a retry cannot reach the partition, or fails with PRODUCER_FENCED, its error says nothing about earlier attempts.
 	Error         *Error `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -428,7 +429,10 @@ type ReceiveStreamRequest struct {
 	// closed its side and the credit is used up.
 	Credit uint32 `protobuf:"varint,2,opt,name=credit,proto3" json:"credit,omitempty"`
 	// In the first request: duration of the leases, up to 12 hours. Absent: the queue's lease duration.
-	LeaseMs       *uint32 `protobuf:"varint,3,opt,name=lease_ms,json=leaseMs,proto3,oneof" json:"lease_ms,omitempty"`
+	LeaseMs *uint32 `protobuf:"varint,3,opt,name=lease_ms,json=leaseMs,proto3,oneof" json:"lease_ms,omitempty"`
+	// In the first request: when the broker renews the connection, it ends this stream with the subcode CONNECTION_RENEWED. The
+	// leases stay valid. Open a new stream at once.
+	AllowRenewal  bool `protobuf:"varint,4,opt,name=allow_renewal,json=allowRenewal,proto3" json:"allow_renewal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -482,6 +486,13 @@ func (x *ReceiveStreamRequest) GetLeaseMs() uint32 {
 		return *x.LeaseMs
 	}
 	return 0
+}
+
+func (x *ReceiveStreamRequest) GetAllowRenewal() bool {
+	if x != nil {
+		return x.AllowRenewal
+	}
+	return false
 }
 
 type ReceiveResponse struct {
@@ -893,9 +904,12 @@ type ReleaseRequest struct {
 	// Why the work failed. The first 1 024 bytes are kept for the dead letter.
 	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// The work never began, so this delivery does not count and there is no backoff.
-	NotStarted    bool `protobuf:"varint,5,opt,name=not_started,json=notStarted,proto3" json:"not_started,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NotStarted bool `protobuf:"varint,5,opt,name=not_started,json=notStarted,proto3" json:"not_started,omitempty"`
+	// Replaces an absent `delay_ms` if the queue sets no backoff, so that a message that keeps failing lets the others run.
+	// Brokers before 0.5.0 ignore this field.
+	FallbackDelayMs uint64 `protobuf:"varint,6,opt,name=fallback_delay_ms,json=fallbackDelayMs,proto3" json:"fallback_delay_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReleaseRequest) Reset() {
@@ -961,6 +975,13 @@ func (x *ReleaseRequest) GetNotStarted() bool {
 		return x.NotStarted
 	}
 	return false
+}
+
+func (x *ReleaseRequest) GetFallbackDelayMs() uint64 {
+	if x != nil {
+		return x.FallbackDelayMs
+	}
+	return 0
 }
 
 type RejectRequest struct {
@@ -1578,8 +1599,10 @@ type CreateQueueRequest struct {
 	IfNotExists bool `protobuf:"varint,7,opt,name=if_not_exists,json=ifNotExists,proto3" json:"if_not_exists,omitempty"`
 	// Allow compacted topics, although compaction deletes waiting messages that share a key. It sets "queue.allow.compacted".
 	AllowCompacted bool `protobuf:"varint,8,opt,name=allow_compacted,json=allowCompacted,proto3" json:"allow_compacted,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Takes precedence over `if_not_exists`. Brokers before 0.5.0 ignore this field, so set both.
+	IfExists      IfExists `protobuf:"varint,9,opt,name=if_exists,json=ifExists,proto3,enum=tidemill.v1.IfExists" json:"if_exists,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateQueueRequest) Reset() {
@@ -1666,6 +1689,13 @@ func (x *CreateQueueRequest) GetAllowCompacted() bool {
 		return x.AllowCompacted
 	}
 	return false
+}
+
+func (x *CreateQueueRequest) GetIfExists() IfExists {
+	if x != nil {
+		return x.IfExists
+	}
+	return IfExists_IF_EXISTS_UNSPECIFIED
 }
 
 type AlterQueueRequest struct {
@@ -2789,11 +2819,12 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x05 \x01(\rR\bmaxBytes\x12\x1d\n" +
 	"\n" +
 	"attempt_id\x18\x06 \x01(\tR\tattemptIdB\v\n" +
-	"\t_lease_ms\"q\n" +
+	"\t_lease_ms\"\x96\x01\n" +
 	"\x14ReceiveStreamRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x16\n" +
 	"\x06credit\x18\x02 \x01(\rR\x06credit\x12\x1e\n" +
-	"\blease_ms\x18\x03 \x01(\rH\x00R\aleaseMs\x88\x01\x01B\v\n" +
+	"\blease_ms\x18\x03 \x01(\rH\x00R\aleaseMs\x88\x01\x01\x12#\n" +
+	"\rallow_renewal\x18\x04 \x01(\bR\fallowRenewalB\v\n" +
 	"\t_lease_ms\"\xc2\x01\n" +
 	"\x0fReceiveResponse\x125\n" +
 	"\bmessages\x18\x01 \x03(\v2\x19.tidemill.v1.QueueMessageR\bmessages\x12\x19\n" +
@@ -2835,14 +2866,15 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\x05error\x18\a \x01(\tR\x05error\"F\n" +
 	"\x12AcknowledgeRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
-	"\breceipts\x18\x02 \x03(\tR\breceipts\"\xa6\x01\n" +
+	"\breceipts\x18\x02 \x03(\tR\breceipts\"\xd2\x01\n" +
 	"\x0eReleaseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
 	"\breceipts\x18\x02 \x03(\tR\breceipts\x12\x1e\n" +
 	"\bdelay_ms\x18\x03 \x01(\x04H\x00R\adelayMs\x88\x01\x01\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1f\n" +
 	"\vnot_started\x18\x05 \x01(\bR\n" +
-	"notStartedB\v\n" +
+	"notStarted\x12*\n" +
+	"\x11fallback_delay_ms\x18\x06 \x01(\x04R\x0ffallbackDelayMsB\v\n" +
 	"\t_delay_ms\"W\n" +
 	"\rRejectRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
@@ -2901,7 +2933,7 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\x0fdropped_unknown\x18\x14 \x01(\x04R\x0edroppedUnknown\x12)\n" +
 	"\x10dropped_overflow\x18\x15 \x01(\x04R\x0fdroppedOverflowB\f\n" +
 	"\n" +
-	"_oldest_ms\"\xf7\x03\n" +
+	"_oldest_ms\"\xab\x04\n" +
 	"\x12CreateQueueRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04fifo\x18\x02 \x01(\bR\x04fifo\x12I\n" +
@@ -2912,7 +2944,8 @@ const file_tidemill_v1_queues_proto_rawDesc = "" +
 	"\ftopic_config\x18\x05 \x03(\v20.tidemill.v1.CreateQueueRequest.TopicConfigEntryR\vtopicConfig\x12/\n" +
 	"\bstart_at\x18\x06 \x01(\v2\x14.tidemill.v1.StartAtR\astartAt\x12\"\n" +
 	"\rif_not_exists\x18\a \x01(\bR\vifNotExists\x12'\n" +
-	"\x0fallow_compacted\x18\b \x01(\bR\x0eallowCompacted\x1a;\n" +
+	"\x0fallow_compacted\x18\b \x01(\bR\x0eallowCompacted\x122\n" +
+	"\tif_exists\x18\t \x01(\x0e2\x15.tidemill.v1.IfExistsR\bifExists\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
@@ -3071,6 +3104,7 @@ var file_tidemill_v1_queues_proto_goTypes = []any{
 	(*Owner)(nil),                  // 46: tidemill.v1.Owner
 	(*AppliedPolicies)(nil),        // 47: tidemill.v1.AppliedPolicies
 	(*StartAt)(nil),                // 48: tidemill.v1.StartAt
+	(IfExists)(0),                  // 49: tidemill.v1.IfExists
 }
 var file_tidemill_v1_queues_proto_depIdxs = []int32{
 	1,  // 0: tidemill.v1.SendRequest.messages:type_name -> tidemill.v1.OutgoingMessage
@@ -3091,56 +3125,57 @@ var file_tidemill_v1_queues_proto_depIdxs = []int32{
 	40, // 15: tidemill.v1.CreateQueueRequest.settings:type_name -> tidemill.v1.CreateQueueRequest.SettingsEntry
 	41, // 16: tidemill.v1.CreateQueueRequest.topic_config:type_name -> tidemill.v1.CreateQueueRequest.TopicConfigEntry
 	48, // 17: tidemill.v1.CreateQueueRequest.start_at:type_name -> tidemill.v1.StartAt
-	42, // 18: tidemill.v1.AlterQueueRequest.settings:type_name -> tidemill.v1.AlterQueueRequest.SettingsEntry
-	15, // 19: tidemill.v1.ListQueuesResponse.queues:type_name -> tidemill.v1.Queue
-	30, // 20: tidemill.v1.PeekMessagesResponse.messages:type_name -> tidemill.v1.PeekedMessage
-	7,  // 21: tidemill.v1.PeekedMessage.message:type_name -> tidemill.v1.QueueMessage
-	34, // 22: tidemill.v1.ChosenMessagesResponse.skipped:type_name -> tidemill.v1.SkippedMessage
-	0,  // 23: tidemill.v1.Queues.Send:input_type -> tidemill.v1.SendRequest
-	4,  // 24: tidemill.v1.Queues.Receive:input_type -> tidemill.v1.ReceiveRequest
-	5,  // 25: tidemill.v1.Queues.ReceiveStream:input_type -> tidemill.v1.ReceiveStreamRequest
-	9,  // 26: tidemill.v1.Queues.Acknowledge:input_type -> tidemill.v1.AcknowledgeRequest
-	10, // 27: tidemill.v1.Queues.Release:input_type -> tidemill.v1.ReleaseRequest
-	11, // 28: tidemill.v1.Queues.Reject:input_type -> tidemill.v1.RejectRequest
-	12, // 29: tidemill.v1.Queues.Extend:input_type -> tidemill.v1.ExtendRequest
-	17, // 30: tidemill.v1.Queues.CreateQueue:input_type -> tidemill.v1.CreateQueueRequest
-	18, // 31: tidemill.v1.Queues.AlterQueue:input_type -> tidemill.v1.AlterQueueRequest
-	19, // 32: tidemill.v1.Queues.ListQueues:input_type -> tidemill.v1.ListQueuesRequest
-	21, // 33: tidemill.v1.Queues.DescribeQueue:input_type -> tidemill.v1.DescribeQueueRequest
-	22, // 34: tidemill.v1.Queues.CountConsumers:input_type -> tidemill.v1.CountConsumersRequest
-	24, // 35: tidemill.v1.Queues.PurgeQueue:input_type -> tidemill.v1.PurgeQueueRequest
-	26, // 36: tidemill.v1.Queues.RedriveQueue:input_type -> tidemill.v1.RedriveQueueRequest
-	28, // 37: tidemill.v1.Queues.PeekMessages:input_type -> tidemill.v1.PeekMessagesRequest
-	31, // 38: tidemill.v1.Queues.RedriveMessages:input_type -> tidemill.v1.RedriveMessagesRequest
-	32, // 39: tidemill.v1.Queues.DeleteMessages:input_type -> tidemill.v1.DeleteMessagesRequest
-	35, // 40: tidemill.v1.Queues.PauseQueue:input_type -> tidemill.v1.PauseQueueRequest
-	36, // 41: tidemill.v1.Queues.ResumeQueue:input_type -> tidemill.v1.ResumeQueueRequest
-	37, // 42: tidemill.v1.Queues.DeleteQueue:input_type -> tidemill.v1.DeleteQueueRequest
-	2,  // 43: tidemill.v1.Queues.Send:output_type -> tidemill.v1.SendResponse
-	6,  // 44: tidemill.v1.Queues.Receive:output_type -> tidemill.v1.ReceiveResponse
-	6,  // 45: tidemill.v1.Queues.ReceiveStream:output_type -> tidemill.v1.ReceiveResponse
-	13, // 46: tidemill.v1.Queues.Acknowledge:output_type -> tidemill.v1.SettleResponse
-	13, // 47: tidemill.v1.Queues.Release:output_type -> tidemill.v1.SettleResponse
-	13, // 48: tidemill.v1.Queues.Reject:output_type -> tidemill.v1.SettleResponse
-	13, // 49: tidemill.v1.Queues.Extend:output_type -> tidemill.v1.SettleResponse
-	15, // 50: tidemill.v1.Queues.CreateQueue:output_type -> tidemill.v1.Queue
-	15, // 51: tidemill.v1.Queues.AlterQueue:output_type -> tidemill.v1.Queue
-	20, // 52: tidemill.v1.Queues.ListQueues:output_type -> tidemill.v1.ListQueuesResponse
-	15, // 53: tidemill.v1.Queues.DescribeQueue:output_type -> tidemill.v1.Queue
-	23, // 54: tidemill.v1.Queues.CountConsumers:output_type -> tidemill.v1.CountConsumersResponse
-	25, // 55: tidemill.v1.Queues.PurgeQueue:output_type -> tidemill.v1.PurgeQueueResponse
-	27, // 56: tidemill.v1.Queues.RedriveQueue:output_type -> tidemill.v1.RedriveQueueResponse
-	29, // 57: tidemill.v1.Queues.PeekMessages:output_type -> tidemill.v1.PeekMessagesResponse
-	33, // 58: tidemill.v1.Queues.RedriveMessages:output_type -> tidemill.v1.ChosenMessagesResponse
-	33, // 59: tidemill.v1.Queues.DeleteMessages:output_type -> tidemill.v1.ChosenMessagesResponse
-	15, // 60: tidemill.v1.Queues.PauseQueue:output_type -> tidemill.v1.Queue
-	15, // 61: tidemill.v1.Queues.ResumeQueue:output_type -> tidemill.v1.Queue
-	38, // 62: tidemill.v1.Queues.DeleteQueue:output_type -> tidemill.v1.DeleteQueueResponse
-	43, // [43:63] is the sub-list for method output_type
-	23, // [23:43] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	49, // 18: tidemill.v1.CreateQueueRequest.if_exists:type_name -> tidemill.v1.IfExists
+	42, // 19: tidemill.v1.AlterQueueRequest.settings:type_name -> tidemill.v1.AlterQueueRequest.SettingsEntry
+	15, // 20: tidemill.v1.ListQueuesResponse.queues:type_name -> tidemill.v1.Queue
+	30, // 21: tidemill.v1.PeekMessagesResponse.messages:type_name -> tidemill.v1.PeekedMessage
+	7,  // 22: tidemill.v1.PeekedMessage.message:type_name -> tidemill.v1.QueueMessage
+	34, // 23: tidemill.v1.ChosenMessagesResponse.skipped:type_name -> tidemill.v1.SkippedMessage
+	0,  // 24: tidemill.v1.Queues.Send:input_type -> tidemill.v1.SendRequest
+	4,  // 25: tidemill.v1.Queues.Receive:input_type -> tidemill.v1.ReceiveRequest
+	5,  // 26: tidemill.v1.Queues.ReceiveStream:input_type -> tidemill.v1.ReceiveStreamRequest
+	9,  // 27: tidemill.v1.Queues.Acknowledge:input_type -> tidemill.v1.AcknowledgeRequest
+	10, // 28: tidemill.v1.Queues.Release:input_type -> tidemill.v1.ReleaseRequest
+	11, // 29: tidemill.v1.Queues.Reject:input_type -> tidemill.v1.RejectRequest
+	12, // 30: tidemill.v1.Queues.Extend:input_type -> tidemill.v1.ExtendRequest
+	17, // 31: tidemill.v1.Queues.CreateQueue:input_type -> tidemill.v1.CreateQueueRequest
+	18, // 32: tidemill.v1.Queues.AlterQueue:input_type -> tidemill.v1.AlterQueueRequest
+	19, // 33: tidemill.v1.Queues.ListQueues:input_type -> tidemill.v1.ListQueuesRequest
+	21, // 34: tidemill.v1.Queues.DescribeQueue:input_type -> tidemill.v1.DescribeQueueRequest
+	22, // 35: tidemill.v1.Queues.CountConsumers:input_type -> tidemill.v1.CountConsumersRequest
+	24, // 36: tidemill.v1.Queues.PurgeQueue:input_type -> tidemill.v1.PurgeQueueRequest
+	26, // 37: tidemill.v1.Queues.RedriveQueue:input_type -> tidemill.v1.RedriveQueueRequest
+	28, // 38: tidemill.v1.Queues.PeekMessages:input_type -> tidemill.v1.PeekMessagesRequest
+	31, // 39: tidemill.v1.Queues.RedriveMessages:input_type -> tidemill.v1.RedriveMessagesRequest
+	32, // 40: tidemill.v1.Queues.DeleteMessages:input_type -> tidemill.v1.DeleteMessagesRequest
+	35, // 41: tidemill.v1.Queues.PauseQueue:input_type -> tidemill.v1.PauseQueueRequest
+	36, // 42: tidemill.v1.Queues.ResumeQueue:input_type -> tidemill.v1.ResumeQueueRequest
+	37, // 43: tidemill.v1.Queues.DeleteQueue:input_type -> tidemill.v1.DeleteQueueRequest
+	2,  // 44: tidemill.v1.Queues.Send:output_type -> tidemill.v1.SendResponse
+	6,  // 45: tidemill.v1.Queues.Receive:output_type -> tidemill.v1.ReceiveResponse
+	6,  // 46: tidemill.v1.Queues.ReceiveStream:output_type -> tidemill.v1.ReceiveResponse
+	13, // 47: tidemill.v1.Queues.Acknowledge:output_type -> tidemill.v1.SettleResponse
+	13, // 48: tidemill.v1.Queues.Release:output_type -> tidemill.v1.SettleResponse
+	13, // 49: tidemill.v1.Queues.Reject:output_type -> tidemill.v1.SettleResponse
+	13, // 50: tidemill.v1.Queues.Extend:output_type -> tidemill.v1.SettleResponse
+	15, // 51: tidemill.v1.Queues.CreateQueue:output_type -> tidemill.v1.Queue
+	15, // 52: tidemill.v1.Queues.AlterQueue:output_type -> tidemill.v1.Queue
+	20, // 53: tidemill.v1.Queues.ListQueues:output_type -> tidemill.v1.ListQueuesResponse
+	15, // 54: tidemill.v1.Queues.DescribeQueue:output_type -> tidemill.v1.Queue
+	23, // 55: tidemill.v1.Queues.CountConsumers:output_type -> tidemill.v1.CountConsumersResponse
+	25, // 56: tidemill.v1.Queues.PurgeQueue:output_type -> tidemill.v1.PurgeQueueResponse
+	27, // 57: tidemill.v1.Queues.RedriveQueue:output_type -> tidemill.v1.RedriveQueueResponse
+	29, // 58: tidemill.v1.Queues.PeekMessages:output_type -> tidemill.v1.PeekMessagesResponse
+	33, // 59: tidemill.v1.Queues.RedriveMessages:output_type -> tidemill.v1.ChosenMessagesResponse
+	33, // 60: tidemill.v1.Queues.DeleteMessages:output_type -> tidemill.v1.ChosenMessagesResponse
+	15, // 61: tidemill.v1.Queues.PauseQueue:output_type -> tidemill.v1.Queue
+	15, // 62: tidemill.v1.Queues.ResumeQueue:output_type -> tidemill.v1.Queue
+	38, // 63: tidemill.v1.Queues.DeleteQueue:output_type -> tidemill.v1.DeleteQueueResponse
+	44, // [44:64] is the sub-list for method output_type
+	24, // [24:44] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_tidemill_v1_queues_proto_init() }

@@ -29,7 +29,7 @@ type CredentialAction int32
 const (
 	// Keep the credential, if there is one.
 	CredentialAction_CREDENTIAL_ACTION_UNSPECIFIED CredentialAction = 0
-	// Generate a credential and revoke the previous one and the password.
+	// Generate a credential, and revoke the password and, unless `keep_previous_ms` is set, the previous credential.
 	CredentialAction_CREDENTIAL_ACTION_GENERATE CredentialAction = 1
 	// Revoke the credential and the password.
 	CredentialAction_CREDENTIAL_ACTION_REMOVE CredentialAction = 2
@@ -97,8 +97,12 @@ type User struct {
 	PasswordId string `protobuf:"bytes,7,opt,name=password_id,json=passwordId,proto3" json:"password_id,omitempty"`
 	// Output only. Describes its tags and permissions from RabbitMQ, which apply in addition to its grants.
 	RabbitmqPermissions []string `protobuf:"bytes,8,rep,name=rabbitmq_permissions,json=rabbitmqPermissions,proto3" json:"rabbitmq_permissions,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Output only. The public name of the credential that the last rotation kept; empty if none is valid.
+	PreviousCredentialId string `protobuf:"bytes,9,opt,name=previous_credential_id,json=previousCredentialId,proto3" json:"previous_credential_id,omitempty"`
+	// Output only. When that credential stops working, in ms since the Unix epoch; 0 if none is valid.
+	PreviousCredentialExpiresMs int64 `protobuf:"varint,10,opt,name=previous_credential_expires_ms,json=previousCredentialExpiresMs,proto3" json:"previous_credential_expires_ms,omitempty"`
+	unknownFields               protoimpl.UnknownFields
+	sizeCache                   protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
@@ -185,6 +189,20 @@ func (x *User) GetRabbitmqPermissions() []string {
 		return x.RabbitmqPermissions
 	}
 	return nil
+}
+
+func (x *User) GetPreviousCredentialId() string {
+	if x != nil {
+		return x.PreviousCredentialId
+	}
+	return ""
+}
+
+func (x *User) GetPreviousCredentialExpiresMs() int64 {
+	if x != nil {
+		return x.PreviousCredentialExpiresMs
+	}
+	return 0
 }
 
 // An identity that another system vouches for.
@@ -486,15 +504,21 @@ type ApplyUserRequest struct {
 	// Fail with UNKNOWN_USER if the user does not exist.
 	UpdateOnly bool `protobuf:"varint,4,opt,name=update_only,json=updateOnly,proto3" json:"update_only,omitempty"`
 	// Fail with WRONG_STATE unless DescribeUser would still return this. It keeps concurrent edits from undoing each other.
-	// `password_id` is not compared.
+	// `password_id` and the previous credential are not compared.
 	Expected *User `protobuf:"bytes,5,opt,name=expected,proto3" json:"expected,omitempty"`
 	// A password for Kafka, AMQP and the AMQP management API: 1 to 1,024 bytes without control characters. It is set after
 	// `credential` is applied, and replaces the token for SCRAM. Needs feature level 16.
 	Password *string `protobuf:"bytes,6,opt,name=password,proto3,oneof" json:"password,omitempty"`
 	// Remove the password, and keep the generated credential.
 	RemovePassword bool `protobuf:"varint,7,opt,name=remove_password,json=removePassword,proto3" json:"remove_password,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// With CREDENTIAL_ACTION_GENERATE: the previous generated credential stays valid for this long, up to 30 days, so that clients
+	// have time to load the new one. 0 revokes it at once. Only one credential is kept. Needs feature level 18.
+	KeepPreviousMs uint64 `protobuf:"varint,8,opt,name=keep_previous_ms,json=keepPreviousMs,proto3" json:"keep_previous_ms,omitempty"`
+	// With `keep_previous_ms`: the ID of the credential that clients use, which is the current or the previous one. Only that one
+	// is kept, so a repeated rotation cannot revoke it. An ID that is no longer valid keeps nothing. Empty: the current credential.
+	KeepCredentialId string `protobuf:"bytes,9,opt,name=keep_credential_id,json=keepCredentialId,proto3" json:"keep_credential_id,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ApplyUserRequest) Reset() {
@@ -574,6 +598,20 @@ func (x *ApplyUserRequest) GetRemovePassword() bool {
 		return x.RemovePassword
 	}
 	return false
+}
+
+func (x *ApplyUserRequest) GetKeepPreviousMs() uint64 {
+	if x != nil {
+		return x.KeepPreviousMs
+	}
+	return 0
+}
+
+func (x *ApplyUserRequest) GetKeepCredentialId() string {
+	if x != nil {
+		return x.KeepCredentialId
+	}
+	return ""
 }
 
 // Response of ApplyUser.
@@ -1644,7 +1682,7 @@ var File_tidemill_v1_users_proto protoreflect.FileDescriptor
 
 const file_tidemill_v1_users_proto_rawDesc = "" +
 	"\n" +
-	"\x17tidemill/v1/users.proto\x12\vtidemill.v1\"\xc5\x02\n" +
+	"\x17tidemill/v1/users.proto\x12\vtidemill.v1\"\xc0\x03\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\n" +
@@ -1656,7 +1694,10 @@ const file_tidemill_v1_users_proto_rawDesc = "" +
 	"\rcredential_id\x18\x06 \x01(\tR\fcredentialId\x12\x1f\n" +
 	"\vpassword_id\x18\a \x01(\tR\n" +
 	"passwordId\x121\n" +
-	"\x14rabbitmq_permissions\x18\b \x03(\tR\x13rabbitmqPermissions\"\x95\x01\n" +
+	"\x14rabbitmq_permissions\x18\b \x03(\tR\x13rabbitmqPermissions\x124\n" +
+	"\x16previous_credential_id\x18\t \x01(\tR\x14previousCredentialId\x12C\n" +
+	"\x1eprevious_credential_expires_ms\x18\n" +
+	" \x01(\x03R\x1bpreviousCredentialExpiresMs\"\x95\x01\n" +
 	"\fUserIdentity\x12)\n" +
 	"\x0fservice_account\x18\x01 \x01(\tH\x00R\x0eserviceAccount\x12.\n" +
 	"\x04oidc\x18\x02 \x01(\v2\x18.tidemill.v1.OidcSubjectH\x00R\x04oidc\x12\"\n" +
@@ -1673,7 +1714,7 @@ const file_tidemill_v1_users_proto_rawDesc = "" +
 	"\vconnections\x18\x04 \x01(\x04R\vconnections\"3\n" +
 	"\tUserClaim\x12\x10\n" +
 	"\x03uid\x18\x01 \x01(\tR\x03uid\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xc0\x02\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\x98\x03\n" +
 	"\x10ApplyUserRequest\x12%\n" +
 	"\x04user\x18\x01 \x01(\v2\x11.tidemill.v1.UserR\x04user\x12=\n" +
 	"\n" +
@@ -1685,7 +1726,9 @@ const file_tidemill_v1_users_proto_rawDesc = "" +
 	"updateOnly\x12-\n" +
 	"\bexpected\x18\x05 \x01(\v2\x11.tidemill.v1.UserR\bexpected\x12\x1f\n" +
 	"\bpassword\x18\x06 \x01(\tH\x00R\bpassword\x88\x01\x01\x12'\n" +
-	"\x0fremove_password\x18\a \x01(\bR\x0eremovePasswordB\v\n" +
+	"\x0fremove_password\x18\a \x01(\bR\x0eremovePassword\x12(\n" +
+	"\x10keep_previous_ms\x18\b \x01(\x04R\x0ekeepPreviousMs\x12,\n" +
+	"\x12keep_credential_id\x18\t \x01(\tR\x10keepCredentialIdB\v\n" +
 	"\t_password\"\xaa\x01\n" +
 	"\x11ApplyUserResponse\x12%\n" +
 	"\x04user\x18\x01 \x01(\v2\x11.tidemill.v1.UserR\x04user\x12\x18\n" +

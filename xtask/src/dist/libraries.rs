@@ -47,7 +47,8 @@ fn go_module(workspace: &Workspace, version: &str) -> anyhow::Result<Vec<(String
     );
     let mut files = Vec::new();
     for file in workspace.files()? {
-        if let Ok(path) = Path::new(&file).strip_prefix(GO) {
+        // `hosts` is a module of its own, and Go refuses an archive that contains another module.
+        if let Some(path) = Path::new(&file).strip_prefix(GO).ok().filter(|path| !path.starts_with("hosts")) {
             let name = format!("{module}@v{version}/{}", path.display());
             files.push((name, read(&workspace.root().join(&file))?));
         }
@@ -72,6 +73,7 @@ mod tests {
         for path in ["go.mod", "LICENSE", "client.go", "tidemillv1/messages.pb.go"] {
             assert!(paths.contains(&path), "{path}");
         }
+        assert!(!paths.iter().any(|path| path.starts_with("hosts/")));
         assert!(go_module(&workspace, "2.0.0").unwrap_err().to_string().contains("must end in /v2"));
     }
 

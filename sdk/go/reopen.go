@@ -1,0 +1,41 @@
+package tidemill
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+const creationLogInterval = 10 * time.Second
+
+// reopener spaces out the streams of a consumer, worker or transformation.
+type reopener struct {
+	client          *Client
+	what            string
+	waitForCreation bool
+	backoff         backoff
+	logAt           time.Time // From then on, the wait for creation is logged again.
+}
+
+// awaits reports whether err names a missing topic or queue that the caller wants to wait for.
+func (r *reopener) awaits(err error) bool {
+	return r.waitForCreation && hasCode(err, "UNKNOWN_TOPIC", "UNKNOWN_QUEUE")
+}
+
+func (r *reopener) canRetry(err error) bool { return isRetryable(err) || r.awaits(err) }
+
+// pause waits until the stream that ended with err may be opened again. It returns false if ctx ends first.
+func (r *reopener) pause(ctx context.Context, err error) bool {
+	switch {
+	case errors.Is(err, &Error{Code: "NOT_READY", Subcode: "CONNECTION_RENEWED"}):
+		return ctx.Err() == nil
+	case r.awaits(err):
+		if now := time.Now(); now.After(r.logAt) {
+			r.client.log.WarnContext(ctx, "waiting for a topic or queue to be created: "+r.what, "error", err)
+			r.logAt = now.Add(creationLogInterval)
+		}
+		return sleep(ctx, r.backoff.next(err))
+	default:
+		return r.client.pause(ctx, &r.backoff, r.what, err)
+	}
+}
