@@ -13,6 +13,13 @@ interface Arguments {
   queue?: string;
   group: string;
   partition?: number;
+  partitions?: number;
+  settings?: Record<string, string>;
+  keep_existing?: boolean;
+  wait_for_creation?: boolean;
+  close_timeout_ms?: number;
+  flood_queue?: string;
+  exit_without_close?: boolean;
   delivery_timeout_ms?: number;
   traceparent?: string;
   handler_ms?: number;
@@ -32,6 +39,7 @@ interface Arguments {
 const args = JSON.parse(process.argv[2] ?? "{}") as Arguments;
 const stopping = new AbortController();
 const { signal } = stopping;
+const waitForCreation = args.wait_for_creation;
 let failures = 0;
 
 /** Resolves when the line has left the process. A `bigint` is written as a JSON number, with all its digits. */
@@ -62,6 +70,40 @@ function lines(): AsyncIterable<string> {
 }
 
 async function publish(client: Client): Promise<void> {
+  const closing = new AbortController();
+  const close = (): Promise<boolean> => {
+    closing.abort();
+    return client.close({ timeoutMs: args.close_timeout_ms }).then(
+      () => true,
+      () => false,
+    );
+  };
+  const limited = args.close_timeout_ms !== undefined;
+  // The time limit must also end a wait for room.
+  if (limited) signal.addEventListener("abort", () => void close());
+  if (args.flood_queue) void flood(client, args.flood_queue, closing.signal);
+  await publishLines(client);
+  closing.abort();
+  if (limited) await emit("closed", { ok: await close() });
+}
+
+async function flood(client: Client, queue: string, stop: AbortSignal): Promise<void> {
+  const body = Buffer.alloc(1 << 20, "x");
+  while (
+    (await client.waitForRoom({ queue }).then(
+      () => true,
+      () => false,
+    )) &&
+    !stop.aborted
+  ) {
+    client.send(queue, body).catch(() => undefined);
+    await emit("flooded");
+  }
+}
+
+async function publishLines(client: Client): Promise<void> {
+  const destination = args.queue ? { queue: args.queue } : { topic: args.topic };
+  let buffer = Buffer.alloc(0);
   for await (const line of lines()) {
     const { id, key, value, size } = JSON.parse(line) as {
       id: number;
@@ -69,15 +111,22 @@ async function publish(client: Client): Promise<void> {
       value: string;
       size?: number;
     };
-    const bytes = Buffer.alloc(Math.max(size ?? 0, Buffer.byteLength(value)), " ");
+    const report = (error: unknown) =>
+      emit("result", { id, outcome: TidemillError.from(error).outcome, ...errorFields(error) });
+    try {
+      await client.waitForRoom(destination);
+    } catch (error) {
+      await report(error);
+      continue;
+    }
+    const length = Math.max(size ?? 0, Buffer.byteLength(value));
+    if (buffer.length < length) buffer = Buffer.alloc(length);
+    const bytes = buffer.subarray(0, length).fill(" ");
     bytes.write(value);
     const options = { key, partition: args.partition, traceparent: args.traceparent };
-    await client.waitForRoom();
     const result = args.queue ? client.send(args.queue, bytes, options) : client.publish(args.topic, bytes, options);
-    void result.then(
-      ({ partition, offset }) => emit("result", { id, outcome: "written", partition, offset }),
-      (error: unknown) => emit("result", { id, outcome: TidemillError.from(error).outcome, ...errorFields(error) }),
-    );
+    bytes.fill(0);
+    void result.then(({ partition, offset }) => emit("result", { id, outcome: "written", partition, offset }), report);
   }
 }
 
@@ -86,6 +135,7 @@ function consume(client: Client): Promise<void> {
     args.pattern ? { pattern: args.pattern } : args.topics,
     {
       group: args.group,
+      waitForCreation,
       signal,
       onError: args.skip ? () => "skip" : undefined,
       onGap: ({ topic, partition }) => emit("gap", { topic, partition }),
@@ -102,7 +152,7 @@ function consume(client: Client): Promise<void> {
 }
 
 function work(client: Client): Promise<void> {
-  const options = { concurrency: args.concurrency, leaseMs: args.lease_ms, signal };
+  const options = { concurrency: args.concurrency, leaseMs: args.lease_ms, waitForCreation, signal };
   return client.work(args.queue ?? "", options, async (message, lost) => {
     const fields = { id: message.id, deliveries: message.deliveries, ...valueFields(message, message.body) };
     await emit("started", fields);
@@ -119,8 +169,14 @@ function work(client: Client): Promise<void> {
 }
 
 function transform(client: Client): Promise<void> {
-  const options = { group: args.group, transactionalId: args.transactional_id, signal };
+  const options = { group: args.group, transactionalId: args.transactional_id, waitForCreation, signal };
   return client.transform(args.from, options, ({ key, value }) => [{ topic: args.to, key, value }]);
+}
+
+async function create(client: Client): Promise<void> {
+  const options = { partitions: args.partitions, settings: args.settings, keepExisting: args.keep_existing };
+  await (args.queue ? client.createQueue(args.queue, options) : client.createTopic(args.topic, options));
+  await emit("created");
 }
 
 async function errors(client: Client): Promise<void> {
@@ -139,7 +195,7 @@ async function bench(client: Client): Promise<void> {
   const onFailure = (error: unknown): number => failed.push(error);
   const started = performance.now();
   for (let index = 0; index < args.records && failed.length === 0; index++) {
-    await client.waitForRoom();
+    await client.waitForRoom({ topic: args.topic });
     client.publish(args.topic, value, { key: `key-${index}` }).catch(onFailure);
   }
   await client.flush();
@@ -154,7 +210,7 @@ async function bench(client: Client): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  const role = new Map(Object.entries({ publish, consume, work, transform, errors, bench })).get(args.role);
+  const role = new Map(Object.entries({ publish, consume, work, transform, create, errors, bench })).get(args.role);
   if (!role) throw new Error(`unknown role ${args.role}`);
   process.on("SIGTERM", () => stopping.abort());
   await emit("ready");
@@ -162,7 +218,7 @@ async function main(): Promise<void> {
   try {
     await role(client);
   } finally {
-    await client.close();
+    if (!args.exit_without_close && args.close_timeout_ms === undefined) await client.close();
     process.stdin.destroy();
   }
 }

@@ -1,12 +1,14 @@
 import { Connection, type Limits, type StubClass } from "./connection.js";
 import { consume, type RecordHandler } from "./consumer.js";
-import { integer, TidemillError } from "./errors.js";
+import { closeLimit, integer, TidemillError } from "./errors.js";
 import type { ConsumeOptions, Topics } from "./feed.js";
 import { AdminService, CreateTopicRequest } from "./gen/tidemill/v1/admin.js";
+import { IfExists } from "./gen/tidemill/v1/common.js";
 import { CreateQueueRequest, QueuesService } from "./gen/tidemill/v1/queues.js";
 import { withOutcome } from "./lane.js";
 import { Producer, type Published, type Sent } from "./producer.js";
 import { toMessage, toRecord, type Data, type MessageFields, type RecordFields } from "./records.js";
+import { nameOf, type Destination } from "./room.js";
 import { resolveSettings, type ConnectOptions } from "./settings.js";
 import { Transformer, type Transformation, type TransformOptions } from "./transformer.js";
 import { onAbort } from "./waiting.js";
@@ -32,6 +34,8 @@ export interface TopicOptions {
   partitions?: number;
   /** Settings such as `retention.ms` for a topic, or `queue.lease.ms` for a queue. */
   settings?: Record<string, string>;
+  /** Accepts an existing topic or queue whatever its partitions and settings are. Default: false. */
+  keepExisting?: boolean;
   /** Stops waiting. */
   signal?: AbortSignal;
 }
@@ -40,6 +44,12 @@ export interface TopicOptions {
 export interface QueueOptions extends TopicOptions {
   /** Whether messages with the same key are delivered in order. Default: false. */
   fifo?: boolean;
+}
+
+/** The options of {@link Client.close}. */
+export interface CloseOptions {
+  /** How long to wait for handlers and records. Default: the client's `closeTimeoutMs`. */
+  timeoutMs?: number;
 }
 
 /**
@@ -57,6 +67,8 @@ export class Client {
   private readonly closing = new AbortController();
   private readonly tasks = new Set<Promise<unknown>>();
   private closed = false;
+  /** What `close` rejects with after its time limit. */
+  private cutShort: TidemillError | undefined;
 
   /** The same as {@link connect}. */
   constructor(options: ConnectOptions = {}) {
@@ -66,7 +78,7 @@ export class Client {
 
   /**
    * Writes a record, and resolves when it is durable. Retries write no duplicates. The error's `outcome` tells whether
-   * a failed record may have been written.
+   * a failed record may have been written. A value of `null` deletes the key in a compacted topic.
    *
    * Calls that do not wait for each other share requests and keep their order. Such a caller must handle each promise,
    * and await {@link waitForRoom} to bound its memory.
@@ -86,9 +98,17 @@ export class Client {
     );
   }
 
-  /** Resolves when the client holds less than 32 MiB of unconfirmed records and messages. */
-  waitForRoom(): Promise<void> {
-    return this.producer.waitForRoom();
+  /**
+   * Resolves when the client holds less than 32 MiB of unconfirmed records and messages. For a destination that holds
+   * less than 1 MiB, the limit is 64 MiB, so name it to keep going while another one is full.
+   * It rejects if {@link close} reaches its time limit meanwhile.
+   */
+  waitForRoom(destination?: Destination): Promise<void> {
+    try {
+      return this.producer.room.wait(destination === undefined ? undefined : nameOf(destination));
+    } catch (error) {
+      return Promise.reject(TidemillError.from(error));
+    }
   }
 
   /** Resolves when all earlier calls of {@link publish} and {@link send} have settled. Each reports its own failure. */
@@ -101,12 +121,12 @@ export class Client {
    * once. It resolves after the signal or {@link close} has stopped it, and rejects if a retry cannot help.
    */
   consume(topics: Topics, options: ConsumeOptions, handler: RecordHandler): Promise<void> {
-    return this.run(options.signal, (stop) => consume(this.connection, topics, options, handler, stop));
+    return this.runHandlers(options.signal, (stop) => consume(this.connection, topics, options, handler, stop));
   }
 
   /** Calls the handler for the messages of a queue. It ends like {@link consume}, after the running handlers. */
   work(queue: string, options: WorkOptions, handler: MessageHandler): Promise<void> {
-    return this.run(options.signal, (stop) => new Worker(this.connection, queue, options, handler, stop).run());
+    return this.runHandlers(options.signal, (stop) => new Worker(this.connection, queue, options, handler, stop).run());
   }
 
   /**
@@ -114,25 +134,31 @@ export class Client {
    * effect exactly once. Outputs inherit the `traceparent` of their input.
    */
   transform(topics: Topics, options: TransformOptions, transformation: Transformation): Promise<void> {
-    return this.run(options.signal, (stop) =>
+    return this.runHandlers(options.signal, (stop) =>
       new Transformer(this.connection, options, transformation, stop).run(topics),
     );
   }
 
-  /** Creates a topic. It also succeeds if the topic exists with the same partitions and settings. */
-  createTopic(name: string, { partitions = 1, settings, signal }: TopicOptions = {}): Promise<void> {
+  /**
+   * Creates a topic. It also succeeds, and changes nothing, if the topic exists with the named settings and at least as
+   * many partitions. Brokers before 0.5.0 require the same partitions and settings, and ignore `keepExisting`.
+   */
+  createTopic(name: string, { partitions = 1, settings, keepExisting, signal }: TopicOptions = {}): Promise<void> {
     return this.run(signal, async (stop) => {
       integer("partitions", partitions, 1, 100_000);
-      const request = CreateTopicRequest.create({ name, partitions, config: settings, ifNotExists: true });
+      const request = CreateTopicRequest.create({ name, partitions, config: settings, ...ifExists(keepExisting) });
       await this.connection.retry(AdminService.createTopic, request, this.limits(stop));
     });
   }
 
-  /** Creates a queue. It also succeeds if the queue exists with the same mode and settings. */
-  createQueue(name: string, { partitions = 1, settings, fifo, signal }: QueueOptions = {}): Promise<void> {
+  /** Creates a queue. It treats an existing one as {@link createTopic} does, but `fifo` must always match. */
+  createQueue(
+    name: string,
+    { partitions = 1, settings, fifo, keepExisting, signal }: QueueOptions = {},
+  ): Promise<void> {
     return this.run(signal, async (stop) => {
       integer("partitions", partitions, 1, 100_000);
-      const request = CreateQueueRequest.create({ name, partitions, settings, fifo, ifNotExists: true });
+      const request = CreateQueueRequest.create({ name, partitions, settings, fifo, ...ifExists(keepExisting) });
       await this.connection.retry(QueuesService.createQueue, request, this.limits(stop));
     });
   }
@@ -152,14 +178,37 @@ export class Client {
   /**
    * Stops all consumers and workers in order, waits for all records, and disconnects. It waits for the running
    * handlers, so a handler must not await it.
+   *
+   * At the time limit it cancels all requests, aborts the signals of workers' handlers, and waits for no handler. Each
+   * remaining record fails with `DEADLINE_EXCEEDED` and its outcome, and `close` rejects with that code and their
+   * numbers. Of several calls, the earliest limit applies to all.
    */
-  async close(): Promise<void> {
+  close(options?: CloseOptions): Promise<void>; // eslint-disable-line @typescript-eslint/unified-signatures
+  /** Closes with the client's `closeTimeoutMs`. In this form, the bound method fits any callback. */
+  close(): Promise<void>;
+  async close(options?: CloseOptions | null): Promise<void> {
+    const timeoutMs = options?.timeoutMs ?? this.connection.settings.closeTimeoutMs;
+    integer("timeoutMs", timeoutMs, 0, 2 ** 31 - 1);
+    const timer = timeoutMs === undefined ? undefined : setTimeout(() => this.abandon(), timeoutMs);
     this.closing.abort();
     await Promise.allSettled(this.tasks);
     // Handlers could publish until now.
     this.closed = true;
     await this.flush();
+    clearTimeout(timer);
     this.connection.channel.close();
+    if (this.cutShort) throw this.cutShort;
+  }
+
+  private abandon(): void {
+    if (this.connection.abandoned.aborted) return;
+    this.closed = true;
+    const { notWritten, unknown } = this.producer.abandon();
+    if (notWritten + unknown + this.tasks.size > 0) {
+      const records = `records not written: ${notWritten}, records with an unknown outcome: ${unknown}`;
+      this.cutShort = closeLimit(`${records}, unfinished consumers and workers: ${this.tasks.size}`);
+    }
+    this.connection.abandon();
   }
 
   private limits(signal: AbortSignal): Limits {
@@ -173,6 +222,17 @@ export class Client {
     } catch (error) {
       return Promise.reject(withOutcome(TidemillError.from(error), false));
     }
+  }
+
+  /** Runs a task that calls handlers. At the time limit of `close` it resolves, even if a handler has not returned. */
+  private runHandlers(signal: AbortSignal | undefined, start: (stop: AbortSignal) => Promise<void>): Promise<void> {
+    return this.run(signal, (stop) => {
+      const task = start(stop);
+      return new Promise((resolve, reject) => {
+        const forget = onAbort(this.connection.abandoned, resolve);
+        task.finally(forget).then(resolve, reject);
+      });
+    });
   }
 
   /** Runs a task that the signal and `close` both stop. */
@@ -189,6 +249,10 @@ export class Client {
       for (const forget of subscriptions) forget();
     }
   }
+}
+
+function ifExists(keepExisting: boolean | undefined): { ifNotExists: true; ifExists: IfExists } {
+  return { ifNotExists: true, ifExists: keepExisting ? IfExists.IF_EXISTS_KEEP : IfExists.IF_EXISTS_MATCH_NAMED };
 }
 
 function closedError(): TidemillError {

@@ -1,8 +1,9 @@
-import type { ChannelCredentials, ClientOptions, MethodDefinition } from "@grpc/grpc-js";
+import { credentials, type ChannelCredentials, type ClientOptions, type MethodDefinition } from "@grpc/grpc-js";
 import { FailoverChannel } from "./channel.js";
-import { TidemillError } from "./errors.js";
+import { closeLimit, TidemillError, withFields } from "./errors.js";
 import { MessagesClient } from "./gen/tidemill/v1/messages.js";
 import { QueuesClient } from "./gen/tidemill/v1/queues.js";
+import { Rotation } from "./rotation.js";
 import type { Settings } from "./settings.js";
 import { Backoff, onAbort } from "./waiting.js";
 
@@ -25,15 +26,41 @@ export class Connection {
   readonly channel: FailoverChannel;
   readonly messages: MessagesClient;
   readonly queues: QueuesClient;
+  private readonly abandonment = new AbortController();
+  private readonly rotation: Rotation | undefined;
 
   constructor(readonly settings: Settings) {
     this.channel = new FailoverChannel(settings);
+    const { token, tokenFile, certFile } = settings;
+    // A connection keeps the certificate that it began with.
+    const onRefusal = (): void => (certFile ? this.channel.reloadFiles() : undefined);
+    // Waiting cannot cure a token that is given as a value.
+    if (!token && (tokenFile || certFile)) this.rotation = new Rotation(onRefusal);
     this.messages = this.stub(MessagesClient);
     this.queues = this.stub(QueuesClient);
   }
 
   stub<Stub>(type: StubClass<Stub>): Stub {
-    return new type(this.channel.getTarget(), this.channel.credentials, { channelOverride: this.channel });
+    const options = { channelOverride: this.channel, interceptors: this.rotation ? [this.rotation.interceptor] : [] };
+    // A stub that is given a channel ignores the address and the credentials.
+    return new type(this.channel.getTarget(), credentials.createInsecure(), options);
+  }
+
+  /** Aborted only if `close` reaches its time limit. */
+  get abandoned(): AbortSignal {
+    return this.abandonment.signal;
+  }
+
+  /** Cancels all calls, streams and leases, and refuses further calls. */
+  abandon(): void {
+    this.abandonment.abort(closeLimit("the operation was cancelled"));
+  }
+
+  /** Converts the failure of one of the client's own calls, for which a retry can cure a refused credential. */
+  convert(thrown: unknown): TidemillError {
+    const error = TidemillError.from(thrown);
+    const curable = error.code === "UNAUTHENTICATED" && this.rotation?.mayBeUnderWay();
+    return curable ? withFields(error, { retryable: true }) : error;
   }
 
   warn(message: string): void {
@@ -47,16 +74,17 @@ export class Connection {
     { deadline = Infinity, signal }: Limits = {},
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
+      this.abandoned.throwIfAborted();
       if (signal?.aborted) throw cancelled(signal);
       const timeoutMs = Math.min(Math.max(deadline - performance.now(), MIN_ATTEMPT_MS), MAX_ATTEMPT_MS);
       const options = { deadline: Date.now() + Math.ceil(timeoutMs) };
       const { path, requestSerialize: encode, responseDeserialize: decode } = method;
       const call = this.messages.makeUnaryRequest(path, encode, decode, request, options, (error, response) => {
-        forget();
-        if (error) reject(signal?.aborted ? cancelled(signal) : TidemillError.from(error));
+        for (const forget of subscriptions) forget();
+        if (error) reject(signal?.aborted ? cancelled(signal) : this.convert(error));
         else resolve(response as Response);
       });
-      const forget = onAbort(signal, () => call.cancel());
+      const subscriptions = [signal, this.abandoned].map((each) => onAbort(each, () => call.cancel()));
     });
   }
 
@@ -75,10 +103,11 @@ export class Connection {
       try {
         return await attempt();
       } catch (thrown) {
+        this.abandoned.throwIfAborted();
         const error = TidemillError.from(thrown);
         if (!error.retryable || performance.now() + error.retryAfterMs >= deadline) throw error;
         this.warn(`retrying: ${error.message}`);
-        await backoff.wait(error.retryAfterMs, signal);
+        await backoff.wait(error.retryAfterMs, signal, this.abandoned);
         if (signal?.aborted) throw cancelled(signal);
       }
     }

@@ -3,7 +3,8 @@ import { describe, TidemillError } from "./errors.js";
 import { Feed, toConsumeRequest, type ConsumeOptions, type Topics } from "./feed.js";
 import { MessagesService, type ConsumeResponse, type PartitionOffset } from "./gen/tidemill/v1/messages.js";
 import { traced, type ConsumedRecord } from "./records.js";
-import { Backoff, isAborted } from "./waiting.js";
+import { isRenewal, Reopener } from "./reopener.js";
+import { isAborted } from "./waiting.js";
 
 const PROGRESS_INTERVAL_MS = 1000;
 /** How long the last commit of a stream is retried. */
@@ -21,7 +22,7 @@ export async function consume(
   stop: AbortSignal,
 ): Promise<void> {
   const request = toConsumeRequest(topics, options);
-  const backoff = new Backoff();
+  const streams = new Reopener(connection, options, stop);
   while (!stop.aborted) {
     const feed = new Feed(connection, request, options, stop);
     const progress = new Progress(connection, feed);
@@ -29,7 +30,7 @@ export async function consume(
     try {
       for (let response; (response = await feed.next());) {
         await progress.process(response, handler);
-        backoff.reset();
+        streams.backoff.reset();
       }
     } finally {
       await progress.commit({ deadline: performance.now() + LAST_COMMIT_MS }).catch((error: unknown) => {
@@ -39,9 +40,8 @@ export async function consume(
       feed.close();
     }
     if (commitError && isAborted(stop)) throw TidemillError.from(commitError);
-    if (feed.error && !feed.error.retryable) throw feed.error;
-    if (feed.error) connection.warn(`retrying: ${feed.error.message}`);
-    await backoff.wait(feed.error?.retryAfterMs ?? 0, stop);
+    if (feed.error && !streams.canRetry(feed.error)) throw feed.error;
+    await streams.pause(feed.error);
   }
 }
 
@@ -89,10 +89,14 @@ class Progress {
   }
 
   private async commitWhileOpen(): Promise<void> {
+    const signal = this.feed.ended;
+    if (signal.aborted) return;
     try {
-      await this.commit({ signal: this.feed.ended });
+      await this.commit({ signal });
     } catch (error) {
-      if (!this.feed.ended.aborted) throw error;
+      if (!isAborted(signal)) throw error;
+      // The broker renews a stream once it has stored the last commit, whose response can arrive later.
+      if (isRenewal(this.feed.error)) this.uncommitted = undefined;
     }
   }
 }

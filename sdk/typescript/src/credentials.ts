@@ -1,47 +1,90 @@
+import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { checkServerIdentity } from "node:tls";
-import { credentials, Metadata, type ChannelCredentials } from "@grpc/grpc-js";
+import { checkServerIdentity, createSecureContext } from "node:tls";
+import { credentials, Metadata, type CallCredentials, type ChannelCredentials } from "@grpc/grpc-js";
 import { describe, invalid } from "./errors.js";
-import type { Settings } from "./settings.js";
+import type { Logger, Settings } from "./settings.js";
 
-/**
- * Loads the certificates and the token, and throws at once if one of them is unusable.
- * `serverName` returns the name or IP address that the server's certificate must have.
- */
-export function loadCredentials(settings: Settings, serverName: () => string): ChannelCredentials {
-  if (!settings.tls) return credentials.createInsecure();
-  const { token, tokenFile, logger } = settings;
-  const [ca, key, cert] = (["caFile", "keyFile", "certFile"] as const).map((name) =>
-    settings[name] ? read(name, settings[name]) : null,
-  );
-  let tls: ChannelCredentials;
-  try {
-    tls = credentials.createSsl(ca, key, cert, {
-      checkServerIdentity: (_, peer) => checkServerIdentity(serverName(), peer),
+/** The certificates and the token of a client, with the last valid contents of their files. */
+export class Credentials {
+  private readonly loadFiles: () => (Buffer | undefined)[];
+  private files: (Buffer | undefined)[];
+  private readonly perCall: CallCredentials | undefined;
+
+  /** Throws at once if a certificate or the token is unusable. */
+  constructor(private readonly settings: Settings) {
+    const { caFile, certFile, keyFile, token, tokenFile, logger } = settings;
+    const ca = keepingLast("CA", logger, () => (caFile ? loadCertificates("caFile", caFile) : undefined));
+    const identity = keepingLast("certificate", logger, () =>
+      certFile && keyFile ? loadIdentity(keyFile, certFile) : [],
+    );
+    this.loadFiles = () => [ca(), ...identity()];
+    this.files = this.loadFiles();
+    if (!token && !tokenFile) return;
+    const bearer = keepingLast("token", logger, () => loadToken(settings));
+    this.perCall = credentials.createFromMetadataGenerator((_, done) => {
+      const metadata = new Metadata();
+      metadata.set("authorization", `Bearer ${bearer()}`);
+      done(null, metadata);
     });
-  } catch (error) {
-    throw invalid(`invalid caFile, certFile or keyFile: ${describe(error)}`);
   }
-  if (!token && !tokenFile) return tls;
 
-  const load = (): string => {
-    const text = (tokenFile ? read("tokenFile", tokenFile).toString() : (token ?? "")).trim();
-    if (/^[!-~]+$/.test(text)) return text;
-    throw invalid(`invalid token${tokenFile ? ` in ${tokenFile}` : ""}: use printable ASCII characters without spaces`);
-  };
-  let current = load();
-  const perCall = credentials.createFromMetadataGenerator((_, done) => {
+  /** Reads the files of the CA, the certificate and its key, and returns whether one has changed. */
+  reload(): boolean {
+    const previous = this.files;
+    this.files = this.loadFiles();
+    return this.files.some((file, index) => file && !previous[index]?.equals(file));
+  }
+
+  /** `serverName` is the name or IP address that the server's certificate must have. */
+  forChannel(serverName: string): ChannelCredentials {
+    if (!this.settings.tls) return credentials.createInsecure();
+    const [ca, key, cert] = this.files;
+    const tls = credentials.createSsl(ca, key, cert, {
+      checkServerIdentity: (_, peer) => checkServerIdentity(serverName, peer),
+    });
+    return this.perCall ? credentials.combineChannelCredentials(tls, this.perCall) : tls;
+  }
+}
+
+/** Loads a value now, and returns a function that loads it again. A file can be missing or empty while it is replaced. */
+function keepingLast<T>(what: string, logger: Logger, load: () => T): () => T {
+  let last = load();
+  return () => {
     try {
-      current = load();
+      last = load();
     } catch (error) {
-      // The file can be missing or empty for a moment while it is replaced.
-      logger.warn(`tidemill: using the previous token: ${describe(error)}`);
+      logger.warn(`tidemill: using the previous ${what}: ${describe(error)}`);
     }
-    const metadata = new Metadata();
-    metadata.set("authorization", `Bearer ${current}`);
-    done(null, metadata);
-  });
-  return credentials.combineChannelCredentials(tls, perCall);
+    return last;
+  };
+}
+
+function loadToken({ token, tokenFile }: Settings): string {
+  const text = (tokenFile ? read("tokenFile", tokenFile).toString() : (token ?? "")).trim();
+  if (/^[!-~]+$/.test(text)) return text;
+  throw invalid(`invalid token${tokenFile ? ` in ${tokenFile}` : ""}: use printable ASCII characters without spaces`);
+}
+
+function loadCertificates(name: string, path: string): Buffer {
+  const pem = read(name, path);
+  try {
+    // TLS would take an invalid CA file for an empty list of certificates.
+    new X509Certificate(pem);
+  } catch (error) {
+    throw invalid(`invalid ${name} ${path}: it has no PEM certificate: ${describe(error)}`);
+  }
+  return pem;
+}
+
+function loadIdentity(keyFile: string, certFile: string): Buffer[] {
+  const [key, cert] = [read("keyFile", keyFile), loadCertificates("certFile", certFile)];
+  try {
+    createSecureContext({ key, cert });
+  } catch (error) {
+    throw invalid(`invalid certFile or keyFile: ${describe(error)}`);
+  }
+  return [key, cert];
 }
 
 function read(name: string, path: string): Buffer {

@@ -95,6 +95,18 @@ function readDetails(error: ServiceError): { info?: ErrorInfo; retry?: RetryInfo
   }
 }
 
+/** Returns a copy of the error with some other fields. */
+export function withFields(error: TidemillError, fields: ErrorFields): TidemillError {
+  const { code, message, subcode, retryable, retryAfterMs, transport, cause } = error;
+  return new TidemillError(code, message, { subcode, retryable, retryAfterMs, transport, cause, ...fields });
+}
+
+/** Returns the failure of whatever the time limit of `close` cuts short. */
+export function closeLimit(detail: string): TidemillError {
+  const message = `the client reached its time limit for closing; ${detail}`;
+  return new TidemillError("DEADLINE_EXCEEDED", message, { retryable: true });
+}
+
 /** Returns the text of anything that was thrown. */
 export function describe(error: unknown): string {
   return error instanceof Error ? error.message : format("%s", error);

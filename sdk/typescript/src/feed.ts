@@ -33,6 +33,8 @@ export interface ConsumeOptions {
   group: string;
   /** Where to start in a partition without a committed offset. Default: `earliest`. */
   start?: "earliest" | "latest" | Date;
+  /** Waits for a topic that does not exist, and logs that, instead of failing with `UNKNOWN_TOPIC`. Default: false. */
+  waitForCreation?: boolean;
   /** Stops the consumer after the running handler. */
   signal?: AbortSignal;
   /** Called for each failure of the handler. Attempts count from 1 on each stream. Default: warn and retry. */
@@ -61,6 +63,7 @@ export function toConsumeRequest(topics: Topics, { group, start = "earliest" }: 
     reportRevocations: true,
     reportFailures: true,
     revokeTimeoutMs: 300_000,
+    allowRenewal: true,
   });
 }
 
@@ -79,7 +82,7 @@ export class Feed {
   private readonly changed = new Condition();
   private readonly ending = new AbortController();
   private readonly stream: ClientReadableStream<ConsumeResponse>;
-  private readonly forgetStop: () => void;
+  private readonly subscriptions: (() => void)[];
 
   constructor(
     private readonly connection: Connection,
@@ -88,7 +91,7 @@ export class Feed {
     stop: AbortSignal,
   ) {
     const broke = (error: unknown): void => {
-      if (!this.ended.aborted) this.error = TidemillError.from(error);
+      if (!this.ended.aborted) this.error = connection.convert(error);
       this.end();
     };
     this.stream = connection.messages.consume(request);
@@ -103,7 +106,7 @@ export class Feed {
       this.responses.push(response);
       this.changed.notify();
     });
-    this.forgetStop = onAbort(stop, () => this.end());
+    this.subscriptions = [onAbort(stop, () => this.end()), onAbort(connection.abandoned, () => this.stream.cancel())];
   }
 
   /** Aborted when no more records of this stream may be handled. */
@@ -119,7 +122,7 @@ export class Feed {
 
   close(): void {
     this.end();
-    this.forgetStop();
+    for (const forget of this.subscriptions) forget();
     this.stream.cancel();
   }
 
@@ -143,6 +146,7 @@ export class Feed {
         await handler(record);
         return true;
       } catch (error) {
+        if (this.connection.abandoned.aborted) return false;
         const { onError } = this.options;
         const place = `topic ${record.topic}, partition ${record.partition}, offset ${record.offset}`;
         if (!onError) this.connection.warn(`retrying: the handler failed at ${place}: ${describe(error)}`);

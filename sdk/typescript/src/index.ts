@@ -5,7 +5,7 @@
  */
 
 export { Client, connect } from "./client.js";
-export type { PublishOptions, QueueOptions, SendOptions, TopicOptions } from "./client.js";
+export type { CloseOptions, PublishOptions, QueueOptions, SendOptions, TopicOptions } from "./client.js";
 export type { StubClass } from "./connection.js";
 export type { RecordHandler } from "./consumer.js";
 export { TidemillError } from "./errors.js";
@@ -14,6 +14,7 @@ export type { ConsumeOptions, ErrorAction, Gap, Topics } from "./feed.js";
 export { Reject, RetryLater } from "./lease.js";
 export type { Published, Sent } from "./producer.js";
 export type { ConsumedRecord, Data, Envelope, MessageFields, QueueMessage, RecordFields, Traced } from "./records.js";
+export type { Destination } from "./room.js";
 export type { ConnectOptions, Logger } from "./settings.js";
 export type { OutputRecord, Transformation, TransformOptions } from "./transformer.js";
 export type { MessageHandler, WorkOptions } from "./worker.js";

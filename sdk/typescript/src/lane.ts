@@ -1,6 +1,6 @@
 import { setImmediate } from "node:timers/promises";
 import { cancelled, type Connection, type Limits } from "./connection.js";
-import { TidemillError } from "./errors.js";
+import { closeLimit, TidemillError, withFields } from "./errors.js";
 import type { Error as ItemError, Publisher } from "./gen/tidemill/v1/common.js";
 import { MessagesService } from "./gen/tidemill/v1/messages.js";
 import { takeRequest } from "./records.js";
@@ -26,6 +26,7 @@ interface Written<Result> {
 
 /** What a lane reports to its owner. */
 export interface LaneEvents {
+  held(bytes: number): void;
   freed(bytes: number): void;
   unused(): void;
 }
@@ -44,14 +45,17 @@ interface Entry<Item, Result> {
 
 /** Returns the error as the failure of a record. */
 export function withOutcome(error: TidemillError, inDoubt: boolean): TidemillError {
-  const { code, message, subcode, retryable, retryAfterMs, transport, cause } = error;
-  const outcome = inDoubt ? "unknown" : "not_written";
-  return new TidemillError(code, message, { subcode, retryable, retryAfterMs, transport, cause, outcome });
+  return withFields(error, { outcome: inDoubt ? "unknown" : "not_written" });
 }
 
 /** Writes the records of one topic, named partition or queue in order, with one request in flight. */
 export class Lane<Item, Result> {
   private readonly waiting: Entry<Item, Result>[] = [];
+  /** The entries that are being delivered. */
+  private batch: Entry<Item, Result>[] = [];
+  private inFlight = false;
+  /** Of the last call, if that failed. */
+  private lastError: TidemillError | undefined;
   private readonly progress = new Condition();
   private added = 0;
   private finished = 0;
@@ -72,6 +76,7 @@ export class Lane<Item, Result> {
       const entry: Entry<Item, Result> = { item, size, expires, state: "waiting", inDoubt: false, resolve, reject };
       if (signal)
         entry.forgetSignal = onAbort(signal, () => this.fail(entry, cancelled(signal), entry.state === "sent"));
+      this.events.held(size);
       this.waiting.push(entry);
       if (this.added++ === this.finished) void this.run();
     });
@@ -83,15 +88,38 @@ export class Lane<Item, Result> {
     return this.progress.until(() => this.finished >= count);
   }
 
+  unconfirmed(): number {
+    return this.unsettled().length;
+  }
+
+  /** Fails all records at the time limit of `close`, and returns for each whether it may have been written. */
+  abandon(): boolean[] {
+    return this.unsettled().map((entry) => {
+      const last = entry.error ?? this.lastError;
+      const inDoubt = entry.inDoubt || (this.inFlight && entry.state === "sent");
+      this.fail(
+        entry,
+        closeLimit(last ? `the last error was: ${last.message}` : "the record was not confirmed"),
+        inDoubt,
+      );
+      return inDoubt;
+    });
+  }
+
+  private unsettled(): Entry<Item, Result>[] {
+    return [...this.batch, ...this.waiting].filter((entry) => !isSettled(entry));
+  }
+
   private async run(): Promise<void> {
     clearTimeout(this.idleTimer);
     while (this.waiting.length > 0) {
       // The callers that the last response woke up can add their next records first.
       await setImmediate();
-      const batch = takeRequest(this.waiting, (entry) => entry.size);
+      const batch = (this.batch = takeRequest(this.waiting, (entry) => entry.size));
       const now = performance.now();
       for (const entry of batch) if (entry.expires < now) this.fail(entry, expired());
       await this.deliver(batch, now + this.connection.settings.deliveryTimeoutMs);
+      this.batch = [];
       this.finished += batch.length;
       this.events.freed(batch.reduce((bytes, entry) => bytes + entry.size, 0));
       this.progress.notify();
@@ -108,7 +136,7 @@ export class Lane<Item, Result> {
       const publisher = await this.nextPublisher(deadline);
       request = batch.filter((entry) => !isSettled(entry));
       if (request.length > 0)
-        await this.connection.repeat(() => this.attempt(request, publisher, deadline), { deadline });
+        await this.connection.repeat(() => this.track(this.attempt(request, publisher, deadline)), { deadline });
       for (const entry of request) if (entry.error) this.fail(entry, entry.error);
     } catch (thrown) {
       const error = TidemillError.from(thrown);
@@ -127,9 +155,21 @@ export class Lane<Item, Result> {
   private async nextPublisher(deadline: number): Promise<Publisher> {
     if (this.publisher && performance.now() < this.freshUntil) return this.publisher;
     const request = { topic: this.target.topic, queue: this.target.queue, previous: this.publisher };
-    const { publisher } = await this.connection.retry(MessagesService.initPublisher, request, { deadline });
+    const init = () => this.connection.call(MessagesService.initPublisher, request, { deadline });
+    const { publisher } = await this.connection.repeat(() => this.track(init()), { deadline });
     if (!publisher) throw new TidemillError("INTERNAL", "InitPublisher returned no publisher");
     return (this.publisher = publisher);
+  }
+
+  /** Keeps the failure of a call, as the reason why the records behind it are late. */
+  private async track<T>(call: Promise<T>): Promise<T> {
+    try {
+      const result = await call;
+      this.lastError = undefined;
+      return result;
+    } catch (error) {
+      throw (this.lastError = TidemillError.from(error));
+    }
   }
 
   /** Sends the request once. It throws if the call fails, or if a retry can help one of the records. */
@@ -139,11 +179,14 @@ export class Lane<Item, Result> {
     let response: Written<Result>;
     try {
       const items = request.map((entry) => entry.item);
+      this.inFlight = true;
       response = await this.target.write(items, publisher, { deadline });
     } catch (thrown) {
       const error = TidemillError.from(thrown);
       for (const entry of request) noteFailure(entry, error);
       throw error;
+    } finally {
+      this.inFlight = false;
     }
     if (response.publisher)
       [this.publisher, this.freshUntil] = [response.publisher, performance.now() + REFRESH_AFTER_MS];

@@ -2,9 +2,15 @@ import type { Connection, Limits } from "./connection.js";
 import { describe, integer, TidemillError } from "./errors.js";
 import { QueuesService, type SettleResponse } from "./gen/tidemill/v1/queues.js";
 import type { QueueMessage } from "./records.js";
+import { onAbort } from "./waiting.js";
 
 /** How long an acknowledgement, release or rejection is retried. */
 const SETTLE_MS = 30_000;
+
+/** On a queue without a backoff, a message that always fails would return at once and keep the others waiting. */
+export function fallbackDelayMs(deliveries: number): bigint {
+  return BigInt(Math.min(100 * 2 ** Math.max(deliveries - 1, 0), 30_000));
+}
 
 /** Thrown by a worker's handler to have the message delivered again after a delay of its choice. */
 export class RetryLater extends Error {
@@ -30,6 +36,7 @@ export class Lease {
   private readonly request: { queue: string; receipts: string[] };
   private timers: NodeJS.Timeout[] = [];
   private settling = false;
+  private readonly forgetClose: (() => void) | undefined;
 
   constructor(
     private readonly connection: Connection,
@@ -39,9 +46,10 @@ export class Lease {
   ) {
     this.request = { queue, receipts: [message.receipt] };
     this.schedule(0);
+    this.forgetClose = onAbort(connection.abandoned, () => this.lose(TidemillError.from(connection.abandoned.reason)));
   }
 
-  /** Aborted when another worker may have the message. */
+  /** Aborted when another worker may have the message, or `close` has reached its time limit. */
   get lost(): AbortSignal {
     return this.loss.signal;
   }
@@ -60,7 +68,12 @@ export class Lease {
       await this.settle("reject", (limits) => connection.call(QueuesService.reject, request, limits));
     } else {
       const delayMs = thrown instanceof RetryLater ? BigInt(thrown.delayMs) : undefined;
-      const release = { ...request, delayMs, notStarted: false };
+      const release = {
+        ...request,
+        delayMs,
+        fallbackDelayMs: fallbackDelayMs(this.message.deliveries),
+        notStarted: false,
+      };
       await this.settle("release", (limits) => connection.call(QueuesService.release, release, limits));
     }
   }
@@ -128,6 +141,7 @@ export class Lease {
 
   private finish(): void {
     this.timers.forEach(clearTimeout);
+    this.forgetClose?.();
     this.done.abort();
   }
 }

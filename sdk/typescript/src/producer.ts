@@ -1,12 +1,12 @@
 import type { Connection } from "./connection.js";
+import { closeLimit } from "./errors.js";
+import { forgetAtExit, reportAtExit } from "./exit.js";
 import type { Record as WireRecord } from "./gen/tidemill/v1/common.js";
 import { MessagesService, type PublishResult } from "./gen/tidemill/v1/messages.js";
 import { QueuesService, type OutgoingMessage, type SendResult } from "./gen/tidemill/v1/queues.js";
-import { Lane, type Target } from "./lane.js";
+import { Lane, withOutcome, type Target } from "./lane.js";
 import { sizeOf } from "./records.js";
-import { Condition } from "./waiting.js";
-
-const MAX_HELD_BYTES = 32 << 20;
+import { nameOf, Room } from "./room.js";
 
 /** Where a record is stored. The offset is -1 if a retry found the record written and its offset is no longer known. */
 export type Published = Omit<PublishResult, "error">;
@@ -18,8 +18,7 @@ export type Sent = Omit<SendResult, "error">;
 export class Producer {
   private readonly topics = new Map<string, Lane<WireRecord, Published>>();
   private readonly queues = new Map<string, Lane<OutgoingMessage, Sent>>();
-  private readonly room = new Condition();
-  private heldBytes = 0;
+  readonly room = new Room();
 
   constructor(private readonly connection: Connection) {}
 
@@ -28,7 +27,7 @@ export class Producer {
     const name = `${partition ?? ""}/${topic}`;
     const lane =
       this.topics.get(name) ??
-      this.open(this.topics, name, {
+      this.open(this.topics, name, nameOf({ topic }), {
         topic,
         queue: "",
         write(records, publisher, limits) {
@@ -36,45 +35,57 @@ export class Producer {
           return connection.call(MessagesService.publish, request, limits);
         },
       });
-    return lane.add(record, this.hold(sizeOf(record)), signal);
+    return lane.add(record, sizeOf(record), signal);
   }
 
   send(queue: string, message: OutgoingMessage, signal?: AbortSignal): Promise<Sent> {
     const { connection } = this;
     const lane =
       this.queues.get(queue) ??
-      this.open(this.queues, queue, {
+      this.open(this.queues, queue, nameOf({ queue }), {
         topic: "",
         queue,
         write: (messages, publisher, limits) =>
           connection.call(QueuesService.send, { queue, messages, publisher }, limits),
       });
-    return lane.add(message, this.hold(sizeOf(message)), signal);
-  }
-
-  waitForRoom(): Promise<void> {
-    return this.room.until(() => this.heldBytes < MAX_HELD_BYTES);
+    return lane.add(message, sizeOf(message), signal);
   }
 
   async flush(): Promise<void> {
-    await Promise.all([...this.topics.values(), ...this.queues.values()].map((lane) => lane.flush()));
+    await Promise.all(this.lanes().map((lane) => lane.flush()));
   }
 
-  private hold(bytes: number): number {
-    this.heldBytes += bytes;
-    return bytes;
+  unconfirmed(): number {
+    return this.lanes().reduce((count, lane) => count + lane.unconfirmed(), 0);
+  }
+
+  /** Fails all records, and the callers that wait for room, at the time limit of `close`. Returns the records' numbers. */
+  abandon(): { notWritten: number; unknown: number } {
+    this.room.refuseWaiters(withOutcome(closeLimit("there was no room for the record"), false));
+    const doubts = this.lanes().flatMap((lane) => lane.abandon());
+    const unknown = doubts.filter(Boolean).length;
+    return { notWritten: doubts.length - unknown, unknown };
+  }
+
+  private lanes(): (Lane<WireRecord, Published> | Lane<OutgoingMessage, Sent>)[] {
+    return [...this.topics.values(), ...this.queues.values()];
   }
 
   private open<Item, Result>(
     lanes: Map<string, Lane<Item, Result>>,
     name: string,
+    destination: string,
     target: Target<Item, Result>,
   ): Lane<Item, Result> {
-    const freed = (bytes: number): void => {
-      this.heldBytes -= bytes;
-      this.room.notify();
+    const held = (bytes: number): void => {
+      if (this.room.isEmpty) reportAtExit(this);
+      this.room.hold(destination, bytes);
     };
-    const lane = new Lane(this.connection, target, { freed, unused: () => lanes.delete(name) });
+    const freed = (bytes: number): void => {
+      this.room.free(destination, bytes);
+      if (this.room.isEmpty) forgetAtExit(this);
+    };
+    const lane = new Lane(this.connection, target, { held, freed, unused: () => lanes.delete(name) });
     lanes.set(name, lane);
     return lane;
   }

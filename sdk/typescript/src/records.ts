@@ -4,7 +4,7 @@ import type { Header, Record as WireRecord } from "./gen/tidemill/v1/common.js";
 import type * as messages from "./gen/tidemill/v1/messages.js";
 import type * as queues from "./gen/tidemill/v1/queues.js";
 
-/** Bytes, or text that is stored as UTF-8. Bytes are not copied, so leave them unchanged until the call settles. */
+/** Bytes, or text that is stored as UTF-8. The client copies bytes, so the caller can reuse its buffer. */
 export type Data = string | Uint8Array;
 
 /** What records and messages have in common. */
@@ -52,6 +52,9 @@ type Tracer = (() => string | undefined) | undefined;
 
 /** Builds a record for `Publish`. */
 export function toRecord(value: Data | null | undefined, fields: RecordFields, tracer: Tracer): WireRecord {
+  if (value === undefined) {
+    throw invalid("invalid value undefined: use a string, a Buffer or a Uint8Array, or null to delete the key");
+  }
   const timestampMs = integer("timestampMs", Number(fields.timestampMs ?? 0), 0, Number.MAX_SAFE_INTEGER);
   const [key, headers] = [toBytes("key", fields.key), toHeaders(fields, tracer)];
   return { key, value: toBytes("value", value), headers, timestampMs: BigInt(timestampMs), offset: 0n };
@@ -105,8 +108,7 @@ function toHeaders({ headers = [], traceparent }: Envelope, tracer: Tracer): Hea
 
 function toBytes(name: string, data: unknown): Buffer | undefined {
   if (data === undefined || data === null) return undefined;
-  if (Buffer.isBuffer(data)) return data;
   if (typeof data === "string") return Buffer.from(data);
-  if (isUint8Array(data)) return Buffer.from(data.buffer, data.byteOffset, data.byteLength);
+  if (isUint8Array(data)) return Buffer.from(data);
   throw invalid(`invalid ${name} of type ${typeof data}: use a string, a Buffer or a Uint8Array`);
 }

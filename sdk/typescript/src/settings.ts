@@ -7,7 +7,7 @@ export interface Logger {
   warn(message: string): void;
 }
 
-/** The settings of a client. Each takes precedence over its environment variable. */
+/** The settings of a client. Each takes precedence over its environment variable. All files may change. */
 export interface ConnectOptions {
   /** `host:port`, or several separated by commas. Default: `TIDEMILL_SERVER`, or `127.0.0.1:7450`. */
   server?: string;
@@ -15,7 +15,7 @@ export interface ConnectOptions {
   caFile?: string;
   /** A user's token. Default: `TIDEMILL_TOKEN`. */
   token?: string;
-  /** A file with the token, which may change. Default: `TIDEMILL_TOKEN_FILE`. */
+  /** A file with the token. Default: `TIDEMILL_TOKEN_FILE`. */
   tokenFile?: string;
   /** The file with the client's certificate. Default: `TIDEMILL_CERT_FILE`. */
   certFile?: string;
@@ -25,6 +25,8 @@ export interface ConnectOptions {
   tlsServerName?: string;
   /** How long a record waits for its turn, and how long a request is then retried. Default: 2 minutes. */
   deliveryTimeoutMs?: number;
+  /** How long `close` waits for handlers and records. Default: no limit. */
+  closeTimeoutMs?: number;
   /** Returns the current W3C trace context. It is called for each record that has no `traceparent`. */
   traceparent?: () => string | undefined;
   /** Default: `console`. */
@@ -69,6 +71,7 @@ export function resolveSettings(options: ConnectOptions, env = process.env, moun
     ...{ servers, caFile, token, tokenFile, certFile, keyFile, tlsServerName },
     tls: https || [caFile, certFile, token, tokenFile, tlsServerName].some(Boolean),
     deliveryTimeoutMs: integer("deliveryTimeoutMs", options.deliveryTimeoutMs ?? 120_000, 1, 2 ** 31 - 1),
+    closeTimeoutMs: integer("closeTimeoutMs", options.closeTimeoutMs, 0, 2 ** 31 - 1),
     traceparent: options.traceparent,
     logger: options.logger ?? console,
   };

@@ -6,7 +6,7 @@ import { MessagesService, type ConsumeResponse } from "./gen/tidemill/v1/message
 import { TransactionsService } from "./gen/tidemill/v1/transactions.js";
 import { sizeOf, takeRequest, toRecord, traced } from "./records.js";
 import type { ConsumedRecord, Data, RecordFields } from "./records.js";
-import { Backoff, isAborted } from "./waiting.js";
+import { Reopener } from "./reopener.js";
 
 /** How long the end of a transaction is retried while the helper stops. */
 const LAST_CALL_MS = 15_000;
@@ -25,14 +25,14 @@ const RESTART_CODES = new Set([
 export interface OutputRecord extends RecordFields {
   /** The topic to write it to. */
   topic: string;
-  /** In a compacted topic, an absent value deletes the key. */
+  /** In a compacted topic, `null` deletes the key. So does `undefined`, which is refused unless the input has no value. */
   value: Data | null | undefined;
 }
 
 /** Returns the outputs of a record. It can be called again for the same record, so it should have no other effects. */
 export type Transformation = (record: ConsumedRecord) => readonly OutputRecord[] | Promise<readonly OutputRecord[]>;
 
-/** The settings of the exactly-once helper. */
+/** The settings of the exactly-once helper. `waitForCreation` also applies to the topics of the outputs. */
 export interface TransformOptions extends ConsumeOptions {
   /** Identifies this instance across restarts. A new instance with the same id stops it with `PRODUCER_FENCED`. */
   transactionalId: string;
@@ -54,7 +54,13 @@ export class Transformer {
     const { connection, options, stop } = this;
     if (!options.transactionalId) throw invalid("transactionalId is required");
     const request = toConsumeRequest(topics, options);
-    const backoff = new Backoff();
+    const streams = new Reopener(connection, options, stop);
+    /** Returns an error after which the helper continues or stops in order, and throws any other. */
+    const recoverable = (thrown: unknown): TidemillError => {
+      const error = TidemillError.from(thrown);
+      if (streams.canRetry(error) || error.code === "CANCELLED" || RESTART_CODES.has(error.code)) return error;
+      throw error;
+    };
     try {
       while (!stop.aborted) {
         let error = await this.prepare().then(() => undefined, recoverable);
@@ -64,7 +70,7 @@ export class Transformer {
             for (let response; !error && (response = await feed.next());) {
               const outputs = await this.transform(feed, response);
               if (outputs) error = await this.write(outputs, response.token).then(() => undefined, recoverable);
-              if (!error) backoff.reset();
+              if (!error) streams.backoff.reset();
             }
           } finally {
             feed.close();
@@ -72,8 +78,7 @@ export class Transformer {
           error ??= feed.error && recoverable(feed.error);
         }
         if (error?.code === "UNKNOWN_TRANSACTION") this.transaction = undefined;
-        if (error && !isAborted(stop)) connection.warn(`retrying: ${error.message}`);
-        await backoff.wait(error?.retryAfterMs ?? 0, stop);
+        await streams.pause(error);
       }
     } finally {
       await this.abort({ deadline: performance.now() + LAST_CALL_MS }).catch((error: unknown) =>
@@ -107,9 +112,12 @@ export class Transformer {
     const outputs = new Map<string, WireRecord[]>();
     const collect = async (input: ConsumedRecord): Promise<void> => {
       const tracer = (): string | undefined => input.traceparent ?? this.connection.settings.traceparent?.();
+      // A tombstone is received with an undefined value, which the transformation may pass on.
+      const absent = input.value === undefined ? null : undefined;
       // Convert all outputs first, so that an invalid one leaves nothing behind for the retry.
       const converted = (await this.transformation(input)).map(
-        (output) => [output.topic, toRecord(output.value, output, tracer)] as const,
+        (output) =>
+          [output.topic, toRecord(output.value === undefined ? absent : output.value, output, tracer)] as const,
       );
       for (const [topic, record] of converted) {
         if (!outputs.has(topic)) outputs.set(topic, []);
@@ -138,11 +146,4 @@ export class Transformer {
     this.transaction = (await connection.repeat(commit, { signal: this.stop })).transaction;
     this.open = false;
   }
-}
-
-/** Returns an error after which the helper continues or stops in order, and throws any other. */
-function recoverable(thrown: unknown): TidemillError {
-  const error = TidemillError.from(thrown);
-  if (error.retryable || error.code === "CANCELLED" || RESTART_CODES.has(error.code)) return error;
-  throw error;
 }

@@ -42,16 +42,16 @@ export class Backoff {
     this.attempts = 0;
   }
 
-  /** Waits for the next pause, but at least `minimumMs`. It returns early if the signal is aborted. */
-  async wait(minimumMs: number, signal?: AbortSignal): Promise<void> {
+  /** Waits for the next pause, but at least `minimumMs`. It returns early if a signal is aborted. */
+  async wait(minimumMs: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
     const pauseMs = Math.min(50 * 2 ** this.attempts++ * (1 + Math.random() / 2), 2000 - Math.random() * 400);
     let timer: NodeJS.Timeout | undefined;
-    let forget: (() => void) | undefined;
+    let subscriptions: (() => void)[] = [];
     await new Promise<void>((resolve) => {
       timer = setTimeout(resolve, Math.max(pauseMs, minimumMs));
-      forget = onAbort(signal, resolve);
+      subscriptions = signals.map((signal) => onAbort(signal, resolve));
     });
     clearTimeout(timer);
-    forget?.();
+    for (const forget of subscriptions) forget();
   }
 }

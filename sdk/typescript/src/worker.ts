@@ -1,17 +1,19 @@
-import type { Connection } from "./connection.js";
+import { cancelled, type Connection } from "./connection.js";
 import { describe, integer, TidemillError } from "./errors.js";
 import { QueuesService, type ReceiveResponse } from "./gen/tidemill/v1/queues.js";
 import { Lease, Reject, RetryLater } from "./lease.js";
 import { traced, type QueueMessage } from "./records.js";
-import { Backoff, Condition, isAborted, onAbort } from "./waiting.js";
+import { Reopener } from "./reopener.js";
+import { Condition, isAborted, onAbort } from "./waiting.js";
 
 /** Messages that are in transit when a stream is cancelled stay leased, so a stop waits this long for them. */
 const DRAIN_MS = 500;
 
 /**
  * Handles one message, which is acknowledged when the handler returns or its promise resolves. If it throws, the
- * message is delivered again after the queue's backoff; see also {@link RetryLater} and {@link Reject}.
- * The signal is aborted if the lease is lost, because another worker may then have the message.
+ * message is delivered again after the queue's backoff, or after 100 ms to 30 seconds if the queue has none; see also
+ * {@link RetryLater} and {@link Reject}. The signal is aborted if the lease is lost, because another worker may then
+ * have the message, and at the time limit of `close`.
  */
 export type MessageHandler = (message: QueueMessage, signal: AbortSignal) => unknown;
 
@@ -21,6 +23,8 @@ export interface WorkOptions {
   concurrency?: number;
   /** The duration of the leases, which the worker extends. Default: the queue's setting. */
   leaseMs?: number;
+  /** Waits for a queue that does not exist, and logs that, instead of failing with `UNKNOWN_QUEUE`. Default: false. */
+  waitForCreation?: boolean;
   /** Stops the worker after the running handlers. It does not cancel them. */
   signal?: AbortSignal;
 }
@@ -32,7 +36,7 @@ export class Worker {
   /** The messages that wait behind a running one, by FIFO key. */
   private readonly waiting = new Map<string, Lease[]>();
   private readonly settled = new Condition();
-  private readonly backoff = new Backoff();
+  private readonly streams: Reopener;
   private held = 0;
   private fifo = false;
   private grantCredit: ((credit: number) => void) | undefined;
@@ -46,23 +50,35 @@ export class Worker {
   ) {
     this.concurrency = integer("concurrency", options.concurrency ?? 1, 1, 10_000);
     this.leaseMs = integer("leaseMs", options.leaseMs, 1, 12 * 3_600_000);
+    this.streams = new Reopener(connection, options, stop);
   }
 
   async run(): Promise<void> {
-    const { connection, stop: signal } = this;
+    const { streams, stop: signal } = this;
     try {
-      this.fifo = (await connection.retry(QueuesService.describeQueue, { name: this.queue }, { signal })).fifo;
-      while (!signal.aborted) {
-        const error = await this.receive();
-        if (isAborted(signal) || !error.retryable) throw error;
-        connection.warn(`retrying: ${error.message}`);
-        await this.backoff.wait(error.retryAfterMs, signal);
+      for (let described = false; !signal.aborted;) {
+        const error: TidemillError = (described ? undefined : await this.describe()) ?? (await this.receive());
+        if (isAborted(signal) || !streams.canRetry(error)) throw error;
+        // A queue that is created again can be of the other kind.
+        described = !streams.awaits(error);
+        await streams.pause(error);
       }
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
       for (const leases of this.waiting.values()) void this.returnUnstarted(leases.splice(0));
       await this.settled.until(() => this.held === 0);
+    }
+  }
+
+  /** Finds out whether the queue is FIFO, and returns the error if that fails. */
+  private async describe(): Promise<TidemillError | undefined> {
+    const { connection, stop: signal } = this;
+    try {
+      this.fifo = (await connection.retry(QueuesService.describeQueue, { name: this.queue }, { signal })).fifo;
+      return signal.aborted ? cancelled(signal) : undefined;
+    } catch (error) {
+      return TidemillError.from(error);
     }
   }
 
@@ -83,7 +99,7 @@ export class Worker {
       this.accept(response);
       cancelIfDrained();
     });
-    stream.write({ queue, leaseMs, credit: unusedCredit });
+    stream.write({ queue, leaseMs, credit: unusedCredit, allowRenewal: true });
     this.grantCredit = (credit) => {
       unusedCredit += credit;
       stream.write({ queue: "", credit });
@@ -98,11 +114,11 @@ export class Worker {
     forget();
     this.grantCredit = undefined;
     stream.cancel();
-    return TidemillError.from(error);
+    return this.connection.convert(error);
   }
 
   private accept({ messages, leaseMs, readError }: ReceiveResponse): void {
-    this.backoff.reset();
+    this.streams.backoff.reset();
     if (readError) this.connection.warn(`queue ${this.queue} cannot read a partition: ${readError}`);
     const leases = messages.map((message) => new Lease(this.connection, this.queue, traced(message), leaseMs));
     for (const lease of leases) {

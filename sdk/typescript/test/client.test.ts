@@ -58,6 +58,30 @@ test("a client of a real cluster", { timeout: 600_000 }, async (t) => {
     assert.equal(outputs[0]?.traceparent, "trace");
   });
 
+  await t.test("passes a tombstone through a transformation, and refuses any other undefined value", async () => {
+    await Promise.all([client.createTopic("table"), client.createTopic("copy")]);
+    await Promise.all([client.publish("table", null, { key: "a" }), client.publish("table", "v", { key: "b" })]);
+    const stop = new AbortController();
+    const errors: unknown[] = [];
+    const onError = (error: unknown) => (errors.push(error), "skip" as const);
+    const options = { group: "c", transactionalId: "c", signal: stop.signal, onError };
+    const [outputs] = await Promise.all([
+      client
+        .publish("table", null, { key: "c" })
+        .then(() => take(client, "copy", "check-copy", 2))
+        .finally(() => stop.abort()),
+      client.transform("table", options, ({ key }) => [{ topic: "copy", key, value: undefined }]),
+    ]);
+    assert.deepEqual(
+      outputs.map(({ key, value }) => [String(key), value]),
+      [
+        ["a", undefined],
+        ["c", undefined],
+      ],
+    );
+    assert.match(String(errors[0]), /invalid value undefined/);
+  });
+
   await t.test("keeps the order of a FIFO key when a handler fails", async () => {
     await client.createQueue("jobs", { fifo: true, settings: { "queue.lease.ms": "300000" } });
     await Promise.all(["retry", "reject", "last"].map((body) => client.send("jobs", body, { key: "k" })));

@@ -3,11 +3,15 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { Metadata, status } from "@grpc/grpc-js";
+import { fallbackDelayMs } from "#internal/lease";
 import { takeRequest, toRecord } from "#internal/records";
+import { Room } from "#internal/room";
 import { resolveSettings } from "#internal/settings";
 import { connect, TidemillError } from "tidemill";
 import { ConsumedRecord } from "tidemill/v1/messages";
+import { ReleaseRequest } from "tidemill/v1/queues";
 
 test("arguments take precedence over variables, and a token turns TLS on", () => {
   assert.equal(resolveSettings({}, {}).tls, false);
@@ -29,6 +33,7 @@ test("only an https server without credentials uses the mounted files", (t) => {
 test("an invalid setting is named, and a token is not printed", () => {
   assert.throws(() => connect({ server: "host" }), /invalid server "host": use host:port/);
   assert.throws(() => connect({ deliveryTimeoutMs: 0.5 }), /invalid deliveryTimeoutMs 0.5/);
+  assert.throws(() => connect({ closeTimeoutMs: -1 }), /invalid closeTimeoutMs -1/);
   assert.throws(() => connect({ certFile: "c" }), /both certFile .* and keyFile/);
   assert.throws(() => connect({ token: "se\ncret" }), /: invalid token: use printable ASCII/);
 });
@@ -54,6 +59,33 @@ test("a record's own trace context takes precedence over the client's", () => {
   assert.deepEqual(contexts({}), ["client"]);
   assert.deepEqual(contexts({ headers: { traceparent: "header" } }), ["header"]);
   assert.deepEqual(contexts({ headers: { traceparent: "header" }, traceparent: "own" }), ["own"]);
+});
+
+test("callers get room one at a time, and a full destination leaves some for the others", async () => {
+  const room = new Room();
+  const admitted: string[] = [];
+  const add = async (label: string, name: string, mebibytes: number): Promise<void> => {
+    await room.wait(name);
+    room.hold(name, mebibytes << 20);
+    admitted.push(label);
+  };
+  void Promise.all(["a1", "a2", "a3", "a4"].map((label) => add(label, "a", 16)));
+  await setImmediate();
+  void Promise.all([add("b1", "b", 1), add("b2", "b", 1), add("c", "c", 31), add("d", "d", 1)]);
+  await setImmediate();
+  assert.deepEqual(admitted.splice(0), ["a1", "a2", "b1", "c"]);
+  room.free("a", 32 << 20);
+  await setImmediate();
+  assert.deepEqual(admitted, ["a3", "d"]);
+});
+
+test("the delay of a failing message doubles up to 30 seconds", () => {
+  assert.deepEqual([1, 2, 9, 10, 2 ** 32].map(fallbackDelayMs), [100n, 200n, 25_600n, 30_000n, 30_000n]);
+});
+
+test("a request that was written for version 0.4.0 needs no newer field", () => {
+  const request: ReleaseRequest = { queue: "q", receipts: [], error: "", notStarted: true };
+  assert.deepEqual(ReleaseRequest.decode(ReleaseRequest.encode(request).finish()), ReleaseRequest.create(request));
 });
 
 test("offsets keep all 63 bits", () => {
