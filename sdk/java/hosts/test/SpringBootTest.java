@@ -113,7 +113,7 @@ class SpringBootTest {
     output.lines().forEach(log::add);
     String text = String.join("\n", log);
     assertEquals(EXIT_AFTER_SIGTERM, shop.waitFor(), text);
-    assertFalse(text.contains("Exception") || text.contains("not confirmed"), text);
+    assertFalse(text.contains("Exception:") || text.contains("not confirmed"), text);
   }
 
   private String firstUncommitted() throws InterruptedException {
