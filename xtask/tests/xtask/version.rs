@@ -29,6 +29,7 @@ const FOLLOWERS: &[(&str, &[&str])] = &[
     ("examples/production/cluster.yaml", &["\n  version: "]),
     ("sdk/go/doc.go", &["const Version = \""]),
     ("sdk/java/README.md", JAVA_LIBRARY),
+    ("sdk/java/hosts/spring-boot/pom.xml", &["<artifactId>tidemill</artifactId>\n      <version>"]),
     ("sdk/java/pom.xml", JAVA_LIBRARY),
     ("sdk/python/pyproject.toml", &["\nversion = \""]),
     (
