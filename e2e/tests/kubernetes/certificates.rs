@@ -182,7 +182,7 @@ fn cluster_of(ns: &str) -> Result<Value> {
     get(ns, "cluster", CLUSTER)?.context("the Cluster is gone")
 }
 
-fn set_tls(ns: &str, tls: &Value) -> Result<()> {
+pub(crate) fn set_tls(ns: &str, tls: &Value) -> Result<()> {
     patch(ns, "cluster", CLUSTER, &json!({ "spec": { "tls": tls } }))
 }
 
@@ -194,12 +194,12 @@ fn wait_for(ns: &str, type_: &str, reason: &str, text: &str) -> Result<()> {
     })
 }
 
-fn file(ns: &str, secret: &str, name: &str) -> Result<String> {
+pub(crate) fn file(ns: &str, secret: &str, name: &str) -> Result<String> {
     let secret = get(ns, "secret", secret)?.with_context(|| format!("no Secret {secret}"))?;
     Ok(String::from_utf8(BASE64_STANDARD.decode(secret["data"][name].as_str().context("no such key")?)?)?)
 }
 
-fn bundle(ns: &str) -> Result<String> {
+pub(crate) fn bundle(ns: &str) -> Result<String> {
     let map = get(ns, "configmap", &format!("{CLUSTER}-ca"))?.context("no ConfigMap")?;
     Ok(map["data"]["ca.crt"].as_str().context("no bundle")?.to_owned())
 }

@@ -9,7 +9,10 @@ use tidemill_e2e::kube::{
     seen, until,
 };
 
-use crate::merge::merged;
+use crate::{
+    merge::merged,
+    programs::{allow_host_mounts, jdk},
+};
 
 const LIMIT: Duration = Duration::from_secs(420);
 const POD: &str = "java";
@@ -25,9 +28,8 @@ fn a_java_client_sees_no_error_during_a_rolling_update() -> Result<()> {
         Namespace::with("java", &merged(&cluster(Size { brokers: 2, ..Size::SMALL }), &listeners))?;
     let ns = namespace.name();
     namespace.create_topic(CLUSTER, "orders", 4)?;
-    // No Java image can be pulled, so the pod mounts this machine's JDK, which the restricted profile forbids.
-    kubectl(&["label", "namespace", ns, "pod-security.kubernetes.io/enforce=privileged", "--overwrite"])?
-        .ok()?;
+    // No Java image can be pulled, so the pod mounts this machine's JDK.
+    allow_host_mounts(ns)?;
     let job = Job::run_pod(ns, POD, &pod(&program)?)?;
     until("the client to consume its first record", LIMIT, || {
         let log = kubectl(&["logs", "-n", ns, POD])?.ok()?.stdout;
@@ -59,19 +61,9 @@ fn prepare(folder: &Path) -> Result<()> {
 }
 
 fn pod(program: &Path) -> Result<Value> {
-    let path = std::env::var_os("PATH").context("PATH is not set")?;
-    let found = std::env::split_paths(&path).map(|folder| folder.join("java")).find(|java| java.exists());
-    let java = fs::canonicalize(found.context("java is not installed")?)?;
-    let home = java.ancestors().nth(2).context("java is not in a JDK")?;
-    let mut folders =
-        vec![Path::new("/usr/lib").to_owned(), "/lib".into(), "/lib64".into(), home.into(), program.into()];
-    // Debian's JDK keeps its configuration here.
-    for entry in fs::read_dir("/etc")? {
-        let entry = entry?;
-        if entry.file_name().to_string_lossy().starts_with("java") {
-            folders.push(entry.path());
-        }
-    }
+    let (java, jdk) = jdk()?;
+    let mut folders = vec![Path::new("/usr/lib").to_owned(), "/lib".into(), "/lib64".into(), program.into()];
+    folders.extend(jdk);
     folders.retain(|folder| folder.exists());
     let (volumes, mounts): (Vec<Value>, Vec<Value>) = folders
         .iter()

@@ -212,7 +212,7 @@ fn wait_object_refused(namespace: &str, kind: &str, name: &str, reason: &str) ->
     })
 }
 
-fn refused(done: &Finished, why: &str) -> Result<()> {
+pub(crate) fn refused(done: &Finished, why: &str) -> Result<()> {
     ensure!(
         done.code != Some(0) && done.stderr.contains(why),
         "expected {why}: {}{}",
@@ -234,7 +234,7 @@ pub(crate) fn pod_lives(namespace: &str) -> Result<BTreeMap<String, String>> {
     Ok(pods.iter().map(life).collect())
 }
 
-fn annotate(namespace: &str, kind: &str, name: &str, key: &str, value: &str) -> Result<()> {
+pub(crate) fn annotate(namespace: &str, kind: &str, name: &str, key: &str, value: &str) -> Result<()> {
     patch(namespace, kind, name, &json!({ "metadata": { "annotations": { key: value } } }))
 }
 

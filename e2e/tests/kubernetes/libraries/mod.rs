@@ -2,19 +2,24 @@
 //! other consumes it while it is scaled and while brokers are killed.
 
 mod pods;
-mod tree;
 
 use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use tidemill_e2e::kube::{
-    CLUSTER, Namespace, Size, apply, cluster, condition, exec, get, kubectl, list, seen, together, until,
+use tidemill_e2e::{
+    Finished,
+    kube::{
+        CLUSTER, Namespace, Size, apply, cluster, condition, exec, get, kubectl, list, seen, together, until,
+    },
 };
 
-use crate::merge::merged;
-use pods::{ACCOUNT, Programs};
-use tree::{Event, Tree, events};
+use crate::{
+    merge::merged,
+    programs::{Programs, allow_host_mounts},
+    tree::{Event, Tree, distinct, events},
+};
+use pods::ACCOUNT;
 
 const LIMIT: Duration = Duration::from_secs(420);
 /// The folder whose lines are published.
@@ -29,7 +34,7 @@ const HANDLER_MS: u32 = 5;
 #[test]
 #[ignore = "minutes: cargo xtask e2e --full"]
 fn go_and_python_deployments_carry_a_source_tree_through_scaling_and_kills() -> Result<()> {
-    let programs = Programs::build()?;
+    let programs = pods::build()?;
     let tree = Tree::read(SOURCE, &programs.input())?;
     let secure = merged(&cluster(Size { brokers: 2, ..Size::SMALL }), &json!({ "spec": { "security": {} } }));
     let namespace = Namespace::with("libraries", &secure)?;
@@ -59,13 +64,12 @@ impl Scene<'_> {
         });
         apply(ns, &together([account, user]).to_string())?;
         self.namespace.wait_ready("tmu", ACCOUNT, LIMIT)?;
-        // The restricted profile forbids the mounts of this machine's folders.
-        let privileged = "pod-security.kubernetes.io/enforce=privileged";
-        kubectl(&["label", "namespace", ns, privileged, "--overwrite"])?.ok()?;
+        allow_host_mounts(ns)?;
         let publish = json!({ "role": "publish", "topic": TOPIC });
         let consume =
             json!({ "role": "consume", "topics": [TOPIC], "group": GROUP, "handler_ms": HANDLER_MS });
-        let deployments = [self.programs.publisher(ns, &publish)?, self.programs.consumer(ns, &consume)?];
+        let deployments =
+            [pods::publisher(&self.programs, ns, &publish)?, pods::consumer(&self.programs, ns, &consume)?];
         apply(ns, &together(deployments).to_string())
     }
 
@@ -73,7 +77,7 @@ impl Scene<'_> {
         for pods in [1, 3, 1] {
             self.scale(pods)?;
         }
-        let handled = self.finish_tree()?;
+        let handled = self.tree.finish(&self.programs, LIMIT)?;
         self.tree.check(handled.iter().map(pair)).context("every line must be handled once and in order")?;
         let calm = handled.len();
 
@@ -82,7 +86,7 @@ impl Scene<'_> {
             self.kill(&broker)?;
         }
         self.scale(1)?;
-        let handled = self.finish_tree()?;
+        let handled = self.tree.finish(&self.programs, LIMIT)?;
         let mut values = BTreeSet::new();
         let first_times = handled.iter().map(pair).filter(|(_, value)| values.insert(*value));
         self.tree.check(first_times).context("every line must be handled at least once, and in order")?;
@@ -103,10 +107,8 @@ impl Scene<'_> {
         ))
     }
 
-    /// Commands in a broker's pod have full access.
     fn cli(&self, args: &[&str]) -> Result<String> {
-        let command = [&["tidemill"], args].concat();
-        Ok(exec(self.namespace.name(), &format!("{CLUSTER}-broker-0"), &command, b"")?.ok()?.stdout)
+        Ok(broker_cli(self.namespace.name(), args, "")?.ok()?.stdout)
     }
 
     fn handled(&self) -> Result<Vec<Event>> {
@@ -162,30 +164,13 @@ impl Scene<'_> {
         })?;
         self.wait_for_progress()
     }
+}
 
-    /// Publishes up to the end of the tree, waits until all is written and handled, and returns the consumers' events.
-    fn finish_tree(&mut self) -> Result<Vec<Event>> {
-        self.tree.send_rest()?;
-        let sent = self.tree.sent.len();
-        let results = until("the result of every line", LIMIT, || {
-            let results = events(&self.programs.results(), "result")?;
-            ensure!(results.len() >= sent, "{} of {sent} have one", results.len());
-            Ok(Some(results))
-        })?;
-        let failed = results.iter().find(|result| result.outcome != "written");
-        ensure!(failed.is_none(), "a line was not written: {failed:?}");
-        until("every line to be handled", LIMIT, || {
-            let handled = self.handled()?;
-            ensure!(distinct(&handled) >= sent, "{} of {sent} are", distinct(&handled));
-            Ok(Some(handled))
-        })
-    }
+/// Runs `tidemill` in a broker's pod, where it has full access unless `args` name a credential.
+pub(crate) fn broker_cli(namespace: &str, args: &[&str], input: &str) -> Result<Finished> {
+    exec(namespace, &format!("{CLUSTER}-broker-0"), &[&["tidemill"], args].concat(), input.as_bytes())
 }
 
 fn pair(event: &Event) -> (&str, &str) {
     (&event.key, &event.value)
-}
-
-fn distinct(handled: &[Event]) -> usize {
-    handled.iter().map(|event| &event.value).collect::<BTreeSet<_>>().len()
 }
