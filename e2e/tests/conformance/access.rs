@@ -1,9 +1,6 @@
 //! On a cluster with TLS and authentication: a token that expires, a quota, and a grant that is revoked.
 
-use std::{
-    fs,
-    time::{Duration, SystemTime},
-};
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -29,13 +26,11 @@ fn now() -> Result<Duration> {
     Ok(SystemTime::UNIX_EPOCH.elapsed()?)
 }
 
-/// Replaces the token file in one step, as a kubelet does. Returns when the token expires.
+/// Replaces the token file. Returns when the token expires.
 fn project_token(session: &Session, issuer: &Issuer, lifetime: Duration) -> Result<Duration> {
     let expires = now()? + lifetime;
     let subject = format!("system:serviceaccount:shop:{}", session.name("app"));
-    let next = session.folder().join("next-token");
-    fs::write(&next, issuer.token(&subject, &json!({"exp": expires.as_secs()}))?)?;
-    fs::rename(next, session.folder().join("token"))?;
+    session.mount("token", &issuer.token(&subject, &json!({"exp": expires.as_secs()}))?)?;
     Ok(expires)
 }
 
@@ -79,9 +74,7 @@ fn scenario(session: &Session, secure: &SecureCluster, issuer: &Issuer) -> Resul
     session.cli(&format!("user alter {user} --revoke {grant} --yes"))?;
     let refused = publisher.send_until_refused("PERMISSION_DENIED")?;
     ensure!(!refused.retryable, "{refused:?}");
-    consumer.exits_with(1)?;
-    let errors = consumer.all("error");
-    ensure!(errors.len() == 1 && errors[0].code == "PERMISSION_DENIED" && !errors[0].retryable, "{errors:?}");
+    consumer.fails_with("PERMISSION_DENIED")?;
     check_at_least_once(&consumer, &publisher.finish(session)?)
 }
 

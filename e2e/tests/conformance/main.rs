@@ -3,13 +3,18 @@
 //! Each test starts one cluster and runs its scenario in all languages side by side, with separate topics.
 
 mod access;
+mod closing;
+mod connecting;
 mod consuming;
 mod errors;
 mod faults;
 mod history;
+mod http_proxy;
 mod program;
 mod proxy;
 mod publisher;
 mod publishing;
+mod rotating;
 mod session;
+mod starting;
 mod working;

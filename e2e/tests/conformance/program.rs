@@ -48,6 +48,7 @@ pub(crate) struct Event {
     pub(crate) code: String,
     pub(crate) subcode: String,
     pub(crate) retryable: bool,
+    pub(crate) ok: bool,
 }
 
 /// A child process, which is killed when the value is dropped.
@@ -115,6 +116,16 @@ impl Program {
         self.events.iter().filter(|event| event.event == kind).collect()
     }
 
+    /// What the program has written to standard error, where its library logs.
+    pub(crate) fn log(&self) -> Result<String> {
+        Ok(String::from_utf8_lossy(&fs::read(self.output.with_extension("stderr"))?).into_owned())
+    }
+
+    /// Waits until the running program has logged `text`.
+    pub(crate) fn wait_for_log(&mut self, text: &str) -> Result<()> {
+        until(&format!("{text:?} in the log"), || Ok(self.poll()?.log()?.contains(text)))
+    }
+
     /// Waits until there are at least `count` events of one kind.
     pub(crate) fn wait_for(&mut self, count: usize, kind: &str) -> Result<()> {
         until(&format!("{count} `{kind}` events"), || Ok(self.poll()?.all(kind).len() >= count))
@@ -135,6 +146,17 @@ impl Program {
     pub(crate) fn finish(&mut self) -> Result<()> {
         drop(self.process.0.stdin.take());
         self.exits_with(0)
+    }
+
+    /// Waits until the library gives up with an error that no retry can cure.
+    pub(crate) fn fails_with(&mut self, code: &str) -> Result<()> {
+        self.exits_with(1)?;
+        let errors = self.all("error");
+        ensure!(
+            errors.len() == 1 && errors[0].code == code && !errors[0].retryable,
+            "not {code}: {errors:?}"
+        );
+        Ok(())
     }
 
     /// Waits for the exit, and reads the last events.

@@ -13,7 +13,7 @@ use crate::{
 };
 
 pub(crate) struct Publisher {
-    program: Program,
+    pub(crate) program: Program,
     topic: String,
     /// How many records it was given. They are numbered from 0.
     pub(crate) sent: usize,
@@ -21,10 +21,19 @@ pub(crate) struct Publisher {
 
 impl Publisher {
     /// `arguments` are those of the role. A queue must have a topic of the same name.
-    pub(crate) fn start(session: &Session, mut arguments: Value) -> Result<Self> {
+    pub(crate) fn start(session: &Session, arguments: Value) -> Result<Self> {
+        Self::start_with(session, arguments, &[])
+    }
+
+    /// Like [`Publisher::start`], with variables that take precedence over the session's.
+    pub(crate) fn start_with(
+        session: &Session,
+        mut arguments: Value,
+        variables: &[(&str, &str)],
+    ) -> Result<Self> {
         arguments["role"] = json!("publish");
         let topic = arguments["topic"].as_str().or(arguments["queue"].as_str()).context("no topic")?;
-        Ok(Self { program: session.start(&arguments)?, topic: topic.to_owned(), sent: 0 })
+        Ok(Self { program: session.start_with(&arguments, variables)?, topic: topic.to_owned(), sent: 0 })
     }
 
     /// Publishes small records without waiting for them.
@@ -48,7 +57,8 @@ impl Publisher {
         self.reported()
     }
 
-    fn reported(&self) -> Result<Vec<&Event>> {
+    /// The results that have been read, by number. It fails unless each record has one.
+    pub(crate) fn reported(&self) -> Result<Vec<&Event>> {
         let mut results = self.program.all("result");
         results.sort_by_key(|result| result.id.as_u64());
         let is_complete = results.len() == self.sent && (0u64..).zip(&results).all(|(id, r)| r.id == id);
@@ -88,6 +98,11 @@ impl Publisher {
     /// Closes the client, checks the history of its results, and returns the topic's records.
     pub(crate) fn finish(&mut self, session: &Session) -> Result<Vec<Stored>> {
         self.program.finish()?;
+        self.check(session)
+    }
+
+    /// Checks the history of a program that has exited, and returns the topic's records.
+    pub(crate) fn check(&self, session: &Session) -> Result<Vec<Stored>> {
         let records = stored(session, &self.topic)?;
         let (mut history, mut partitions) = (History::default(), BTreeMap::new());
         for record in &records {

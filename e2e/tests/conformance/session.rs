@@ -30,6 +30,14 @@ pub(crate) fn small() -> Options {
     Options { bookies: 1, processes: false, set, ..Options::default() }
 }
 
+/// Like [`small`], for a scenario in which no broker dies.
+pub(crate) fn steady() -> Options {
+    let mut options = small();
+    // A starved broker that lost its session would end the streams, and records could rightly be handled again.
+    options.set.push("meta.session-ttl-ms=60000".to_owned());
+    options
+}
+
 /// The folder of cargo's development build.
 pub(crate) fn build_folder() -> Result<PathBuf> {
     Ok(env::current_exe()?.ancestors().nth(2).context("the test is not in a target folder")?.to_owned())
@@ -41,7 +49,7 @@ pub(crate) fn key_of(number: usize) -> String {
 }
 
 pub(crate) struct Session {
-    language: &'static str,
+    pub(crate) language: &'static str,
     executable: PathBuf,
     folder: TempDir,
     started: AtomicUsize,
@@ -82,14 +90,30 @@ impl Session {
         self.folder.path()
     }
 
+    /// Replaces a file in the session's folder in one step, as a kubelet does. Returns its path.
+    pub(crate) fn mount(&self, name: &str, text: &str) -> Result<String> {
+        let (next, path) = (self.folder().join("next"), self.folder().join(name));
+        fs::write(&next, text)?;
+        fs::rename(next, &path)?;
+        Ok(path.display().to_string())
+    }
+
     /// Starts the language's program with `arguments`.
     pub(crate) fn start(&self, arguments: &Value) -> Result<Program> {
+        self.start_with(arguments, &[])
+    }
+
+    /// Like [`Session::start`], with variables that take precedence over the session's.
+    pub(crate) fn start_with(&self, arguments: &Value, variables: &[(&str, &str)]) -> Result<Program> {
         let mut command = Command::new(&self.executable);
-        for (name, _) in env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"TIDEMILL_"))
-        {
-            command.env_remove(name);
+        for (name, _) in env::vars_os() {
+            let upper = name.to_string_lossy().to_uppercase();
+            if upper.starts_with("TIDEMILL_") || upper.ends_with("_PROXY") {
+                command.env_remove(name);
+            }
         }
-        command.envs(self.program_env.iter().cloned()).arg(arguments.to_string());
+        command.envs(self.program_env.iter().cloned()).envs(variables.iter().copied());
+        command.arg(arguments.to_string());
         let role = arguments["role"].as_str().context("no role")?;
         let number = self.started.fetch_add(1, Ordering::Relaxed);
         Program::start(&mut command, &self.folder().join(format!("{number}-{role}")))
@@ -183,9 +207,6 @@ pub(crate) fn each<T: Send>(
 
 /// Runs a scenario for all languages at once on a new small cluster.
 pub(crate) fn on_small_cluster(scenario: fn(&Session) -> Result<()>) -> Result<()> {
-    let mut options = small();
-    // A starved broker that lost its session would end the streams, and records could rightly be handled again.
-    options.set.push("meta.session-ttl-ms=60000".to_owned());
-    let cluster = Cluster::start(options)?;
+    let cluster = Cluster::start(steady())?;
     each(&Session::all(&cluster.server())?, scenario).map(drop)
 }
