@@ -34,6 +34,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # The libraries of earlier releases are built from the history.
+          fetch-depth: 0
       # .ci/run uses any Go that it finds, and the runner's own may be too old.
       - uses: actions/setup-go@v6
         with:

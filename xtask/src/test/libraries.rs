@@ -1,7 +1,8 @@
 //! The steps for the client libraries in `sdk`. They work in the same folder for each language, so that they share its downloads.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, ensure};
 
@@ -10,6 +11,8 @@ use super::long;
 use super::suites::{CONFORMANCE, built_binary};
 
 const LANGUAGES: [&str; 4] = ["go", "python", "java", "typescript"];
+/// The folder of the conformance suite's driver.
+pub(super) const SCENARIOS: &str = "e2e/tests/conformance";
 
 /// Runs each library's linters, type checker and own tests.
 pub(super) fn check(job: &Job<'_>) -> anyhow::Result<()> {
@@ -23,11 +26,21 @@ pub(super) fn build(job: &Job<'_>) -> anyhow::Result<()> {
 
 pub(super) fn conformance(job: &Job<'_>) -> anyhow::Result<()> {
     build(job)?;
+    job.exec_tests(driver(job, &programs(job)?)?.args(long::skip_args(job, SCENARIOS)?))
+}
+
+/// The conformance suite for the programs in a folder. Arguments that select scenarios can follow.
+pub(super) fn driver(job: &Job<'_>, programs: &Path) -> anyhow::Result<Command> {
     let binary = built_binary(job.workspace, CONFORMANCE)?;
     // The scenarios mostly wait, but more of them at once would starve the clusters of the other lane.
     let mut driver = job.workspace.program(&binary, &["--test-threads=2"], "e2e");
-    driver.args(long::skip_args(job, "e2e/tests/conformance")?);
-    job.exec_tests(driver.env("TIDEMILL_PROGRAMS", programs(job)?).env_remove("TIDEMILL_LANGUAGES"))
+    driver.env("TIDEMILL_PROGRAMS", programs).env_remove("TIDEMILL_LANGUAGES");
+    Ok(driver)
+}
+
+/// Tests each library inside real frameworks.
+pub(super) fn hosts(job: &Job<'_>) -> anyhow::Result<()> {
+    run_script(job, "hosts/check.sh")
 }
 
 fn programs(job: &Job<'_>) -> anyhow::Result<PathBuf> {

@@ -59,8 +59,20 @@ pub(super) fn rustdoc(job: &Job<'_>) -> anyhow::Result<()> {
 }
 
 pub(super) fn scripts(job: &Job<'_>) -> anyhow::Result<()> {
-    let mut scripts = files(job, ".sh")?.into_iter().chain([".ci/run".to_owned()]);
-    scripts.try_for_each(|script| job.exec(&job.workspace.program("bash", &["-n", &script], ".")))
+    let parse = |script: &String| job.exec(&job.workspace.program("bash", &["-n", script], "."));
+    shell_scripts(job)?.iter().try_for_each(parse)
+}
+
+pub(super) fn shellcheck(job: &Job<'_>) -> anyhow::Result<()> {
+    let shellcheck = conda::install(job.workspace, "shellcheck", "0.11.0")?.join("bin/shellcheck");
+    // SC2115 is about unset variables in paths, at which `set -u` stops every script.
+    let flags = ["--severity=warning", "--exclude=SC2115", "--external-sources", "--source-path=SCRIPTDIR"];
+    let mut command = job.workspace.program(&shellcheck.to_string_lossy(), &flags, ".");
+    job.exec(command.args(shell_scripts(job)?))
+}
+
+fn shell_scripts(job: &Job<'_>) -> anyhow::Result<Vec<String>> {
+    Ok(files(job, ".sh")?.into_iter().chain([".ci/run".to_owned()]).collect())
 }
 
 pub(super) fn workflows(job: &Job<'_>) -> anyhow::Result<()> {
@@ -95,7 +107,9 @@ pub(super) fn go_vet(job: &Job<'_>) -> anyhow::Result<()> {
         return Ok(());
     }
     let files = files(job, ".go")?;
-    let others = files.iter().filter(|file| !file.starts_with("examples/"));
+    // The step `hosts` vets that module, whose requirements only its script completes.
+    let others =
+        files.iter().filter(|file| !file.starts_with("examples/") && !file.starts_with("sdk/go/hosts/"));
     let packages: BTreeSet<&str> =
         others.map(|file| file.rsplit_once('/').map_or(".", |(dir, _)| dir)).collect();
     let vet = go_program::build(job.workspace, "vet")?;

@@ -13,6 +13,7 @@ mod long;
 mod needs;
 mod output;
 mod release_files;
+mod released;
 mod simulation;
 mod steps;
 mod suites;
@@ -184,7 +185,7 @@ mod tests {
         assert_eq!(full.len(), STEPS.len());
         let all = run(Args { all: true, ..Args::default() });
         full.retain(|name| !all.contains(name));
-        assert_eq!(full, ["release-features", "rustdoc", "bench-tests", "crowd"]);
+        assert_eq!(full, ["release-features", "rustdoc", "nginx", "bench-tests", "hosts", "crowd"]);
     }
 
     #[test]

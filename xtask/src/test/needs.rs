@@ -70,6 +70,8 @@ pub(super) static SCRIPT: Need =
 pub(super) static KCAT: Need = Need::programs("kcat", &["kcat"], "sudo apt-get install kcat");
 pub(super) static LUA: Need = Need::programs("Lua 5.1", &["lua5.1"], "sudo apt-get install lua5.1");
 pub(super) static CHROMIUM: Need = Need::programs("Chromium", &["chromium"], "sudo apt-get install chromium");
+pub(super) static NGINX: Need =
+    Need::probe("nginx", &["sh", "-c", "PATH=$PATH:/usr/sbin nginx -v"], "sudo apt-get install nginx");
 pub(super) static PROMETHEUS: Need =
     Need::programs("Prometheus", &["prometheus", "promtool"], "sudo apt-get install prometheus");
 pub(super) static MINIO: Need =

@@ -8,7 +8,7 @@ use super::needs::{
     ROOT, RUSTFMT,
 };
 use super::suites::{ARGOCD, BUCKET, CHECKOUT, INSTRUCTIONS, PRIVILEGED, TERMINAL};
-use super::{clients, clippy, libraries, lints, release_files, simulation, suites};
+use super::{clients, clippy, libraries, lints, release_files, released, simulation, suites};
 use crate::build_size;
 
 /// One entry of the table.
@@ -34,7 +34,7 @@ impl Step {
 
     /// Whether only `--full` runs the step, because it is slow and rarely finds anything.
     pub(super) fn is_long(&self) -> bool {
-        ["release-features", "rustdoc", "bench-tests", "crowd"].contains(&self.name)
+        ["release-features", "rustdoc", "bench-tests", "hosts", "nginx", "crowd"].contains(&self.name)
     }
 }
 
@@ -121,6 +121,14 @@ pub(super) static STEPS: &[Step] = &[
         run: lints::workflows,
     },
     Step {
+        name: "shellcheck",
+        about: "shell scripts pass ShellCheck",
+        lane: Lane::Tools,
+        needs: &[&MICROMAMBA],
+        after: &[],
+        run: lints::shellcheck,
+    },
+    Step {
         name: "mypy",
         about: "Python code other than tests passes mypy",
         lane: Lane::Tools,
@@ -143,6 +151,14 @@ pub(super) static STEPS: &[Step] = &[
         needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE],
         after: &[],
         run: clients::prepare,
+    },
+    Step {
+        name: "build-released",
+        about: "the libraries of earlier releases build from the git history",
+        lane: Lane::Tools,
+        needs: &[&BASH, &GIT, &GO, &PYTHON, &JAVA, &NODE],
+        after: &[],
+        run: released::build,
     },
     Step {
         name: "build-tests",
@@ -258,6 +274,14 @@ pub(super) static STEPS: &[Step] = &[
         run: |job| job.examples(&["monitoring"]),
     },
     Step {
+        name: "nginx",
+        about: "server-sent events behind nginx",
+        lane: Lane::Clients,
+        needs: &[&BASH, &PYTHON, &NODE, &super::needs::NGINX],
+        after: &["build"],
+        run: |job| job.examples(&["nginx"]),
+    },
+    Step {
         name: "workspace",
         about: "the unit and in-process tests of the product, and a few tests with real processes",
         lane: Lane::Clusters,
@@ -325,7 +349,7 @@ pub(super) static STEPS: &[Step] = &[
         name: "examples-docs",
         about: "the code blocks of the README and the guides",
         lane: Lane::Clients,
-        needs: &[&BASH, &PYTHON, &KCAT],
+        needs: &[&BASH, &PYTHON, &KCAT, &NODE],
         after: &["build", "venv"],
         run: |job| job.examples(&["docs"]),
     },
@@ -352,6 +376,30 @@ pub(super) static STEPS: &[Step] = &[
         needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE, &ROOT],
         after: &["build"],
         run: libraries::conformance,
+    },
+    Step {
+        name: "released-sdk",
+        about: "the libraries of earlier releases pass their main scenarios; --full runs all of them",
+        lane: Lane::Clients,
+        needs: &[&BASH, &GIT, &GO, &PYTHON, &JAVA, &NODE, &ROOT],
+        after: &["build", "build-released"],
+        run: released::libraries,
+    },
+    Step {
+        name: "released-programs",
+        about: "programs that were written for earlier releases still work",
+        lane: Lane::Clients,
+        needs: &[&BASH, &PYTHON],
+        after: &["build", "venv"],
+        run: released::programs,
+    },
+    Step {
+        name: "hosts",
+        about: "each library inside the frameworks and process models that applications use",
+        lane: Lane::Clients,
+        needs: &[&BASH, &GO, &PYTHON, &JAVA, &NODE],
+        after: &["build"],
+        run: libraries::hosts,
     },
     // The longest steps of this lane come first, so that the two lanes that share them end at about the same time.
     Step {
