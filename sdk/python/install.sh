@@ -5,7 +5,7 @@ set -euo pipefail
 venv=$(realpath -m "${1:?usage: install.sh VENV}")
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
-sources=$(cat pyproject.toml hatch_build.py requirements.txt src/tidemill/*.py ../../proto/tidemill/v1/*.proto | cksum)
+sources=$(cat pyproject.toml hatch_build.py requirements.txt src/tidemill/*.py src/tidemill/*/*.py ../../proto/tidemill/v1/*.proto | cksum)
 [[ $sources == "$(cat "$venv/tidemill.cksum" 2>/dev/null)" ]] && exit
 
 [[ -x $venv/bin/pip ]] || python3 -m venv "$venv"

@@ -9,6 +9,7 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Any
 
@@ -45,8 +46,8 @@ def failures(arguments: Arguments) -> Callable[[str], bool]:
     return lambda value: value == arguments.get("fail_value") and (limit is None or next(count) < limit)
 
 
-def for_each_line(action: Callable[[str], None]) -> None:
-    """Process standard input until it ends or SIGTERM arrives. A line that has begun is finished."""
+def for_each_line(action: Callable[[str], None], unblock: Callable[[], None] = lambda: None) -> None:
+    """Process standard input until it ends or SIGTERM arrives. A line that has begun is finished, after `unblock`."""
     busy = threading.Lock()
     raised: list[Exception] = []
 
@@ -65,6 +66,7 @@ def for_each_line(action: Callable[[str], None]) -> None:
     reader.start()
     while reader.is_alive() and not terminated.is_set():
         reader.join(0.1)
+    unblock()
     with busy:
         if raised:
             raise raised[0]
@@ -82,15 +84,41 @@ def publish(client: tidemill.Client, arguments: Arguments) -> None:
     def write(line: str) -> None:
         record, trace = json.loads(line), arguments.get("traceparent")
         key = None if record.get("key") is None else record["key"].encode()
-        value = record["value"].encode().ljust(record.get("size") or 0)
+        value[:] = record["value"].encode().ljust(record.get("size") or 0)
         if "queue" in arguments:
             future = client.send_async(arguments["queue"], value, key=key, traceparent=trace)
         else:
             partition = arguments.get("partition")
             future = client.publish_async(arguments["topic"], value, key=key, traceparent=trace, partition=partition)
+        value[:] = b"#" * len(value)
         future.add_done_callback(partial(report, record["id"]))
 
-    for_each_line(write)
+    def flood() -> None:
+        body = bytes(1 << 20)
+        # The client raises this once it is closed.
+        with suppress(RuntimeError):
+            while not closing.is_set():
+                future = client.send_async(arguments["flood_queue"], body)
+                if not (closing.is_set() and future.done()):
+                    emit("flooded")
+
+    def close() -> None:
+        closing.set()
+        try:
+            client.close(timeout=arguments["close_timeout_ms"] / 1000)
+        except tidemill.Error as error:
+            print(f"closing failed: {error}", file=sys.stderr)
+            failed.set()
+
+    value, closing, failed = bytearray(), threading.Event(), threading.Event()
+    flooder = threading.Thread(target=flood, daemon=True)
+    if "flood_queue" in arguments:
+        flooder.start()
+    for_each_line(write, close if "close_timeout_ms" in arguments else closing.set)
+    if "close_timeout_ms" in arguments:
+        if flooder.is_alive():
+            flooder.join()
+        emit("closed", ok=not failed.is_set())
 
 
 def consume(client: tidemill.Client, arguments: Arguments) -> None:
@@ -111,6 +139,7 @@ def consume(client: tidemill.Client, arguments: Arguments) -> None:
         handler=handle,
         on_error=lambda _error, _record: tidemill.Action.SKIP if arguments.get("skip") else tidemill.Action.RETRY,
         on_gap=lambda gap: emit("gap", topic=gap.topic, partition=gap.partition),
+        wait_for_creation=arguments.get("wait_for_creation", False),
     )
 
 
@@ -129,7 +158,8 @@ def work(client: tidemill.Client, arguments: Arguments) -> None:
             emit("handled", **fields)
 
     lease = arguments["lease_ms"] / 1000 if arguments.get("lease_ms") else None
-    client.work(arguments["queue"], handler=handle, concurrency=arguments.get("concurrency", 1), lease=lease)
+    concurrency, wait = arguments.get("concurrency", 1), arguments.get("wait_for_creation", False)
+    client.work(arguments["queue"], handler=handle, concurrency=concurrency, lease=lease, wait_for_creation=wait)
 
 
 def transform(client: tidemill.Client, arguments: Arguments) -> None:
@@ -138,7 +168,18 @@ def transform(client: tidemill.Client, arguments: Arguments) -> None:
         group=arguments["group"],
         transactional_id=arguments["transactional_id"],
         handler=lambda record: [tidemill.Output(arguments["to"], record.value, record.key)],
+        wait_for_creation=arguments.get("wait_for_creation", False),
     )
+
+
+def create(client: tidemill.Client, arguments: Arguments) -> None:
+    settings, keep = arguments.get("settings"), arguments.get("keep_existing", False)
+    if "queue" in arguments:
+        client.create_queue(arguments["queue"], settings=settings, keep_existing=keep)
+    else:
+        partitions = arguments.get("partitions", 1)
+        client.create_topic(arguments["topic"], partitions=partitions, config=settings, keep_existing=keep)
+    emit("created")
 
 
 def errors(client: tidemill.Client, _arguments: Arguments) -> None:
@@ -179,12 +220,13 @@ def bench(client: tidemill.Client, arguments: Arguments) -> None:
 
 def main() -> None:
     arguments = json.loads(sys.argv[1])
-    roles = {role.__name__: role for role in (publish, consume, work, transform, errors, bench)}
+    roles = {role.__name__: role for role in (publish, consume, work, transform, create, errors, bench)}
     options = tidemill.ConnectOptions()
     if "delivery_timeout_ms" in arguments:
         options["delivery_timeout"] = arguments["delivery_timeout_ms"] / 1000
     try:
-        with tidemill.connect(**options) as client:
+        client = tidemill.connect(**options)
+        with nullcontext() if arguments.get("exit_without_close") else client:
 
             def terminate(_number: int, _frame: object) -> None:
                 terminated.set()

@@ -1,29 +1,23 @@
 """Both forms of the client against a real cluster with TLS and a token. The conformance suite covers faults."""
 
 import asyncio
-import logging
 import re
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+
+from support import TIMEOUT, shared_cluster, until
 
 import tidemill
-import tidemill.testing
 from tidemill.v1.queues_pb2 import DescribeQueueRequest, PurgeQueueRequest
 from tidemill.v1.queues_pb2_grpc import QueuesStub
 
-# Only turns a hang into a failure.
-TIMEOUT = 180
 TRACE = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
 
 def setUpModule():
     global cluster
-    logging.getLogger("tidemill").setLevel(logging.ERROR)
-    stack = ExitStack()
-    unittest.addModuleCleanup(stack.close)
-    cluster = stack.enter_context(tidemill.testing.cluster("--secure"))
+    cluster = shared_cluster()
 
 
 class BlockingTest(unittest.TestCase):
@@ -55,6 +49,22 @@ class BlockingTest(unittest.TestCase):
         error = futures.pop(2).exception()
         self.assertEqual((error.code, error.retryable, error.outcome_unknown), ("KEY_REQUIRED", False, False))
         self.assertEqual([future.result().offset for future in futures], [0, 1, 2, 3])
+
+    def test_buffers_are_copied(self):
+        self.client.create_queue("buffers")
+        buffer, seen = bytearray(b"old"), []
+        for write in (self.client.publish_async, self.client.send_async):
+            write("buffers", buffer, key=memoryview(buffer)[1:], headers={"name": buffer})
+        buffer[:] = b"new"
+        self.assertRaises(TypeError, self.client.publish, "buffers", 3)
+
+        def keep(record):
+            seen.append((record.value, record.key, record.header("name")))
+            if len(seen) == 2:
+                self.client.stop()
+
+        self.client.consume("buffers", group="buffers-g", handler=keep)
+        self.assertEqual(seen, [(b"old", b"ld", b"old")] * 2)
 
     def test_threads_share_a_client(self):
         self.client.create_topic("shared")
@@ -178,6 +188,23 @@ class AsyncioTest(unittest.TestCase):
 
             await client.work("purged", handler=handle, lease=3)
             self.assertEqual(cancelled, [True])
+
+        self.run_with_client(test)
+
+    def test_a_worker_waits_for_its_queue_and_works_past_a_bad_job(self):
+        async def test(client):
+            async def handle(message):
+                if message.body == b"bad":
+                    raise ValueError("always")
+                client.stop()
+
+            with self.assertLogs("tidemill") as logs:
+                worker = asyncio.create_task(client.work("late", handler=handle, wait_for_creation=True))
+                await asyncio.to_thread(until, lambda: any("waiting until" in line for line in logs.output))
+            await client.create_queue("late", settings={"queue.lease.ms": "60000"})
+            await client.create_queue("late", settings={"queue.lease.ms": "70000"}, keep_existing=True)
+            await asyncio.gather(client.send("late", b"bad"), client.send("late", b"good"))
+            await worker
 
         self.run_with_client(test)
 

@@ -9,6 +9,7 @@ import grpc
 from google.rpc import error_details_pb2, status_pb2
 
 from tidemill import Error, Stop
+from tidemill._lease import fallback_delay_ms
 from tidemill._settings import resolve
 from tidemill._stream import Batch
 from tidemill.v1.messages_pb2 import ConsumeResponse
@@ -64,6 +65,12 @@ class ErrorTest(unittest.TestCase):
         ]:
             error = convert(status)
             self.assertEqual((error.code, error.retryable, error.outcome_unknown), expected)
+
+
+class DelayTest(unittest.TestCase):
+    def test_the_fallback_doubles_up_to_its_limit(self):
+        delays = [fallback_delay_ms(deliveries) for deliveries in (1, 2, 9, 10, 4_000_000_000)]
+        self.assertEqual(delays, [100, 200, 25_600, 30_000, 30_000])
 
 
 class BatchTest(unittest.TestCase):

@@ -3,7 +3,7 @@
 import inspect
 import signal
 from collections.abc import Callable, Iterable, Mapping
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from functools import partial
 
 import grpc
@@ -11,11 +11,17 @@ from typing_extensions import Self, Unpack
 
 from ._consumer import Consumer, Topics
 from ._core import Core
+from ._cores import Cores
+from ._lane import complete
 from ._options import ConnectOptions, ConsumeOptions, PublishOptions, SendOptions, WorkOptions
 from ._outbox import Outgoing
-from ._records import Message, Output, Published, Record
-from ._threads import CallingThread, refuse_loop_thread, run_in_pool, shared_loop, submit
+from ._pool import Pool
+from ._records import Bytes, Message, Output, Published, Record
+from ._runtime import Runtime
+from ._signals import stop_on_signals
+from ._threads import CallingThread
 from ._transform import Transformer
+from ._transport.blocking import Channel
 from ._worker import Worker
 
 
@@ -29,40 +35,43 @@ def connect(server: str | None = None, **options: Unpack[ConnectOptions]) -> "Cl
 
 
 class Client:
-    """A blocking client, which threads can share. A forked process needs its own."""
+    """A blocking client, which threads can share. In a forked child, it opens a connection of its own."""
 
     def __init__(self, server: str | None = None, **options: Unpack[ConnectOptions]) -> None:
-        self._loop = shared_loop()
-        self._core = Core(self._loop, server, **options)
+        self._cores = Cores(lambda: complete, server, **options)
+        self._channel = Channel(self._cores.transport)
 
-    def publish(self, topic: str, value: bytes | None, **options: Unpack[PublishOptions]) -> Published:
+    def publish(self, topic: str, value: Bytes | None, **options: Unpack[PublishOptions]) -> Published:
         """Write a record once, and wait until it is durable. A value of None deletes the key in a compacted topic.
 
         Raises Error after a permanent failure or the delivery timeout. Its `outcome_unknown` tells whether the record
         may have been written.
         """
-        refuse_loop_thread(self._loop)
+        self._cores.get().runtime.refuse_waiting()
         return self.publish_async(topic, value, **options).result()
 
-    def publish_async(self, topic: str, value: bytes | None, **options: Unpack[PublishOptions]) -> Future[Published]:
-        """Like `publish`, but wait only while the client holds 32 MiB. Records keep the order of the calls.
+    def publish_async(self, topic: str, value: Bytes | None, **options: Unpack[PublishOptions]) -> Future[Published]:
+        """Like `publish`, but wait only while the client has no room. Records keep the order of the calls.
 
         The future cannot be cancelled. Its callbacks run in the library's thread, so they must not block.
         """
-        return self._add(self._core.outbox.record(topic, value, **options))
+        core = self._cores.get()
+        return _add(core, core.outbox.record(topic, value, **options))
 
-    def send(self, queue: str, body: bytes, **options: Unpack[SendOptions]) -> Published:
+    def send(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Published:
         """Store a message in a queue once, and wait until it is durable. It fails like `publish`."""
-        refuse_loop_thread(self._loop)
+        self._cores.get().runtime.refuse_waiting()
         return self.send_async(queue, body, **options).result()
 
-    def send_async(self, queue: str, body: bytes, **options: Unpack[SendOptions]) -> Future[Published]:
+    def send_async(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Future[Published]:
         """Like `send`, but return a future as `publish_async` does."""
-        return self._add(self._core.outbox.message(queue, body, **options))
+        core = self._cores.get()
+        return _add(core, core.outbox.message(queue, body, **options))
 
     def flush(self) -> None:
         """Wait until all earlier records and messages have their results. Only their futures raise failures."""
-        submit(self._loop, self._core.outbox.flush()).result()
+        core = self._cores.get()
+        core.runtime.submit(core.outbox.flush()).result()
 
     def consume(
         self,
@@ -79,10 +88,11 @@ class Client:
         called again with the same record, unless `on_error` decides otherwise. With `at_most_once`, each record is
         committed before its handler runs, and is never retried. Raises Error if no retry can help.
         """
-        thread = CallingThread(self._loop)
-        consumer = Consumer(self._core.connection, thread, topics, group, **options)
+        core = self._cores.get()
+        thread = CallingThread(core.runtime)
+        consumer = Consumer(core.connection, thread, topics, group, **options)
         work = partial(consumer.run, _blocking(handler), at_most_once)
-        thread.serve(partial(self._core.run, work, consumer.stop))
+        thread.serve(partial(core.run, work, consumer.stop))
 
     def transform(
         self,
@@ -98,58 +108,81 @@ class Client:
         The handler can run more than once for a record, so it should have no other effects. Each process needs its own
         stable `transactional_id`. Raises Error with the code PRODUCER_FENCED when a newer process takes that id.
         """
-        thread = CallingThread(self._loop)
-        consumer = Consumer(self._core.connection, thread, topics, group, **options)
-        transformer = Transformer(consumer, self._core.outbox, transactional_id, _blocking(handler))
-        thread.serve(partial(self._core.run, transformer.run, consumer.stop))
+        core = self._cores.get()
+        thread = CallingThread(core.runtime)
+        consumer = Consumer(core.connection, thread, topics, group, **options)
+        transformer = Transformer(consumer, core.outbox, transactional_id, _blocking(handler))
+        thread.serve(partial(core.run, transformer.run, consumer.stop))
 
     def work(
         self, queue: str, *, handler: Callable[[Message], object], concurrency: int = 1, **options: Unpack[WorkOptions]
     ) -> None:
         """Call `handler` for a queue's messages in up to `concurrency` threads, until the worker is stopped.
 
-        A message is acknowledged when its handler returns. If it raises, the message returns after the queue's backoff;
-        see also Retry and Reject. Leases are extended meanwhile, and a long handler should watch `message.cancelled`.
-        Raises Error if no retry can help.
+        A message is acknowledged when its handler returns. If it raises, the message returns after the queue's backoff,
+        or a growing delay if there is none; see also Retry and Reject. Leases are extended meanwhile, and a long
+        handler should watch `message.cancelled`. Raises Error if no retry can help.
         """
-        with ThreadPoolExecutor(max(concurrency, 1), thread_name_prefix="tidemill-worker") as pool:
-            run = partial(run_in_pool, pool, _blocking(handler))
-            worker = Worker(self._core.connection, queue, run, concurrency, **options)
-            CallingThread(self._loop).serve(partial(self._core.run, worker.run, worker.stop))
+        core = self._cores.get()
+        pool = Pool(core.runtime, _blocking(handler))
+        worker = Worker(core.connection, queue, pool.run, concurrency, **options)
+        try:
+            CallingThread(core.runtime).serve(partial(core.run, worker.run, worker.stop))
+        finally:
+            pool.close(wait=not core.aborted)
 
-    def create_topic(self, name: str, *, partitions: int = 1, config: Mapping[str, str] | None = None) -> None:
-        """Create a topic, unless it exists with the same partitions and configuration."""
-        submit(self._loop, self._core.create_topic(name, partitions, config)).result()
+    def create_topic(
+        self, name: str, *, partitions: int = 1, config: Mapping[str, str] | None = None, keep_existing: bool = False
+    ) -> None:
+        """Create a topic unless it exists. An existing one never changes.
 
-    def create_queue(self, name: str, *, fifo: bool = False, settings: Mapping[str, str] | None = None) -> None:
-        """Create a queue, unless it exists with the same mode and settings, such as "queue.lease.ms"."""
-        submit(self._loop, self._core.create_queue(name, fifo, settings)).result()
+        Raises Error if it has fewer partitions, or other values for the settings in `config`, unless `keep_existing`
+        is set. Brokers of version 0.4.0 refuse any difference.
+        """
+        core = self._cores.get()
+        core.runtime.submit(core.create_topic(name, partitions, config, keep_existing)).result()
+
+    def create_queue(
+        self, name: str, *, fifo: bool = False, settings: Mapping[str, str] | None = None, keep_existing: bool = False
+    ) -> None:
+        """Like `create_topic`, with settings such as "queue.lease.ms". An existing queue must agree on `fifo`."""
+        core = self._cores.get()
+        core.runtime.submit(core.create_queue(name, fifo, settings, keep_existing)).result()
 
     @property
     def channel(self) -> grpc.Channel:
-        """An authenticated channel for the stubs in `tidemill.v1`. `Error.from_rpc` converts their failures."""
-        return self._core.connection.blocking_channel()
+        """An authenticated channel for the stubs in `tidemill.v1`. `Error.from_rpc` converts their failures.
+
+        The stubs share the client's connection, so they survive a new CA, a failed server and a fork.
+        """
+        self._cores.refuse_closed()
+        return self._channel
 
     def stop(self) -> None:
         """Ask all present and future consumers and workers to finish their running handlers and return.
 
         It does not wait, so handlers and signal handlers can call it. Publishing still works.
         """
-        self._core.stop.set()
+        self._cores.stop.set()
 
     def stop_on_signals(self) -> None:
-        """Call `stop` at the first SIGTERM or SIGINT, and let a second one end the process. For the main thread."""
+        """Call `stop` at the first SIGTERM or SIGINT, and let a second one end the process. For the main thread.
 
-        def stop(number: int, _frame: object) -> None:
-            signal.signal(number, signal.SIG_DFL)
-            self.stop()
+        A handler that was installed before, such as uvicorn's, gets both signals too. In a forked child that runs no
+        consumer or worker, the signals have their earlier effect.
+        """
+        self._cores.adopt()
+        stop_on_signals(self._cores.stop, self._cores.wants_signals, signal.SIG_DFL)
 
-        signal.signal(signal.SIGTERM, stop)
-        signal.signal(signal.SIGINT, stop)
+    def close(self, timeout: float | None = None) -> None:
+        """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead.
 
-    def close(self) -> None:
-        """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead."""
-        submit(self._loop, self._core.close()).result()
+        After `timeout` seconds, or else the client's `close_timeout`, it cancels the handlers, fails the futures of
+        the remaining records, and raises Error with the code DEADLINE_EXCEEDED.
+        """
+        core, limit = self._cores.begin_closing(timeout)
+        if core:
+            core.runtime.submit(core.close(limit)).result()
 
     def __enter__(self) -> Self:
         return self
@@ -157,12 +190,30 @@ class Client:
     def __exit__(self, *_exception: object) -> None:
         self.close()
 
-    def _add(self, outgoing: Outgoing) -> Future[Published]:
-        result: Future[Published] = Future()
-        result.set_running_or_notify_cancel()
-        if not self._core.outbox.try_add(outgoing, result):
-            submit(self._loop, self._core.outbox.add(outgoing, result)).result()
-        return result
+
+class _Result(Future[Published]):
+    """Raises an error in a forked child, where nothing would ever resolve it."""
+
+    runtime: Runtime
+
+    def result(self, timeout: float | None = None) -> Published:
+        if self.runtime.forked and not self.done():
+            self.runtime.refuse_waiting()
+        return super().result(timeout)
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        if self.runtime.forked and not self.done():
+            self.runtime.refuse_waiting()
+        return super().exception(timeout)
+
+
+def _add(core: Core, outgoing: Outgoing) -> Future[Published]:
+    result = _Result()
+    result.runtime = core.runtime
+    result.set_running_or_notify_cancel()
+    if admission := core.outbox.add(outgoing, result):
+        admission.result()
+    return result
 
 
 def _blocking(handler: Callable[..., object]) -> Callable[..., object]:

@@ -5,7 +5,7 @@ import time
 
 from ._connection import REQUEST_TIMEOUT, Connection
 from ._errors import Error
-from ._retry import log, retry
+from ._retry import is_renewal, log, retry
 from ._stop import cancel, wait_for_event
 from ._stream import Batch, Stream
 from .v1.messages_pb2 import CommitProgressRequest, CommitRequest
@@ -58,7 +58,9 @@ class Committer:
         try:
             await retry(lambda: self._commit(max(deadline - time.monotonic(), 1)), deadline=deadline)
         except Error as error:
-            log.warning("the last commit failed, so some records will be delivered again: %s", error)
+            # The broker renews a stream when it has all commits, even if the response to the last is still on its way.
+            if not is_renewal(self._stream.error):
+                log.warning("the last commit failed, so some records will be delivered again: %s", error)
 
     async def _run(self) -> None:
         try:

@@ -10,7 +10,7 @@ from ._committer import Committer, commit
 from ._connection import Connection
 from ._errors import Error
 from ._records import Action, Gap, Record, Unreadable, decode_record
-from ._retry import Backoff, log, retry
+from ._retry import Backoff, Reopening, log, retry
 from ._stop import Stop
 from ._stream import Batch, Stream, open_stream
 from .v1 import consumer_pb2
@@ -67,11 +67,13 @@ class Consumer:
         on_error: Callable[[Exception, Record], object] = _log_failure,
         on_gap: Callable[[Gap], object] = _log_gap,
         on_unreadable: Callable[[Unreadable], object] = _log_unreadable,
+        wait_for_creation: bool = False,
         stop: Stop | None = None,
     ) -> None:
         if not group:
             raise ValueError("group must not be empty")
         self.connection, self.caller, self.stop = connection, caller, stop
+        self.reopening = Reopening(wait_for_creation)
         self._on_error, self._on_gap, self._on_unreadable = on_error, on_gap, on_unreadable
         self.request = ConsumeRequest(
             group=group,
@@ -80,6 +82,7 @@ class Consumer:
             revoke_timeout_ms=REVOKE_TIMEOUT_MS,
             report_revocations=True,
             report_failures=True,
+            allow_renewal=True,
         )
         if not isinstance(topics, re.Pattern):
             self.request.topics.extend([topics] if isinstance(topics, str) else topics)
@@ -93,15 +96,14 @@ class Consumer:
         follow = self._commit_before if at_most_once else self._commit_after
         if at_most_once:
             self.request.max_records = 1
-        backoff = Backoff()
         while not stop.is_set():
             async with open_stream(self.connection, self.request, stop) as stream:
                 if await follow(stream, handler):
-                    backoff = Backoff()
-            if stream.error and not stream.error.retryable:
+                    self.reopening.reset()
+            if stream.error and not self.reopening.can_cure(stream.error):
                 raise stream.error
             if stream.error:
-                await backoff.pause(stream.error, stop=stop)
+                await self.reopening.pause(stream.error, stop)
 
     async def _commit_after(self, stream: Stream, handler: Callable[[Record], Any]) -> bool:
         committer, progressed = Committer(self.connection, stream), False

@@ -83,11 +83,24 @@ class Error(Exception):
         delay = item.retry_after_ms / 1000
         return Error(item.code, item.message, subcode=item.subcode, retryable=item.retryable, retry_after=delay)
 
+    def _with_outcome(self, unknown: bool) -> "Error":
+        """Return a copy for one record. It is cheap, because closing can fail 250,000 records at once."""
+        own = Error.__new__(Error, *self.args)
+        vars(own).update(vars(self), outcome_unknown=unknown)
+        return own
+
 
 def _details(failure: grpc.RpcError) -> Any:
     trailers: Any = failure.trailing_metadata() or ()
     encoded = next((value for key, value in trailers if key == "grpc-status-details-bin"), b"")
     return status_pb2.Status.FromString(encoded).details
+
+
+class Closed(RuntimeError):
+    """The client was used after `close`."""
+
+    def __init__(self, text: str = "the client is closed") -> None:
+        super().__init__(text)
 
 
 class Retry(Exception):

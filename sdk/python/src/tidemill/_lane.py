@@ -2,9 +2,8 @@
 
 import asyncio
 import concurrent.futures
-import copy
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, NamedTuple, TypeAlias
@@ -20,6 +19,9 @@ from .v1.messages_pb2 import InitPublisherRequest, PublishRequest, PublishRespon
 from .v1.queues_pb2 import SendRequest, SendResponse
 
 Result: TypeAlias = "asyncio.Future[Published] | concurrent.futures.Future[Published]"
+Outcomes: TypeAlias = list[tuple[Result, Published | Error]]
+Report: TypeAlias = Callable[[Outcomes], None]
+"""Gets `complete` called in the thread to which the results belong."""
 
 REFRESH_AFTER = 60.0
 # A last attempt with only a moment left would time out, and leave records in doubt that were clearly refused so far.
@@ -45,23 +47,36 @@ class Entry:
     queued_at: float
     error: Error | None = None
     in_doubt: bool = False
+    reported: bool = False
 
 
-def fail(target: Target, entries: Sequence[Entry], error: Error) -> None:
+def complete(outcomes: Outcomes) -> None:
+    """Resolve the futures that the application has not cancelled."""
+    for result, outcome in outcomes:
+        if result.done():
+            continue
+        if isinstance(outcome, Error):
+            result.set_exception(outcome)
+        else:
+            result.set_result(outcome)
+
+
+def fail(report: Report, target: Target, entries: Sequence[Entry], error: Error) -> None:
     """Report records as failed, with their own last error or else with `error`."""
-    log.warning("giving up on %d records for %s: %s", len(entries), target.name, entries[0].error or error)
-    for entry in entries:
-        if not entry.result.done():
-            own = copy.copy(entry.error or error)
-            own.outcome_unknown = entry.in_doubt
-            entry.result.set_exception(own)
+    if entries := [entry for entry in entries if not entry.reported]:
+        log.warning("giving up on %d records for %s: %s", len(entries), target.name, entries[0].error or error)
+        for entry in entries:
+            entry.reported = True
+        report([(entry.result, (entry.error or error)._with_outcome(entry.in_doubt)) for entry in entries])
 
 
 class Lane:
     """The Publisher of one target, and the rules for retries that write nothing twice."""
 
-    def __init__(self, connection: Connection, target: Target) -> None:
-        self._connection, self._target = connection, target
+    def __init__(self, connection: Connection, target: Target, report: Report) -> None:
+        self._connection, self._target, self._report = connection, target, report
+        self.last_error: Error | None = None
+        """Why the last attempt has failed, if it has."""
         self._publisher: Publisher | None = None
         self._valid_until = 0.0
 
@@ -73,7 +88,7 @@ class Lane:
             if time.monotonic() >= self._valid_until:
                 await retry(partial(self._init, deadline), deadline=deadline)
         except Error as error:
-            return fail(self._target, entries, error)
+            return fail(self._report, self._target, entries, error)
 
         left, last = await self._repeat(entries, deadline)
         if last is None:
@@ -84,13 +99,17 @@ class Lane:
             await self.deliver(left[: len(left) // 2], deadline)
             await self.deliver(left[len(left) // 2 :], deadline)
         else:
-            fail(self._target, left, last)
+            fail(self._report, self._target, left, last)
 
     async def _init(self, deadline: float) -> None:
         name, is_queue, _ = self._target
         topic, queue = ("", name) if is_queue else (name, "")
         request = InitPublisherRequest(topic=topic, queue=queue, previous=self._publisher)
-        response = await self._connection.call(lambda s: s.messages.InitPublisher(request, timeout=_left(deadline)))
+        try:
+            response = await self._connection.call(lambda s: s.messages.InitPublisher(request, timeout=_left(deadline)))
+        except Error as error:
+            self.last_error = error
+            raise
         self._publisher = response.publisher
 
     async def _repeat(self, entries: list[Entry], deadline: float) -> tuple[list[Entry], Error | None]:
@@ -103,6 +122,10 @@ class Lane:
                 response = await self._send(items, publisher, _left(deadline))
             except Error as error:
                 errors = dict.fromkeys(left, error)
+            except asyncio.CancelledError:
+                for entry in left.values():
+                    entry.in_doubt = True
+                raise
             else:
                 errors = self._record(response, left)
             left = {index: left[index] for index in errors}
@@ -111,6 +134,7 @@ class Lane:
                 left[index].error = failure
                 left[index].in_doubt |= failure.outcome_unknown
             worst = max(errors.values(), key=lambda e: (e.retryable, e.retry_after), default=None)
+            self.last_error = worst
             if worst is None or not worst.retryable or not await backoff.pause(worst, deadline=deadline):
                 return list(left.values()), worst
 
@@ -129,13 +153,20 @@ class Lane:
         if response.HasField("publisher"):
             self._publisher, self._valid_until = response.publisher, time.monotonic() + REFRESH_AFTER
         errors, is_queue = {}, self._target.is_queue
+        written: Outcomes = []
         results: Sequence[Any] = response.results
+        if len(results) <= max(left):
+            raise ValueError("the response has fewer results than the request has records")
         for index, entry in left.items():
             result = results[index]
             if result.HasField("error"):
                 errors[index] = Error.from_item(result.error)
-            elif not entry.result.done():
-                entry.result.set_result(Published(result.partition, result.offset, result.id if is_queue else ""))
+            else:
+                entry.reported = True
+                written.append(
+                    (entry.result, Published(result.partition, result.offset, result.id if is_queue else ""))
+                )
+        self._report(written)
         return errors
 
 

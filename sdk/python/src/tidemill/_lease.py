@@ -16,6 +16,14 @@ from .v1 import queues_pb2 as pb
 MIN_SETTLE_TIME = 5.0
 # A lease can last for hours, and a worker that stops should not wait that long for a broker.
 MAX_SETTLE_TIME = 120.0
+# On a queue without a backoff, a message that always fails would return at once and keep all others waiting.
+FIRST_FALLBACK_DELAY_MS = 100
+MAX_FALLBACK_DELAY_MS = 30_000
+
+
+def fallback_delay_ms(deliveries: int) -> int:
+    """Return the delay after a failure, which doubles with each earlier delivery."""
+    return min(FIRST_FALLBACK_DELAY_MS << min(max(deliveries - 1, 0), 16), MAX_FALLBACK_DELAY_MS)
 
 
 class Lease:
@@ -62,6 +70,7 @@ class Lease:
         else:
             delay_ms = milliseconds("delay", failure.delay) if isinstance(failure, Retry) else None
             release = pb.ReleaseRequest(queue=self._queue, receipts=self._receipts, error=text, delay_ms=delay_ms)
+            release.fallback_delay_ms = fallback_delay_ms(self.message.deliveries)
             await self._settle(lambda s: s.queues.Release(release, timeout=REQUEST_TIMEOUT))
 
     async def give_back(self) -> None:

@@ -5,7 +5,7 @@ from datetime import datetime
 from os import PathLike
 from typing import Literal, TypedDict
 
-from ._records import Action, Gap, Headers, Record, Unreadable
+from ._records import Action, Bytes, Gap, Headers, Record, Unreadable
 from ._stop import Stop
 
 
@@ -13,7 +13,7 @@ class ConnectOptions(TypedDict, total=False):
     """Options of `connect`. A missing one comes from its environment variable, and an empty one means none."""
 
     ca_file: str | PathLike[str]
-    """The CA certificates that verify the brokers (TIDEMILL_CA_FILE). The default is gRPC's list of public CAs."""
+    """The CA certificates that verify the brokers (TIDEMILL_CA_FILE). The default is the public and system CAs."""
     token: str
     """A user's token (TIDEMILL_TOKEN)."""
     token_file: str | PathLike[str]
@@ -26,12 +26,14 @@ class ConnectOptions(TypedDict, total=False):
     """The name to expect in the brokers' certificates instead of the server's host (TIDEMILL_TLS_SERVER_NAME)."""
     delivery_timeout: float
     """How long a record may wait for its turn, and how long its request is then retried. The default is 120."""
+    close_timeout: float | None
+    """The time limit of `close`, and so of leaving a `with` block. The default is no limit."""
     traceparent: Callable[[], str | None]
     """Returns the current trace context. It is called for each record, in the thread or task that publishes it."""
 
 
 class _WriteOptions(TypedDict, total=False):
-    key: bytes | None
+    key: Bytes | None
     """Records with the same key keep their order. A FIFO queue requires a key."""
     headers: Headers
     traceparent: str | None
@@ -73,6 +75,8 @@ class ConsumeOptions(TypedDict, total=False):
     """Called for offsets whose records no longer exist. The default logs a warning."""
     on_unreadable: Callable[[Unreadable], object]
     """Called about every 10 seconds while a partition cannot be read. The default logs a warning."""
+    wait_for_creation: bool
+    """Wait for a topic that does not exist, instead of failing."""
     stop: Stop
     """Ends this consumer when it is set."""
 
@@ -82,6 +86,8 @@ class WorkOptions(TypedDict, total=False):
 
     lease: float | None
     """The duration of a lease, and so the time until a crashed worker's messages return. The default is the queue's."""
+    wait_for_creation: bool
+    """Wait for a queue that does not exist, instead of failing."""
     stop: Stop
     """Ends this worker when it is set."""
 

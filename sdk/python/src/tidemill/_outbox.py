@@ -1,22 +1,27 @@
 """Collects records into requests, with bounded memory."""
 
 import asyncio
+import concurrent.futures
 import threading
 import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from ._connection import Connection
-from ._errors import Error
-from ._lane import Entry, Lane, Result, Target, fail
+from ._errors import Closed, Error
+from ._lane import Entry, Lane, Report, Result, Target, complete, fail
 from ._options import milliseconds
-from ._records import Headers, encode_headers
+from ._records import Bytes, Headers, copied, encode_headers
+from ._runtime import Runtime
 from .v1.common_pb2 import Record
 from .v1.queues_pb2 import OutgoingMessage
 
 MAX_HELD_BYTES = 32 << 20
+# A destination that holds less than its reserve may exceed that limit, so that a full one does not stop the others.
+RESERVE_BYTES = 1 << 20
+MAX_HELD_WITH_RESERVES_BYTES = 64 << 20
 MAX_REQUEST_BYTES = 4 << 20
 MAX_REQUEST_RECORDS = 10_000
 # No broker accepts a larger request.
@@ -35,9 +40,21 @@ class Outgoing(NamedTuple):
     size: int
 
 
+Admission: TypeAlias = "concurrent.futures.Future[None]"
+"""Resolved when a record no longer waits for room. Cancelling it withdraws the record."""
+_Destination: TypeAlias = tuple[str, bool]
+
+
+class _Waiter(NamedTuple):
+    outgoing: Outgoing
+    result: Result
+    admission: Admission
+
+
 @dataclass
 class _Backlog:
     lane: Lane
+    batch: list[Entry] = field(default_factory=list)
     entries: deque[Entry] = field(default_factory=deque)
     added: int = 0
     finished: int = 0
@@ -46,28 +63,32 @@ class _Backlog:
 
 
 class Outbox:
-    """The lanes of a client. Any thread can encode and add records; the coroutines run in the event loop."""
+    """The lanes of a client. Any thread can encode and add records; the coroutines run in the library's loop."""
 
     def __init__(
         self,
-        loop: asyncio.AbstractEventLoop,
+        runtime: Runtime,
         connection: Connection,
+        report: Report,
         timeout: float,
         traceparent: Callable[[], str | None] | None,
     ) -> None:
-        self._loop, self._connection, self._timeout, self._traceparent = loop, connection, timeout, traceparent
+        self._runtime, self._connection, self._report = runtime, connection, report
+        self._timeout, self._traceparent = timeout, traceparent
         self._lock = threading.Lock()
         self._backlogs: dict[Target, _Backlog] = {}
-        self._held = self._waiting = 0
+        self._held = 0
+        self._held_by: dict[_Destination, int] = {}
+        self._waiting: dict[_Destination, deque[_Waiter]] = {}
         self._closed = False
-        self._turn, self._progress = asyncio.Lock(), asyncio.Event()
+        self._progress = asyncio.Event()
 
     def record(
         self,
         topic: str,
-        value: bytes | None,
+        value: Bytes | None,
         *,
-        key: bytes | None = None,
+        key: Bytes | None = None,
         headers: Headers = (),
         traceparent: str | None = None,
         partition: int | None = None,
@@ -76,6 +97,7 @@ class Outbox:
         """Encode a record for a topic."""
         if partition is not None and not 0 <= partition < 1 << 31:
             raise ValueError(f"invalid partition {partition}: it must be the index of a partition, from 0")
+        key, value = copied(key), copied(value)
         item = Record(key=key, value=value, timestamp_ms=timestamp_ms)
         size = len(key or b"") + len(value or b"") + self._add_headers(item, headers, traceparent)
         return Outgoing(Target(topic, False, partition), item, size + RECORD_OVERHEAD)
@@ -83,9 +105,9 @@ class Outbox:
     def message(
         self,
         queue: str,
-        body: bytes,
+        body: Bytes,
         *,
-        key: bytes | None = None,
+        key: Bytes | None = None,
         headers: Headers = (),
         traceparent: str | None = None,
         delay: float | None = None,
@@ -95,6 +117,7 @@ class Outbox:
     ) -> Outgoing:
         """Encode a message for a queue."""
         delay_ms, ttl_ms = milliseconds("delay", delay), milliseconds("ttl", ttl)
+        key, body = copied(key), body if isinstance(body, bytes) else memoryview(body).tobytes()
         item = OutgoingMessage(
             body=body, key=key, delay_ms=delay_ms, ttl_ms=ttl_ms, priority=priority, dedup_id=dedup_id
         )
@@ -109,45 +132,40 @@ class Outbox:
         item.headers.extend(encode_headers(headers, traceparent))
         return sum(header.ByteSize() + 4 for header in item.headers)
 
-    def try_add(self, outgoing: Outgoing, result: Result, *, first: bool = False) -> bool:
-        """Accept a record, unless memory is short or, without `first`, other records are waiting for it."""
-        target, item, size = outgoing
-        entry = Entry(item, size, result, time.monotonic())
-        if size > MAX_RECORD_BYTES:
-            fail(target, [entry], Error("MESSAGE_TOO_LARGE", f"the record is larger than {MAX_RECORD_BYTES} bytes"))
-            return True
+    def add(self, outgoing: Outgoing, result: Result) -> "Admission | None":
+        """Accept a record and return None, or let it wait for room behind the earlier ones of its destination."""
+        if outgoing.size > MAX_RECORD_BYTES:
+            error = Error("MESSAGE_TOO_LARGE", f"the record is larger than {MAX_RECORD_BYTES} bytes")
+            fail(complete, outgoing.target, [Entry(None, 0, result, 0)], error)
+            return None
+        destination = outgoing.target[:2]
         with self._lock:
-            if self._closed and not first:
-                raise RuntimeError("the client is closed")
-            if self._held + size > MAX_HELD_BYTES or (self._waiting and not first):
-                return False
-            if (backlog := self._backlogs.get(target)) is None:
-                backlog = self._backlogs[target] = _Backlog(Lane(self._connection, target))
-            # The loop takes entries without the lock, so this one must be there before the lane starts.
-            backlog.entries.append(entry)
-            if backlog.added == backlog.finished:
-                self._loop.call_soon_threadsafe(self._start, target, backlog)
-            backlog.added += 1
-            self._held += size
-        return True
+            if self._closed:
+                raise Closed
+            if destination not in self._waiting and self._has_room(destination, outgoing.size):
+                self._accept(destination, outgoing, result)
+                return None
+            self._runtime.refuse_waiting()
+            admission: Admission = concurrent.futures.Future()
+            self._waiting.setdefault(destination, deque()).append(_Waiter(outgoing, result, admission))
+        admission.add_done_callback(lambda _: self._runtime.soon(self._admit) if admission.cancelled() else None)
+        return admission
 
-    async def add(self, outgoing: Outgoing, result: Result) -> None:
-        """Accept a record as soon as there is room. Callers take turns, which keeps their records in order."""
-        if self.try_add(outgoing, result):
-            return
-        self._waiting += 1
-        try:
-            async with self._turn:
-                while not self.try_add(outgoing, result, first=True):
-                    await self._progress.wait()
-        finally:
-            self._waiting -= 1
+    def unconfirmed(self) -> int:
+        """Return how many records have no result yet."""
+        with self._lock:
+            held = sum(len(b.entries) + sum(not e.reported for e in b.batch) for b in self._backlogs.values())
+            return held + sum(map(len, self._waiting.values()))
 
     async def flush(self) -> None:
         """Wait until every record that was added so far has its result."""
-        async with self._turn:
-            with self._lock:
-                marks = [(backlog, backlog.added) for backlog in self._backlogs.values()]
+        with self._lock:
+            admissions = [waiter.admission for waiters in self._waiting.values() for waiter in waiters]
+        for admission in admissions:
+            while not admission.done():
+                await self._progress.wait()
+        with self._lock:
+            marks = [(backlog, backlog.added) for backlog in self._backlogs.values()]
         for backlog, added in marks:
             while backlog.finished < added:
                 await self._progress.wait()
@@ -157,34 +175,111 @@ class Outbox:
         with self._lock:
             self._closed = True
         await self.flush()
-        for backlog in self._backlogs.values():
+
+    async def abort(self) -> tuple[int, int]:
+        """Refuse new records, and fail the others. Return how many were not written, and how many are in doubt."""
+        with self._lock:
+            self._closed = True
+            backlogs, waiting = self._backlogs, self._waiting
+            self._backlogs, self._waiting = {}, {}
+        for backlog in backlogs.values():
+            if backlog.task:
+                backlog.task.cancel()
             if backlog.expiry:
                 backlog.expiry.cancel()
+        # A cancelled lane marks the records of its request as in doubt.
+        if tasks := [backlog.task for backlog in backlogs.values() if backlog.task]:
+            await asyncio.wait(tasks)
+        left = {target: [e for e in (*b.batch, *b.entries) if not e.reported] for target, b in backlogs.items()}
+        waiters = [w for queue in waiting.values() for w in queue if w.admission.set_running_or_notify_cancel()]
+        for outgoing, result, _ in waiters:
+            left.setdefault(outgoing.target, []).append(Entry(None, 0, result, 0))
+        for target, entries in left.items():
+            self._expire(target, entries, backlogs[target].lane.last_error if target in backlogs else None)
+        for waiter in waiters:
+            waiter.admission.set_result(None)
+        for backlog in backlogs.values():
+            backlog.finished = backlog.added
+        self._note_progress()
+        unknown = sum(entry.in_doubt for entries in left.values() for entry in entries)
+        return sum(map(len, left.values())) - unknown, unknown
+
+    def _expire(self, target: Target, entries: list[Entry], last: Error | None) -> None:
+        def closed(cause: Error | None) -> Error:
+            text = "the client was closed before the record was confirmed"
+            return Error("DEADLINE_EXCEEDED", f"{text}; the last error was: {cause}" if cause else text, retryable=True)
+
+        for entry in entries:
+            entry.error = entry.error and closed(entry.error)
+        fail(self._report, target, entries, closed(last))
+
+    def _has_room(self, destination: _Destination, size: int) -> bool:
+        if (total := self._held + size) <= MAX_HELD_BYTES:
+            return True
+        return total <= MAX_HELD_WITH_RESERVES_BYTES and self._held_by.get(destination, 0) < RESERVE_BYTES
+
+    def _accept(self, destination: _Destination, outgoing: Outgoing, result: Result) -> None:
+        """Put a record in its lane. The caller has the lock."""
+        target, item, size = outgoing
+        if (backlog := self._backlogs.get(target)) is None:
+            backlog = self._backlogs[target] = _Backlog(Lane(self._connection, target, self._report))
+        # The loop takes entries without the lock, so this one must be there before the lane starts.
+        backlog.entries.append(Entry(item, size, result, time.monotonic()))
+        if backlog.added == backlog.finished:
+            self._runtime.soon(self._start, target, backlog)
+        backlog.added += 1
+        self._held += size
+        self._held_by[destination] = self._held_by.get(destination, 0) + size
+
+    def _admit(self) -> None:
+        """Accept the waiting records that have room now."""
+        admitted = []
+        with self._lock:
+            for destination, waiters in list(self._waiting.items()):
+                while waiters and (
+                    waiters[0].admission.cancelled() or self._has_room(destination, waiters[0].outgoing.size)
+                ):
+                    outgoing, result, admission = waiters.popleft()
+                    if admission.set_running_or_notify_cancel():
+                        self._accept(destination, outgoing, result)
+                        admitted.append(admission)
+                if not waiters:
+                    del self._waiting[destination]
+        for admission in admitted:
+            admission.set_result(None)
+        self._note_progress()
+
+    def _note_progress(self) -> None:
+        self._progress.set()
+        self._progress.clear()
 
     def _start(self, target: Target, backlog: _Backlog) -> None:
         if backlog.expiry:
             backlog.expiry.cancel()
-        backlog.task = self._loop.create_task(self._drain(target, backlog))
+        # `abort` may have taken the backlog meanwhile.
+        if target in self._backlogs:
+            backlog.task = self._runtime.loop.create_task(self._drain(target, backlog))
 
     async def _drain(self, target: Target, backlog: _Backlog) -> None:
-        idle = False
+        idle, destination = False, target[:2]
         while not idle:
             now = time.monotonic()
-            batch, size, expired = self._take(backlog.entries, now - self._timeout)
+            backlog.batch, size, expired = self._take(backlog.entries, now - self._timeout)
             try:
-                await backlog.lane.deliver(batch, now if expired else now + self._timeout)
+                await backlog.lane.deliver(backlog.batch, now if expired else now + self._timeout)
             except Exception as error:
                 # Callers wait for these results, so even a malformed response must end in one.
-                for entry in batch:
+                for entry in backlog.batch:
                     entry.error, entry.in_doubt = None, True
-                fail(target, batch, Error("INTERNAL", f"cannot deliver the record: {error!r}"))
+                fail(self._report, target, backlog.batch, Error("INTERNAL", f"cannot deliver the record: {error!r}"))
             with self._lock:
                 self._held -= size
-                backlog.finished += len(batch)
-                idle = backlog.added == backlog.finished
-            self._progress.set()
-            self._progress.clear()
-        backlog.expiry = self._loop.call_later(FORGET_AFTER, self._forget, target, backlog)
+                if left := self._held_by.pop(destination) - size:
+                    self._held_by[destination] = left
+                backlog.finished += len(backlog.batch)
+                backlog.batch, idle = [], backlog.added == backlog.finished
+            self._admit()
+        backlog.expiry = self._runtime.loop.call_later(FORGET_AFTER, self._forget, target, backlog)
 
     @staticmethod
     def _take(entries: deque[Entry], cutoff: float) -> tuple[list[Entry], int, bool]:

@@ -9,7 +9,9 @@ from typing import NamedTuple, TypeAlias
 from ._errors import Error
 from .v1 import common_pb2, messages_pb2, queues_pb2
 
-Headers: TypeAlias = Mapping[str, bytes | None] | Sequence[tuple[str, bytes | None]]
+Bytes: TypeAlias = bytes | bytearray | memoryview
+"""Data to write. The client copies it, so the caller can reuse a buffer."""
+Headers: TypeAlias = Mapping[str, Bytes | None] | Sequence[tuple[str, Bytes | None]]
 """Headers to write. Use a sequence of pairs to repeat a name."""
 
 
@@ -110,10 +112,15 @@ class Action(enum.Enum):
     """Commit the earlier records, and raise the handler's exception."""
 
 
+def copied(data: Bytes | None) -> bytes | None:
+    """Return immutable data. Anything that is not a buffer, such as text or a number, raises TypeError."""
+    return data if data is None or isinstance(data, bytes) else memoryview(data).tobytes()
+
+
 def encode_headers(headers: Headers, traceparent: str | None) -> list[common_pb2.Header]:
     """Return the headers for a request, with `traceparent` unless they have their own."""
     pairs = headers.items() if isinstance(headers, Mapping) else headers
-    encoded = [common_pb2.Header(key=key, value=value) for key, value in pairs]
+    encoded = [common_pb2.Header(key=key, value=copied(value)) for key, value in pairs]
     if traceparent and all(header.key != "traceparent" for header in encoded):
         encoded.append(common_pb2.Header(key="traceparent", value=traceparent.encode()))
     return encoded

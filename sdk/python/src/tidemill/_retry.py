@@ -16,6 +16,7 @@ log = logging.getLogger("tidemill")
 
 FIRST_DELAY = 0.05
 MAX_DELAY = 2.0
+WAITING_LOG_INTERVAL = 10.0
 
 
 class Backoff:
@@ -40,6 +41,39 @@ class Backoff:
             return not await stop.wait(min(delay, left)) and delay < left
         await asyncio.sleep(min(delay, left))
         return delay < left
+
+
+class Reopening:
+    """Decides whether and when a consumer or worker opens its next stream."""
+
+    def __init__(self, wait_for_creation: bool) -> None:
+        self._wait_for_creation, self._backoff, self._logged_at = wait_for_creation, Backoff(), -math.inf
+
+    def reset(self) -> None:
+        """Start with a short delay again, because a stream has worked."""
+        self._backoff = Backoff()
+
+    def can_cure(self, error: Error) -> bool:
+        """Return whether another stream can succeed."""
+        return error.retryable or is_renewal(error) or self._awaits_creation(error)
+
+    async def pause(self, error: Error, stop: Stop) -> None:
+        """Wait before the next stream."""
+        if self._awaits_creation(error):
+            if time.monotonic() - self._logged_at >= WAITING_LOG_INTERVAL:
+                self._logged_at = time.monotonic()
+                log.warning("waiting until it is created: %s", error)
+            await stop.wait(self._backoff.next())
+        elif not is_renewal(error):
+            await self._backoff.pause(error, stop=stop)
+
+    def _awaits_creation(self, error: Error) -> bool:
+        return self._wait_for_creation and error.code in ("UNKNOWN_TOPIC", "UNKNOWN_QUEUE")
+
+
+def is_renewal(error: Error | None) -> bool:
+    """Return whether the broker has ended a stream in order, so that the client moves to a new connection."""
+    return error is not None and error.subcode == "CONNECTION_RENEWED"
 
 
 async def retry(attempt: Callable[[], Awaitable[T]], *, deadline: float = math.inf, stop: Stop | None = None) -> T:

@@ -1,12 +1,10 @@
-"""Turns arguments and environment variables into addresses and credentials."""
+"""Turns arguments and environment variables into settings."""
 
 import os
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-
-import grpc
 
 POD_FOLDER = Path("/var/run/tidemill")
 NAMES = ("ca_file", "token", "token_file", "cert_file", "key_file", "tls_server_name")
@@ -25,16 +23,6 @@ class Settings:
     cert_file: str = ""
     key_file: str = ""
     tls_server_name: str = ""
-
-    def credentials(self) -> grpc.ChannelCredentials | None:
-        """Read the files, and return None for a connection without TLS."""
-        if not self.tls:
-            return None
-        ca, key, cert = (Path(f).read_bytes() if f else None for f in (self.ca_file, self.key_file, self.cert_file))
-        tls = grpc.ssl_channel_credentials(ca, key, cert)
-        if not self.token and not self.token_file:
-            return tls
-        return grpc.composite_channel_credentials(tls, grpc.metadata_call_credentials(_Bearer(self)))
 
 
 def resolve(
@@ -64,23 +52,3 @@ def resolve(
         raise ValueError("cert_file and key_file must be given together")
     tls = https or any(values.get(name) for name in ("ca_file", "token", "token_file", "cert_file"))
     return Settings(servers, tls, **values)
-
-
-class _Bearer(grpc.AuthMetadataPlugin):
-    """Adds the token to each request. gRPC calls it in a thread of its own, so it may read a file."""
-
-    def __init__(self, settings: Settings) -> None:
-        self._file = Path(settings.token_file) if settings.token_file else None
-        self._token = (self._file.read_text() if self._file else settings.token).strip()
-        if not re.fullmatch(r"[!-~]+", self._token):
-            raise ValueError(f"invalid token in {self._file or 'token'}: expected printable ASCII without spaces")
-
-    def __call__(self, context: grpc.AuthMetadataContext, callback: grpc.AuthMetadataPluginCallback) -> None:
-        try:
-            if self._file:
-                # A file that is rewritten in place is empty for a moment.
-                self._token = self._file.read_text().strip() or self._token
-        except OSError as error:
-            callback((), error)
-        else:
-            callback((("authorization", f"Bearer {self._token}"),), None)

@@ -10,7 +10,7 @@ from ._consumer import Consumer
 from ._errors import Error
 from ._outbox import MAX_REQUEST_BYTES, MAX_REQUEST_RECORDS, Outbox, Outgoing
 from ._records import Output, Record
-from ._retry import Backoff, log, retry
+from ._retry import log, retry
 from ._stop import Stop
 from ._stream import Stream, open_stream
 from .v1 import transactions_pb2 as pb
@@ -37,7 +37,7 @@ class Transformer:
         self._connection: Connection = consumer.connection
         self._transaction = Transaction()
         self._outputs: list[Outgoing] = []
-        self._backoff = Backoff()
+        self._reopening = consumer.reopening
 
     async def run(self, stop: Stop) -> None:
         """Transform until the stop, or until an error that no new transaction can cure."""
@@ -48,10 +48,10 @@ class Transformer:
             if failure is None:
                 return
             error = failure if failure.code == "PRODUCER_FENCED" else await self._abort(stop)
-            if not failure.retryable and failure.code not in _RECOVERABLE:
+            if not self._reopening.can_cure(failure) and failure.code not in _RECOVERABLE:
                 raise failure
             if error is None:
-                await self._backoff.pause(failure, stop=stop)
+                await self._reopening.pause(failure, stop)
         if error and not error.retryable:
             raise error
         if error:
@@ -72,7 +72,7 @@ class Transformer:
             commit = pb.CommitTransactionRequest(transaction=self._transaction, token=batch.response.token)
             if failure := await self._advance("CommitTransaction", commit, stop):
                 return failure
-            self._backoff = Backoff()
+            self._reopening.reset()
         return stream.error
 
     def _apply(self, record: Record) -> Awaitable[None] | None:

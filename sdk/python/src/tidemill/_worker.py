@@ -9,7 +9,7 @@ from ._errors import Error
 from ._lease import Lease
 from ._options import milliseconds
 from ._records import Message
-from ._retry import Backoff, log
+from ._retry import Reopening, log
 from ._stop import Stop, cancel, wait_for_event
 from .v1.queues_pb2 import DescribeQueueRequest, ReceiveStreamRequest
 
@@ -30,6 +30,7 @@ class Worker:
         concurrency: int,
         *,
         lease: float | None = None,
+        wait_for_creation: bool = False,
         stop: Stop | None = None,
     ) -> None:
         if not 1 <= concurrency <= MAX_CONCURRENCY:
@@ -44,7 +45,7 @@ class Worker:
         self._tasks: set[asyncio.Task[None]] = set()
         self._freed = asyncio.Event()
         self._credit = 0
-        self._backoff = Backoff()
+        self._reopening = Reopening(wait_for_creation)
         self._failure: Exception | None = None
         self._stopping = Stop()
 
@@ -90,10 +91,13 @@ class Worker:
                 error = Error("NOT_READY", "the broker closed the stream", retryable=True)
             except Error as failure:
                 error = failure
-            if not error.retryable:
+            if error.code == "UNKNOWN_QUEUE":
+                # A new queue of this name can be of the other kind.
+                self._fifo = None
+            if not self._reopening.can_cure(error):
                 self._failure = self._failure or error
                 self._stopping.set()
-            await self._backoff.pause(error, stop=self._stopping)
+            await self._reopening.pause(error, self._stopping)
 
     async def _is_fifo(self) -> bool:
         request = DescribeQueueRequest(name=self._queue)
@@ -112,7 +116,7 @@ class Worker:
         call = stubs.queues.ReceiveStream(self._grants(self._freed))
         try:
             async for response in call:
-                self._backoff = Backoff()
+                self._reopening.reset()
                 if response.read_error:
                     log.warning("queue %s cannot read a partition: %s", self._queue, response.read_error)
                 self._credit -= len(response.messages)
@@ -131,7 +135,7 @@ class Worker:
         while freed is self._freed and not self._stopping.is_set():
             if (free := self._concurrency - len(self._held) - self._credit) > 0:
                 self._credit += free
-                yield ReceiveStreamRequest(queue=self._queue, credit=free, lease_ms=self._lease_ms)
+                yield ReceiveStreamRequest(queue=self._queue, credit=free, lease_ms=self._lease_ms, allow_renewal=True)
             else:
                 await wait_for_event(freed)
 

@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import signal
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -12,10 +13,14 @@ from typing_extensions import Self, Unpack
 
 from ._consumer import Consumer, Topics
 from ._core import Core
+from ._cores import Cores
+from ._lane import Outcomes, Report, complete
 from ._options import ConnectOptions, ConsumeOptions, PublishOptions, SendOptions, WorkOptions
 from ._outbox import Outgoing
-from ._records import Message, Output, Published, Record
+from ._records import Bytes, Message, Output, Published, Record
+from ._signals import stop_on_signals
 from ._transform import Transformer
+from ._transport.aio import Channel
 from ._worker import Worker
 
 __all__ = ["Client", "connect"]
@@ -27,37 +32,40 @@ def connect(server: str | None = None, **options: Unpack[ConnectOptions]) -> "Cl
 
 
 class Client:
-    """A client for one event loop.
+    """A client for one event loop in each process.
 
     Cancelling `consume`, `transform` or `work` stops it in order: the running handlers finish first. A second
     cancellation cancels them. Cancelling `publish` or `send` does not withdraw a record that the client has accepted.
     """
 
     def __init__(self, server: str | None = None, **options: Unpack[ConnectOptions]) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._core = Core(self._loop, server, **options)
+        self._cores = Cores(_reporter, server, **options)
+        self._channel = Channel(self._cores.transport)
 
-    async def publish(self, topic: str, value: bytes | None, **options: Unpack[PublishOptions]) -> Published:
+    async def publish(self, topic: str, value: Bytes | None, **options: Unpack[PublishOptions]) -> Published:
         """Write a record once, and wait until it is durable. Concurrent calls share requests."""
         return await (await self.publish_async(topic, value, **options))
 
     async def publish_async(
-        self, topic: str, value: bytes | None, **options: Unpack[PublishOptions]
+        self, topic: str, value: Bytes | None, **options: Unpack[PublishOptions]
     ) -> asyncio.Future[Published]:
-        """Wait only while the client holds 32 MiB, and return a future for the record's result."""
-        return await self._add(self._core.outbox.record(topic, value, **options))
+        """Wait only while the client has no room, and return a future for the record's result."""
+        core = self._cores.get()
+        return await _add(core, core.outbox.record(topic, value, **options))
 
-    async def send(self, queue: str, body: bytes, **options: Unpack[SendOptions]) -> Published:
+    async def send(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Published:
         """Store a message in a queue once, and wait until it is durable."""
         return await (await self.send_async(queue, body, **options))
 
-    async def send_async(self, queue: str, body: bytes, **options: Unpack[SendOptions]) -> asyncio.Future[Published]:
+    async def send_async(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> asyncio.Future[Published]:
         """Like `send`, but return a future as `publish_async` does."""
-        return await self._add(self._core.outbox.message(queue, body, **options))
+        core = self._cores.get()
+        return await _add(core, core.outbox.message(queue, body, **options))
 
     async def flush(self) -> None:
         """Wait until all earlier records and messages have their results. Only their futures raise failures."""
-        await self._core.outbox.flush()
+        core = self._cores.get()
+        await core.runtime.run(core.outbox.flush())
 
     async def consume(
         self,
@@ -69,8 +77,9 @@ class Client:
         **options: Unpack[ConsumeOptions],
     ) -> None:
         """Await `handler` for one record at a time, and commit after it, until the consumer is stopped."""
-        consumer = Consumer(self._core.connection, _InLoop(), topics, group, **options)
-        await self._core.run(partial(consumer.run, handler, at_most_once), consumer.stop)
+        core = self._cores.get()
+        consumer = Consumer(core.connection, _InLoop(), topics, group, **options)
+        await core.run(partial(consumer.run, handler, at_most_once), consumer.stop)
 
     async def transform(
         self,
@@ -82,8 +91,9 @@ class Client:
         **options: Unpack[ConsumeOptions],
     ) -> None:
         """Like `consume`, but write what `handler` returns exactly once, in a transaction with the group's offsets."""
-        consumer = Consumer(self._core.connection, _InLoop(), topics, group, **options)
-        await self._core.run(Transformer(consumer, self._core.outbox, transactional_id, handler).run, consumer.stop)
+        core = self._cores.get()
+        consumer = Consumer(core.connection, _InLoop(), topics, group, **options)
+        await core.run(Transformer(consumer, core.outbox, transactional_id, handler).run, consumer.stop)
 
     async def work(
         self,
@@ -94,39 +104,53 @@ class Client:
         **options: Unpack[WorkOptions],
     ) -> None:
         """Run `handler` for a queue's messages in up to `concurrency` tasks. A lost lease cancels its task."""
-        worker = Worker(self._core.connection, queue, partial(_InLoop().call, handler), concurrency, **options)
-        await self._core.run(worker.run, worker.stop)
+        core = self._cores.get()
+        worker = Worker(core.connection, queue, partial(_InLoop().call, handler), concurrency, **options)
+        await core.run(worker.run, worker.stop)
 
-    async def create_topic(self, name: str, *, partitions: int = 1, config: Mapping[str, str] | None = None) -> None:
-        """Create a topic, unless it exists with the same partitions and configuration."""
-        await self._core.create_topic(name, partitions, config)
+    async def create_topic(
+        self, name: str, *, partitions: int = 1, config: Mapping[str, str] | None = None, keep_existing: bool = False
+    ) -> None:
+        """Create a topic unless it exists. An existing one never changes."""
+        await self._cores.get().create_topic(name, partitions, config, keep_existing)
 
-    async def create_queue(self, name: str, *, fifo: bool = False, settings: Mapping[str, str] | None = None) -> None:
-        """Create a queue, unless it exists with the same mode and settings."""
-        await self._core.create_queue(name, fifo, settings)
+    async def create_queue(
+        self, name: str, *, fifo: bool = False, settings: Mapping[str, str] | None = None, keep_existing: bool = False
+    ) -> None:
+        """Create a queue unless it exists. An existing one never changes."""
+        await self._cores.get().create_queue(name, fifo, settings, keep_existing)
 
     @property
     def channel(self) -> grpc.aio.Channel:
         """An authenticated channel for the stubs in `tidemill.v1`. `Error.from_rpc` converts their failures."""
-        return self._core.connection.stubs().channel
+        self._cores.refuse_closed()
+        return self._channel
 
     def stop(self) -> None:
         """Ask all present and future consumers and workers to finish their running handlers and return."""
-        self._core.stop.set()
+        self._cores.stop.set()
 
     def stop_on_signals(self) -> None:
-        """Call `stop` at the first SIGTERM or SIGINT, and give a second one its usual effect. Only on Unix."""
+        """Call `stop` at the first SIGTERM or SIGINT, and give a second one its usual effect. For the main thread.
 
-        def stop(number: int) -> None:
-            self._loop.remove_signal_handler(number)
-            self.stop()
+        A handler that was installed before, such as uvicorn's, gets both signals too.
+        """
+        loop, cores = asyncio.get_running_loop(), self._cores
+        cores.adopt()
 
-        for number in (signal.SIGTERM, signal.SIGINT):
-            self._loop.add_signal_handler(number, stop, number)
+        def applies() -> bool:
+            return cores.wants_signals() and not loop.is_closed()
 
-    async def close(self) -> None:
-        """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead."""
-        await self._core.close()
+        stop_on_signals(cores.stop, applies, signal.default_int_handler)
+
+    async def close(self, timeout: float | None = None) -> None:
+        """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead.
+
+        After `timeout` seconds, or else the client's `close_timeout`, it gives up as the blocking client does.
+        """
+        core, limit = self._cores.begin_closing(timeout)
+        if core:
+            await core.close(limit)
 
     async def __aenter__(self) -> Self:
         return self
@@ -134,10 +158,24 @@ class Client:
     async def __aexit__(self, *_exception: object) -> None:
         await self.close()
 
-    async def _add(self, outgoing: Outgoing) -> asyncio.Future[Published]:
-        result: asyncio.Future[Published] = self._loop.create_future()
-        await self._core.outbox.add(outgoing, result)
-        return result
+
+def _reporter() -> Report:
+    """Return a function that resolves futures in the running loop. The records themselves do not depend on it."""
+    loop = asyncio.get_running_loop()
+
+    def report(outcomes: Outcomes) -> None:
+        # A program that exits without `close` has closed its loop.
+        with suppress(RuntimeError):
+            loop.call_soon_threadsafe(complete, outcomes)
+
+    return report
+
+
+async def _add(core: Core, outgoing: Outgoing) -> asyncio.Future[Published]:
+    result: asyncio.Future[Published] = asyncio.get_running_loop().create_future()
+    if admission := core.outbox.add(outgoing, result):
+        await asyncio.wrap_future(admission)
+    return result
 
 
 class _InLoop:

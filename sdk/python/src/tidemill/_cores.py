@@ -1,0 +1,81 @@
+"""The part of a client that a forked child inherits."""
+
+from collections.abc import Callable
+from typing import Any
+
+from ._connection import Connection
+from ._core import Core
+from ._credentials import Credentials
+from ._errors import Closed
+from ._exit import flush_at_exit
+from ._lane import Report
+from ._options import milliseconds
+from ._outbox import Outbox
+from ._runtime import Runtime, current, started
+from ._settings import resolve
+from ._stop import Stop
+from ._transport.transport import Transport
+
+
+class Cores:
+    """A client's settings, and a Core for each process that uses it. A child never touches its parent's."""
+
+    def __init__(
+        self,
+        reporter: Callable[[], Report],
+        server: str | None,
+        *,
+        delivery_timeout: float = 120.0,
+        close_timeout: float | None = None,
+        traceparent: Callable[[], str | None] | None = None,
+        **security: Any,
+    ) -> None:
+        if not 0 < delivery_timeout <= 86_400:
+            raise ValueError(f"invalid delivery_timeout {delivery_timeout}: it must be above 0 and at most a day")
+        milliseconds("close_timeout", close_timeout)
+        self._reporter, self._traceparent = reporter, traceparent
+        self._delivery_timeout, self._close_timeout = delivery_timeout, close_timeout
+        self._settings, self._origin = resolve(server, security), current()
+        with self._origin.delaying_forks():
+            self._credentials = Credentials(self._settings)
+        self.stop = Stop()
+        self._closing = False
+        self._cores: dict[Runtime | None, Core] = {}
+        self.get()
+
+    def get(self) -> Core:
+        """Return this process's Core."""
+        return self._cores.get(runtime := current()) or self._cores.setdefault(runtime, self._open(runtime))
+
+    def transport(self) -> Transport:
+        """Return this process's transport."""
+        return self.get().connection.transport
+
+    def refuse_closed(self) -> None:
+        """Raise an error if the client has disconnected."""
+        if self.transport().closed:
+            raise Closed
+
+    def wants_signals(self) -> bool:
+        """Return false in a child that has nothing to stop, because a pool ends its processes with SIGTERM."""
+        runtime = started()
+        return runtime is self._origin or (runtime in self._cores and self._cores[runtime].is_running())
+
+    def adopt(self) -> None:
+        """Make this process the one that wants signals."""
+        self._origin = current()
+
+    def begin_closing(self, timeout: float | None) -> tuple[Core | None, float | None]:
+        """Stop. Return this process's Core if it has one, and the time limit for closing it."""
+        milliseconds("timeout", timeout)
+        self._closing = True
+        self.stop.set()
+        return self._cores.get(started()), self._close_timeout if timeout is None else timeout
+
+    def _open(self, runtime: Runtime) -> Core:
+        if self._closing:
+            raise Closed("the client is closed, in this process or before it was forked")
+        connection = Connection(runtime, self._settings, self._credentials)
+        outbox = Outbox(runtime, connection, self._reporter(), self._delivery_timeout, self._traceparent)
+        flush_at_exit(runtime, outbox)
+        return Core(runtime, connection, outbox, self.stop)
