@@ -56,6 +56,11 @@ const PINS: &[(&str, &[(&str, &str)])] = &[
     ("examples/go/go.mod", &[("grpc-go", "google.golang.org/grpc ")]),
     ("sdk/java/pom.xml", &[("grpc-java", "<grpc.version>")]),
     ("sdk/typescript/package.json", &[("@grpc/grpc-js", "@grpc/grpc-js")]),
+    ("sdk/java/hosts/spring-boot/pom.xml", &[("Spring Boot", "spring-boot-starter-parent<")]),
+    (
+        "sdk/python/hosts/requirements.txt",
+        &[("gunicorn", "gunicorn=="), ("Celery's prefork pool", "celery=="), ("FastAPI", "fastapi==")],
+    ),
 ];
 
 /// The numbers and dots that first follow `prefix`.
