@@ -166,6 +166,13 @@ impl RequestError {
         Self::not_ready("it is stopping")
     }
 
+    /// Ends a stream whose client has agreed to open it again on a new connection.
+    #[must_use]
+    pub fn connection_renewed() -> Self {
+        let why = "the connection was renewed because a broker was added; open a new stream";
+        Self::new(ErrorCode::NotReady, why).with_subcode(Subcode::CONNECTION_RENEWED)
+    }
+
     pub(crate) fn overloaded(why: impl Into<String>) -> Self {
         Self::new(ErrorCode::Overloaded, why)
     }
@@ -276,6 +283,14 @@ impl RequestError {
     #[must_use]
     pub fn is_over_limit(&self) -> bool {
         self.has_subcode(Subcode::TENANT_LIMIT) || self.has_subcode(Subcode::TOPIC_FULL)
+    }
+
+    /// Whether a limit or a setting refused a write. An earlier attempt can have stored its records before that applied.
+    pub(crate) fn refuses_new_records(&self) -> bool {
+        matches!(self.code(), ErrorCode::DiskFull | ErrorCode::MessageTooLarge)
+            || self.has_subcode(Subcode::QUEUE_FULL)
+            || self.is_over_limit()
+            || self.is_read_only()
     }
 
     /// Batch number `index` of a request is malformed.

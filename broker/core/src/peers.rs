@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use futures::{future::BoxFuture, stream::BoxStream};
 use tidemill_group::{Assignment, CommitDone, Leave};
-use tidemill_partition_log::ProduceOutcome;
+use tidemill_partition_log::{BatchOutcome, ProduceOutcome};
 use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 
 use crate::{
     access::RequestContext,
     api::{
         CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
-        OwnerStatus, PartitionRef, ResetRequest, ResetResult, SubscribeRequest, Truncated,
+        OutcomeQuery, OwnerStatus, PartitionRef, ResetRequest, ResetResult, SubscribeRequest, Truncated,
     },
     error::RequestError,
 };
@@ -138,6 +138,14 @@ pub trait Peers: Send + Sync + 'static {
         partition: PartitionId,
         batches: Bytes,
     ) -> Forwarded<'a, ProduceOutcome>;
+
+    /// [`Writes::producer_outcome`](crate::Writes::producer_outcome) on another broker.
+    fn producer_outcome<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        query: OutcomeQuery,
+    ) -> Forwarded<'a, BatchOutcome>;
 
     /// Sends an encoded request to a service of another broker, and returns the encoded response.
     fn request<'a>(

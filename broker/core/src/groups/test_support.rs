@@ -96,6 +96,7 @@ impl Peers for NoPeers {
         owner_status(&'a str, u32) -> OwnerStatus;
         delete_records(&'a str, u32, Option<Offset>) -> Truncated;
         produce(&'a str, PartitionId, Bytes) -> ProduceOutcome;
+        producer_outcome(crate::api::OutcomeQuery) -> tidemill_partition_log::BatchOutcome;
         request(Service, Bytes) -> Bytes;
         fetch(FetchRequest) -> Vec<FetchedPartition>;
         subscribe(BoxStream<'static, SubscribeRequest>) -> BoxStream<'static, Result<Assignment, RequestError>>;

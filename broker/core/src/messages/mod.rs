@@ -21,7 +21,10 @@ use tidemill_types::PartitionId;
 use tokio::sync::mpsc;
 
 pub(crate) use self::consume::cursor::Cursor;
-use self::{publish::AtomicProducers, submission::Submission};
+use self::{
+    publish::{AtomicProducers, Checksums},
+    submission::Submission,
+};
 use crate::{
     fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, node::Node, produce::Writes,
     routing::Router, transactions::Transactions,
@@ -45,6 +48,7 @@ pub struct Messages {
     /// Selects the partition for records without a key.
     turn: AtomicU32,
     atomic: AtomicProducers,
+    checksums: Checksums,
 }
 
 impl Messages {
@@ -63,6 +67,7 @@ impl Messages {
             senders: Mutex::default(),
             turn: AtomicU32::new(0),
             atomic: AtomicProducers::default(),
+            checksums: Checksums::default(),
             node,
             metadata,
             router,

@@ -72,6 +72,24 @@ impl Submission {
         }
     }
 
+    pub(super) fn records(&self) -> &[Record] {
+        &self.records
+    }
+
+    /// The next records without an outcome are stored already, at these offsets. A batch that has them is void.
+    pub(super) fn confirm(&self, offsets: Vec<Option<Offset>>) {
+        let mut p = self.progress.lock();
+        p.outcomes.extend(offsets.into_iter().map(Ok));
+        p.taken = p.outcomes.len();
+    }
+
+    /// Fails all records without an outcome.
+    pub(super) fn fail_rest(&self, error: &RequestError) {
+        let mut p = self.progress.lock();
+        p.outcomes.resize(self.records.len(), Err(error.clone()));
+        p.taken = self.records.len();
+    }
+
     /// Resolves once every record has an outcome.
     pub(super) async fn finished(&self) {
         self.finished.notified().await;

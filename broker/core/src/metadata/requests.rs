@@ -88,6 +88,19 @@ impl Metadata {
         Ok(self.known_level() >= level || self.feature_level(&ctx).await? >= level)
     }
 
+    /// Whether the cluster is known to have reached `level`, for a caller that can do without. It waits only briefly for the quorum.
+    pub fn is_known_to_have<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        level: u32,
+    ) -> futures::future::BoxFuture<'a, bool> {
+        const WAIT: std::time::Duration = std::time::Duration::from_millis(500);
+        Box::pin(async move {
+            let brief = RequestContext::system(ctx.deadline.at_most(WAIT));
+            self.known_level() >= level || self.feature_level(&brief).await.is_ok_and(|now| now >= level)
+        })
+    }
+
     /// Fails below the feature level `needed`. `what` names the features that need it, in the plural.
     pub(crate) async fn check_level(
         &self,

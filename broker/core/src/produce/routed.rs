@@ -1,13 +1,13 @@
-//! Writes a batch on the owner of its partition, whichever broker that is.
+//! Writes a batch on the owner of its partition, whichever broker that is, or asks that owner whether it has a batch.
 
 use bytes::Bytes;
-use tidemill_partition_log::ProduceOutcome;
+use tidemill_partition_log::{BatchOutcome, ProduceOutcome, producers::Sequenced};
 use tidemill_types::{Epoch, Offset, PartitionId};
 
 use super::{LengthCheck, Writes};
 use crate::{
     access::RequestContext,
-    api::{ExpiredProducer, Flow, Payload, ProduceRequest},
+    api::{ExpiredProducer, Flow, OutcomeQuery, Payload, ProduceRequest, ProducerId},
     error::RequestError,
     peers::Forwarded,
     routing::{Call, Remote, Serve},
@@ -40,6 +40,45 @@ impl Writes {
         self.router
             .call_owner(ctx, &(target, id), WriteBatch { topic: topic.to_owned(), id, batch }, self)
             .await
+    }
+
+    /// Whether the partition has these sequence numbers. Unlike a write, this works while it refuses new records.
+    pub(crate) async fn outcome_at_owner(
+        &self,
+        ctx: &RequestContext,
+        topic: &str,
+        id: PartitionId,
+        batch: Sequenced,
+    ) -> Result<BatchOutcome, RequestError> {
+        let no_owner = || RequestError::no_owner(&format!("{topic}/{}", id.index));
+        let target = self.router.owner_of(id).ok_or_else(no_owner)?;
+        let query = OutcomeQuery {
+            topic_id: Some(id.topic),
+            topic: topic.to_owned(),
+            partition: id.index,
+            epoch: Epoch(0),
+            producer: ProducerId { id: batch.id, epoch: batch.epoch.into() },
+            first_sequence: batch.first,
+            last_sequence: batch.last,
+            close: false,
+        };
+        self.router.call_owner(ctx, &(target, id), query, self).await
+    }
+}
+
+impl Call for OutcomeQuery {
+    type Response = BatchOutcome;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.producer_outcome(to.ctx, to.address, self)
+    }
+}
+
+impl Serve for OutcomeQuery {
+    type Part = Writes;
+
+    fn serve<'a>(self, writes: &'a Writes, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        Box::pin(async move { Ok(writes.producer_outcome(ctx, &self).await?.0) })
     }
 }
 

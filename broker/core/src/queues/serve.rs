@@ -8,8 +8,8 @@ use super::{
     calls::changes::HOLD,
     calls::requests::{
         Account, AcquireShare, Admit, Append, AwaitChange, Browse, CatchUp, CloseMove, CopyProgress,
-        CopyStarts, CountRefused, DeleteChosen, DeleteTemporary, Describe, Forget, GiveBack, GroupUsage,
-        Inspect, LocalHandler, Measure, Needed, OpenShare, OtherHandlers, Peek, PollLink, Purge,
+        CopyStarts, CountRefused, DeleteChosen, DeleteTemporary, Describe, FindKeys, Forget, GiveBack,
+        GroupUsage, Inspect, LocalHandler, Measure, Needed, OpenShare, OtherHandlers, Peek, PollLink, Purge,
         PurgeWaiting, Put, QueueHandlers, ReadSettled, ReadShare, Receive, Redrive, RedriveChosen,
         ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord, TakeNotices, UpdateLink, WriteMove,
     },
@@ -151,6 +151,10 @@ handle_requests! {
 
     Append => |Append { partition, window_ms, records, from_client }| {
         Box::pin(queues.sends().append_new(ctx, partition, window_ms, records, from_client)).await
+    }
+
+    FindKeys => |FindKeys { partition, window_ms, keys }| {
+        Box::pin(queues.sends().find_in_window(ctx, partition, window_ms, keys)).await
     }
 
     GroupUsage => |GroupUsage(group)| { queues.base().groups.group_usage(ctx, &group).await }

@@ -11,14 +11,15 @@ use tidemill_broker_core::{
     Forwarded, Peers, Probe, RequestContext, RequestError, Service,
     api::{
         CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
-        OwnerStatus, PartitionRef, Problem, ResetRequest, ResetResult, SubscribeRequest, Truncated,
+        OutcomeQuery, OwnerStatus, PartitionRef, Problem, ResetRequest, ResetResult, SubscribeRequest,
+        Truncated,
     },
 };
 use tidemill_group::{Assignment, CommitDone, Leave};
-use tidemill_partition_log::ProduceOutcome;
+use tidemill_partition_log::{BatchOutcome, ProduceOutcome};
 use tidemill_proto::v1::{
     self, admin_client::AdminClient, consumer_client::ConsumerClient, groups_client::GroupsClient,
-    producer_client::ProducerClient,
+    producer_client::ProducerClient, producer_outcome_response::Outcome,
 };
 use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 use tonic::{Request, Response};
@@ -212,6 +213,39 @@ impl Peers for GrpcPeers {
                 append_time_ms: r.append_time_ms,
                 duplicate: r.duplicate,
             })
+        })
+    }
+
+    fn producer_outcome<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        query: OutcomeQuery,
+    ) -> Forwarded<'a, BatchOutcome> {
+        let request = v1::ProducerOutcomeRequest {
+            topic: query.topic,
+            topic_id: query.topic_id.map_or(0, |id| id.0),
+            partition: query.partition,
+            epoch: query.epoch.0,
+            producer_id: query.producer.id,
+            producer_epoch: query.producer.epoch,
+            first_sequence: query.first_sequence,
+            last_sequence: query.last_sequence,
+            close: query.close,
+        };
+        Box::pin(async move {
+            let send = |c, r| async { ProducerClient::new(c).producer_outcome(r).await };
+            let r = self.call(ctx, address, request, send).await?;
+            let place = (r.base_offset >= 0).then_some((Offset(r.base_offset), r.append_time_ms));
+            match r.outcome() {
+                Outcome::Written => Ok(BatchOutcome::Written { place }),
+                Outcome::NotWritten => Ok(BatchOutcome::NotWritten),
+                Outcome::NoState => Ok(BatchOutcome::NoState),
+                Outcome::Forgotten => Ok(BatchOutcome::Forgotten),
+                Outcome::Unspecified => {
+                    Err(RequestError::internal("ask for an outcome", "the response has none"))
+                }
+            }
         })
     }
 

@@ -2,6 +2,8 @@
 
 mod atomic;
 mod duplicates;
+mod earlier;
+mod fingerprint;
 mod sender;
 mod sequenced;
 mod transactional;
@@ -31,11 +33,15 @@ use crate::{
     metadata::Topic,
     names::user_topic_name,
     produce::{LengthCheck, RoomPermit, trace},
-    routing::with_retry_deadline,
+    routing::{leaves_doubt, with_retry_deadline},
 };
 
-pub(super) use self::atomic::AtomicProducers;
-pub(crate) use self::duplicates::fingerprint;
+pub use self::fingerprint::fingerprint;
+pub(super) use self::{atomic::AtomicProducers, earlier::Checksums};
+pub(crate) use self::{
+    duplicates::cannot_compare,
+    fingerprint::{FINGERPRINT_LEVEL, earlier_fingerprint},
+};
 
 /// Memory that a record or a header takes besides its bytes.
 const ITEM_OVERHEAD: usize = 192;
@@ -83,7 +89,7 @@ impl Messages {
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         match request {
             Some(request) => {
-                self.publish_sequenced(ctx, topic, records, (request, partition), Provenance::Client)
+                self.publish_sequenced(ctx, topic, records, (request, partition), Provenance::Client, None)
             }
             None => self.publish_as(ctx, topic, records, partition, LengthCheck::Needed, Provenance::Client),
         }
@@ -112,7 +118,7 @@ impl Messages {
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         Box::pin(async move {
             let routing = Routing { partition, ..Routing::default() };
-            let Routed { ctx, topic, routes, parts, permits: _permits, routed_charge } =
+            let Routed { ctx, topic, routes, parts, permits: _permits, routed_charge, .. } =
                 self.route_records(ctx, topic, records, routing, check, provenance).await?;
             let submitted = Submitted(parts);
             for (&index, submission) in &submitted.0 {
@@ -164,29 +170,18 @@ impl Messages {
             topic = Box::pin(self.as_routed(&ctx, topic, request)).await?;
         }
         trace::add_to_all(&ctx, &mut records, topic.max_batch);
-        let memory = validate(&topic, &mut records, self.node.clock().realtime_ms())?;
-        // The owner checks this too, but there the record would take the rest of its batch with it.
-        self.writes.check_record_timing(&topic, &records, provenance)?;
-        // Sends and exchanges have validated their records, and dead letters are exempt.
-        if provenance == Provenance::Client && topic.schemas.is_some() {
-            self.writes
-                .check_record_schemas(&ctx, &topic, (Some("records"), &records), Instant::now())
-                .await?;
-        }
-        let permits = match check {
-            LengthCheck::Needed => {
-                self.writes.check_storage(&topic)?;
-                self.writes.admit_records(&topic, &records, None, ctx.deadline).await?
-            }
-            LengthCheck::Done => Vec::new(),
+        let admitted = match routing.refusal {
+            Some(refusal) => Err(refusal.clone()),
+            None => self.admit(&ctx, &topic, &mut records, check, provenance).await,
         };
-        let charge = self.publish_budget.charge(ctx.holder.as_ref(), memory);
-        let charge =
-            ctx.deadline.at_most(self.node.config().produce_wait()).bound(charge).await.map_err(|_| {
-                RequestError::overloaded(
-                    "too many published records are waiting to be written; nothing was written",
-                )
-            })?;
+        let (permits, charge, refusal) = match admitted {
+            Ok((permits, charge)) => (permits, charge, None),
+            // An earlier attempt may have been stored before the queue was full or the rule applied.
+            Err(error) if routing.request.is_some() && !leaves_doubt(&error) => {
+                (Vec::new(), Charge::default(), Some(error))
+            }
+            Err(error) => return Err(error),
+        };
 
         let keyless = match routing.default_key {
             Some(key) => partition_for_key(key, topic.count),
@@ -211,7 +206,42 @@ impl Messages {
             parts: parts.into_iter().map(submission).collect(),
             permits,
             routed_charge,
+            refusal,
         })
+    }
+
+    /// Validates new records, and reserves their room in queues and their memory.
+    async fn admit(
+        &self,
+        ctx: &RequestContext,
+        topic: &Topic,
+        records: &mut [Record],
+        check: LengthCheck,
+        provenance: Provenance,
+    ) -> Result<(Vec<RoomPermit>, Charge), RequestError> {
+        let memory = validate(topic, records, self.node.clock().realtime_ms())?;
+        let records = &*records;
+        // The owner checks this too, but there the record would take the rest of its batch with it.
+        self.writes.check_record_timing(topic, records, provenance)?;
+        // Sends and exchanges have validated their records, and dead letters are exempt.
+        if provenance == Provenance::Client && topic.schemas.is_some() {
+            self.writes.check_record_schemas(ctx, topic, (Some("records"), records), Instant::now()).await?;
+        }
+        let permits = match check {
+            LengthCheck::Needed => {
+                self.writes.check_storage(topic)?;
+                self.writes.admit_records(topic, records, None, ctx.deadline).await?
+            }
+            LengthCheck::Done => Vec::new(),
+        };
+        let charge = self.publish_budget.charge(ctx.holder.as_ref(), memory);
+        let charge =
+            ctx.deadline.at_most(self.node.config().produce_wait()).bound(charge).await.map_err(|_| {
+                RequestError::overloaded(
+                    "too many published records are waiting to be written; nothing was written",
+                )
+            })?;
+        Ok((permits, charge))
     }
 }
 
@@ -234,9 +264,11 @@ struct Routing<'a> {
     default_key: Option<&'a [u8]>,
     /// Fixes the number of partitions.
     request: Option<RequestSequence>,
+    /// With `request`: why the caller allows no new records.
+    refusal: Option<&'a RequestError>,
 }
 
-/// A valid request, split by partition.
+/// A request, split by partition.
 struct Routed {
     /// Its deadline is the end of all retries.
     ctx: RequestContext,
@@ -248,6 +280,8 @@ struct Routed {
     permits: Vec<RoomPermit>,
     /// The memory of routed messages. That of others is in their submissions.
     routed_charge: Option<Charge>,
+    /// Only for a request with a sequence: why it may write nothing, and can only repeat what is stored.
+    refusal: Option<RequestError>,
 }
 
 /// Closes the submissions, and returns their outcomes in the order of the request.

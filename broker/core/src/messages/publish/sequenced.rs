@@ -10,8 +10,11 @@ use tidemill_record::{ProducerFields, Provenance};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::{
-    Routed, Routing, duplicates, results,
-    sender::{ATTEMPT, LAST_EPOCH, RETRIES, after},
+    Routed, Routing,
+    duplicates::{Destination, cannot_compare},
+    earlier::{Earlier, Share},
+    results,
+    sender::{ATTEMPT, LAST_EPOCH, RETRIES},
     total_failure,
 };
 use crate::{
@@ -27,12 +30,14 @@ use crate::{
     produce::LengthCheck,
 };
 
-/// What a partition did with a batch.
-enum Stored {
-    /// The batch's records are at this offset.
-    At(Option<Offset>),
-    /// An earlier attempt wrote these sequence numbers, too many batches ago to compare the records.
-    Earlier,
+/// What became of the next records of a partition.
+enum Step {
+    /// This attempt has written the batch at this offset.
+    Appended(Option<Offset>),
+    /// An earlier attempt has written the same records at these offsets. They can be more or fewer than the batch has.
+    Found(Vec<Option<Offset>>),
+    /// All remaining records fail with this error, and trying again would not change that.
+    Failed(RequestError),
 }
 
 impl Messages {
@@ -96,7 +101,8 @@ impl Messages {
         Ok(Topic { count, ..topic })
     }
 
-    /// Like [`Self::publish`], except that repeating the request with the same sequence writes nothing twice.
+    /// Like [`Self::publish`], except that repeating the request with the same sequence writes nothing twice. With
+    /// `refusal`, the records that no earlier attempt has stored fail with that error.
     pub(crate) fn publish_sequenced<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -104,17 +110,26 @@ impl Messages {
         records: Vec<Record>,
         (request, partition): (RequestSequence, Option<u32>),
         provenance: Provenance,
+        refusal: Option<RequestError>,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         Box::pin(async move {
             let producer = producer_fields("publisher", request)?;
             let default_key = [request.producer, request.sequence.into()].map(i64::to_be_bytes).concat();
-            let routing = Routing { partition, default_key: Some(&default_key), request: Some(request) };
-            let Routed { ctx, topic, routes, parts, permits: _permits, .. } =
+            let (default_key, refusal) = (Some(&default_key[..]), refusal.as_ref());
+            let routing = Routing { partition, default_key, request: Some(request), refusal };
+            let Routed { ctx, topic, routes, parts, permits: _permits, refusal, .. } =
                 self.route_records(ctx, topic, records, routing, LengthCheck::Needed, provenance).await?;
+            // The request is authorized and charged already.
+            let ctx = RequestContext::system(ctx.deadline);
             let mut writes: Vec<BoxFuture<'_, ()>> = Vec::with_capacity(parts.len());
             for (&index, submission) in &parts {
                 let id = PartitionId { topic: topic.id, index };
-                writes.push(Box::pin(write_partition(self, &ctx, &topic, id, submission.clone(), producer)));
+                let to = Destination { messages: self, ctx: &ctx, topic: &topic, id };
+                let share = Share { to, producer, records: submission.records() };
+                match &refusal {
+                    Some(refusal) => writes.push(Box::pin(refuse_new(share, submission, refusal))),
+                    None => writes.push(Box::pin(write_partition(share, submission))),
+                }
             }
             join_all(writes).await;
             let results = results(routes, &parts)?;
@@ -136,72 +151,78 @@ fn producer_fields(field: &str, request: RequestSequence) -> Result<ProducerFiel
     Ok(ProducerFields { id: request.producer, epoch, base_sequence: 0 })
 }
 
-/// Writes the batches of one partition in order, and stops at the first failure. The outcomes are left in `submission`.
-async fn write_partition(
-    messages: &Messages,
-    ctx: &RequestContext,
-    topic: &Topic,
-    id: PartitionId,
-    submission: Arc<Submission>,
-    mut producer: ProducerFields,
-) {
-    let mut queue = VecDeque::from([submission]);
-    // These count as written once a later batch shows that the request is the same as before.
-    let mut earlier: Vec<Batch> = Vec::new();
-    while let Some(batch) = Batch::fill(&mut queue, topic.max_batch) {
-        let attempt = |_: bool| write_batch(messages, ctx, topic, id, &batch, producer);
-        let stored = RETRIES.run(ctx.deadline, messages.node.stopping(), attempt).await;
-        producer = after(producer, &batch);
-        match stored {
-            Ok(Stored::Earlier) => earlier.push(batch),
-            Ok(Stored::At(base)) => {
-                earlier.drain(..).for_each(|batch| batch.succeed(None));
-                batch.succeed(base);
-            }
-            Err(error) => {
-                let cause = format!("the record may have been written by an earlier attempt: {error}");
-                let unknown = RequestError::outcome_unknown(cause);
-                earlier.into_iter().for_each(|batch| batch.fail(&unknown));
-                return batch.fail(&error);
-            }
-        }
+/// Confirms the records that an earlier attempt has stored, and fails the others. The outcomes are left in `submission`.
+async fn refuse_new(share: Share<'_>, submission: &Submission, refusal: &RequestError) {
+    let attempt = |_: bool| look_up(share, 0, None);
+    match RETRIES.run(share.to.ctx.deadline, share.to.messages.node.stopping(), attempt).await {
+        Ok(Some(Step::Found(offsets))) => submission.confirm(offsets),
+        Ok(Some(Step::Failed(error))) | Err(error) => return submission.fail_rest(&error),
+        Ok(_) => {}
     }
-    // The last batch of a repeated request is always remembered.
-    earlier.into_iter().for_each(|batch| batch.fail(&reused()));
+    submission.fail_rest(refusal);
 }
 
-/// Sends a batch once.
-async fn write_batch(
-    messages: &Messages,
-    ctx: &RequestContext,
-    topic: &Topic,
-    id: PartitionId,
-    batch: &Batch,
-    producer: ProducerFields,
-) -> Result<Stored, RequestError> {
-    let bytes =
-        batch.encode(producer).map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
-    // The request is authorized and charged already, and its sender may not be allowed to read.
-    let ctx = RequestContext::system(ctx.deadline.at_most(ATTEMPT));
-    let written = match messages.writes.append_at_owner(&ctx, &topic.name, id, bytes).await {
-        Ok(written) => written,
-        Err(error) => {
-            return match error.code() {
-                ErrorCode::DuplicateSequence => Ok(Stored::Earlier),
-                ErrorCode::OutOfOrderSequence => Err(reused()),
-                ErrorCode::ProducerFenced => Err(superseded()),
-                _ => Err(error),
-            };
+/// Writes the records of one partition in order, and stops at the first failure. The outcomes are left in `submission`.
+async fn write_partition(share: Share<'_>, submission: &Arc<Submission>) {
+    let Destination { messages, ctx, topic, .. } = share.to;
+    let (mut next, mut has_appended) = (0, false);
+    loop {
+        let mut queue = VecDeque::from([submission.clone()]);
+        let Some(batch) = Batch::fill(&mut queue, topic.max_batch) else { return };
+        let attempt = |_: bool| write_batch(share, next, &batch);
+        match RETRIES.run(ctx.deadline, messages.node.stopping(), attempt).await {
+            Ok(Step::Appended(base)) => {
+                if !std::mem::replace(&mut has_appended, true) {
+                    share.remember();
+                }
+                next += batch.records();
+                batch.succeed(base);
+            }
+            Ok(Step::Found(offsets)) => {
+                next += offsets.len();
+                submission.confirm(offsets);
+            }
+            Err(error) if has_appended => return batch.fail(&error),
+            // If this batch is in doubt, an earlier attempt may also have written those after it.
+            Ok(Step::Failed(error)) | Err(error) => return submission.fail_rest(&error),
         }
+    }
+}
+
+/// Sends the batch that starts with the record at `first` once.
+async fn write_batch(share: Share<'_>, first: usize, batch: &Batch) -> Result<Step, RequestError> {
+    let Destination { messages, ctx, topic, id } = share.to;
+    let bytes = batch.encode(share.fields_at(first));
+    let bytes = bytes.map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
+    let attempt = ctx.with_deadline(ctx.deadline.at_most(ATTEMPT));
+    let (base, refusal) = match messages.writes.append_at_owner(&attempt, &topic.name, id, bytes).await {
+        Ok(written) => {
+            let base = (written.base_offset.0 >= 0).then_some(written.base_offset);
+            if !written.duplicate {
+                return Ok(Step::Appended(base));
+            }
+            (base.filter(|_| first + batch.records() == share.records.len()), None)
+        }
+        Err(error) => match error.code() {
+            ErrorCode::DuplicateSequence | ErrorCode::OutOfOrderSequence => (None, None),
+            ErrorCode::ProducerFenced => return Err(superseded()),
+            _ if error.refuses_new_records() => (None, Some(error)),
+            _ => return Err(error),
+        },
     };
-    let base = written.base_offset;
-    if written.duplicate && base.0 < 0 {
-        return Ok(Stored::Earlier);
-    }
-    if written.duplicate && duplicates::differs(messages, &ctx, topic, id, base, batch).await? {
-        return Err(reused());
-    }
-    Ok(Stored::At((base.0 >= 0).then_some(base)))
+    let changed = || RequestError::not_ready("the partition's state of the publisher has just changed");
+    Box::pin(look_up(share, first, base)).await?.ok_or_else(|| refusal.unwrap_or_else(changed))
+}
+
+/// What an earlier attempt has stored for the records from `first` on, if anything.
+async fn look_up(share: Share<'_>, first: usize, base: Option<Offset>) -> Result<Option<Step>, RequestError> {
+    Ok(match share.find(first, base).await.map_err(cannot_compare)? {
+        Earlier::Same(offsets) => (!offsets.is_empty()).then_some(Step::Found(offsets)),
+        Earlier::Different => Some(Step::Failed(reused())),
+        Earlier::Unknown => Some(Step::Failed(RequestError::outcome_unknown(
+            "an earlier request with this publisher was written, but its records can no longer be compared with these",
+        ))),
+    })
 }
 
 fn reused() -> RequestError {

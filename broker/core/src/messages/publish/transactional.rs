@@ -11,7 +11,11 @@ use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
 use tidemill_record::{BatchOptions, ProducerFields, Provenance};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
-use super::{Routed, Routing, results};
+use super::{
+    Routed, Routing,
+    duplicates::{Comparison, Destination, Verdict, cannot_compare},
+    results,
+};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{Decision, EndTransaction, Flow, OpenTransaction, Published, Record},
@@ -50,7 +54,7 @@ impl Messages {
         Box::pin(async move {
             authorize(ctx, Permission::Write, Resource::Transaction(transaction.id.as_str()))?;
             let default_key = default_key(&transaction);
-            let routing = Routing { partition, default_key: Some(&default_key), request: None };
+            let routing = Routing { partition, default_key: Some(&default_key), ..Routing::default() };
             let routed = self
                 .route_records(ctx, topic, records, routing, LengthCheck::Needed, Provenance::Client)
                 .await?;
@@ -141,7 +145,8 @@ async fn write_partition(
         let bytes = batch
             .encode_with(&options)
             .map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
-        let attempt = |in_doubt: bool| write_batch(messages, ctx, &topic.name, id, bytes.clone(), in_doubt);
+        let attempt =
+            |in_doubt: bool| write_batch(messages, ctx, (topic, id), &batch, bytes.clone(), in_doubt);
         let base = RetryPolicy::IDEMPOTENT.run(ctx.deadline, messages.node.stopping(), attempt).await?;
         producer.base_sequence =
             producer.next_sequence(i32::try_from(batch.records() - 1).unwrap_or(i32::MAX));
@@ -154,22 +159,36 @@ async fn write_partition(
 async fn write_batch(
     messages: &Messages,
     ctx: &RequestContext,
-    topic: &str,
-    id: PartitionId,
-    batch: Bytes,
+    (topic, id): (&Topic, PartitionId),
+    batch: &Batch,
+    bytes: Bytes,
     in_doubt: bool,
 ) -> Result<Option<Offset>, RequestError> {
     let attempt = ctx.with_deadline(ctx.deadline.at_most(ATTEMPT));
-    // A duplicate is ours only if an earlier attempt may have arrived. Otherwise the partition would silently drop new
-    // records because the client reused old sequence numbers.
-    match messages.writes.append_at_owner(&attempt, topic, id, batch).await {
-        Ok(written) if written.duplicate && !in_doubt => Err(reused()),
-        Ok(written) => Ok((written.base_offset.0 >= 0).then_some(written.base_offset)),
-        Err(e) if e.code() == ErrorCode::DuplicateSequence && in_doubt => Ok(None),
+    let written = match messages.writes.append_at_owner(&attempt, &topic.name, id, bytes).await {
+        Ok(written) => written,
+        // The partition would remember this request's own batch, because that is its producer's last.
         Err(e) if matches!(e.code(), ErrorCode::DuplicateSequence | ErrorCode::OutOfOrderSequence) => {
-            Err(reused())
+            return Err(reused());
         }
-        Err(e) => Err(e),
+        Err(e) => return Err(e),
+    };
+    let base = (written.base_offset.0 >= 0).then_some(written.base_offset);
+    if !written.duplicate {
+        return Ok(base);
+    }
+    // A duplicate is ours only if an earlier attempt may have arrived, and has the same records. Otherwise the partition would
+    // silently drop new records because the client reused old sequence numbers.
+    let base = base.filter(|_| in_doubt).ok_or_else(reused)?;
+    let (ctx, sent) = (RequestContext::system(attempt.deadline), batch.iter().cloned().collect::<Vec<_>>());
+    let mut comparison = Comparison::new(Destination { messages, ctx: &ctx, topic, id }, &sent);
+    Box::pin(comparison.compare_at(0..sent.len(), base)).await.map_err(cannot_compare)?;
+    match comparison.verdict() {
+        Verdict::Same => Ok(Some(base)),
+        Verdict::Different => Err(reused()),
+        Verdict::Deleted | Verdict::NotFound => {
+            Err(RequestError::outcome_unknown("the records were deleted before they could be compared"))
+        }
     }
 }
 

@@ -220,4 +220,8 @@ declare_requests! {
     /// Delivers notices for partitions that have the same owner as this one. An older broker refuses it as malformed.
     TakeNotices { partition: PartitionId, notices: Vec<Notice> } -> ()
     where tag = [6], response_tag = [0], target = Owner(partition), level = 0, repeatable = true
+
+    /// Returns the offset of each deduplication key that is within the window. An older broker refuses it as malformed.
+    FindKeys { partition: PartitionId, window_ms: u64, keys: Vec<u128> } -> Vec<Option<u64>>
+    where tag = [7], response_tag = [21], target = Owner(partition), level = 0, repeatable = true
 }

@@ -47,7 +47,8 @@ struct Job {
     topic: Topic,
     window_ms: u64,
     records: Vec<(u128, Record)>,
-    provenance: Provenance,
+    /// `None` only looks the keys up, and reports the new ones as [`MISSED`].
+    provenance: Option<Provenance>,
     bytes: usize,
     reply: oneshot::Sender<Outcome>,
     _charge: Charge,
@@ -79,16 +80,41 @@ impl Sends {
         records: Vec<Record>,
         FromClient(from_client): FromClient,
     ) -> Result<Vec<(u64, bool)>, RequestError> {
+        let keyed = |record: Record| Some((parse_key(record.headers.last()?.value.as_deref()?)?, record));
+        let records: Option<Vec<_>> = records.into_iter().map(keyed).collect();
+        let records =
+            records.ok_or_else(|| RequestError::missing("records", "a deduplication key in each record"))?;
+        let provenance = if from_client { Provenance::ClientExceptLast } else { Provenance::Broker };
+        self.run_job(ctx, id, window_ms, records, Some(provenance)).await
+    }
+
+    /// The offset of each key that was appended within `window_ms`.
+    pub(in crate::queues) async fn find_in_window(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        id: PartitionId,
+        window_ms: u64,
+        keys: Vec<u128>,
+    ) -> Result<Vec<Option<u64>>, RequestError> {
+        let records = keys.into_iter().map(|key| (key, Record::default())).collect();
+        let found = self.run_job(ctx, id, window_ms, records, None).await?;
+        Ok(found.into_iter().map(|(offset, is_known)| is_known.then_some(offset)).collect())
+    }
+
+    async fn run_job(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        id: PartitionId,
+        window_ms: u64,
+        records: Vec<(u128, Record)>,
+        provenance: Option<Provenance>,
+    ) -> Outcome {
         let name = self
             .metadata
             .live_topic_name(id.topic)
             .ok_or_else(|| RequestError::unknown_topic(&id.topic.to_string()))?;
         let topic = self.metadata.client_topic(&name)?.with_id(Some(id.topic))?;
-        let bytes = records.iter().map(encoded_size).sum();
-        let keyed = |record: Record| Some((parse_key(record.headers.last()?.value.as_deref()?)?, record));
-        let records: Option<Vec<_>> = records.into_iter().map(keyed).collect();
-        let records =
-            records.ok_or_else(|| RequestError::missing("records", "a deduplication key in each record"))?;
+        let bytes = records.iter().map(|(_, record)| encoded_size(record)).sum();
         let log = self
             .ownership
             .ready_log(&topic, topic.partition(id.index)?, Epoch(0), ctx.deadline.at_most(TAKEOVER_TIMEOUT))
@@ -101,7 +127,6 @@ impl Sends {
             .bound(self.appenders.budget.charge(None, bytes));
         let (reply, outcome) = oneshot::channel();
         let window_ms = window_ms.min(MAX_DEDUP_WINDOW_MS);
-        let provenance = if from_client { Provenance::ClientExceptLast } else { Provenance::Broker };
         let job = Job {
             topic,
             window_ms,
@@ -159,10 +184,15 @@ impl Appender {
                     () = tokio::time::sleep(idle) => return,
                 },
             };
+            if first.provenance.is_none() {
+                let outcome = Box::pin(self.find(&first)).await;
+                drop(first.reply.send(outcome));
+                continue;
+            }
             let (mut bytes, mut jobs) = (first.bytes, vec![first]);
             while let Ok(job) = inbox.try_recv() {
                 bytes += job.bytes;
-                if bytes > ENTRY_BYTES {
+                if bytes > ENTRY_BYTES || job.provenance.is_none() {
                     next = Some(job);
                     break;
                 }
@@ -190,6 +220,35 @@ impl Appender {
         }
     }
 
+    /// Takes the window, and loads it unless it covers `length_ms`.
+    async fn take_window(&mut self, topic: &Topic, length_ms: u64) -> Result<Window, RequestError> {
+        if let Some(window) = self.window.take().filter(|window| window.length_ms >= length_ms) {
+            return Ok(window);
+        }
+        let (now_ms, share) = (self.sends.node.now_ms(), Share::new(self.sends.window_pool.clone()));
+        Window::load(&self.log, length_ms, now_ms, share).await.map_err(|e| {
+            RequestError::not_ready(&format!("cannot read the deduplication window of {}: {e}", topic.name))
+        })
+    }
+
+    /// Looks up a job's keys, and writes nothing.
+    async fn find(&mut self, job: &Job) -> Outcome {
+        const NEW: (u64, bool) = (MISSED, false);
+        // No client has written to a mirror.
+        if self.log.write_mode().is_mirror() {
+            return Ok(vec![NEW; job.records.len()]);
+        }
+        let window = self.take_window(&job.topic, job.window_ms).await?;
+        let (window, now_ms) = (self.window.insert(window), self.sends.node.now_ms());
+        window.expire(now_ms);
+        let since_ms = now_ms.saturating_sub_unsigned(job.window_ms);
+        Ok(job
+            .records
+            .iter()
+            .map(|(key, _)| window.find(*key, since_ms).map_or(NEW, |at| (at, true)))
+            .collect())
+    }
+
     /// Writes the new records of all jobs as one entry.
     async fn write(&mut self, jobs: &[Job]) -> Outcome {
         let (topic, id) = (&jobs[0].topic, self.log.id());
@@ -201,35 +260,25 @@ impl Appender {
             return Err(self.sends.writes.append_error(topic, id, &ProduceError::ReadOnly(mode)));
         }
         let length_ms = jobs.iter().map(|job| job.window_ms).max().unwrap_or(0);
-        let window = match self.window.take().filter(|window| window.length_ms >= length_ms) {
-            Some(window) => window,
-            None => {
-                let (now_ms, share) = (self.sends.node.now_ms(), Share::new(self.sends.window_pool.clone()));
-                Window::load(&self.log, length_ms, now_ms, share).await.map_err(|e| {
-                    RequestError::not_ready(&format!(
-                        "cannot read the deduplication window of {}: {e}",
-                        topic.name
-                    ))
-                })?
-            }
-        };
+        let window = self.take_window(topic, length_ms).await?;
         let (window, now_ms) = (self.window.insert(window), self.sends.node.now_ms());
         window.expire(now_ms);
         // A new record is known by its position among the new ones until they have offsets.
         let (mut positions, mut new, mut placed) = (BTreeMap::<u128, u64>::new(), Vec::new(), Vec::new());
         let mut lanes = Lanes::default();
         for job in jobs {
+            let provenance = job.provenance.unwrap_or_default();
             for (key, record) in &job.records {
                 if let Some(offset) = window.find(*key, now_ms.saturating_sub_unsigned(job.window_ms)) {
                     placed.push((offset, true, false));
                 } else if let Some(position) = positions.get(key) {
                     placed.push((*position, true, true));
-                } else if job.provenance == Provenance::Broker && !admit(&mut lanes, window, record) {
+                } else if provenance == Provenance::Broker && !admit(&mut lanes, window, record) {
                     placed.push((MISSED, false, false));
                 } else {
                     positions.insert(*key, new.len() as u64);
                     placed.push((new.len() as u64, false, true));
-                    new.push((record, job.provenance));
+                    new.push((record, provenance));
                 }
             }
         }

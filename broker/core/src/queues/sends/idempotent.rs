@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::{
     Sends,
+    repeats::Scope,
     send::{Placed, dedup_key},
 };
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
     limits,
     messages::publish,
     names::user_topic_name,
-    produce::{LengthCheck, trace},
+    produce::trace,
     queues::{bounds::check_id, calls::wire::FromClient, records::signed},
     topic_settings::DEDUP_WINDOW,
 };
@@ -53,30 +54,22 @@ impl Sends {
                 let allowed = format!("a topic with {DEDUP_WINDOW}, or a publisher instead");
                 RequestError::field(ErrorCode::Unsupported, "idempotency_key", why, &allowed)
             })?;
-            // Without the fingerprint, other records under the same key would get the results of the first ones.
-            let request = [&publish::fingerprint(&records), key.as_bytes()].concat();
-            for (i, record) in records.iter_mut().enumerate() {
-                record.headers.push(dedup_key(2, &request, &(i as u64).to_be_bytes()));
-            }
+            let scope = Scope { topic: &topic, partition, window_ms };
+            let record_key = |fingerprint: &[u8; 32], i: usize| {
+                Some(dedup_key(2, &[&fingerprint[..], key.as_bytes()].concat(), &(i as u64).to_be_bytes()))
+            };
+            self.add_request_keys(ctx, scope, &mut records, &record_key).await?;
             trace::add_to_all(ctx, &mut records, topic.max_batch);
-            publish::validate(&topic, &mut records, self.node.now_ms())?;
-            self.writes.check_record_timing(&topic, &records, Provenance::Client)?;
-            if topic.schemas.is_some() {
-                self.writes
-                    .check_record_schemas(ctx, &topic, (Some("records"), &records), Instant::now())
-                    .await?;
+            let mut valid = publish::validate(&topic, &mut records, self.node.now_ms())
+                .and_then(|_| self.writes.check_record_timing(&topic, &records, Provenance::Client));
+            if valid.is_ok() && topic.schemas.is_some() {
+                let named = (Some("records"), &records[..]);
+                valid = self.writes.check_record_schemas(ctx, &topic, named, Instant::now()).await;
             }
-            let append = self.append_once(
-                ctx,
-                (&topic, partition),
-                window_ms,
-                records,
-                FromClient(true),
-                LengthCheck::Needed,
-            );
+            let append = self.append_repeatable(ctx, scope, records, FromClient(true), valid.err());
             let published =
                 |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
-            Ok(Box::pin(append).await?.into_iter().map(published).collect())
+            Ok(append.await?.into_iter().map(published).collect())
         })
     }
 }

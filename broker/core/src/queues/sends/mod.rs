@@ -12,6 +12,7 @@ mod length;
 mod moves;
 pub(crate) mod once;
 mod put;
+mod repeats;
 pub(super) mod routes;
 mod schemas;
 mod send;

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use futures::future::{BoxFuture, join_all};
 use sha2::{Digest, Sha256};
 use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY};
-use tidemill_record::{HEADER_BYTES, partition_for_key};
+use tidemill_record::HEADER_BYTES;
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::time::Instant;
 
 use super::{
     Sends,
     checks::{check_timing, marks_messages},
+    repeats::Scope,
     storage::check_repeatable,
 };
 use crate::{
@@ -19,7 +20,6 @@ use crate::{
     api::{OutgoingMessage, Record, RequestSequence, SentMessage},
     error::{RequestError, quoted},
     limits,
-    messages::publish,
     metadata::Topic,
     produce::{LengthCheck, trace},
     queues::{
@@ -184,39 +184,52 @@ impl Sends {
                 check_repeatable(&queue)?;
                 topic = Box::pin(self.messages.as_routed(ctx, topic, sequence)).await?;
             }
-            messages
-                .iter()
-                .enumerate()
-                .try_for_each(|(i, message)| check_timing(&queue, &topic, i, message))?;
-            self.check_room(ctx, (&queue, &topic), &messages).await?;
+            let timely =
+                messages.iter().enumerate().try_for_each(|(i, m)| check_timing(&queue, &topic, i, m));
+            let room = self.check_room(ctx, (&queue, &topic), &messages).await;
             let now_ms = self.node.now_ms();
             let built =
                 messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));
             let (mut records, has_id): (Vec<Record>, Vec<bool>) = built.collect::<Result<_, _>>()?;
-            let mut window_ms = None;
-            if let Some(first) = has_id.iter().position(|has| *has) {
-                window_ms = Some(self.dedup_window((&queue, &topic), first)?);
+            let first_id = has_id.iter().position(|has| *has);
+            let window_ms = first_id.map(|first| self.dedup_window((&queue, &topic), first)).transpose()?;
+            if let Some(window_ms) = window_ms.filter(|_| has_id.contains(&false)) {
                 // The others get a key too, so that the request can be retried as a whole.
-                let request = match sequence {
-                    Some(s) => {
-                        format!("{} {} {}", s.producer, s.sequence, hex(&publish::fingerprint(&records)))
-                            .into_bytes()
-                    }
-                    None => self.catalog.unique_id().as_bytes().to_vec(),
+                let key = |request: &[u8], i: usize| {
+                    (!has_id[i]).then(|| dedup_key(1, request, &(i as u64).to_be_bytes()))
                 };
-                for (i, record) in records.iter_mut().enumerate().filter(|(i, _)| !has_id[*i]) {
-                    record.headers.push(dedup_key(1, &request, &(i as u64).to_be_bytes()));
+                if let Some(s) = sequence {
+                    let key = |fingerprint: &[u8; 32], i: usize| {
+                        key(format!("{} {} {}", s.producer, s.sequence, hex(fingerprint)).as_bytes(), i)
+                    };
+                    let scope = Scope { topic: &topic, partition: None, window_ms };
+                    self.add_request_keys(ctx, scope, &mut records, &key).await?;
+                } else {
+                    let request = self.catalog.unique_id();
+                    records
+                        .iter_mut()
+                        .enumerate()
+                        .for_each(|(i, r)| r.headers.extend(key(request.as_bytes(), i)));
                 }
             }
-            records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
-            records.iter().enumerate().try_for_each(|(i, record)| check_filter(&queue, &topic, i, record))?;
-            if topic.schemas.is_some() {
-                self.writes
-                    .check_record_schemas(ctx, &topic, (Some("messages"), &records), Instant::now())
-                    .await?;
+            let mut valid = timely
+                .and_then(|()| records.iter().enumerate().try_for_each(|(i, r)| check_fits(&topic, i, r)))
+                .and_then(|()| {
+                    records.iter().enumerate().try_for_each(|(i, r)| check_filter(&queue, &topic, i, r))
+                });
+            if valid.is_ok() && topic.schemas.is_some() {
+                let named = (Some("messages"), &records[..]);
+                valid = self.writes.check_record_schemas(ctx, &topic, named, Instant::now()).await;
             }
+            // An earlier attempt may have been stored before the queue was full or the rule applied.
+            let is_recognisable = sequence.is_some() || (window_ms.is_some() && valid.is_ok());
+            let refusal = match valid.and(room) {
+                Err(error) if !is_recognisable => return Err(error),
+                checked => checked.err(),
+            };
             trace::add_to_all(ctx, &mut records, max_message_bytes(&topic));
-            let placed = self.append_messages(ctx, (&queue, &topic), window_ms, sequence, records).await?;
+            let placed =
+                self.append_messages(ctx, (&queue, &topic), window_ms, sequence, records, refusal).await?;
             let has_duplicates = placed.iter().any(|(_, result)| matches!(result, Ok((_, true))));
             let was_purged = has_duplicates && Box::pin(self.was_purged(ctx, &queue)).await;
             let sent = |((partition, result), has_id): (Placed, bool)| {
@@ -255,8 +268,7 @@ impl Sends {
         })
     }
 
-    /// Writes records whose last header is their deduplication key. With a partition, all of them go there. Otherwise one
-    /// without a key is routed by its deduplication key, so that its duplicates meet it.
+    /// Writes records whose last header is their deduplication key. With a partition, all of them go there.
     pub(super) async fn append_once(
         &self,
         ctx: &RequestContext,
@@ -273,8 +285,7 @@ impl Sends {
         };
         let (mut routes, mut parts) = (Vec::new(), BTreeMap::<u32, Vec<Record>>::new());
         for record in records {
-            let key = record.key.as_deref().or_else(|| record.headers.last()?.value.as_deref());
-            let index = partition.unwrap_or_else(|| partition_for_key(key.unwrap_or_default(), topic.count));
+            let index = Scope { topic, partition, window_ms }.route(&record, record.headers.last());
             routes.push(index);
             parts.entry(index).or_default().push(record);
         }

@@ -10,6 +10,7 @@ use tidemill_types::ErrorCode;
 use super::{
     Sends,
     copies::Sink,
+    repeats::Scope,
     send::{Placed, total_failure},
 };
 use crate::{
@@ -91,7 +92,8 @@ impl Sends {
         }
     }
 
-    /// Appends the validated records of a send. With `window_ms`, each has a deduplication key.
+    /// Appends the validated records of a send. With `window_ms`, each has a deduplication key. `refusal` needs a window or a
+    /// sequence, and fails the records that are not stored already.
     pub(super) async fn append_messages(
         &self,
         ctx: &RequestContext,
@@ -99,6 +101,7 @@ impl Sends {
         window_ms: Option<u64>,
         sequence: Option<RequestSequence>,
         records: Vec<Record>,
+        refusal: Option<RequestError>,
     ) -> Result<Vec<Placed>, RequestError> {
         if let Storage::Memory(_) = queue.storage {
             let offsets = self.put_temporary(ctx, (queue.name(), queue.options.id), records).await;
@@ -112,9 +115,8 @@ impl Sends {
         self.fix_start(ctx, queue).await?;
         let placed = match window_ms {
             Some(window_ms) => {
-                let check = LengthCheck::Needed;
-                Box::pin(self.append_once(ctx, (topic, None), window_ms, records, FromClient(false), check))
-                    .await?
+                let scope = Scope { topic, partition: None, window_ms };
+                self.append_repeatable(ctx, scope, records, FromClient(false), refusal).await?
             }
             None => {
                 let lost =
@@ -124,9 +126,14 @@ impl Sends {
                 };
                 let name = &topic.name;
                 let publish = match sequence {
-                    Some(s) => {
-                        self.messages.publish_sequenced(ctx, name, records, (s, None), Provenance::Broker)
-                    }
+                    Some(s) => self.messages.publish_sequenced(
+                        ctx,
+                        name,
+                        records,
+                        (s, None),
+                        Provenance::Broker,
+                        refusal,
+                    ),
                     None => self.messages.publish_with(ctx, name, records, LengthCheck::Needed),
                 };
                 publish.await?.into_iter().map(place).collect()

@@ -10,7 +10,10 @@ mod pattern;
 mod publish;
 mod publisher;
 mod rebalance;
+mod renewal;
+mod retries;
 mod transactions;
+mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -63,7 +63,7 @@ async fn other_records_are_never_passed_off_as_written() {
     let values = |values: &[&'static str]| values.iter().map(|v| record("k", *v)).collect::<Vec<_>>();
     let publisher = init(a, None).await;
     let next = written(a, by(publisher, values(&["1", "2"]))).await.publisher;
-    for other in [&["2"][..], &["3", "4"], &["1", "2", "3"]] {
+    for other in [&["2"][..], &["3", "4"], &["1", "3"], &["1", "3", "2"]] {
         assert_eq!(refusal(b, by(publisher, values(other))).await, ErrorCode::OutOfOrderSequence);
     }
     // A request that was given up cannot follow a later one.
@@ -73,8 +73,9 @@ async fn other_records_are_never_passed_off_as_written() {
 
     // More batches than a partition remembers.
     let large = by(init(a, later).await, vec![record("k", vec![7; 600 << 10]); 8]);
-    assert_eq!(written(a, large.clone()).await.results[7].offset, 10);
-    assert_eq!(written(b, large).await.results[7].offset, 10);
+    let first = written(a, large.clone()).await.results;
+    assert_eq!(first[7].offset, 10);
+    assert_eq!(written(b, large).await.results, first);
 
     a.create("keyed", 1, &[("dedup.window.ms", "3600000")]).await;
     let keyed = |records| v1::PublishRequest { idempotency_key: "k".into(), ..to_topic("keyed", records) };

@@ -17,7 +17,7 @@ use super::{
 
 impl Node {
     /// Limits the names that start with `q`.
-    async fn limit(&self, limits: TenantLimits) {
+    pub(super) async fn limit(&self, limits: TenantLimits) {
         let names = vec![NamePattern::parse("q*")];
         let tenant = Tenant {
             name: "shop".to_owned(),

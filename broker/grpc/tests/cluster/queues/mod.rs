@@ -21,6 +21,7 @@ mod memory;
 mod mirrors;
 mod redrive;
 mod refusals;
+mod retries;
 mod space;
 mod temporary;
 
@@ -112,7 +113,7 @@ impl Node {
         let request = SettleRequest {
             queue: queue.into(),
             items: vec![(message.receipt.clone(), how)],
-            visibility_rules: false,
+            ..SettleRequest::default()
         };
         self.core
             .queues()
@@ -126,7 +127,7 @@ impl Node {
 
     async fn settle_all(&self, queue: &str, messages: &[ReceivedMessage], how: Settlement) {
         let items = messages.iter().map(|m| (m.receipt.clone(), how.clone())).collect();
-        let request = SettleRequest { queue: queue.into(), items, visibility_rules: false };
+        let request = SettleRequest { queue: queue.into(), items, ..SettleRequest::default() };
         self.core
             .queues()
             .consumers()

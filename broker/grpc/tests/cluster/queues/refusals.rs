@@ -18,7 +18,7 @@ impl Node {
         self.core.admin().create_topic(&ctx(), name, 1, &HashMap::new(), false).await.unwrap();
     }
 
-    async fn set_topic(&self, name: &str, config: &[(&str, &str)]) {
+    pub(super) async fn set_topic(&self, name: &str, config: &[(&str, &str)]) {
         let config = config.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         self.core.admin().alter_topic(&ctx(), name, None, &config).await.unwrap();
     }
