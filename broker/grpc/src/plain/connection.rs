@@ -52,6 +52,7 @@ where
         let handle = move |request| plain.clone().handle(request, Grpc::new(grpc.clone())).map(Ok);
         return http1::serve("grpc", socket, draining, handle).boxed().await;
     }
+    let (session, go_away) = (plain.session.clone(), draining.child_token());
     let service = tower::service_fn(move |request: Request<Body>| {
         if is_grpc(&request) {
             return grpc.call(request);
@@ -59,7 +60,11 @@ where
         let response = plain.clone().handle(request.map(axum::body::Body::new), Grpc::new(grpc.clone()));
         response.map(|response| Ok(response.map(Body::new))).boxed()
     });
-    net::serve_client(socket, service, max_streams, draining).boxed().await;
+    tokio::select! {
+        biased;
+        () = net::serve_client(socket, service, max_streams, go_away.clone()).boxed() => {}
+        () = session.renew(&go_away).then(|()| std::future::pending::<()>()) => {}
+    }
 }
 
 /// Reads as many bytes as [`PREFACE_START`] has. It is safe to cancel.

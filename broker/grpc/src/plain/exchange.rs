@@ -24,7 +24,7 @@ use super::{
     api::{Api, Method},
     body::{self, MAX_BODY_BYTES, convert},
     call::{Call, Form},
-    error, events,
+    error, events, idempotency,
     position::Position,
     record,
     responses::{PREFIX, Responses},
@@ -98,13 +98,14 @@ impl Plain {
         position: &mut Position,
     ) -> Result<Vec<u8>, RequestError> {
         let memory = self.session.memory();
-        let query = head.uri.query().unwrap_or_default();
         match call.form {
-            Form::Json(method) => body::encode_json(memory, method, body).await,
-            Form::Publish => record::publish(memory, &call.name, query, body).await,
-            Form::Send => record::send(memory, &call.name, query, body).await,
+            Form::Json(method) => {
+                idempotency::apply(&head.headers, method, body::encode_json(memory, method, body).await?)
+            }
+            Form::Publish => record::publish(memory, &call.name, head, body).await,
+            Form::Send => record::send(memory, &call.name, head, body).await,
             Form::Events => {
-                *position = Position::start(self.slot.get()?.messages(), ctx, &call.name, head).await?;
+                *position = Position::start(self.slot.get()?, ctx, &call.name, head).await?;
                 Ok(position.request(&call.name).encode_to_vec())
             }
         }

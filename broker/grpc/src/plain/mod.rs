@@ -6,11 +6,14 @@
 mod api;
 mod body;
 mod call;
+mod cloud_event;
 mod connection;
 mod cors;
 mod error;
 mod events;
 mod exchange;
+mod field;
+mod idempotency;
 mod position;
 mod query;
 mod record;
@@ -75,7 +78,13 @@ impl Plain {
             Err(status) if call.is_stream() && events::should_reconnect(&head.headers, &status) => {
                 events::failed(&status)
             }
-            Err(status) => error::response(&status),
+            Err(status) => {
+                let mut response = error::response(&status);
+                if let Some(code) = idempotency::refusal_status(&call, &head.headers, &status) {
+                    *response.status_mut() = code;
+                }
+                response
+            }
         }
     }
 

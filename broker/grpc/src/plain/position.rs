@@ -1,17 +1,25 @@
 //! How far a stream of events has read each partition of its topic. Its text is the id of an event.
+//!
+//! An id is `TOPIC:OFFSET,OFFSET,...` in decimal, or `TOPIC.PACKED` if that would be too long for a proxy. `PACKED` is base64url of
+//! a width in bytes, and then of one big-endian number of that width for each partition: its offset plus one, or 0 for none.
 
 use std::fmt;
 
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use http::request::Parts;
-use tidemill_broker_core::{Messages, RequestContext, RequestError, quoted};
+use tidemill_broker_core::{Broker, RequestContext, RequestError, quoted};
 use tidemill_proto::v1;
 use tidemill_types::{ErrorCode, StartAt};
 
 use super::query::Query;
 
 const LAST_EVENT_ID: &str = "Last-Event-ID";
-/// The id for so many partitions still fits into the headers of an HTTP/2 request.
+/// The packed id for so many partitions, with offsets below 2^48, still fits the 8 KiB that nginx allows for a header or a URL.
 const MAX_PARTITIONS: usize = 1_000;
+/// A longer id is packed. This leaves room for percent-encoded commas in a URL.
+const MAX_DECIMAL_BYTES: usize = 5_000;
+/// The feature level at which every broker accepts a packed id.
+const PACKED_LEVEL: u32 = 18;
 /// Records in one response of `Consume`.
 const MAX_RECORDS: u32 = 500;
 
@@ -20,17 +28,19 @@ pub(super) struct Position {
     topic_id: u64,
     /// The next offset by partition. A partition without one starts at its earliest record.
     offsets: Vec<Option<i64>>,
+    may_pack: bool,
 }
 
 impl Position {
     /// Where the request wants to start. The ends of partitions move, so they are fixed here, before the first id is sent.
     pub(super) async fn start(
-        messages: &Messages,
+        broker: &Broker,
         ctx: &RequestContext,
         topic: &str,
         head: &Parts,
     ) -> Result<Self, RequestError> {
-        let query = Query::parse(head.uri.query().unwrap_or_default(), &["from", "last_event_id"])?;
+        let messages = broker.messages();
+        let query = Query::of(head, &["from", "last_event_id"])?;
         let from = query.text("from")?.as_deref().map_or(Ok(StartAt::Earliest), start_at)?;
         // A browser that reconnects repeats its first URL, and adds the header.
         let header =
@@ -38,7 +48,7 @@ impl Position {
         let last_id = header.or(query.text("last_event_id")?).filter(|id| !id.is_empty());
         let (topic_id, partitions) = messages.readable_topic(ctx, topic).await?;
         check_partitions(partitions as usize)?;
-        let mut position = Self { topic_id: topic_id.0, offsets: Vec::new() };
+        let mut position = Self { topic_id: topic_id.0, ..Self::default() };
         if let Some(id) = last_id {
             let invalid =
                 || RequestError::invalid(LAST_EVENT_ID, quoted(&id), "the id of an event of this topic");
@@ -54,17 +64,18 @@ impl Position {
             position.offsets = offsets.into_iter().map(|offset| Some(offset.0)).collect();
         }
         position.cover(partitions as usize);
+        // An offset takes at most 20 bytes, so most topics need not ask the quorum.
+        position.may_pack = 20 * (position.partitions() + 1) > MAX_DECIMAL_BYTES
+            && broker.metadata().is_known_to_have(ctx, PACKED_LEVEL).await;
         Ok(position)
     }
 
     fn parse(id: &str) -> Option<Self> {
-        let (topic_id, offsets) = id.split_once(':')?;
-        let offset = |text: &str| match text {
-            "" => Some(None),
-            _ => text.parse().ok().filter(|offset: &i64| *offset >= 0).map(Some),
+        let (topic_id, offsets) = match id.split_once(':') {
+            Some((topic_id, decimal)) => (topic_id, parse_decimal(decimal)?),
+            None => id.split_once('.').and_then(|(topic_id, packed)| Some((topic_id, unpack(packed)?)))?,
         };
-        let offsets = offsets.splitn(MAX_PARTITIONS, ',').map(offset).collect::<Option<_>>()?;
-        Some(Self { topic_id: topic_id.parse().ok()?, offsets })
+        Some(Self { topic_id: topic_id.parse().ok()?, offsets, may_pack: false })
     }
 
     fn cover(&mut self, partitions: usize) {
@@ -101,15 +112,48 @@ impl Position {
 
 impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.topic_id)?;
-        for (index, offset) in self.offsets.iter().enumerate() {
-            f.write_str(if index == 0 { ":" } else { "," })?;
-            if let Some(offset) = offset {
-                write!(f, "{offset}")?;
-            }
+        let text = |offset: &Option<i64>| offset.map(|offset| offset.to_string()).unwrap_or_default();
+        let decimal = self.offsets.iter().map(text).collect::<Vec<_>>().join(",");
+        let packed = (self.may_pack && decimal.len() > MAX_DECIMAL_BYTES).then(|| pack(&self.offsets));
+        match packed {
+            Some(packed) => write!(f, "{}.{packed}", self.topic_id),
+            None => write!(f, "{}:{decimal}", self.topic_id),
         }
-        Ok(())
     }
+}
+
+fn parse_decimal(text: &str) -> Option<Vec<Option<i64>>> {
+    let offset = |text: &str| match text {
+        "" => Some(None),
+        _ => text.parse().ok().filter(|offset: &i64| *offset >= 0).map(Some),
+    };
+    text.splitn(MAX_PARTITIONS, ',').map(offset).collect()
+}
+
+fn pack(offsets: &[Option<i64>]) -> String {
+    let numbers = offsets.iter().map(|offset| offset.map_or(0, |offset| offset.unsigned_abs() + 1));
+    let largest = numbers.clone().max().unwrap_or(0);
+    let width = (1..8_u8).find(|width| largest >> (8 * width) == 0).unwrap_or(8);
+    let mut bytes = vec![width];
+    numbers.for_each(|number| bytes.extend_from_slice(&number.to_be_bytes()[usize::from(8 - width)..]));
+    BASE64_URL_SAFE_NO_PAD.encode(bytes)
+}
+
+fn unpack(text: &str) -> Option<Vec<Option<i64>>> {
+    let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).ok()?;
+    let (width, numbers) = bytes.split_first()?;
+    let width = usize::from(*width);
+    if !(1..=8).contains(&width)
+        || !numbers.len().is_multiple_of(width)
+        || numbers.len() > width * MAX_PARTITIONS
+    {
+        return None;
+    }
+    let offset = |bytes: &[u8]| match bytes.iter().fold(0, |number, byte| (number << 8) | u64::from(*byte)) {
+        0 => Some(None),
+        number => i64::try_from(number - 1).ok().map(Some),
+    };
+    numbers.chunks(width).map(offset).collect()
 }
 
 fn start_at(text: &str) -> Result<StartAt, RequestError> {
@@ -140,4 +184,42 @@ pub(super) fn other_topic(name: &str) -> RequestError {
         quoted(name)
     );
     RequestError::new(ErrorCode::UnknownTopic, why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(offsets: &[Option<i64>], may_pack: bool) -> String {
+        let id = Position { topic_id: u64::MAX, offsets: offsets.to_vec(), may_pack }.to_string();
+        let parsed = Position::parse(&id).unwrap();
+        assert_eq!((parsed.topic_id, &parsed.offsets[..]), (u64::MAX, offsets));
+        id
+    }
+
+    #[test]
+    fn only_a_long_id_is_packed_and_it_then_fits_the_limit_of_nginx() {
+        assert_eq!(id(&[Some(0), None, Some(12)], true), "18446744073709551615:0,,12");
+        for largest in [99_999, (1 << 24) - 1, 1 << 32, (1 << 48) - 2] {
+            let mut offsets = vec![Some(largest); MAX_PARTITIONS];
+            (offsets[0], offsets[MAX_PARTITIONS - 1]) = (Some(0), None);
+            let line =
+                format!("GET /v1/topics/orders/records?last_event_id={} HTTP/1.1\r\n", id(&offsets, true));
+            assert!(line.len() <= 8_192 && !line.contains(','), "{largest}: {}", line.len());
+            assert!(id(&offsets, false).contains(','));
+        }
+        id(&[Some(i64::MAX); 300], true);
+    }
+
+    #[test]
+    fn a_malformed_packed_id_is_refused() {
+        let too_many = [1; MAX_PARTITIONS + 2];
+        for bytes in [&[][..], &[0, 1], &[9; 10], &[2, 1], &[8, 255, 0, 0, 0, 0, 0, 0, 0], &too_many] {
+            assert!(
+                Position::parse(&format!("1.{}", BASE64_URL_SAFE_NO_PAD.encode(bytes))).is_none(),
+                "{bytes:?}"
+            );
+        }
+        assert!(Position::parse("1.!").is_none());
+    }
 }

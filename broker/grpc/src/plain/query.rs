@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use bytes::Bytes;
+use http::request::Parts;
 use percent_encoding::percent_decode_str;
 use tidemill_broker_core::{RequestError, quoted};
 use tidemill_proto::v1;
@@ -15,9 +16,9 @@ pub(super) struct Query(Vec<(&'static str, Vec<u8>)>);
 
 impl Query {
     /// Refuses parameters that are not `allowed`, so that a misspelled one is not ignored.
-    pub(super) fn parse(query: &str, allowed: &[&'static str]) -> Result<Self, RequestError> {
+    pub(super) fn of(head: &Parts, allowed: &[&'static str]) -> Result<Self, RequestError> {
         let mut parsed = Self(Vec::new());
-        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+        for pair in head.uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (given, value) = pair.split_once('=').unwrap_or((pair, ""));
             let Some(&name) = allowed.iter().find(|name| **name == given) else {
                 let expected = format!("one of {}", allowed.join(", "));

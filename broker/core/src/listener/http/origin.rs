@@ -47,7 +47,8 @@ fn host_name(host: &str) -> Option<String> {
 pub struct Origins {
     /// The origins in `cors-origins`, as browsers spell them.
     listed: Vec<String>,
-    advertised: Option<String>,
+    /// The advertised name, and on Kubernetes the short name of the cluster's Service.
+    own_names: Vec<String>,
     listens_on_loopback: bool,
 }
 
@@ -56,9 +57,11 @@ impl Origins {
     #[must_use]
     pub fn new(config: &BrokerConfig) -> Self {
         let advertised = config.advertise.as_deref().and_then(parse_endpoint);
+        let advertised = advertised.map(|endpoint| endpoint.host.to_ascii_lowercase());
+        let service = advertised.as_deref().and_then(service_name);
         Self {
             listed: config.cors_origins.iter().map(String::as_str).map(normalize).collect(),
-            advertised: advertised.map(|endpoint| endpoint.host.to_ascii_lowercase()),
+            own_names: advertised.into_iter().chain(service).collect(),
             listens_on_loopback: config.listen.ip().is_loopback(),
         }
     }
@@ -111,7 +114,7 @@ impl Origins {
     /// Whether a request without `Origin` cannot come from a page whose owner has pointed its name at this broker.
     fn is_safe_host(&self, method: &Method, host: &str) -> bool {
         let Some(name) = host_name(host) else { return false };
-        if self.advertised.as_ref() == Some(&name) {
+        if self.own_names.contains(&name) {
             return true;
         }
         if self.listens_on_loopback {
@@ -123,6 +126,14 @@ impl Origins {
             || name.parse::<IpAddr>().is_ok()
             || domain.is_none_or(|domain| PRIVATE_DOMAINS.contains(&domain))
     }
+}
+
+/// `CLUSTER.NAMESPACE` for a broker that advertises `POD.CLUSTER-broker.NAMESPACE.svc`, as those of the operator do. A namespace can
+/// be spelled like a public top-level domain, so no other name in it is safe.
+fn service_name(advertised: &str) -> Option<String> {
+    let labels: Vec<&str> = advertised.split('.').collect();
+    let [_, headless, namespace, "svc", ..] = labels[..] else { return None };
+    Some(format!("{}.{namespace}", headless.strip_suffix("-broker")?))
 }
 
 /// A browser writes an origin in lower case, without a slash and without the default port.
@@ -155,6 +166,26 @@ mod tests {
         for host in ["rebound.example.com:7450", "svc.example", "10.0.0.1.example."] {
             assert!(!allows(Method::GET, host, true), "{host}");
             assert!(allows(Method::GET, host, false) && allows(Method::POST, host, true), "{host}");
+        }
+    }
+
+    #[test]
+    fn a_broker_on_kubernetes_is_also_read_under_the_short_name_of_its_own_service() {
+        let origins = Origins::new(&BrokerConfig {
+            listen: "0.0.0.0:7450".parse().unwrap(),
+            advertise: Some("demo-broker-0.demo-broker.messaging.svc.cluster.local:7450".to_owned()),
+            ..BrokerConfig::default()
+        });
+        for (host, is_allowed) in [
+            ("demo.messaging:7450", true),
+            ("Demo.Messaging", true),
+            ("other.messaging:7450", false),
+            ("demo.example:7450", false),
+            ("demo.messaging.example:7450", false),
+            ("www.demo.messaging:7450", false),
+        ] {
+            let request = axum::http::Request::builder().header(header::HOST, host).body(()).unwrap();
+            assert_eq!(origins.check_head(&request.into_parts().0, true).is_ok(), is_allowed, "{host}");
         }
     }
 }

@@ -26,6 +26,7 @@ impl Events {
         let line = format!("GET /v1/topics/t/records{query}");
         let response = Box::pin(client.open(&line, headers.as_slice(), Body::empty())).await;
         assert_eq!(response.headers()["content-type"], "text/event-stream");
+        assert_eq!(response.headers()["x-accel-buffering"], "no");
         let mut events = Self { body: response.into_body(), buffer: Vec::new() };
         let start = events.next().await;
         assert_eq!(start.kind, "start");

@@ -3,6 +3,7 @@
 mod bad_input;
 mod calls;
 mod events;
+mod headers;
 mod origins;
 
 use base64::{Engine, prelude::BASE64_STANDARD};

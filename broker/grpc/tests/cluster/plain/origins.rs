@@ -33,7 +33,8 @@ async fn only_pages_of_listed_origins_are_served() {
     assert_eq!(broker.read_all("t", 0).await, []);
 
     let client = Client(&broker, Version::HTTP_11);
-    let asked = [("origin", LISTED), ("access-control-request-headers", "authorization,content-type")];
+    let names = "authorization,ce-id,content-type,idempotency-key,last-event-id";
+    let asked = [("origin", LISTED), ("access-control-request-headers", names)];
     let preflight = client.send("OPTIONS /tidemill.v1.Messages/Publish", &asked, "").await;
     assert_eq!(preflight.status, 204);
     assert_eq!(preflight.headers["access-control-allow-headers"], asked[1].1);
