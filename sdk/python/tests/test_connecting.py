@@ -1,5 +1,6 @@
 """Files that change, servers that are down, and the proxy."""
 
+import asyncio
 import os
 import select
 import shutil
@@ -17,7 +18,7 @@ from support import TIMEOUT, shared_cluster
 
 import tidemill
 from tidemill._credentials import _GRPC_ROOTS, ROTATION_TIME
-from tidemill._transport.dial import proxy_for, split
+from tidemill._transport.dial import first, proxy_for, split
 from tidemill.v1.admin_pb2 import ClusterStatusRequest
 from tidemill.v1.admin_pb2_grpc import AdminStub
 
@@ -123,6 +124,19 @@ class ConnectingTest(unittest.TestCase):
         [request] = proxy.requests
         self.assertEqual(request[0], b"CONNECT 0.0.0.0:%d HTTP/1.1\r\n" % port)
         self.assertIn(b"Proxy-Authorization: Basic dXNlcjpwQHNz\r\n", request)
+
+    def test_a_later_route_starts_only_when_the_first_is_slow(self):
+        started = []
+
+        async def direct():
+            return "direct"
+
+        async def proxy():
+            started.append("proxy")
+            return "proxy"
+
+        self.assertEqual((asyncio.run(first([direct, proxy], TIMEOUT, self.fail)), started), ("direct", []))
+        self.assertEqual(asyncio.run(first([asyncio.Event().wait, proxy], 0.01, self.fail)), "proxy")
 
     def test_the_exceptions_to_the_proxy(self):
         env = {"https_proxy": "proxy:1", "NO_PROXY": ".a.example, b.example,10.0.0.0/8,c.example:2"}

@@ -82,6 +82,8 @@ class _Function:
     def with_call(self, *arguments: Any, **options: Any) -> tuple[Any, "Rpc"]:
         rpc = self.future(*arguments, **options)
         try:
+            if rpc.code() is not grpc.StatusCode.OK:
+                raise rpc
             return rpc.result(), rpc
         finally:
             rpc.cancel()
