@@ -67,7 +67,7 @@ def consume(stub: MessagesStub, topic: str, group: str, count: int) -> None:
 
     def attempt() -> None:
         nonlocal count
-        stream = stub.Consume(ConsumeRequest(topics=[topic], group=group))
+        stream = stub.Consume(ConsumeRequest(topics=[topic], group=group, report_revocations=True))
         try:
             for response in stream:
                 for record in response.records:

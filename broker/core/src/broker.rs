@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use tidemill_meta_client::MetaClient;
 use tidemill_partition_log::LogContext;
 use tidemill_runtime::Opaque;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -359,6 +359,8 @@ pub struct BrokerSlot {
     /// Signals each time that the broker becomes isolated.
     isolations: watch::Sender<()>,
     changes: watch::Sender<()>,
+    /// When the newest of the other live brokers became live, if that was after this one started.
+    newest_broker: watch::Sender<Option<Instant>>,
 }
 
 impl BrokerSlot {
@@ -370,6 +372,7 @@ impl BrokerSlot {
             stopping,
             isolations: watch::Sender::new(()),
             changes: watch::Sender::new(()),
+            newest_broker: watch::Sender::new(None),
         }
     }
 
@@ -400,6 +403,10 @@ impl BrokerSlot {
 
     pub(crate) fn peek(&self) -> Option<&Arc<Broker>> {
         self.broker.get()
+    }
+
+    pub(crate) fn newest_broker(&self) -> &watch::Sender<Option<Instant>> {
+        &self.newest_broker
     }
 
     pub(crate) fn isolations(&self) -> &watch::Sender<()> {

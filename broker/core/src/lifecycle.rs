@@ -160,6 +160,10 @@ impl Lifecycle {
             );
         }
         self.slot.set(broker.clone());
+        self.tasks.spawn_until_stop(
+            "new brokers",
+            crate::metadata::arrivals::follow(broker.metadata().clone(), self.slot.newest_broker().clone()),
+        );
         let parts = broker.clone();
         self.tasks.spawn_until_stop("tables", async move {
             tokio::join!(parts.tenants().follow(), parts.mirrors().follow());

@@ -4,7 +4,7 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 use tidemill_broker_core::{
     ListenerName,
-    listener::{Authentication, OnAbort, Policy, QuotaPolicy, Traffic, Transport},
+    listener::{Affinity, Authentication, OnAbort, Policy, QuotaPolicy, Traffic, Transport},
 };
 use tidemill_proto::DESCRIPTORS;
 use tidemill_runtime::net::tls::Protocol;
@@ -59,6 +59,16 @@ pub(crate) fn traffic(method: &str) -> Traffic {
         _ => (false, false, false),
     };
     Traffic { streams, writes, reads }
+}
+
+/// What a client's call of a method shows about its connection.
+pub(crate) fn affinity(method: &str) -> Affinity {
+    match method.strip_prefix("tidemill.v1.").and_then(|method| method.split_once('/')) {
+        Some(("Messages" | "Queues" | "Transactions", _)) => Affinity::AnyBroker,
+        // These go to the owner of a partition or the coordinator of a group.
+        Some(("Producer" | "Consumer", _) | ("Groups", "Subscribe")) => Affinity::ThisBroker,
+        _ => Affinity::Unknown,
+    }
 }
 
 #[cfg(test)]

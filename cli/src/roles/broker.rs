@@ -166,6 +166,10 @@ impl Role for Broker {
         ("takeover-concurrency", "Maximum number of partitions that are opened concurrently"),
         ("console", "What the web console at /ui/ on the HTTP port allows: off, read-only or actions"),
         ("drain-deadline-ms", "Time limit for handing over partitions at shutdown"),
+        (
+            "connection-renewal-ms",
+            "Time within which applications are asked to reconnect after a broker is added; 0 turns that off",
+        ),
     ];
 
     fn defaults_within(memory_limit: u64) -> BrokerConfig {

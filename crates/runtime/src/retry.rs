@@ -53,6 +53,12 @@ impl Backoff {
     }
 }
 
+/// A uniformly random delay from `min` to `max`, so that many tasks do not act at the same moment.
+#[must_use]
+pub fn random_delay(min: Duration, max: Duration) -> Duration {
+    min + max.saturating_sub(min).mul_f64(rand::random::<f64>())
+}
+
 /// The retries of one operation.
 #[derive(Debug)]
 pub struct Retry {

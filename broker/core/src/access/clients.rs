@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use tidemill_runtime::net::{ConnectionInfo, tls::Peer};
 use tidemill_types::GroupName;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::{ListenerName, RequestContext, channels::ManagedConnection};
 
@@ -49,6 +50,8 @@ pub(crate) struct Client {
     receives: Mutex<BTreeMap<Worker, Receives>>,
     /// The last group for which it has committed offsets without being a member.
     committed_for: Mutex<Option<GroupName>>,
+    /// Cancelled once its client has been asked to move to a new connection.
+    pub(crate) renewed: CancellationToken,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,6 +100,7 @@ impl Clients {
             users: Mutex::default(),
             receives: Mutex::default(),
             committed_for: Mutex::default(),
+            renewed: CancellationToken::new(),
         });
         self.open.lock().insert(client.id, client.clone());
         client
@@ -185,6 +189,10 @@ impl Client {
     /// Without TLS, only its requests tell another broker from a client.
     pub(crate) fn mark_as_broker(&self) {
         self.is_broker.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn opened(&self) -> Instant {
+        self.opened
     }
 
     fn report(&self, user: &str, idle_ms: Option<u64>) -> ClientReport {

@@ -109,6 +109,13 @@ impl RequestContext {
         self.forwarded
     }
 
+    /// Cancelled once the caller has been asked to move to a new connection. A stream that allows it then ends with
+    /// [`RequestError::connection_renewed`](crate::RequestError::connection_renewed).
+    #[must_use]
+    pub fn connection_renewed(&self) -> CancellationToken {
+        self.client.as_ref().map(|client| client.renewed.clone()).unwrap_or_default()
+    }
+
     /// The same request with another deadline.
     #[must_use]
     pub fn with_deadline(&self, deadline: Deadline) -> Self {

@@ -94,14 +94,20 @@ impl Bucket {
 pub(super) struct Usage {
     buckets: [Mutex<Bucket>; 3],
     connections: AtomicU64,
+    /// Renewed connections that still serve their old requests. They have a second quota of the same size.
+    renewed_connections: AtomicU64,
     pub(super) reads: Reads,
     pub(super) metrics: AccessMetrics,
 }
 
 impl Usage {
     pub(super) fn new(metrics: &AccessMetrics) -> Self {
-        let (buckets, connections, reads) = Default::default();
-        Self { buckets, connections, reads, metrics: metrics.clone() }
+        let (buckets, connections, renewed_connections, reads) = Default::default();
+        Self { buckets, connections, renewed_connections, reads, metrics: metrics.clone() }
+    }
+
+    fn connections(&self, is_renewed: bool) -> &AtomicU64 {
+        if is_renewed { &self.renewed_connections } else { &self.connections }
     }
 }
 
@@ -126,12 +132,34 @@ impl Account {
 }
 
 /// Counts as one connection of a user until it is dropped.
-pub(crate) struct ConnectionPermit(Option<Arc<Account>>);
+pub(crate) struct ConnectionPermit {
+    account: Option<Arc<Account>>,
+    is_renewed: bool,
+}
+
+impl ConnectionPermit {
+    /// `None` if the user has as many connections of this kind as its quota allows.
+    fn take(account: Option<&Arc<Account>>, is_renewed: bool) -> Option<Self> {
+        if let Some(account) = account {
+            let limit = account.record().quotas.connections;
+            let has_room = |open: u64| (limit == 0 || open < limit).then_some(open + 1);
+            let open = account.usage.connections(is_renewed);
+            open.try_update(Ordering::Relaxed, Ordering::Relaxed, has_room).ok()?;
+        }
+        Some(Self { account: account.cloned(), is_renewed })
+    }
+
+    /// A permit to replace this one when its connection is renewed, which leaves room for the successor. `None` if the user has
+    /// too many renewed connections.
+    pub(crate) fn renewed(&self) -> Option<Self> {
+        Self::take(self.account.as_ref(), true)
+    }
+}
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        if let Some(account) = &self.0 {
-            account.usage.connections.fetch_sub(1, Ordering::Relaxed);
+        if let Some(account) = &self.account {
+            account.usage.connections(self.is_renewed).fetch_sub(1, Ordering::Relaxed);
         }
     }
 }
@@ -160,22 +188,15 @@ impl Principal {
     /// # Errors
     /// `QUOTA_EXCEEDED` if it has as many as its quota allows.
     pub(crate) fn connect(&self) -> Result<ConnectionPermit, RequestError> {
-        let Some(account) = self.metered() else { return Ok(ConnectionPermit(None)) };
-        let limit = account.record().quotas.connections;
-        let has_room = |open: u64| (limit == 0 || open < limit).then_some(open + 1);
-        match account.usage.connections.try_update(Ordering::Relaxed, Ordering::Relaxed, has_room) {
-            Ok(_) => Ok(ConnectionPermit(Some(account.clone()))),
-            Err(_) => {
-                account.usage.metrics.refused("connections");
-                Err(RequestError::new(
-                    ErrorCode::QuotaExceeded,
-                    format!(
-                        "user {} has reached its quota of {limit} connections to this broker",
-                        quoted(self.name())
-                    ),
-                ))
-            }
-        }
+        let Some(account) = self.metered() else {
+            return Ok(ConnectionPermit { account: None, is_renewed: false });
+        };
+        ConnectionPermit::take(Some(account), false).ok_or_else(|| {
+            account.usage.metrics.refused("connections");
+            let (user, limit) = (quoted(self.name()), account.record().quotas.connections);
+            let why = format!("user {user} has reached its quota of {limit} connections to this broker");
+            RequestError::new(ErrorCode::QuotaExceeded, why)
+        })
     }
 }
 

@@ -61,6 +61,8 @@ pub struct ConsumeRequest {
     pub report_failures: bool,
     /// Whether to fill [`Consumed::revoked`].
     pub report_revocations: bool,
+    /// Whether a group member's stream ends in order when its connection is renewed.
+    pub allow_renewal: bool,
     /// The records to deliver. With a group, a response may have only a token, which commits the skipped records.
     pub filter: RecordFilter,
 }

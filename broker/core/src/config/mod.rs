@@ -188,6 +188,8 @@ pub struct BrokerConfig {
     pub internal_partitions: u32,
     /// How long a stopping broker may take to hand its partitions over, in milliseconds.
     pub drain_deadline_ms: u64,
+    /// After a broker is added, the connections of applications are renewed within this time, in milliseconds. 0 turns that off.
+    pub connection_renewal_ms: u64,
 }
 
 impl Default for BrokerConfig {
@@ -267,6 +269,8 @@ impl Default for BrokerConfig {
             takeover_concurrency: 256,
             internal_partitions: defaults::INTERNAL_PARTITIONS,
             drain_deadline_ms: 20_000,
+            // Long enough to spread the rebalances of many consumers, and to let a new broker prove that it stays.
+            connection_renewal_ms: 300_000,
         }
     }
 }
@@ -339,6 +343,7 @@ impl BrokerConfig {
             ("internal-partitions", self.internal_partitions.into(), 1, 1_024),
             ("produce-wait-ms", self.produce_wait_ms, 0, 600_000),
             ("drain-deadline-ms", self.drain_deadline_ms, 0, 600_000),
+            ("connection-renewal-ms", self.connection_renewal_ms, 0, 86_400_000),
         ] {
             if !(min..=max).contains(&value) {
                 return refuse(key, format!("{value} is out of range; expected {min} to {max}"));
@@ -360,6 +365,10 @@ impl BrokerConfig {
 
     pub(crate) fn drain_deadline(&self) -> Duration {
         Duration::from_millis(self.drain_deadline_ms)
+    }
+
+    pub(crate) fn connection_renewal(&self) -> Option<Duration> {
+        (self.connection_renewal_ms > 0).then(|| Duration::from_millis(self.connection_renewal_ms))
     }
 
     /// Clamps what a topic asks for to what this cluster can hold.

@@ -45,6 +45,7 @@ pub struct Listener {
     holder: Holder,
     connections: Gauge,
     refused_connections: Counter,
+    pub(super) renewed_connections: Counter,
     /// Cancelled when the broker closes its servers, or stops waiting for this one.
     draining: CancellationToken,
 }
@@ -64,6 +65,7 @@ impl Listener {
             holder: Holder::default(),
             connections: context.listener_metrics.connections(name.0),
             refused_connections: context.listener_metrics.refused_connections(name.0),
+            renewed_connections: context.listener_metrics.renewed_connections(name.0),
             draining: context.tokens.close_server.child_token(),
         })
     }

@@ -20,6 +20,7 @@ mod messages;
 mod meter;
 mod operation;
 mod policy;
+mod renewal;
 mod request;
 mod session;
 mod socket;
@@ -34,6 +35,7 @@ pub use self::{
     meter::Meter,
     operation::{Operation, Traffic},
     policy::{Authentication, OnAbort, Policy, QuotaPolicy, Transport},
+    renewal::Affinity,
     request::{Admitted, Request},
     session::Session,
     socket::{ClientSocket, Tracked},

@@ -8,7 +8,7 @@ use tidemill_types::ErrorCode;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::{Authentication, Listener, Operation, Request, SessionMemory, window::Window};
+use super::{Affinity, Authentication, Listener, Operation, Request, SessionMemory, window::Window};
 use crate::{
     access::{Access, Client, ConnectionPermit, Principal, RequestContext},
     deadline::Deadline,
@@ -28,6 +28,8 @@ pub struct Session {
     pub(super) login: watch::Sender<Principal>,
     /// When the connection's client certificate expires, once a request has authenticated with it.
     pub(super) certificate_expiry: watch::Sender<Option<SystemTime>>,
+    /// Decides whether the connection is renewed.
+    pub(super) affinity: watch::Sender<Affinity>,
     /// The users whose quotas the connection counts against, by name.
     users: Mutex<HashMap<String, (Principal, ConnectionPermit)>>,
     /// Lifts the bounds on a connection that has not authenticated.
@@ -64,6 +66,7 @@ impl Session {
             _charge: charge,
             login: watch::Sender::new(open.clone().unwrap_or_default()),
             certificate_expiry: watch::Sender::new(None),
+            affinity: watch::Sender::new(Affinity::Unknown),
             users: Mutex::default(),
             listener,
             info,
@@ -200,6 +203,18 @@ impl Session {
             return Err(RequestError::new(ErrorCode::Unauthenticated, why));
         }
         Ok(())
+    }
+
+    /// Counts the connection as a renewed one, so that each of its users can open another. Returns false and changes nothing if
+    /// one of them has too many of those.
+    pub(super) fn make_room_for_successor(&self) -> bool {
+        let mut users = self.users.lock();
+        let renewed: Option<Vec<_>> = users.values().map(|(_, permit)| permit.renewed()).collect();
+        let Some(renewed) = renewed else { return false };
+        for ((_, permit), renewed) in users.values_mut().zip(renewed) {
+            *permit = renewed;
+        }
+        true
     }
 
     /// An earlier authentication of `user` on this connection that is still valid.

@@ -203,6 +203,21 @@ async fn a_connection_counts_once_against_its_user() {
 }
 
 #[tokio::test]
+async fn a_renewed_connection_leaves_room_for_its_successor_but_only_up_to_the_quota() {
+    let app = user(Method::Token, Quotas { connections: 1, ..Quotas::default() }).await;
+    let [first, second, third] = [(); 3].map(|()| session(&listener(PER_REQUEST, QuotaPolicy::Refuse).0));
+    assert_eq!(log_in(&first, &app), Ok(()));
+    assert!(first.make_room_for_successor());
+    assert_eq!([log_in(&first, &app), log_in(&second, &app)], [Ok(()), Ok(())]);
+    assert!(!second.make_room_for_successor());
+    assert_eq!(log_in(&third, &app), Err(ErrorCode::QuotaExceeded));
+    drop(first);
+    assert_eq!(log_in(&third, &app), Err(ErrorCode::QuotaExceeded));
+    assert!(second.make_room_for_successor());
+    assert_eq!(log_in(&third, &app), Ok(()));
+}
+
+#[tokio::test]
 async fn a_login_applies_to_later_requests_and_cannot_change_its_user() {
     let (listener, _) = listener(Authentication::PerConnection, QuotaPolicy::Delay);
     let session = session(&listener);

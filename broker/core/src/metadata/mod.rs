@@ -1,5 +1,6 @@
 //! The cluster's metadata: this broker's mirror of it, and requests to the quorum.
 
+pub(crate) mod arrivals;
 mod audit;
 mod brokers;
 mod footprint;

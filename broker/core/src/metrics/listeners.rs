@@ -10,6 +10,7 @@ type ByOperation = Family<[(&'static str, String); 2], Counter>;
 pub(crate) struct ListenerMetrics {
     connections: Family<[(&'static str, &'static str); 1], Gauge>,
     refused_connections: Family<[(&'static str, &'static str); 1], Counter>,
+    renewed_connections: Family<[(&'static str, &'static str); 1], Counter>,
     requests: ByOperation,
     failures: ByOperation,
 }
@@ -24,6 +25,11 @@ impl ListenerMetrics {
                 "Connections that were closed at a limit",
                 own.refused_connections.clone(),
             );
+            r.register(
+                "listener_renewed_connections",
+                "Connections whose client was asked to reconnect after a broker was added",
+                own.renewed_connections.clone(),
+            );
             r.register("listener_requests", "Requests by operation", own.requests.clone());
             r.register("listener_failures", "Requests that failed as a whole", own.failures.clone());
         });
@@ -36,6 +42,10 @@ impl ListenerMetrics {
 
     pub(crate) fn refused_connections(&self, listener: &'static str) -> Counter {
         self.refused_connections.get_or_create(&[("listener", listener)]).clone()
+    }
+
+    pub(crate) fn renewed_connections(&self, listener: &'static str) -> Counter {
+        self.renewed_connections.get_or_create(&[("listener", listener)]).clone()
     }
 
     /// The counters of an operation's requests and of its failures.
@@ -57,12 +67,13 @@ mod tests {
         let own = ListenerMetrics::register(&metrics, "broker-0");
         own.connections("test").inc();
         own.refused_connections("test").inc();
+        own.renewed_connections("test").inc();
         own.operation("test", "Write").0.inc();
         let page = include_str!("../../../../docs/reference/metrics.md");
         let text = metrics.encode();
         let types = text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split_whitespace().next());
         let names: Vec<&str> = types.filter(|name| name.contains("_listener_")).collect();
-        assert_eq!(names.len(), 4, "{text}");
+        assert_eq!(names.len(), 5, "{text}");
         for name in names {
             assert!(page.contains(&format!("`{name}`")), "{name} is missing in docs/reference/metrics.md");
         }

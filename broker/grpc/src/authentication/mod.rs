@@ -12,7 +12,7 @@ use futures::{FutureExt, future::BoxFuture};
 use http::{HeaderMap, Request, Response, header::AUTHORIZATION, request::Parts};
 use tidemill_broker_core::{
     Credentials, RequestContext, RequestError,
-    listener::{self, Admitted, MessageMeter, Operation, Session},
+    listener::{self, Admitted, Affinity, MessageMeter, Operation, Session},
 };
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::ErrorCode;
@@ -24,6 +24,7 @@ use self::expiring::Expiring;
 use crate::{
     context::{self, FORWARDED, PRINCIPAL, QUALIFIED_PRINCIPAL},
     lists::{Inspection, Shapes},
+    policy,
     throttle::{ChargedBytes, ThrottledRequest, ThrottledResponse},
 };
 
@@ -103,6 +104,9 @@ where
         Ok(admitted) => admitted,
         Err(error) => return Ok(render(error).into_http()),
     };
+    let method = head.uri.path().trim_start_matches('/');
+    let affinity = if ctx.is_forwarded() { Affinity::ThisBroker } else { policy::affinity(method) };
+    pending.session().note_affinity(affinity);
     if let Some(OnAdmission(producer)) = head.extensions.remove() {
         let meter = meter.is_active().then(|| pending.message_meter(&meter, ctx.deadline));
         // A producer that is gone has failed the body.

@@ -69,6 +69,7 @@ pub(crate) fn consume_request(r: v1::ConsumeRequest) -> Result<ConsumeRequest, R
         isolation: fetch::isolation(r.isolation)?,
         report_failures: r.report_failures,
         report_revocations: r.report_revocations,
+        allow_renewal: r.allow_renewal,
         filter: r.filter.as_ref().map(filter).transpose()?.unwrap_or_default(),
     })
 }

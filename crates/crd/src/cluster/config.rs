@@ -105,6 +105,7 @@ pub(crate) const KEYS: &[(&str, Allowed)] = &[
     ("broker.takeover-concurrency", Range(1, 10_000)),
     ("broker.console", Words(&["off", "read-only", "actions"])),
     ("broker.drain-deadline-ms", Range(0, 600_000)),
+    ("broker.connection-renewal-ms", Range(0, DAY)),
 ];
 
 /// The keys that also allow 0, outside their range.

@@ -9,8 +9,10 @@ mod options;
 mod pace;
 mod positions;
 mod reader;
+mod renewal;
 mod selection;
 mod start;
+mod trickle;
 
 use std::{sync::Arc, time::Duration};
 

@@ -41,6 +41,7 @@ pub(super) struct Options {
     pub(super) isolation: Isolation,
     pub(super) report_failures: bool,
     pub(super) report_revocations: bool,
+    pub(super) allow_renewal: bool,
     /// `None` delivers every record.
     pub(super) filter: Option<Arc<RecordFilter>>,
     pub(super) offsets: BTreeMap<PartitionId, Offset>,
@@ -104,6 +105,7 @@ impl Options {
             isolation: r.isolation,
             report_failures: r.report_failures,
             report_revocations: r.report_revocations && join.is_some(),
+            allow_renewal: r.allow_renewal && join.is_some(),
             filter: (!r.filter.is_empty()).then(|| Arc::new(r.filter)),
             offsets,
             max_records,
@@ -119,7 +121,8 @@ impl Options {
             _ if self.join.is_none() => Pace::fixed(usize::MAX, now),
             Some(records) => Pace::fixed(records, now),
             None if self.max_uncommitted_bytes <= UNPACED_BYTES => Pace::fixed(usize::MAX, now),
-            None => Pace::adaptive(self.revoke_timeout, self.report_revocations, now),
+            None if self.report_revocations => Pace::adaptive(self.revoke_timeout, now),
+            None => Pace::continuous(self.revoke_timeout, now),
         }
     }
 }

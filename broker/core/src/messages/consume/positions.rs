@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::pace::Progress;
 
 /// The commit of a response without records changes no offset, so the stream cannot see it. It waits this long for one.
-const UNSEEN_COMMIT_WAIT: Duration = Duration::from_secs(2);
+pub(super) const UNSEEN_COMMIT_WAIT: Duration = Duration::from_secs(2);
 
 /// A partition with the member epoch at which it was assigned. Each assignment of a partition has its own epoch.
 pub(super) type Grant = (PartitionId, u64);
@@ -275,6 +275,11 @@ impl Positions {
 
     pub(super) fn has_uncommitted(&self) -> bool {
         self.partitions.values().any(|p| !p.uncommitted.is_empty())
+    }
+
+    /// Whether a token names a partition and is not known to be committed.
+    pub(super) fn has_unseen_token(&self) -> bool {
+        self.partitions.values().any(|p| p.last_token >= Some(self.committed_tokens))
     }
 
     pub(super) fn uncommitted_bytes(&self) -> usize {

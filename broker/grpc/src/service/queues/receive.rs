@@ -9,6 +9,7 @@ use tidemill_broker_core::{
 };
 use tidemill_proto::v1;
 use tidemill_types::user::Permission;
+use tokio_util::sync::CancellationToken;
 use tonic::{Response, Status, Streaming};
 
 use super::MAX_ITEMS;
@@ -64,6 +65,7 @@ pub(super) async fn stream(
     };
     let outbox = Outbox::default();
     let (broker, credit) = (broker.clone(), first.credit);
+    let renewed = if first.allow_renewal { ctx.connection_renewed() } else { CancellationToken::new() };
     let subscription = Subscription {
         broker,
         ctx,
@@ -74,8 +76,14 @@ pub(super) async fn stream(
         pauses: false,
         outbox: outbox.clone(),
     };
-    let responses = futures::stream::try_unfold(subscription, |mut subscription| async move {
-        Ok(subscription.next().await.map_err(end_of_stream)?.map(|response| (response, subscription)))
+    let responses = futures::stream::try_unfold(subscription, move |mut subscription| {
+        let renewed = renewed.clone();
+        async move {
+            // This undoes the leases of a receive that is under way. Earlier responses are sent before the error.
+            let next = renewed.run_until_cancelled(subscription.next()).await;
+            let next = next.unwrap_or_else(|| Err(RequestError::connection_renewed()));
+            Ok(next.map_err(end_of_stream)?.map(|response| (response, subscription)))
+        }
     });
     Ok(outbox.into_response(responses.boxed()))
 }

@@ -4,6 +4,7 @@ mod respond;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
+    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -24,6 +25,7 @@ use super::{
     options::Options,
     pace::Pace,
     positions::{Grant, Positions},
+    renewal::Renewal,
     start,
 };
 use crate::{
@@ -42,7 +44,7 @@ const TICK: Duration = Duration::from_millis(250);
 /// to a quarter of the time since the last response, so a consumer that leaves its last records uncommitted costs little.
 const COMMIT_POLL: Duration = Duration::from_secs(1);
 const MAX_COMMIT_POLL: Duration = Duration::from_secs(30);
-/// The same while the stream is about to pause, or a revocation is waiting.
+/// The same while the stream is about to pause, or a revocation or renewal is waiting.
 const URGENT_COMMIT_POLL: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(200));
 const COMMIT_POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// A client that has not read a response for this long is disconnected.
@@ -65,6 +67,8 @@ pub(super) struct Reader {
     options: Arc<Options>,
     positions: Positions,
     pace: Pace,
+    /// Set once the connection has been renewed, if the client allows that.
+    renewal: Option<Renewal>,
     membership: Membership,
     holding: watch::Sender<Held>,
     /// Without a group: the topics and partition counts that are being read.
@@ -115,6 +119,7 @@ impl Reader {
             known,
             followed: None,
             pace: options.pace(Instant::now()),
+            renewal: None,
             options: Arc::new(options),
             positions: Positions::default(),
             membership: Membership::default(),
@@ -148,15 +153,27 @@ impl Reader {
     ) -> RequestError {
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut renewed = pin!(self.ctx.connection_renewed().cancelled_owned());
         loop {
             let poll_at = self.next_commit_poll();
+            let due_at =
+                self.pace.due_at(self.positions.uncommitted_records()).filter(|_| !self.is_renewing());
             let handled = tokio::select! {
                 biased;
                 Ok(()) = assignments.changed() => {
                     let membership = assignments.borrow_and_update().clone();
                     self.on_assignment(membership)
                 }
+                () = &mut renewed, if self.options.allow_renewal && self.renewal.is_none() => {
+                    self.renewal = Some(Renewal::new(self.options.revoke_timeout, Instant::now()));
+                    self.hurry_commit_poll();
+                    Ok(())
+                }
                 _ = tick.tick() => self.on_tick(),
+                () = sleep_until(due_at.unwrap_or(self.sent_at)), if due_at.is_some() => {
+                    self.tick_pace();
+                    Ok(())
+                }
                 () = sleep_until(poll_at.unwrap_or(self.polled_at)), if poll_at.is_some() => {
                     self.poll_commits();
                     Ok(())
@@ -169,7 +186,7 @@ impl Reader {
                     self.demand.as_ref().map(drop).ok_or_else(closed)
                 }
             };
-            if let Err(error) = handled.and_then(|()| self.respond()) {
+            if let Err(error) = handled.and_then(|()| self.step_renewal()).and_then(|()| self.respond()) {
                 return error;
             }
             if self.wants_records() {
@@ -196,7 +213,7 @@ impl Reader {
 
     fn on_tick(&mut self) -> Result<(), RequestError> {
         self.failed.clear();
-        self.pace.tick(self.positions.uncommitted_records(), Instant::now());
+        self.tick_pace();
         if self.options.report_failures {
             self.note_missing_owners();
         }
@@ -222,6 +239,21 @@ impl Reader {
             )));
         }
         Ok(())
+    }
+
+    fn tick_pace(&mut self) {
+        if !self.is_renewing() {
+            self.pace.tick(self.positions.uncommitted_records(), Instant::now());
+        }
+    }
+
+    fn is_renewing(&self) -> bool {
+        self.renewal.as_ref().is_some_and(Renewal::is_pausing)
+    }
+
+    fn step_renewal(&mut self) -> Result<(), RequestError> {
+        let is_done = self.renewal.as_mut().is_some_and(|r| r.step(&self.positions, Instant::now()));
+        if is_done { Err(RequestError::connection_renewed()) } else { Ok(()) }
     }
 
     /// A partition without an owner is not fetched, so no fetch fails.
@@ -270,6 +302,9 @@ impl Reader {
                     && let Some(progress) = self.positions.committed(&offsets, release_at)
                 {
                     self.pace.committed(progress, self.positions.uncommitted_records(), self.polled_at);
+                    if let Some(renewal) = &mut self.renewal {
+                        renewal.committed(self.polled_at);
+                    }
                     self.hurry_commit_poll();
                 }
                 if self.positions.release(Instant::now()) {
@@ -343,7 +378,8 @@ impl Reader {
     fn wants_records(&self) -> bool {
         self.demand.is_some()
             && self.positions.uncommitted_bytes() < self.options.max_uncommitted_bytes
-            && self.positions.uncommitted_records() < self.pace.window()
+            && self.pace.admits(self.positions.uncommitted_records())
+            && !self.is_renewing()
     }
 
     /// Starts one fetch from each owner that has none running.
@@ -382,14 +418,14 @@ impl Reader {
 
     fn is_about_to_pause(&self) -> bool {
         2 * self.positions.uncommitted_bytes() >= self.options.max_uncommitted_bytes
-            || 2 * self.positions.uncommitted_records() >= self.pace.window()
+            || self.pace.is_nearly_full(self.positions.uncommitted_records(), Instant::now())
     }
 
     fn next_commit_poll(&self) -> Option<Instant> {
         if self.polling || !self.positions.has_uncommitted() {
             return None;
         }
-        let urgent = self.is_about_to_pause() || self.positions.is_revoking();
+        let urgent = self.is_about_to_pause() || self.positions.is_revoking() || self.is_renewing();
         let relaxed = ((self.polled_at - self.sent_at) / 4).clamp(COMMIT_POLL, MAX_COMMIT_POLL);
         Some(self.polled_at + if urgent { self.poll_delay } else { relaxed })
     }
