@@ -5,6 +5,7 @@ import os
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import grpc
 from support import TIMEOUT
@@ -31,8 +32,7 @@ class Echo(grpc.GenericRpcHandler):
         context.set_trailing_metadata([pair for pair in context.invocation_metadata() if pair.key.startswith("x-")])
         if request == b"fail":
             context.abort(grpc.StatusCode.NOT_FOUND, "100% näh")
-        if request == b"hang":
-            context.add_callback(self.cancelled.set)
+        if request == b"hang" and context.add_callback(self.cancelled.set):
             self.started.set()
             self.cancelled.wait(TIMEOUT)
         return request
@@ -89,7 +89,9 @@ class ChannelTest(unittest.TestCase):
             moved.wait(TIMEOUT)
             yield b"after"
 
-        stream, peer = channel.stream_stream("/t/Each")(requests()), channel.unary_unary("/t/Peer")
+        # On a loaded machine, a connection can be too old before its first call.
+        stream = channel.stream_stream("/t/Each")(requests(), wait_for_ready=True)
+        peer = partial(channel.unary_unary("/t/Peer"), wait_for_ready=True)
         self.assertEqual(next(stream), b"before")
         first = peer(b"")
         while peer(b"") == first:

@@ -71,7 +71,8 @@ class HostTest(unittest.TestCase):
             os.kill(self.process.pid, signal.SIGHUP)
             until(lambda: len(self.logged("Booting worker")) >= 4 and self.logged("Worker exiting"))
 
-        self.serves(f"gunicorn --preload --workers 2 {kind} --bind fd://{{fd}} gunicorn_app:app", replace_workers)
+        options = f"--preload --workers 2 --timeout {TIMEOUT} {kind}"
+        self.serves(f"gunicorn {options} --bind fd://{{fd}} gunicorn_app:app", replace_workers)
 
     def test_gunicorn_sync(self):
         self.gunicorn("--worker-class sync")
