@@ -72,10 +72,10 @@ fn publish_beside_a_flooded_queue(session: &Session) -> Result<()> {
 fn close_while_a_queue_is_full(session: &Session) -> Result<()> {
     let mut sender =
         Publisher::start(session, with_close_limit(json!({"queue": limited_queue(session, "full", 3)?})))?;
-    sender.send(2)?;
+    // A request that begins below the limit is accepted whole, so the queue is filled first.
+    sender.send(3)?;
     sender.all_written()?;
-    // Only the first of these has room, so a request can be written in part.
-    sender.send(6)?;
+    sender.send(5)?;
     sender.finish(session)?;
     let outcomes = outcomes_at_the_limit(&sender)?;
     ensure!(!outcomes[3..].contains(&"written"), "{outcomes:?}");
