@@ -12,10 +12,10 @@ use crate::kube::output;
 
 /// The commits of the releases that have libraries.
 const RELEASES: [&str; 1] = ["23204870"];
-/// The scenarios that run without `--full`. Together they publish, consume, work and transform.
+/// The scenarios that run without `--full`. Together they publish, send, consume and work, in little CPU time.
 const MAIN: [&str; 3] = [
     "consuming::scaling_out_and_in_repeats_nothing",
-    "faults::killed_brokers_lose_nothing_and_a_transformation_runs_exactly_once",
+    "faults::a_connection_that_falls_silent_is_replaced",
     "working::a_fifo_queue_keeps_each_keys_order_when_a_handler_throws",
 ];
 
