@@ -3,6 +3,7 @@
 #   examples/run.sh rust|python|go|java|node    the examples of one language
 #   examples/run.sh docs [PAGE...]              the code blocks of the README and the guides, and compose.yaml
 #   examples/run.sh console|monitoring          the web console in Chromium; dashboards and alerts in Prometheus
+#   examples/run.sh nginx                       server-sent events and examples/http behind nginx
 #   examples/run.sh venv|vet|mypy FILE...       the Python environment and the linters; these need no cluster
 # TIDEMILL_BIN names the binary; the default is the debug build. This script never runs cargo.
 set -euo pipefail
@@ -182,6 +183,12 @@ run_monitoring() {
     python3 examples/check/monitoring.py "$tidemill"
 }
 
+run_nginx() {
+    PATH=$PATH:/usr/sbin
+    require nginx node
+    python3 examples/check/nginx.py "$tidemill"
+}
+
 # The tests run from a copy beside their packages, so that the checkout stays clean.
 run_console() {
     require npm node chromium
@@ -218,7 +225,7 @@ run_docs() {
 
 require python3
 case ${1:-} in
-    rust | python | go | java | node | docs | console | monitoring)
+    rust | python | go | java | node | docs | console | monitoring | nginx)
         require_binary "$tidemill"
         "run_$1" "${@:2}"
         ;;
@@ -239,6 +246,6 @@ case ${1:-} in
         go -C examples/go vet ./...
         ;;
     *)
-        fail "usage: examples/run.sh rust|python|go|java|node|docs|console|monitoring|venv|mypy|vet"
+        fail "usage: examples/run.sh rust|python|go|java|node|docs|console|monitoring|nginx|venv|mypy|vet"
         ;;
 esac

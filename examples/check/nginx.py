@@ -103,7 +103,7 @@ def check_many_partitions(cluster: Cluster, proxy: str) -> None:
         next(events)
         expect(next(events), "after")
 
-    # No test can write a billion records to each partition. The first event repeats the position that a stream starts at,
+    # No test can write this many records. The first event repeats the position that a stream starts at,
     # so the broker itself turns such a position from the decimal form, which nginx refuses, into its own id.
     decimal = last_id.partition(":")[0] + ":" + ",".join(str(10**12 + index) for index in range(PARTITIONS))
     with stream(cluster.servers[0], "wide/records", decimal) as events:
@@ -134,7 +134,8 @@ def check_example_resumes(cluster: Cluster, directory: Path, proxy: str) -> None
 
 
 def main() -> None:
-    with tempfile.TemporaryDirectory() as name, start_cluster(Path(sys.argv[1]), Path(name) / "data", 1) as cluster:
+    binary, off = Path(sys.argv[1]), [f"--{front}=off" for front in ("kafka", "sqs", "amqp", "schema-registry")]
+    with tempfile.TemporaryDirectory() as name, start_cluster(binary, Path(name) / "data", 1, *off) as cluster:
         directory, (proxy,) = Path(name), free_addresses(1)
         check_example_resumes(cluster, directory, proxy)
         with start_nginx(directory, proxy, cluster.servers[0]):
