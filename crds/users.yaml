@@ -167,6 +167,16 @@ spec:
                       self.matches(r'^((deny:)?(describe|read|write|manage|all|create|delete|alter|configure|inspect|full)(,(describe|read|write|manage|all|create|delete|alter|configure|inspect|full))*:(topic|group|queue|exchange|subject|transaction):([^*\p{Cc}]+[*]?|[*])|(describe|manage|all)(,(describe|manage|all))*:cluster(:[*])?|((describe|write|create|alter|configure|inspect|replicate|full)(,(describe|write|create|alter|configure|inspect|replicate|full))*|deny:(describe|write|create|alter|configure|inspect|replicate|full|all)(,(describe|write|create|alter|configure|inspect|replicate|full|all))*):cluster:self)$')
                 maxItems: 256
                 type: array
+              keepPreviousCredential:
+                description: |-
+                  How long a generated credential stays valid after the operator has replaced it, so that pods can load the new one. At most
+                  30d. Defaults to 0s, which revokes it at once.
+                maxLength: 32
+                pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
+                type: string
+                x-kubernetes-validations:
+                - message: must be a duration from 0s to 30d
+                  rule: "!self.matches('^([0-9]{1,12}(ms|[smhdw]))+$') || [[0,1,2,3,4,5,6,7].map(i, i < size(self.findAll('[0-9]+')), double(self.findAll('[0-9]+')[i]) * {'':1.0,'ms':1.0,'s':1e3,'m':6e4,'h':36e5,'d':864e5,'w':6048e5}[self.findAll('[a-z]+')[i]]).sum()].all(ms, ms >= 0.0 && ms <= 2592000000.0)"
               oidc:
                 description: >-
                   An OpenID Connect subject whose tokens authenticate as this user. Allowed only

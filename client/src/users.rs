@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tidemill_proto::v1;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, user::PreviousCredential};
 
 use crate::{
     Client, ClientError,
@@ -37,11 +37,14 @@ impl Users {
     /// Creates a user, or replaces its identities, grants and quotas. A generated token is returned only once.
     ///
     /// # Errors
-    /// `USER_EXISTS`, `UNKNOWN_USER`, `USER_CLAIMED`, `INVALID_ARGUMENT`, or no success within the deadline. With `create_only`,
+    /// `USER_EXISTS`, `UNKNOWN_USER`, `USER_CLAIMED`, `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`, or no success within the deadline. With `create_only`,
     /// `OUTCOME_UNKNOWN` means that the user exists and that an attempt whose response was lost may have created it.
     pub fn apply(&self, request: v1::ApplyUserRequest) -> Reply<'_, v1::ApplyUserResponse> {
         Box::pin(async move {
             let what = format!("apply user {}", request.user.as_ref().map_or("", |user| &user.name));
+            if request.keep_previous_ms > 0 {
+                self.check_overlaps(&what).await?;
+            }
             let repeated = AtomicBool::new(false);
             let result = self
                 .client
@@ -69,6 +72,25 @@ impl Users {
             }
             Ok(response)
         })
+    }
+
+    /// An older broker would ignore `keep_previous_ms`, and revoke the credential at once.
+    async fn check_overlaps(&self, what: &str) -> Result<(), ClientError> {
+        let needed = PreviousCredential::LEVEL;
+        let level = match self.client.control().get_feature_level(v1::GetFeatureLevelRequest::default()).await
+        {
+            Ok(response) => response.level,
+            // A caller can have the grant to change users without the one to describe the cluster.
+            Err(error) if error.code == Some(ErrorCode::PermissionDenied) => return Ok(()),
+            Err(error) => return Err(error),
+        };
+        if level >= needed {
+            return Ok(());
+        }
+        let why = format!(
+            "rotations that keep the previous credential need feature level {needed}, but the cluster is at level {level}"
+        );
+        Err(ClientError::new(ErrorCode::FeatureLevelTooLow, format!("{what}: {why}")))
     }
 
     /// Sets the password of an existing user for Kafka and AMQP. Replacing a password ends the user's connections.

@@ -3,6 +3,7 @@
 
 mod built_in;
 mod edit;
+mod overlap;
 mod rabbitmq;
 
 use std::sync::Arc;
@@ -14,8 +15,8 @@ use tidemill_types::{
     ErrorCode,
     meta::{ControlAction, ControlAnswer, ControlCommand, ControlQuery, Rejection},
     user::{
-        InvalidUser, PASSWORDS_LEVEL, Password, ScramHash, Secret, USERS_LEVEL, UserCredentials, UserName,
-        UserPage, UserRecord,
+        InvalidUser, PASSWORDS_LEVEL, Password, PreviousCredential, ScramHash, Secret, USERS_LEVEL,
+        UserCredentials, UserName, UserPage, UserRecord,
     },
 };
 
@@ -88,7 +89,7 @@ impl Users {
         &'a self,
         ctx: &'a RequestContext,
         spec: &'a UserSpec,
-        action: CredentialAction,
+        action: CredentialAction<'a>,
         password: &'a PasswordAction,
         precondition: Precondition<'a>,
     ) -> BoxFuture<'a, Result<AppliedUser, RequestError>> {
@@ -97,8 +98,13 @@ impl Users {
             if matches!(password, PasswordAction::Set(_)) {
                 self.metadata.check_level(ctx, "chosen passwords", Password::LEVEL).await?;
             }
-            let token =
-                (action == CredentialAction::Generate).then(credential::generate_token).transpose()?;
+            if let CredentialAction::Rotate { keep_ms, .. } = action {
+                PreviousCredential::check_keep_ms(keep_ms)?;
+                let what = "rotations that keep the previous credential";
+                self.metadata.check_level(ctx, what, PreviousCredential::LEVEL).await?;
+            }
+            let generates = matches!(action, CredentialAction::Generate | CredentialAction::Rotate { .. });
+            let token = generates.then(credential::generate_token).transpose()?;
             let generated = match &token {
                 None => UserCredentials::None,
                 Some(token) if self.metadata.feature_level(ctx).await? >= PASSWORDS_LEVEL => {
@@ -124,7 +130,11 @@ impl Users {
                     (None, _) => {}
                 }
                 let kept = current.filter(|_| action == CredentialAction::Keep);
-                let mut credential = kept.map_or(&generated, |user| &user.credential).clone();
+                let previous = current.and_then(|user| self.kept_by(action, &user.credential));
+                let mut credential = match token.as_ref().zip(previous) {
+                    Some((token, previous)) => credential::derive_after(&token.0, previous)?,
+                    None => kept.map_or(&generated, |user| &user.credential).clone(),
+                };
                 if let Some(access) = current.and_then(|user| user.credential.rabbitmq()) {
                     credential.set_rabbitmq(access.clone());
                 }
@@ -150,7 +160,7 @@ impl Users {
             Ok(AppliedUser {
                 created: before.is_none(),
                 changed: before.as_ref() != Some(&after),
-                user: after.into(),
+                user: self.info(after),
                 secrets: token.zip(generated.token().map(|stored| stored.sqs_secret_key.clone())),
             })
         })
@@ -191,7 +201,7 @@ impl Users {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::User(name.as_str()))?;
             let user = self.stored_user(ctx, name).await?.or_else(|| self.built_in(name).cloned());
-            user.map(UserInfo::from).ok_or_else(|| unknown_user(name))
+            user.map(|user| self.info(user)).ok_or_else(|| unknown_user(name))
         })
     }
 
@@ -206,7 +216,7 @@ impl Users {
     ) -> BoxFuture<'a, Result<(Vec<UserInfo>, bool), RequestError>> {
         Box::pin(async move {
             let page = self.user_page(ctx, after).await?;
-            Ok((page.users.into_iter().map(UserInfo::from).collect(), page.more))
+            Ok((page.users.into_iter().map(|user| self.info(user)).collect(), page.more))
         })
     }
 

@@ -75,6 +75,15 @@ def test_each_mechanism_with_and_without_tls(cluster, name, user, mechanism):
     assert "is wrong" in first_error(cluster, KafkaError._AUTHENTICATION, **without_tls(name, "other", mechanism))
 
 
+def test_a_previous_token_works_with_each_mechanism(cluster, name):
+    cluster.create(name)
+    previous = cluster.cli_json("user", "create", name, f"--allow=write:topic:{name}")["token"]
+    current = cluster.cli_json("user", "rotate", name, "--keep-previous=1h")["token"]
+    for mechanism in ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]:
+        for token in [previous, current]:
+            cluster.write(name, [b"accepted"], **credentials(name, token, mechanism))
+
+
 def test_a_password_of_the_admin_api_works_for_plain_and_the_management_api(cluster, name):
     info = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 8_192)
     upsertion = UserScramCredentialUpsertion(name, info, PASSWORD.encode())

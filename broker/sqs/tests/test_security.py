@@ -202,3 +202,17 @@ def test_javascript_sdk(secure):
     keys = {"AWS_ACCESS_KEY_ID": user.name, "AWS_SECRET_ACCESS_KEY": user.secret}
     paths = {"NODE_PATH": f"{CLIENTS}/node/node_modules", "NODE_EXTRA_CA_CERTS": secure.ca_file}
     run("node", "node/round-trip.js", f"https://{secure.sqs}", **keys, **paths)
+
+
+def test_a_rotation_keeps_the_previous_secret_key_only_if_it_is_asked_to(secure):
+    def result(user):
+        return post_once(secure, "{}", secure.sign(user, "ListQueues", "{}"))[0]
+
+    def rotate(*flags):
+        return User("rotated", secure.cli("user", "rotate", "rotated", *flags, "-o", "token"))
+
+    first = secure.user("rotated", "read:queue:rotated")
+    second = rotate("--keep-previous=1h")
+    assert [result(first), result(second)] == ["OK", "OK"]
+    third = rotate()
+    assert [result(user) for user in (first, second, third)] == ["SignatureDoesNotMatch"] * 2 + ["OK"]

@@ -6,7 +6,9 @@ use std::num::NonZeroU32;
 
 use aws_lc_rs::{digest, hmac, pbkdf2, rand};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use tidemill_types::user::{ScramHash, ScramKeys, Secret, StoredCredential, UserCredentials};
+use tidemill_types::user::{
+    PreviousCredential, ScramHash, ScramKeys, Secret, StoredCredential, UserCredentials,
+};
 
 use crate::AuthError;
 
@@ -38,10 +40,14 @@ pub fn generate_token() -> Result<Secret<String>, AuthError> {
 /// # Errors
 /// As [`random`].
 pub fn derive(token: &str) -> Result<StoredCredential, AuthError> {
+    derive_salted(token, &random::<24>()?)
+}
+
+fn derive_salted(token: &str, salt: &[u8]) -> Result<StoredCredential, AuthError> {
     Ok(StoredCredential {
         id: random::<8>()?.iter().map(|byte| format!("{byte:02x}")).collect(),
         digest: Secret(digest(token)),
-        scram: Secret(scram_keys(ScramHash::Sha512, SCRAM_ITERATIONS, token, &random::<24>()?)),
+        scram: Secret(scram_keys(ScramHash::Sha512, SCRAM_ITERATIONS, token, salt)),
         sqs_secret_key: sqs_secret_key(token),
     })
 }
@@ -51,12 +57,26 @@ pub fn derive(token: &str) -> Result<StoredCredential, AuthError> {
 /// # Errors
 /// As [`random`].
 pub fn derive_with_passwords(token: &str) -> Result<UserCredentials, AuthError> {
-    let stored = derive(token)?;
+    derive(token).map(|stored| with_passwords(token, stored))
+}
+
+/// As [`derive_with_passwords`], for a rotation that keeps `previous`. Both tokens have the same salt, so that a SCRAM client can
+/// answer the challenge with either. That weakens neither, because a random token cannot be guessed.
+///
+/// # Errors
+/// As [`random`].
+pub fn derive_after(token: &str, previous: PreviousCredential) -> Result<UserCredentials, AuthError> {
+    let mut credentials = with_passwords(token, derive_salted(token, &previous.token.scram.0.salt)?);
+    credentials.set_previous(Some(previous));
+    Ok(credentials)
+}
+
+fn with_passwords(token: &str, stored: StoredCredential) -> UserCredentials {
     // The same salt for both, as the decoys of an unknown user have.
     let keys = scram_keys(ScramHash::Sha256, SCRAM_ITERATIONS, token, &stored.scram.0.salt);
     let mut credentials = UserCredentials::Token(stored);
     credentials.set_scram(ScramHash::Sha256, Some(keys));
-    Ok(credentials)
+    credentials
 }
 
 /// The hash by which a token is looked up.

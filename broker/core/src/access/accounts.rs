@@ -13,10 +13,9 @@ use parking_lot::{Mutex, RwLock};
 use tidemill_auth::credential;
 use tidemill_meta_client::MetaClient;
 use tidemill_metadata::FollowedTable;
-use tidemill_runtime::background::Background;
-use tidemill_types::user::{Identity, STORED_ADMIN_LEVEL, UserName, UserRecord};
+use tidemill_runtime::background::{Background, Next};
+use tidemill_types::user::{Identity, STORED_ADMIN_LEVEL, StoredCredential, UserName, UserRecord};
 use tokio::{sync::watch, time::Instant};
-use tokio_util::sync::CancellationToken;
 
 use super::{
     administrator::{STORED_ADMIN, stored_name},
@@ -24,8 +23,9 @@ use super::{
     known_user::{ClusterView, KnownUser},
     metrics::AccessMetrics,
     owner::rule::{Owners, UserTable},
-    principal::{Caller, Kind, Method, Principal},
+    principal::{CLOCK_CHECK, Caller, Kind, Method, Principal},
     quota::Usage,
+    revocation::{Proved, Revocation},
     user_pages::{apply_everyone, feature_level, read_users, read_users_at_upgrade},
 };
 use crate::{
@@ -35,6 +35,8 @@ use crate::{
 
 /// Minimum time between two reads, however many unknown credentials arrive.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
+/// The agreed time is read this often while a previous token is valid, because it can jump while a timer runs.
+const OVERLAP_CHECK: Duration = Duration::from_secs(1);
 
 /// One user on this broker.
 pub(super) struct Account {
@@ -44,8 +46,7 @@ pub(super) struct Account {
     is_stored_admin: bool,
     /// The user, and its [`user_id`].
     record: RwLock<(Arc<KnownUser>, Arc<str>)>,
-    /// Shared by all authentications since the user last lost any access.
-    revoked: Mutex<CancellationToken>,
+    revoked: Mutex<Arc<Revocation>>,
     pub(super) usage: Usage,
     pub(super) auditor: Auditor,
 }
@@ -94,21 +95,24 @@ impl Account {
         }
         let new = old.changed_to(new);
         let keeps_access = old.signing_key == new.signing_key
-            && new.credential.includes(&old.credential)
             && old.identities.iter().all(|identity| new.identities.contains(identity))
             && new.keeps_grants_of(&old);
+        let credential = new.credential.clone();
         if old.signing_key == new.signing_key {
             self.record.write().0 = Arc::new(new);
         } else {
             *self.record.write() = with_id(new);
         }
-        if !keeps_access {
-            self.revoke();
+        if keeps_access {
+            self.revoke(|revoked| revoked.change(&old.credential, &credential));
+        } else {
+            self.revoke(Revocation::end_all);
         }
     }
 
-    fn revoke(&self) {
-        std::mem::take(&mut *self.revoked.lock()).cancel();
+    fn revoke(&self, end: impl FnOnce(&Revocation) -> Revocation) {
+        let mut revoked = self.revoked.lock();
+        *revoked = Arc::new(end(&revoked));
     }
 }
 
@@ -129,17 +133,35 @@ pub(super) enum Key<'a> {
 pub(super) struct Found {
     pub(super) record: Arc<KnownUser>,
     account: Arc<Account>,
-    revoked: CancellationToken,
+    revoked: Arc<Revocation>,
+    secret: Option<Proved>,
 }
 
 impl Found {
+    /// The same user, whose authentication also ends when `secret` stops working.
+    pub(super) fn proved(self, secret: Proved) -> Self {
+        Self { secret: Some(secret), ..self }
+    }
+
+    /// The same user. It is `Ok` if one of its valid tokens has this digest.
+    pub(super) fn with_token(self, digest: &[u8; 32]) -> Result<Self, Self> {
+        let matches = |token: &StoredCredential| credential::equal(&token.digest.0, digest);
+        if self.record.credential.token().is_some_and(matches) {
+            Ok(self.proved(Proved::Token))
+        } else if self.record.valid_previous().is_some_and(|(previous, _)| matches(&previous.token)) {
+            Ok(self.proved(Proved::PreviousToken))
+        } else {
+            Err(self)
+        }
+    }
+
     /// Call it once the caller has proved that it is this user.
     pub(super) fn principal(self, method: Method, expires: Option<SystemTime>) -> Principal {
         Principal(Kind::User(Arc::new(Caller {
             account: self.account,
             method,
             expires,
-            revoked: self.revoked,
+            revoked: self.revoked.of(self.secret).clone(),
         })))
     }
 }
@@ -153,6 +175,8 @@ pub(super) struct KnownUsers {
     by_name: HashMap<UserName, Arc<Account>>,
     by_digest: HashMap<[u8; 32], Arc<Account>>,
     by_identity: HashMap<Identity, Arc<Account>>,
+    /// The users that have a previous token.
+    rotated: Vec<Arc<Account>>,
     owners: Arc<Owners>,
 }
 
@@ -196,6 +220,25 @@ impl Accounts {
         self.users.run(background, self.users.table.quorum.get_or_init(|| quorum))
     }
 
+    /// Ends the authentications with each previous token when it expires, until the broker stops. It needs no quorum.
+    pub(super) fn end_overlaps(&self, background: &Background) -> BoxFuture<'_, ()> {
+        let task = background.task("previous credentials").on_change(self.changes());
+        task.run(move || std::future::ready(self.end_expired_overlaps()))
+    }
+
+    pub(super) fn end_expired_overlaps(&self) -> Next {
+        // No user changes while the table is borrowed.
+        let table = self.users.cached();
+        let waits = table.rotated.iter().map(|account| {
+            if let Some((_, left_ms)) = account.record().valid_previous() {
+                return Duration::from_millis(left_ms).min(OVERLAP_CHECK);
+            }
+            account.revoke(Revocation::end_previous);
+            CLOCK_CHECK
+        });
+        waits.min().map_or(Next::Idle, Next::After)
+    }
+
     /// Finds a user. An unknown one is looked up in the quorum, so that a new credential works on every broker at once.
     pub(super) async fn find(&self, key: Key<'_>) -> Result<Option<Found>, RequestError> {
         if let Some(found) = self.cached(key) {
@@ -221,7 +264,7 @@ impl Accounts {
         let account = self.users.cached().by_name.get(stored_name(name))?.clone();
         let revoked = account.revoked.lock().clone();
         let (record, current) = account.record_with_id();
-        (*current == *id).then_some(Found { record, account, revoked })
+        (*current == *id).then_some(Found { record, account, revoked, secret: None })
     }
 
     pub(super) fn cached(&self, key: Key<'_>) -> Option<Found> {
@@ -236,7 +279,11 @@ impl Accounts {
             Key::FirstIdentity(all) => all.iter().find_map(|identity| table.by_identity.get(identity)),
         }?;
         let revoked = account.revoked.lock().clone();
-        Some(Found { record: account.record(), account: account.clone(), revoked })
+        let found = Found { record: account.record(), account: account.clone(), revoked, secret: None };
+        match key {
+            Key::TokenDigest(digest) => found.with_token(digest).ok(),
+            _ => Some(found),
+        }
     }
 
     /// Brings the copy up to the moment of this call. Concurrent callers share one read.
@@ -308,6 +355,10 @@ impl StoredUsers {
             };
             let user = account.record();
             table.by_digest.extend(user.credential.token().map(|c| (c.digest.0, account.clone())));
+            if let Some(previous) = user.credential.previous() {
+                table.by_digest.insert(previous.token.digest.0, account.clone());
+                table.rotated.push(account.clone());
+            }
             table.by_identity.extend(user.identities.iter().map(|i| (i.clone(), account.clone())));
             table.by_name.insert(user.name.clone(), account);
         }
@@ -319,7 +370,7 @@ impl StoredUsers {
         let users =
             table.by_name.iter().map(|(name, account)| (name.clone(), account.record_with_id())).collect();
         table.owners = Arc::new(Owners::new(UserTable { version: version.unwrap_or(0), users }, at_upgrade));
-        old.values().for_each(|deleted| deleted.revoke());
+        old.values().for_each(|deleted| deleted.revoke(Revocation::end_all));
     }
 }
 

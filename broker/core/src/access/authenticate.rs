@@ -123,7 +123,9 @@ impl Access {
     /// Keeps the users and the issuers' keys current. It never returns.
     pub(crate) async fn run(self: Arc<Self>, quorum: MetaClient, background: Background) {
         self.accounts.cluster.metadata.get_or_init(|| quorum.view());
-        tokio::join!(self.accounts.follow(&background, quorum), self.verifier.keep_fresh());
+        self.accounts.cluster.clock.get_or_init(|| quorum.clock());
+        let overlaps = self.accounts.end_overlaps(&background);
+        tokio::join!(self.accounts.follow(&background, quorum), overlaps, self.verifier.keep_fresh());
     }
 
     /// The error of each issuer whose tokens cannot be verified.

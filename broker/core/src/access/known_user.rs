@@ -12,8 +12,10 @@ use std::{
 use parking_lot::Mutex;
 use tidemill_meta_client::MetaMirror;
 use tidemill_routing::{policy::host_namespace, scoped_name};
+use tidemill_runtime::Clock;
 use tidemill_types::user::{
-    Grant, Permission, ResourceKind, UserRecord, WILDCARDS_LEVEL, is_allowed, rabbitmq::NameMatcher,
+    Grant, Permission, PreviousCredential, ResourceKind, UserRecord, WILDCARDS_LEVEL, is_allowed,
+    rabbitmq::NameMatcher,
 };
 
 use super::{
@@ -25,6 +27,8 @@ use super::{
 #[derive(Default)]
 pub(crate) struct ClusterView {
     pub(super) metadata: OnceLock<MetaMirror>,
+    /// The agreed time. It is set before any user is read.
+    pub(super) clock: OnceLock<Arc<dyn Clock>>,
     /// Whether the cluster is known to have [`WILDCARDS_LEVEL`].
     has_wildcards_level: AtomicBool,
     /// A user with a higher version has been set since the cluster reached that level.
@@ -68,6 +72,12 @@ impl KnownUser {
     /// The same user after a change.
     pub(super) fn changed_to(&self, record: UserRecord) -> Self {
         Self { recent_names: self.recent_names.clone(), ..Self::new(record, self.cluster.clone()) }
+    }
+
+    /// The token that the last rotation kept, while it is valid, and for how many more ms it is.
+    pub(super) fn valid_previous(&self) -> Option<(&PreviousCredential, u64)> {
+        let previous = self.credential.previous()?;
+        Some((previous, previous.remaining_ms(self.cluster.clock.get()?.realtime_and_jump())?))
     }
 
     /// `None` if no permission of this user depends on declared names.

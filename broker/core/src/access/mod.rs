@@ -31,6 +31,7 @@ mod quota;
 mod rabbitmq;
 mod read_turn;
 mod rehash;
+mod revocation;
 mod scram;
 mod signature;
 #[cfg(test)]

@@ -9,6 +9,7 @@ use super::{
     accounts::{Found, Key},
     authenticate::unauthenticated,
     logins::{REFUSAL_DELAY, Source},
+    revocation::Proved,
 };
 use crate::error::RequestError;
 
@@ -68,16 +69,15 @@ impl Access {
     ) -> Result<Option<Found>, RequestError> {
         // Nobody can guess a token, so it needs no limit.
         let digest = credential::digest(given);
-        let has_token = |user: &Found| {
-            user.record.credential.token().is_some_and(|token| credential::equal(&token.digest.0, &digest))
-        };
-        if let Some(administrator) = self.accounts.cached(Key::BuiltIn(name)).filter(has_token) {
+        let find = |key| self.accounts.cached(key).map(|user| user.with_token(&digest));
+        if let Some(Ok(administrator)) = find(Key::BuiltIn(name)) {
             return Ok(Some(administrator));
         }
-        let Some(user) = self.accounts.cached(Key::Name(name)) else { return Ok(None) };
-        if has_token(&user) {
-            return Ok(Some(user));
-        }
+        let user = match find(Key::Name(name)) {
+            None => return Ok(None),
+            Some(Ok(user)) => return Ok(Some(user)),
+            Some(Err(user)) => user,
+        };
         let stored = &user.record.credential;
         if stored.chosen().next().is_none() && stored.imported().is_none() {
             return Ok(None);
@@ -92,6 +92,6 @@ impl Access {
         {
             self.rehashes.clone().start(quorum.clone(), user.record.name.clone(), given.to_owned());
         }
-        Ok(is_right.then_some(user))
+        Ok(is_right.then(|| user.proved(Proved::Password)))
     }
 }

@@ -10,6 +10,7 @@ use super::{
     Access, Method, Principal, RequestContext,
     accounts::{Found, Key},
     password::{source, wrong_password},
+    revocation::Proved,
 };
 use crate::error::RequestError;
 
@@ -92,21 +93,35 @@ impl ScramExchange {
     ) -> BoxFuture<'a, Result<(Principal, Vec<u8>), RequestError>> {
         Box::pin(async move {
             let began = Instant::now();
-            let proof = self.administrator.as_ref().and_then(|_| self.exchange.proof(message));
+            let proof = self.exchange.proof(message);
             let signature = self.exchange.finish(message)?;
+            let with_previous = self.user.as_ref().filter(|_| signature.is_none()).and_then(|user| {
+                let (previous, _) = user.record.valid_previous()?;
+                proof.as_ref()?.verify(self.hash, previous.scram(self.hash)?)
+            });
             if let Some(administrator) = self.administrator.filter(|_| signature.is_none())
                 && let Some(signature) =
                     access.administrator_signature(self.hash, self.user.as_ref(), proof).await?
             {
                 return Ok((administrator.principal(Method::Scram, None), signature));
             }
+            let hash = self.hash;
+            let is_chosen = |user: &Found| user.record.credential.chosen().any(|(of, _)| of == hash);
+            let secret = match &self.user {
+                _ if with_previous.is_some() => Proved::PreviousToken,
+                Some(user) if is_chosen(user) => Proved::Password,
+                _ => Proved::Token,
+            };
+            let signature = signature.or(with_previous);
             if let Some(user) =
                 self.user.as_ref().filter(|user| user.record.credential.chosen().next().is_some())
             {
                 access.logins.pace_proof(source(ctx, user), signature.is_some()).await?;
             }
             match self.user.zip(signature) {
-                Some((user, signature)) => Ok((user.principal(Method::Scram, None), signature)),
+                Some((user, signature)) => {
+                    Ok((user.proved(secret).principal(Method::Scram, None), signature))
+                }
                 None => Err(wrong_password(began).await),
             }
         })

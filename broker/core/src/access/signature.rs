@@ -12,6 +12,7 @@ use super::{
     Access, Method, Principal, RequestContext,
     accounts::{Found, Key},
     authenticate::unauthenticated,
+    revocation::Proved,
 };
 use crate::error::RequestError;
 
@@ -85,7 +86,11 @@ impl Access {
             let PendingSignature { signature, mut found } = pending;
             let verify = |found: &Found| {
                 let credential = found.record.credential.token().ok_or_else(unknown_key)?;
-                signature.verify(&credential.sqs_secret_key.0, body)
+                let result = signature.verify(&credential.sqs_secret_key.0, body).map(|()| Proved::Token);
+                let Some((previous, _)) = found.record.valid_previous() else { return result };
+                result.or_else(|_| {
+                    signature.verify(&previous.token.sqs_secret_key.0, body).map(|()| Proved::PreviousToken)
+                })
             };
             let mut result = verify(&found);
             // The key may belong to the stored user with the administrator's name, or be newer than this broker's copy.
@@ -100,8 +105,9 @@ impl Access {
                     found = current;
                 }
             }
-            result.map_err(|refusal| self.refuse_signature(ctx, Some(signature.access_key), refusal))?;
-            Ok(found.principal(Method::SigV4, None))
+            let secret =
+                result.map_err(|refusal| self.refuse_signature(ctx, Some(signature.access_key), refusal))?;
+            Ok(found.proved(secret).principal(Method::SigV4, None))
         })
     }
 

@@ -30,6 +30,8 @@ pub struct UserInfo {
     pub spec: UserSpec,
     /// The public name of its generated credential.
     pub credential_id: Option<String>,
+    /// The public name of the credential that the last rotation kept, and when it expires, in ms since the Unix epoch.
+    pub previous_credential: Option<(String, i64)>,
     /// The public name of its chosen password.
     pub password_id: Option<String>,
     /// Whether that password is still stored as RabbitMQ's hash.
@@ -76,11 +78,18 @@ impl RabbitPassword {
 
 /// What to do with a user's generated credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CredentialAction {
+pub enum CredentialAction<'a> {
     /// Keep it.
     Keep,
     /// Generate one, and revoke the previous one and all passwords.
     Generate,
+    /// Generate one, revoke all passwords, and keep one earlier credential for a while.
+    Rotate {
+        /// For how long, in ms.
+        keep_ms: u64,
+        /// The public name of the one to keep, which is the current or the previous one. `None` means the current one.
+        keep_id: Option<&'a str>,
+    },
     /// Revoke it and all passwords.
     Remove,
 }
@@ -148,6 +157,7 @@ impl From<UserRecord> for UserInfo {
         Self {
             spec: UserSpec { name, identities, grants, quotas, claim },
             credential_id: credential.token().map(|c| c.id.clone()),
+            previous_credential: credential.previous().map(|old| (old.token.id.clone(), old.expires_ms())),
             password_id: tidemill_auth::password::id(&credential),
             has_imported_hash: credential.imported().is_some(),
             rabbitmq: credential.rabbitmq().cloned(),

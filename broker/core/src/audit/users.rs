@@ -2,6 +2,7 @@
 
 use tidemill_types::{
     tenant::Tenant,
+    units::format_millis,
     user::{ScramHash, UserCredentials, UserName, UserRecord, rabbitmq::RabbitAccess},
 };
 
@@ -27,6 +28,7 @@ pub(crate) fn user(name: &UserName, old: Option<&UserRecord>, new: Option<&UserR
         .with_fields(Some(&old_fields), &fields);
     for (key, note) in [
         ("token", fate(credentials.map(UserCredentials::token))),
+        ("previous token", fate(credentials.map(UserCredentials::previous))),
         ("SCRAM-SHA-256 password", fate(credentials.map(|c| c.scram(ScramHash::Sha256)))),
         ("SCRAM-SHA-512 password", fate(credentials.map(|c| c.scram(ScramHash::Sha512)))),
         ("imported password", fate(credentials.map(UserCredentials::imported))),
@@ -35,7 +37,9 @@ pub(crate) fn user(name: &UserName, old: Option<&UserRecord>, new: Option<&UserR
             change = change.with_note(key, note);
         }
     }
-    change
+    let [old_previous, previous] = credentials.map(UserCredentials::previous);
+    let kept = previous.filter(|_| previous != old_previous);
+    change.with_some("overlap", kept.map(|kept| format_millis(kept.keep_ms)))
 }
 
 fn fate<T: PartialEq>(secrets: [Option<&T>; 2]) -> Option<&'static str> {

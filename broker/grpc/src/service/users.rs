@@ -30,6 +30,21 @@ impl Users for UsersService {
     async fn apply_user(&self, request: Request<v1::ApplyUserRequest>) -> Reply<v1::ApplyUserResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let action = match v1::CredentialAction::try_from(r.credential) {
+                Ok(v1::CredentialAction::Generate) if r.keep_previous_ms > 0 => {
+                    let keep_id = Some(r.keep_credential_id.as_str()).filter(|id| !id.is_empty());
+                    CredentialAction::Rotate { keep_ms: r.keep_previous_ms, keep_id }
+                }
+                Ok(_) if r.keep_previous_ms > 0 => {
+                    let allowed = "0 unless credential is CREDENTIAL_ACTION_GENERATE";
+                    return Err(RequestError::invalid("keep_previous_ms", r.keep_previous_ms, allowed));
+                }
+                Ok(_) if !r.keep_credential_id.is_empty() => {
+                    return Err(RequestError::invalid(
+                        "keep_previous_ms",
+                        0,
+                        "more than 0 with keep_credential_id",
+                    ));
+                }
                 Ok(v1::CredentialAction::Unspecified) => CredentialAction::Keep,
                 Ok(v1::CredentialAction::Generate) => CredentialAction::Generate,
                 Ok(v1::CredentialAction::Remove) => CredentialAction::Remove,
@@ -193,13 +208,17 @@ fn info(user: v1::User) -> Result<UserInfo, RequestError> {
     Ok(UserInfo {
         credential_id: optional(user.credential_id.clone()),
         password_id: optional(user.password_id.clone()),
+        previous_credential: None,
         has_imported_hash: false,
         rabbitmq: None,
         spec: spec(user)?,
     })
 }
 
-fn user(UserInfo { spec, credential_id, password_id, rabbitmq, .. }: UserInfo) -> v1::User {
+fn user(
+    UserInfo { spec, credential_id, previous_credential, password_id, rabbitmq, .. }: UserInfo,
+) -> v1::User {
+    let (previous_credential_id, previous_credential_expires_ms) = previous_credential.unwrap_or_default();
     v1::User {
         name: spec.name.to_string(),
         identities: spec.identities.into_iter().map(Into::into).collect(),
@@ -209,5 +228,7 @@ fn user(UserInfo { spec, credential_id, password_id, rabbitmq, .. }: UserInfo) -
         credential_id: credential_id.unwrap_or_default(),
         password_id: password_id.unwrap_or_default(),
         rabbitmq_permissions: rabbitmq.map(|access| access.lines()).unwrap_or_default(),
+        previous_credential_id,
+        previous_credential_expires_ms,
     }
 }

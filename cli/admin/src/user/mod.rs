@@ -15,7 +15,10 @@ use tidemill_cli_common::{
     table::{Output, OutputArgs},
 };
 use tidemill_client::{Client, ErrorCode, v1};
-use tidemill_types::user::{EVERYONE, Password};
+use tidemill_types::{
+    units,
+    user::{EVERYONE, Password, PreviousCredential},
+};
 
 pub(crate) use self::settings::plain_grant;
 use self::{
@@ -69,10 +72,13 @@ pub enum UserCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Generate a new token and SQS secret key for a user. The previous ones and its password stop working at once. On a terminal, this asks for confirmation.
+    /// Generate a new token and SQS secret key for a user. Its password stops working at once, and so do the previous token and key unless you keep them. On a terminal, this asks for confirmation.
     Rotate {
         /// User name.
         name: String,
+        /// Keep the current token and key valid for this long, up to 30d, so that clients can change over. Those that an earlier rotation kept stop working.
+        #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_overlap)]
+        keep_previous: u64,
         /// Confirmation.
         #[command(flatten)]
         confirm: Confirm,
@@ -163,6 +169,28 @@ fn secrets(user: &v1::User) -> &'static str {
     }
 }
 
+/// Parses `--keep-previous` into milliseconds.
+fn parse_overlap(text: &str) -> Result<u64, String> {
+    let ms = units::parse_millis(text).map_err(|error| error.to_string())?;
+    PreviousCredential::check_keep_ms(ms).map(|()| ms).map_err(|_| "expected at most 30d".to_owned())
+}
+
+/// What a rotation of a user with a token or a password revokes, and when.
+fn rotation_effect(user: &v1::User, keep_ms: u64) -> String {
+    let name = &user.name;
+    let mut effect = if keep_ms == 0 || user.credential_id.is_empty() {
+        format!("this revokes the current {} of user {name}", secrets(user))
+    } else {
+        let password = if user.password_id.is_empty() { "" } else { ", and its password now" };
+        let after = units::format_millis(keep_ms);
+        format!("this revokes the current token and SQS secret key of user {name} in {after}{password}")
+    };
+    if !user.previous_credential_id.is_empty() {
+        effect += "; the token that the last rotation kept stops working now";
+    }
+    effect
+}
+
 async fn execute(
     client: Client,
     command: UserCommand,
@@ -171,6 +199,8 @@ async fn execute(
 ) -> Result<(), CliError> {
     let users = client.users();
     let remove_password = matches!(command, UserCommand::Update { remove_password: true, .. });
+    let keep_previous_ms =
+        if let UserCommand::Rotate { keep_previous, .. } = command { keep_previous } else { 0 };
     let apply = async |user: v1::User, credential: v1::CredentialAction, expected: Option<v1::User>| {
         // Without its claim, the broker refuses to change a user that an object manages. A manifest's user gets its secrets here.
         let only_sets_secret = credential == v1::CredentialAction::Generate
@@ -187,6 +217,8 @@ async fn execute(
             expected,
             password: password.as_ref().map(|password| password.expose().to_owned()),
             remove_password,
+            keep_previous_ms,
+            keep_credential_id: String::new(),
         };
         users.apply(request).await
     };
@@ -242,10 +274,10 @@ async fn execute(
             removals.still_allowed(&user).iter().for_each(|warning| output::note(warning));
             show::one(&user, output)
         }
-        UserCommand::Rotate { name, confirm, output } => {
+        UserCommand::Rotate { name, keep_previous, confirm, output } => {
             let user = describe(&client, &name).await?;
             if !user.credential_id.is_empty() || !user.password_id.is_empty() {
-                confirm.ask(format!("this revokes the current {} of user {name}", secrets(&user))).await?;
+                confirm.ask(rotation_effect(&user, keep_previous)).await?;
             }
             let applied = apply(user.clone(), v1::CredentialAction::Generate, Some(user)).await?;
             show::with_secrets(applied, output, quiet)

@@ -12,6 +12,8 @@ use tidemill_types::{text::escape, units};
 
 /// Grants in a row of `user list`.
 const LISTED_GRANTS: usize = 3;
+/// The formatter of times fails beyond the year 9999.
+const PRINTABLE_MS: std::ops::Range<i64> = 1..253_402_300_800_000;
 
 pub(super) fn all(users: &[v1::User], form: Output) -> Result<(), CliError> {
     let row = |user: &v1::User| {
@@ -76,8 +78,7 @@ pub(super) fn caller(me: &v1::WhoAmIResponse, form: Output) -> Result<(), CliErr
         + &field("Method", std::slice::from_ref(&me.method))
         + &field("Grants", &me.grants)
         + &field("Quotas", &quotas(me.quotas));
-    // The formatter fails beyond the year 9999.
-    if (1..253_402_300_800_000).contains(&me.expires_ms) {
+    if PRINTABLE_MS.contains(&me.expires_ms) {
         text += &field("Expires", &[progress::time(me.expires_ms)]);
     }
     let value = json!({
@@ -91,8 +92,13 @@ pub(super) fn caller(me: &v1::WhoAmIResponse, form: Output) -> Result<(), CliErr
 }
 
 fn description(user: &v1::User) -> String {
+    let previous = previous_expiry(user).map(|ms| {
+        let text = format!("{}, valid until {}", user.previous_credential_id, progress::time(ms));
+        field("Previous token", &[text])
+    });
     let text = field("Name", std::slice::from_ref(&user.name))
         + &field("Identities", &identities(user))
+        + &previous.unwrap_or_default()
         + &field("Grants", &user.grants)
         + &field("Quotas", &quotas(user.quotas));
     let text = if user.rabbitmq_permissions.is_empty() {
@@ -101,6 +107,10 @@ fn description(user: &v1::User) -> String {
         text + &field("From RabbitMQ", &user.rabbitmq_permissions)
     };
     if user.claim.is_some() { text + &field("Owner", &owner(user)) } else { text }
+}
+
+fn previous_expiry(user: &v1::User) -> Option<i64> {
+    Some(user.previous_credential_expires_ms).filter(|ms| PRINTABLE_MS.contains(ms))
 }
 
 /// A label with one value on each line.
@@ -167,6 +177,8 @@ fn document(user: &v1::User) -> Value {
         "name": user.name,
         "identities": user.identities.iter().map(identity).collect::<Vec<_>>(),
         "credentialId": Some(&user.credential_id).filter(|id| !id.is_empty()),
+        "previousCredentialId": Some(&user.previous_credential_id).filter(|id| !id.is_empty()),
+        "previousCredentialExpiresMs": previous_expiry(user),
         "passwordId": Some(&user.password_id).filter(|id| !id.is_empty()),
         "grants": user.grants,
         "rabbitmqPermissions": user.rabbitmq_permissions,

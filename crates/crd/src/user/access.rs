@@ -77,6 +77,9 @@ pub fn decide(user: &User, security: Option<&Security>) -> Access {
     if user.spec.password.is_some() && user.password().is_none() {
         problems.invalid.push("spec.password cannot be combined with spec.secretName: remove one".to_owned());
     }
+    if user.checked_keep_previous_ms().is_none() {
+        problems.invalid.push("spec.keepPreviousCredential: must be a duration from 0s to 30d".to_owned());
+    }
     problems.invalid.extend(user.spec.common_metadata.check().err());
     let mut identities = identities(user, &mut problems);
     let mut grants = grants(user, delegation, &mut problems);

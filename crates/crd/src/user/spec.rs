@@ -1,9 +1,10 @@
 //! The desired state of a User.
 
 use serde::{Deserialize, Serialize};
+use tidemill_types::user::PreviousCredential;
 
 use super::{PasswordRef, UserStatus};
-use crate::{ClusterRef, CommonMetadata, cluster::UserQuotas};
+use crate::{ClusterRef, CommonMetadata, Duration, cluster::UserQuotas};
 
 #[cfg(not(feature = "kube"))]
 crate::object::kind!("A user of a Tidemill cluster, with its grants and quotas.", User, UserSpec, UserStatus);
@@ -77,6 +78,10 @@ pub struct UserSpec {
         )
     )]
     pub secret_name: Option<String>,
+    /// How long a generated credential stays valid after the operator has replaced it, so that pods can load the new one. At most
+    /// 30d. Defaults to 0s, which revokes it at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_previous_credential: Option<Duration>,
     /// An existing Secret with the user's password for Kafka and AMQP. It cannot be combined with `secretName`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<PasswordRef>,
@@ -168,6 +173,17 @@ impl User {
             || spec.certificate_subject.is_some()
             || spec.certificate_common_name.is_some();
         spec.secret_name.as_deref().or((!has_identity).then_some(self.object_name()))
+    }
+
+    /// How long a rotation keeps the previous credential, in ms. An invalid value keeps nothing, and [`super::decide`] reports it.
+    #[must_use]
+    pub fn keep_previous_ms(&self) -> u64 {
+        self.checked_keep_previous_ms().unwrap_or(0)
+    }
+
+    pub(super) fn checked_keep_previous_ms(&self) -> Option<u64> {
+        let ms = self.spec.keep_previous_credential.as_ref().map_or(Ok(0), Duration::millis);
+        ms.ok().filter(|ms| *ms <= PreviousCredential::MAX_KEEP_MS)
     }
 
     /// The Secret with its chosen password. A generated credential takes precedence, because SCRAM can use only one of them.

@@ -186,3 +186,14 @@ fn a_tenant_chooses_only_its_own_and_its_delegated_usernames() {
         assert_eq!(matches!(access, Access::Allowed(_)), is_allowed, "{username}: {access:?}");
     }
 }
+
+#[test]
+fn an_invalid_overlap_is_reported_and_keeps_nothing() {
+    let with = |time: &str| user("data", json!({"keepPreviousCredential": time}));
+    assert_eq!(
+        [user("data", json!({})), with("10m"), with("31d")].map(|u| u.keep_previous_ms()),
+        [0, 600_000, 0]
+    );
+    let allowed = allowed(&with("31d"), &security(&[], &json!({})));
+    assert!(problem(&allowed).1.starts_with("spec.keepPreviousCredential: must be"));
+}

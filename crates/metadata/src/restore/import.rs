@@ -6,7 +6,7 @@ use tidemill_types::meta::{Change, MAX_BATCH, Rejection, Reply};
 use tidemill_types::recovery::RECOVERY_LEVEL;
 use tidemill_types::restore::{IMPORT_PIECE_LEN, ImportId, ImportScope, RestoreCommand};
 use tidemill_types::tier::Garbage;
-use tidemill_types::user::{EVERYONE, MAX_GRANTS, MAX_USERS, UserName, UserRecord};
+use tidemill_types::user::{EVERYONE, MAX_GRANTS, MAX_USERS, PreviousCredential, UserName, UserRecord};
 
 use crate::State;
 use crate::cow::CowMap;
@@ -134,6 +134,10 @@ impl State {
         }
         if !from.schemas.is_empty() {
             self.check_schemas_level()?;
+        }
+        let (needed, level) = (PreviousCredential::LEVEL, self.counters.feature_level);
+        if level < needed && from.users.records.iter().any(|(_, user)| user.credential.previous().is_some()) {
+            return Err(Rejection::FeatureLevel { needed, level });
         }
         // The old cluster may have registered its first schema after the backup.
         if from.check_schemas_level().and(self.check_schemas_level()).is_ok() {

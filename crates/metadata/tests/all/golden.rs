@@ -749,7 +749,7 @@ fn protection(s: &mut Samples) {
     s.command("", Command::Control(ControlCommand { epoch: Some(300), action }));
 }
 
-/// A user with what feature level 12 adds: passwords and narrow grants.
+/// A user with what feature level 12 adds: passwords and narrow grants. Also one with a previous token, of level 18.
 fn passwords(s: &mut Samples) {
     use tidemill_types::user::{Grant, ScramHash, ScramKeys};
     let mut user = users::full();
@@ -774,6 +774,8 @@ fn passwords(s: &mut Samples) {
     let read = users::get(&State::decode(&snapshot).unwrap(), "checkout").unwrap();
     assert_eq!((read.credential, read.grants), (user.credential, user.grants));
     s.lines.insert("snapshot/passwords".into(), snapshot);
+    let action = users::put(users::rotated());
+    s.command("/rotated", Command::Control(ControlCommand { epoch: None, action }));
 }
 
 fn sample_cluster() -> Cluster {

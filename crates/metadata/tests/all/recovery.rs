@@ -224,6 +224,18 @@ fn a_restored_user_without_room_for_its_denials_loses_its_permissions_from_rabbi
 }
 
 #[test]
+fn a_previous_token_is_restored_with_the_time_at_which_it_expires() {
+    let raise = |c: &mut Cluster| drop(c.control(ControlAction::RaiseFeatureLevel { level: 18 }));
+    let mut old = Cluster::new();
+    raise(&mut old);
+    old.control(users::put(users::rotated()));
+    old.state.prepare_restore("s3://old", Vec::new());
+    let user = users::get(&import(&old.state, raise).state, "rotated").unwrap();
+    assert_eq!(user.credential.previous().unwrap().expires_ms(), 1_700_000_600_000);
+    assert_eq!(user.credential, users::rotated().credential);
+}
+
+#[test]
 fn users_are_restored_whole_and_do_not_replace_those_of_the_new_cluster() {
     let mut old = Cluster::new();
     old.control(ControlAction::RaiseFeatureLevel { level: RECOVERY_LEVEL });

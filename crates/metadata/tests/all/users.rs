@@ -330,3 +330,37 @@ fn a_snapshot_keeps_the_version_of_an_emptied_table() {
     c.control(put(full()));
     assert_eq!(get(&c.state, "checkout").unwrap().version, 3);
 }
+
+/// A user whose rotation has kept its previous token, with every field. It is part of the golden bytes.
+pub(crate) fn rotated() -> UserRecord {
+    let keys = |hash: ScramHash, byte: u8| {
+        let key = vec![byte; hash.output_bytes()];
+        ScramKeys { iterations: 4_096, salt: vec![1, 2], stored_key: key.clone(), server_key: key }
+    };
+    let credentials = |id: &str, byte: u8| {
+        let (digest, scram) = (Secret([byte; 32]), Secret(keys(ScramHash::Sha512, byte)));
+        let token = StoredCredential { id: id.into(), digest, scram, sqs_secret_key: Secret(id.into()) };
+        let mut credentials = UserCredentials::Token(token);
+        credentials.set_scram(ScramHash::Sha256, Some(keys(ScramHash::Sha256, byte)));
+        credentials
+    };
+    let (rabbit, mut credential) = (from_rabbitmq().credential, credentials("c2", 2));
+    credential.set_previous(credentials("c1", 1).to_previous(1_700_000_000_000, 600_000));
+    credential.set_rabbitmq(rabbit.rabbitmq().unwrap().clone());
+    credential.set_imported(rabbit.imported().unwrap().clone());
+    UserRecord { credential, ..plain("rotated") }
+}
+
+#[test]
+fn a_previous_token_needs_level_18_and_lasts_at_most_30_days() {
+    let mut c = Cluster::new();
+    c.control(ControlAction::RaiseFeatureLevel { level: 17 });
+    assert_eq!(refused(&mut c, put(rotated())), Rejection::FeatureLevel { needed: 18, level: 17 });
+    c.control(ControlAction::RaiseFeatureLevel { level: 18 });
+    let mut too_long = rotated();
+    too_long.credential.set_previous(too_long.credential.to_previous(0, 31 * 86_400_000));
+    assert!(refused(&mut c, put(too_long)).to_string().contains("30 days"));
+    c.control(put(rotated()));
+    reload(&mut c);
+    assert_eq!(get(&c.state, "rotated").unwrap().credential, rotated().credential);
+}

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    InvalidUser, ScramKeys, Secret, StoredCredential,
+    InvalidUser, PreviousCredential, ScramKeys, Secret, StoredCredential,
     rabbitmq::{ImportedPassword, RabbitAccess},
 };
 
@@ -57,6 +57,19 @@ pub enum UserCredentials {
         /// Its tags and permissions.
         access: Box<RabbitAccess>,
     },
+    /// Any of the others, after a rotation that kept the previous token. Requires feature level 18.
+    Rotated {
+        /// The generated token. Its own SCRAM keys are not used.
+        token: StoredCredential,
+        /// The keys of the passwords.
+        scram: BTreeMap<ScramHash, Secret<ScramKeys>>,
+        /// Its password from RabbitMQ, until it has keys.
+        imported: Option<ImportedPassword>,
+        /// Its tags and permissions, if it is from RabbitMQ.
+        access: Option<Box<RabbitAccess>>,
+        /// The token that the rotation replaced. It stays here after it has expired.
+        previous: Box<PreviousCredential>,
+    },
 }
 
 impl UserCredentials {
@@ -68,7 +81,7 @@ impl UserCredentials {
     pub fn token(&self) -> Option<&StoredCredential> {
         match self {
             Self::None => None,
-            Self::Token(token) => Some(token),
+            Self::Token(token) | Self::Rotated { token, .. } => Some(token),
             Self::Passwords { token, .. } | Self::RabbitMq { token, .. } => token.as_ref(),
         }
     }
@@ -79,7 +92,7 @@ impl UserCredentials {
         match self {
             Self::None => None,
             Self::Token(token) => (hash == ScramHash::Sha512).then_some(&token.scram.0),
-            Self::Passwords { scram, .. } | Self::RabbitMq { scram, .. } => {
+            Self::Passwords { scram, .. } | Self::RabbitMq { scram, .. } | Self::Rotated { scram, .. } => {
                 scram.get(&hash).map(|keys| &keys.0)
             }
         }
@@ -88,7 +101,7 @@ impl UserCredentials {
     /// Sets the password for one mechanism, or removes it. The token and the other password stay. New keys replace an
     /// imported hash.
     pub fn set_scram(&mut self, hash: ScramHash, mut keys: Option<ScramKeys>) {
-        if let Self::RabbitMq { scram, imported, .. } = self {
+        if let Self::RabbitMq { scram, imported, .. } | Self::Rotated { scram, imported, .. } = self {
             imported.take_if(|_| keys.is_some());
             scram.remove(&hash);
             scram.extend(keys.map(|keys| (hash, Secret(keys))));
@@ -105,7 +118,10 @@ impl UserCredentials {
     /// The user's tags and permissions, if it is from RabbitMQ.
     #[must_use]
     pub fn rabbitmq(&self) -> Option<&RabbitAccess> {
-        if let Self::RabbitMq { access, .. } = self { Some(access) } else { None }
+        match self {
+            Self::RabbitMq { access, .. } | Self::Rotated { access: Some(access), .. } => Some(access),
+            _ => None,
+        }
     }
 
     /// Sets the tags and permissions. All secrets stay.
@@ -116,7 +132,10 @@ impl UserCredentials {
     /// The password hash from RabbitMQ, until it is replaced.
     #[must_use]
     pub fn imported(&self) -> Option<&ImportedPassword> {
-        if let Self::RabbitMq { imported, .. } = self { imported.as_ref() } else { None }
+        match self {
+            Self::RabbitMq { imported, .. } | Self::Rotated { imported, .. } => imported.as_ref(),
+            _ => None,
+        }
     }
 
     /// Replaces the chosen passwords with a hash from RabbitMQ.
@@ -126,9 +145,14 @@ impl UserCredentials {
     }
 
     fn with(&self, imported: Option<ImportedPassword>, access: RabbitAccess) -> Self {
-        let scram =
-            ScramHash::ALL.into_iter().filter_map(|of| Some((of, Secret(self.scram(of)?.clone())))).collect();
-        Self::RabbitMq { token: self.token().cloned(), scram, imported, access: Box::new(access) }
+        let (token, scram) = (self.token().cloned(), self.all_scram());
+        let mut changed = Self::RabbitMq { token, scram, imported, access: Box::new(access) };
+        changed.set_previous(self.previous().cloned());
+        changed
+    }
+
+    pub(super) fn all_scram(&self) -> BTreeMap<ScramHash, Secret<ScramKeys>> {
+        ScramHash::ALL.into_iter().filter_map(|of| Some((of, Secret(self.scram(of)?.clone())))).collect()
     }
 
     /// Whether it has this hash, or the keys that have replaced it.
@@ -138,7 +162,7 @@ impl UserCredentials {
         self.imported() == Some(password) || ScramHash::ALL.into_iter().all(is_replaced)
     }
 
-    /// Whether every secret that `earlier` accepts is still accepted.
+    /// Whether every secret that `earlier` accepts is still accepted. Previous tokens do not count.
     #[must_use]
     pub fn includes(&self, earlier: &Self) -> bool {
         let is_kept = |hash: ScramHash| earlier.scram(hash).is_none_or(|keys| self.scram(hash) == Some(keys));
@@ -154,7 +178,12 @@ impl UserCredentials {
     }
 
     pub(super) fn check(&self) -> Result<(), InvalidUser> {
-        let (Self::Passwords { scram, .. } | Self::RabbitMq { scram, .. }) = self else { return Ok(()) };
+        let (Self::Passwords { scram, .. } | Self::RabbitMq { scram, .. } | Self::Rotated { scram, .. }) =
+            self
+        else {
+            return Ok(());
+        };
+        self.previous().map_or(Ok(()), PreviousCredential::check)?;
         self.rabbitmq().map_or(Ok(()), RabbitAccess::check)?;
         for (hash, Secret(keys)) in scram {
             let key_bytes = hash.output_bytes();

@@ -5,6 +5,7 @@ mod denial;
 mod grant;
 mod identity;
 mod password;
+mod previous;
 pub mod rabbitmq;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ pub use self::{
     grant::{Grant, NamePattern, Permission, ResourceKind, TOPIC_SUBJECTS},
     identity::Identity,
     password::Password,
+    previous::PreviousCredential,
 };
 use crate::Claim;
 
@@ -189,6 +191,9 @@ impl UserRecord {
     /// The feature level from which the quorum can store this record.
     #[must_use]
     pub fn needed_level(&self) -> u32 {
+        if self.credential.previous().is_some() {
+            return PreviousCredential::LEVEL;
+        }
         if let Some(access) = self.credential.rabbitmq() {
             return access.needed_level();
         }

@@ -58,7 +58,7 @@ impl UserCredentials {
         all.filter(|(_, keys)| !self.is_from_token(keys))
     }
 
-    fn is_from_token(&self, keys: &ScramKeys) -> bool {
+    pub(super) fn is_from_token(&self, keys: &ScramKeys) -> bool {
         self.token().is_some_and(|token| token.scram.0.salt == keys.salt)
     }
 
@@ -81,7 +81,7 @@ impl UserCredentials {
         if ends_token {
             self.remove_token();
         }
-        if let Self::RabbitMq { imported, .. } = self {
+        if let Self::RabbitMq { imported, .. } | Self::Rotated { imported, .. } = self {
             *imported = None;
         }
         for (hash, keys) in changes {
@@ -89,8 +89,9 @@ impl UserCredentials {
         }
     }
 
-    /// Removes the token, with its SCRAM keys and its SQS secret key. Chosen passwords stay.
+    /// Removes the token, with its SCRAM keys and its SQS secret key, and the previous token. Chosen passwords stay.
     pub fn remove_token(&mut self) {
+        self.set_previous(None);
         let chosen: BTreeMap<_, _> = self.chosen().map(|(hash, keys)| (hash, Secret(keys.clone()))).collect();
         match self {
             Self::RabbitMq { token, scram, .. } => {
@@ -104,7 +105,7 @@ impl UserCredentials {
 
     /// Removes the chosen passwords. A token is the password for SCRAM-SHA-512 again; no other keys are stored with it.
     pub fn remove_chosen(&mut self) {
-        if let Self::RabbitMq { imported, .. } = self {
+        if let Self::RabbitMq { imported, .. } | Self::Rotated { imported, .. } = self {
             *imported = None;
         }
         let chosen: Vec<_> = self.chosen().map(|(hash, _)| hash).collect();

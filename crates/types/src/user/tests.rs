@@ -170,3 +170,34 @@ fn a_password_replaces_only_that_of_its_mechanism() {
     assert_eq!((after.token(), after.scram(ScramHash::Sha512)), (Some(&token()), None));
     assert!(!after.includes(&before));
 }
+
+fn rotated() -> UserCredentials {
+    let mut credentials = UserCredentials::Token(StoredCredential { id: "new".to_owned(), ..token() });
+    credentials.set_previous(UserCredentials::Token(token()).to_previous(1_000, 500));
+    credentials
+}
+
+#[test]
+fn a_previous_token_lasts_until_the_current_one_is_removed() {
+    let mut credentials = rotated();
+    credentials.set_rabbitmq(rabbitmq::RabbitAccess::default());
+    credentials.change_scram(vec![(ScramHash::Sha256, Some(keys(2)))]);
+    credentials.remove_chosen();
+    assert_eq!(credentials.previous().map(|previous| &previous.token), Some(&token()));
+    credentials.remove_token();
+    assert_eq!((credentials.token(), credentials.previous()), (None, None));
+    assert!(credentials.rabbitmq().is_some());
+
+    let mut credentials = rotated();
+    credentials.change_scram(vec![(ScramHash::Sha512, Some(keys(2)))]);
+    assert_eq!(credentials.previous(), None, "a password that replaces the token ends both");
+}
+
+#[test]
+fn a_jump_of_the_time_ends_no_earlier_overlap_and_extends_no_later_one() {
+    let previous = rotated().previous().cloned().unwrap();
+    let jump = |boundary_ms| Some(crate::time_jump::TimeJump { boundary_ms, gap_ms: 8_000 });
+    assert_eq!([1_499, 1_500].map(|now| previous.remaining_ms((now, None))), [Some(1), None]);
+    assert_eq!(previous.remaining_ms((9_200, jump(1_100))), Some(300));
+    assert_eq!(previous.remaining_ms((1_500, jump(900))), None);
+}

@@ -134,6 +134,32 @@ fn assert_refusal(response: &str, code: u16, why: &str) {
     assert!(response.starts_with(&format!("{code} ")) && response.contains(why), "{response}");
 }
 
+#[test]
+fn a_connection_stays_open_while_a_rotation_keeps_its_token() -> Result<()> {
+    let (secure, address) = start(vec!["broker.auth-passwords-without-tls=amqp".to_owned()])?;
+    let token = |line: &str| -> Result<String> {
+        let args: Vec<&str> = line.split(' ').chain(["-o", "token"]).collect();
+        Ok(secure.cli(&secure.admin, &args, b"")?.ok()?.stdout.trim().to_owned())
+    };
+    let connect = |token: &str| -> Result<Client> {
+        let mut client = Client::new(tcp(address)?);
+        assert_eq!(client.log_in("app", Some(token), "/")?, OPEN);
+        Ok(client)
+    };
+    let first = token("user create app --allow=all:queue:*")?;
+    let mut before = connect(&first)?;
+    let mut new = connect(&token("user rotate app --keep-previous=1h")?)?;
+    let mut during = connect(&first)?;
+    assert_eq!(before.call(2, Method::ChannelOpen)?, OPEN);
+
+    token("user rotate app --keep-previous=1h")?;
+    for client in [&mut before, &mut during] {
+        assert_refusal(&client.receive()?, 320, "access has changed");
+    }
+    assert_eq!(new.call(2, Method::ChannelOpen)?, OPEN);
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chosen_password_works_with_and_without_tls_until_it_is_replaced() -> Result<()> {
     let (secure, address) = start(vec!["broker.auth-passwords-without-tls=amqp".to_owned()])?;

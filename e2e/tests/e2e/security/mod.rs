@@ -10,6 +10,7 @@ mod management;
 mod plain_http;
 mod quotas;
 mod revocation;
+mod rotation;
 mod rules;
 mod tokens;
 mod transport;

@@ -47,9 +47,7 @@ fn user(name: &str) -> v1::User {
             connections: 50,
         }),
         claim: Some(v1::UserClaim { uid: format!("uid-{name}"), owner: format!("User shop/{name}") }),
-        credential_id: String::new(),
-        password_id: String::new(),
-        rabbitmq_permissions: Vec::new(),
+        ..v1::User::default()
     }
 }
 

@@ -1,8 +1,12 @@
-//! Data in the formats of feature level 18 opens whole: protected topics and queues, truncations, and checked changes of topics.
+//! Data in the formats of feature level 18 opens whole: protected topics and queues, truncations, checked changes of topics, and
+//! previous credentials.
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
+use std::{fs, time::SystemTime};
+
 use anyhow::Result;
+use serde_json::{Value, json};
 use tidemill_e2e::Cluster;
 
 use super::{
@@ -11,7 +15,8 @@ use super::{
     set::Set,
 };
 
-const FIXTURE: Fixture = Fixture::new(18, &["in-snapshot-declared", "queue.deletion.protection"]);
+const FIXTURE: Fixture =
+    Fixture::new(18, &["in-snapshot-declared", "in-snapshot-rotated", "queue.deletion.protection"]);
 
 #[test]
 fn data_of_feature_level_18_opens_whole() -> Result<()> {
@@ -30,8 +35,30 @@ fn data_of_feature_level_18_opens_whole() -> Result<()> {
         assert_eq!(set.counts("@jobs")?, "accepted=3 available=3");
         set.run("queue alter @jobs --deletion-protection=false")?;
         set.run("topic delete @jobs --yes")?;
+        check_rotation(&set)?;
     }
     secure.cluster.kill_all()
+}
+
+/// The previous token works for 30 days after the recording, so the result depends on the date.
+fn check_rotation(set: &Set<'_>) -> Result<()> {
+    let recorded: Value =
+        serde_json::from_slice(&fs::read(set.secure.cluster.data().join(tokens_file(set)))?)?;
+    let works = |key: &str| set.run_as(recorded[key].as_str().unwrap_or_default(), "auth whoami", "").is_ok();
+    let expires = &recorded["expiresMs"];
+    let is_valid = expires.as_u64().map(u128::from) > Some(SystemTime::UNIX_EPOCH.elapsed()?.as_millis());
+    let described = set.json("user describe @rotated")?;
+    assert_eq!(
+        described["previousCredentialExpiresMs"],
+        if is_valid { expires.clone() } else { Value::Null }
+    );
+    assert_eq!([works("current"), works("previous")], [true, is_valid]);
+    Ok(())
+}
+
+/// The tokens in it are valid nowhere else.
+fn tokens_file(set: &Set<'_>) -> String {
+    format!("{}-tokens.json", set.prefix)
 }
 
 fn record(set: &Set<'_>) -> Result<()> {
@@ -51,7 +78,13 @@ fn record(set: &Set<'_>) -> Result<()> {
         );
         set.run_as(&set.secure.admin, "apply -f -", &manifest)?;
     }
-    set.write("produce @declared", 3)
+    set.write("produce @declared", 3)?;
+    let previous = set.run("user create @rotated -o token")?;
+    let rotated = set.json("user rotate @rotated --keep-previous 30d")?;
+    let tokens = json!({
+        "previous": previous.trim(), "current": rotated["token"], "expiresMs": rotated["previousCredentialExpiresMs"],
+    });
+    Ok(fs::write(set.secure.cluster.data().join(tokens_file(set)), tokens.to_string())?)
 }
 
 #[test]
@@ -61,5 +94,5 @@ fn record_feature_level_18() -> Result<()> {
     record(&recording.set())?;
     recording.restart(Cluster::stop)?;
     record(&recording.set())?;
-    recording.finish(&[])
+    recording.finish(&["in-snapshot-tokens.json", "in-log-tokens.json"])
 }

@@ -3,11 +3,14 @@
 //! The operator cannot read the Secret, so the status records which credential was written. If the operator stops between two of
 //! the three writes (Cluster, Secret, status), the IDs differ and the next reconcile generates another credential.
 //! A User that has written none yet continues with the Cluster's credential if there is a copy of it.
+//!
+//! A rotation with an overlap names the credential in the status as the one to keep. However often it is repeated, the pods
+//! therefore keep the credential that they have.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use kube::{Resource, ResourceExt, runtime::events::EventType};
-use tidemill_client::v1::{self, CredentialAction};
+use tidemill_client::v1;
 use tidemill_crd::{
     Cluster, Outcome, User, UserStatus, Verdict, find,
     plan::HANDOVER,
@@ -72,7 +75,8 @@ pub(super) async fn converge(
         user.annotations().get(ANNOTATION_ROTATE).map(|value| digest::short(&value.as_str().into()));
     let wanted =
         CredentialStatus { id: current.credential_id.clone(), secret_name: name.to_owned(), rotation };
-    if status.is_none()
+    // During an overlap, pods may already have loaded a credential that the status does not show yet.
+    if status.as_ref().is_none_or(|written| written.id == current.previous_credential_id)
         && let Some(copy) = inherited(context, user, &wanted).await?
     {
         secret
@@ -84,10 +88,12 @@ pub(super) async fn converge(
     }
     let Some(why) = reason_to_generate(status.as_ref(), &wanted, exists) else { return Ok(()) };
 
-    let response = stored.put(current, CredentialAction::Generate).await?;
-    *status = None;
+    let keep = in_use(status.as_ref(), &current).filter(|_| user.keep_previous_ms() > 0);
+    let response = stored.generate(current, keep).await?;
+    let rotated = response.user.unwrap_or_default();
+    *status = until_written(status.take(), name, rotated.previous_credential_id);
     let credential = Credential {
-        id: response.user.map(|user| user.credential_id).unwrap_or_default(),
+        id: rotated.credential_id,
         rotation: wanted.rotation.clone(),
         token: response.token,
         sqs_secret_key: response.sqs_secret_key,
@@ -104,6 +110,26 @@ pub(super) async fn converge(
     events::publish(context, &about, EventType::Normal, "GenerateCredential", "GenerateCredential", &note)
         .await;
     Ok(())
+}
+
+/// The ID of the credential that pods use, if the Cluster still accepts it.
+fn in_use(written: Option<&CredentialStatus>, current: &v1::User) -> Option<String> {
+    let id = written.map_or(&current.credential_id, |written| &written.id);
+    let is_valid = !id.is_empty() && [&current.credential_id, &current.previous_credential_id].contains(&id);
+    is_valid.then(|| id.clone())
+}
+
+/// The status after a rotation that has kept the credential `kept`, or none if that is empty, until the Secret has the new one.
+fn until_written(
+    written: Option<CredentialStatus>,
+    secret_name: &str,
+    kept: String,
+) -> Option<CredentialStatus> {
+    if kept.is_empty() {
+        return None;
+    }
+    written
+        .or_else(|| Some(CredentialStatus { id: kept, secret_name: secret_name.to_owned(), rotation: None }))
 }
 
 /// Whether the garbage collector may still be about to delete the Secret of the User that this one replaces.
@@ -204,6 +230,25 @@ mod tests {
             );
         }
         assert!(reason_to_generate(None, &written, true).is_some());
+    }
+
+    #[test]
+    fn a_repeated_rotation_keeps_the_credential_that_the_pods_have() {
+        let stored = |current: &str, previous: &str| v1::User {
+            credential_id: current.into(),
+            previous_credential_id: previous.into(),
+            ..v1::User::default()
+        };
+        for first in [Some(credential("a", "s", Some("1"))), None] {
+            assert_eq!(in_use(first.as_ref(), &stored("a", "older")).as_deref(), Some("a"));
+            // The Cluster has generated b, but the Secret could not be written.
+            let status = until_written(first, "s", "a".into());
+            assert!(reason_to_generate(status.as_ref(), &credential("b", "s", Some("2")), true).is_some());
+            assert_eq!(in_use(status.as_ref(), &stored("b", "a")).as_deref(), Some("a"));
+            assert_eq!(in_use(status.as_ref(), &stored("b", "")), None);
+            assert_eq!(until_written(status, "s", String::new()), None);
+        }
+        assert_eq!(in_use(None, &stored("", "")), None);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use tidemill_crd::{
     plan::{Claim, Declares, Handover, refused},
     user::Allowed,
 };
-use tidemill_types::user::{Password, USERS_LEVEL};
+use tidemill_types::user::{Password, PreviousCredential, USERS_LEVEL};
 
 use super::Shared;
 use crate::{
@@ -49,13 +49,13 @@ impl<'a> StoredUser<'a> {
             grants: allowed.grants.iter().map(ToString::to_string).collect(),
             quotas: Some(allowed.quotas.into()),
             claim: Some(v1::UserClaim { uid: claim.uid, owner: claim.owner }),
-            credential_id: String::new(),
-            password_id: String::new(),
-            rabbitmq_permissions: Vec::new(),
+            ..v1::User::default()
         };
         let action = match (&current, self.user.secret_name()) {
             (Some(current), Some(_)) if current.password_id.is_empty() => {
                 wanted.credential_id.clone_from(&current.credential_id);
+                wanted.previous_credential_id.clone_from(&current.previous_credential_id);
+                wanted.previous_credential_expires_ms = current.previous_credential_expires_ms;
                 CredentialAction::Unspecified
             }
             (Some(current), None) if self.user.password().is_some() && current.credential_id.is_empty() => {
@@ -115,12 +115,34 @@ impl<'a> StoredUser<'a> {
             .map(|holder| holder.claim_owner())
     }
 
-    /// Stores `user`, and keeps, generates or removes its credential.
-    pub(super) async fn put(
+    /// Stores `user` with a new credential. The one with the ID `keep` stays valid for as long as the User's spec says.
+    pub(super) async fn generate(
         &self,
         user: v1::User,
-        action: CredentialAction,
+        keep: Option<String>,
     ) -> Result<v1::ApplyUserResponse, Verdict> {
+        let Some(keep_credential_id) = keep else { return self.put(user, CredentialAction::Generate).await };
+        let request = v1::ApplyUserRequest {
+            user: Some(user),
+            credential: CredentialAction::Generate.into(),
+            keep_previous_ms: self.user.keep_previous_ms(),
+            keep_credential_id,
+            ..Default::default()
+        };
+        self.send(request).await.map_err(|verdict| {
+            if !verdict.is(Reason::WaitingForUpgrade) {
+                return verdict;
+            }
+            let message = format!(
+                "spec.keepPreviousCredential needs feature level {}: finish the upgrade of the Cluster, or remove the field",
+                PreviousCredential::LEVEL
+            );
+            Verdict { message, ..verdict }
+        })
+    }
+
+    /// Stores `user`, and keeps, generates or removes its credential.
+    async fn put(&self, user: v1::User, action: CredentialAction) -> Result<v1::ApplyUserResponse, Verdict> {
         let request =
             v1::ApplyUserRequest { user: Some(user), credential: action.into(), ..Default::default() };
         self.send(request).await

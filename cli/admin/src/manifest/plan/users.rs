@@ -93,7 +93,7 @@ fn apply(
     if let (Some(old), Some(before)) = (old, &before) {
         let logins = before.identities.iter().filter(|identity| !after.identities.contains(identity));
         lost.extend(logins.map(|identity| format!("the login as {identity}")));
-        lost.extend(lost_secrets(&old.object, &new.object).map(str::to_owned));
+        lost.extend(lost_secrets(&old.object, &new.object));
     }
     // A new user has nothing to lose, but the denials of all users apply to the existing ones.
     if !lost.is_empty() && (before.is_some() || name == EVERYONE) {
@@ -106,16 +106,20 @@ fn apply(
 }
 
 /// The generated credential or the password, if it stops working.
-fn lost_secrets(old: &User, new: &User) -> Option<&'static str> {
+fn lost_secrets(old: &User, new: &User) -> Option<String> {
     let rotation = |user: &User| user.metadata.annotations.as_ref()?.get(ANNOTATION_ROTATE).cloned();
     let is_rotated = rotation(new).is_some() && rotation(new) != rotation(old);
     // A handover writes the same credential to the new Secret.
     let is_renamed = old.object_key() == new.object_key() && old.secret_name() != new.secret_name();
     if old.secret_name().is_some() && new.secret_name().is_none() {
-        Some("its generated credential, which is revoked")
+        Some("its generated credential, which is revoked".to_owned())
     } else if old.secret_name().is_some() && (is_rotated || is_renamed) {
-        Some("its current credential, which is replaced by a new one")
+        let overlap = match new.keep_previous_ms() {
+            0 => String::new(),
+            ms => format!(" and stays valid for {}", tidemill_types::units::format_millis(ms)),
+        };
+        Some(format!("its current credential, which is replaced by a new one{overlap}"))
     } else {
-        (old.password().is_some() && new.password().is_none()).then_some("its password")
+        (old.password().is_some() && new.password().is_none()).then(|| "its password".to_owned())
     }
 }

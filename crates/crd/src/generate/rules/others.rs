@@ -97,6 +97,7 @@ pub(super) fn user(rules: &mut Rules<'_>) {
     for field in ["oidc.issuer", "oidc.subject", "certificateCommonName"] {
         rules.printable(&format!("spec.{field}"), 253);
     }
+    rules.duration("spec.keepPreviousCredential", "0s", "30d");
     rules.printable("spec.certificateSubject", 500);
     let part = r"(CN|OU|O|L|ST|C|STREET|DC|UID|[0-9]*[.][0-9.]*)=([^,+\\]|\\.)*";
     rules.rule(
