@@ -23,7 +23,7 @@ use tonic::{
     transport::{Channel, Error},
 };
 
-use crate::security::{Token, Trust};
+use crate::security::{Grace, Token, Trust};
 
 /// Describing a topic that does not exist keeps the response small: it has only the brokers and the cluster's id.
 pub(crate) const NO_TOPIC: &str = "__connect";
@@ -47,6 +47,7 @@ struct Shared {
     cluster: ClusterPin,
     misdirected: AtomicBool,
     token: Option<Arc<Token>>,
+    grace: Arc<Grace>,
     trust: Trust,
 }
 
@@ -57,6 +58,15 @@ impl Shared {
         let request = DescribeRequest { topics: vec![NO_TOPIC.to_owned()] };
         Box::pin(async move { client.describe(request).await.map(drop) })
     }
+
+    /// A retryable status in place of `UNAUTHENTICATED`, if the credential has changed since `sent` or may change soon.
+    fn retry_after_refusal(&self, refusal: &Status, sent: Option<&http::HeaderValue>) -> Option<Status> {
+        if self.token.as_ref().zip(sent).is_some_and(|(token, sent)| token.has_replaced(sent)) {
+            let why = "the token was replaced during the request";
+            return Some(convert::status(ErrorCode::NotReady, why, Details::default()));
+        }
+        self.grace.files.credential.then(|| self.grace.retry(refusal.message()))?
+    }
 }
 
 impl Connection {
@@ -64,11 +74,19 @@ impl Connection {
         channel: Channel,
         cluster: ClusterPin,
         token: Option<Arc<Token>>,
+        grace: Arc<Grace>,
         trust: Trust,
     ) -> Self {
         Self {
             channel: channel.clone(),
-            shared: Arc::new(Shared { channel, cluster, misdirected: AtomicBool::new(false), token, trust }),
+            shared: Arc::new(Shared {
+                channel,
+                cluster,
+                misdirected: AtomicBool::new(false),
+                token,
+                grace,
+                trust,
+            }),
         }
     }
 
@@ -102,25 +120,26 @@ impl Service<http::Request<Body>> for Connection {
         Box::pin(async move {
             let response = match response.await {
                 Ok(response) => response,
-                Err(error) => return shared.trust.explain(&error).map(Status::into_http).ok_or(error),
+                Err(error) => {
+                    return shared.trust.explain(&error, &shared.grace).map(Status::into_http).ok_or(error);
+                }
             };
             shared.trust.responded();
             let status = Status::from_header_map(response.headers());
-            if status.as_ref().is_some_and(|s| s.code() == Code::Unauthenticated)
-                && shared.token.as_ref().zip(sent).is_some_and(|(token, sent)| token.has_replaced(&sent))
-                && status
-                    .as_ref()
-                    .and_then(code_of)
-                    .is_some_and(|(code, _)| code == ErrorCode::Unauthenticated)
+            let code = status.as_ref().and_then(code_of).map(|(code, _)| code);
+            if let Some(refusal) = status.as_ref().filter(|_| code == Some(ErrorCode::Unauthenticated)) {
+                if let Some(retry) = shared.retry_after_refusal(refusal, sent.as_ref()) {
+                    return Ok(retry.into_http());
+                }
+            } else if code == Some(ErrorCode::AuthenticationExpired)
+                || (status.is_none() && response.status().is_success())
             {
-                let why = "the token was replaced during the request";
-                return Ok(convert::status(ErrorCode::NotReady, why, Details::default()).into_http());
+                shared.grace.worked();
             }
             // Until a cluster has responded, a wrong server means a wrong configuration, which no retry fixes.
             if !is_pinned {
                 return Ok(response);
             }
-            let code = status.as_ref().and_then(code_of).map(|(code, _)| code);
             let unimplemented = code.is_none() && status.is_some_and(|s| s.code() == Code::Unimplemented);
             if unimplemented && !is_describe && shared.clone().probe().await.is_ok() {
                 let why = "the broker is too old for this request; upgrade the cluster";

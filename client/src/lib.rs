@@ -21,7 +21,7 @@
 //! use tidemill_client::{Client, ClientConfig, ConsumerConfig, Event, ProducerConfig, SendRecord, Start};
 //!
 //! let client = Client::connect(ClientConfig::new(["127.0.0.1:7450"])).await?;
-//! client.admin().create_topic("orders", 8, [], true).await?;
+//! client.admin().ensure_topic("orders", 8, []).await?;
 //!
 //! let producer = client.producer(ProducerConfig::default()).await?;
 //! let orders = producer.topic("orders").await?;
@@ -67,6 +67,7 @@ mod testing;
 mod topology;
 mod transaction;
 mod users;
+mod wait;
 
 pub use admin::Admin;
 pub use client::Client;

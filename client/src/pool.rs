@@ -104,8 +104,8 @@ impl Pool {
         }
         let advertised = (reached != told).then(|| self.endpoint(told)).transpose()?;
         let dialer = self.transport.dialer(advertised.as_ref().and_then(|told| told.uri().host()))?;
-        let token = self.transport.token.clone();
-        Ok(Connection::new(dialer.lazy(&endpoint), self.cluster.clone(), token, Trust::new(reached)))
+        let (token, grace) = (self.transport.token.clone(), self.transport.grace.clone());
+        Ok(Connection::new(dialer.lazy(&endpoint), self.cluster.clone(), token, grace, Trust::new(reached)))
     }
 
     fn endpoint(&self, address: &str) -> Result<Endpoint, ClientError> {

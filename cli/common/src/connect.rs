@@ -34,7 +34,7 @@ pub fn run_without_client(
 }
 
 fn until_interrupted(global: &Global, command: Running<'_>) -> Result<(), CliError> {
-    logs::start(global, logs::level(global, "error"))?;
+    logs::start(global, logs::level(global, logs::CLIENT))?;
     crate::runtime::runtime()?.block_on(async {
         // A task of its own, because the command may be blocked on a full pipe.
         tokio::spawn(async {
@@ -91,7 +91,7 @@ fn stoppable<'a>(
     second: Option<CancellationToken>,
     command: Box<dyn FnOnce(Client, CancellationToken) -> Running<'a> + 'a>,
 ) -> Result<(), CliError> {
-    logs::start(global, logs::level(global, "error"))?;
+    logs::start(global, logs::level(global, logs::CLIENT))?;
     crate::runtime::runtime()?.block_on(async {
         let stop = CancellationToken::new();
         watch(std::iter::once(stop.clone()).chain(second).collect())?;

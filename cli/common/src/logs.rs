@@ -43,6 +43,9 @@ pub fn open_audit_file(file: Option<&Path>) -> Result<(), CliError> {
 /// its own words.
 pub const SERVER: &str = "info,openraft=warn";
 
+/// What other commands log by default: errors, and the reasons why the client keeps waiting.
+pub const CLIENT: &str = "error,tidemill_client::security=warn,tidemill_client::wait=warn";
+
 /// The filter that `-v` asks for; `default` without it.
 pub fn level<'a>(global: &Global, default: &'a str) -> &'a str {
     match global.verbose {

@@ -10,7 +10,7 @@ use tidemill_record::{
 use tidemill_runtime::defaults;
 use tokio::time::Instant;
 
-use super::{SendRecord, delivery::BatchState, topic::Sticky};
+use super::{SendRecord, delivery::BatchState, memory::Share, topic::Sticky};
 
 /// A partition without a batch for so long takes a new producer id before its next one: the broker may have forgotten
 /// the old one, and nothing of it is undecided (2.1.5).
@@ -52,6 +52,8 @@ pub(super) struct Partition {
     pub(super) topic_id: u64,
     pub(super) index: u32,
     pub(super) sticky: Arc<Sticky>,
+    /// The memory of its topic.
+    pub(super) share: Arc<Share>,
     pub(super) acc: Mutex<Accumulator>,
 }
 

@@ -18,7 +18,8 @@ pub struct ProducerConfig {
     /// A batch is closed before it exceeds so many bytes without compression; one larger record goes alone. 1 KiB to
     /// 1 MiB.
     pub batch_bytes: usize,
-    /// Bytes of all records that are not yet decided; `send` waits at this bound. At least `batch_bytes`.
+    /// Bytes of all records that are not yet decided; `send` waits at this bound. At least `batch_bytes`. A topic that holds less
+    /// than 1/32 of it may exceed it, up to twice the bound in total, so that a stuck topic does not stop the others.
     pub memory_bytes: usize,
     /// How batches are compressed.
     pub compression: Compression,

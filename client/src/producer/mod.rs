@@ -13,11 +13,13 @@
 //! producer id. Other partitions keep theirs.
 
 mod accumulator;
+mod close;
 mod config;
 mod counters;
 mod delivery;
 mod driver;
 mod error;
+mod memory;
 mod outcome;
 mod record;
 mod send;
@@ -41,21 +43,28 @@ pub use topic::TopicHandle;
 
 use self::{
     accumulator::Identity,
+    close::DropWarning,
     driver::{Command, Driver},
     shared::{CLOSED, OPEN, Shared},
 };
 use crate::{Client, ClientError, call::rpc};
 
 /// Sends records. Clones share everything. When the last clone is dropped, what was sent still goes out in the
-/// background; [`Self::close`] waits for it.
+/// background, and a warning is logged; [`Self::close`] waits for it.
 #[derive(Clone, Debug)]
 pub struct Producer {
     client: Client,
     shared: Arc<Shared>,
     commands: mpsc::Sender<Command>,
+    _warning: Arc<DropWarning>,
 }
 
 impl Producer {
+    fn new(client: Client, shared: Arc<Shared>) -> Self {
+        let commands = Driver::start(client.clone(), shared.clone());
+        Self { client, _warning: Arc::new(DropWarning(shared.clone())), shared, commands }
+    }
+
     pub(crate) async fn start(client: Client, config: ProducerConfig) -> Result<Self, ClientError> {
         config.check()?;
         let identity = if config.idempotent {
@@ -70,9 +79,7 @@ impl Producer {
         } else {
             Identity::Anonymous
         };
-        let shared = Shared::new(config, identity);
-        let commands = Driver::start(client.clone(), shared.clone());
-        Ok(Self { client, shared, commands })
+        Ok(Self::new(client, Shared::new(config, identity)))
     }
 
     /// The handle of a topic.
@@ -99,7 +106,7 @@ impl Producer {
         Box::pin(self.command(Command::Flush))
     }
 
-    /// Refuses new records, flushes, and ends. The counters stay readable.
+    /// Refuses new records, flushes, and ends. The counters stay readable. [`Self::close_within`] limits the wait.
     pub fn close(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let closing = Ordering::AcqRel;
@@ -111,7 +118,7 @@ impl Producer {
     /// Refuses new records and decides everything at once: what was never sent is not written, what was sent and has no
     /// definite answer stays unknown. The counters stay readable.
     pub fn abort(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.command(Command::Abort))
+        Box::pin(self.command(|done| Command::Abort(done, None)))
     }
 
     /// Sends a command to the driver, and waits until it is carried out.
@@ -126,15 +133,11 @@ impl Producer {
     /// Records by outcome.
     #[must_use]
     pub fn counters(&self) -> Counters {
-        let c = &self.shared.counting;
-        let read = |n: &std::sync::atomic::AtomicU64| n.load(Ordering::Relaxed);
-        let (acked, not_written, unknown) = (read(&c.acked), read(&c.not_written), read(&c.unknown));
-        let sent = self.shared.partitions.lock().iter().map(|p| p.acc.lock().taken).sum();
-        Counters { sent, acked, not_written, unknown, batch_retries: read(&c.batch_retries) }
+        self.shared.counters()
     }
 
     #[cfg(test)]
     pub(crate) fn shared_free(&self) -> usize {
-        self.shared.memory.available_permits()
+        self.shared.memory.free_bytes()
     }
 }

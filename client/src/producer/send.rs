@@ -28,8 +28,8 @@ impl Producer {
     #[inline]
     pub fn try_send(&self, topic: &TopicHandle, record: &SendRecord<'_>) -> Result<Delivery, ProducerError> {
         let bytes = self.admit(topic, record)?;
-        match self.shared.memory.try_acquire_many(bytes) {
-            Ok(permit) => permit.forget(),
+        match self.shared.memory.try_take(&topic.state.share, bytes) {
+            Ok(()) => {}
             Err(TryAcquireError::NoPermits) => {
                 self.shared.under_pressure();
                 return Err(ProducerError::Full {
@@ -61,10 +61,10 @@ impl Producer {
         record: &SendRecord<'_>,
     ) -> Result<Delivery, ProducerError> {
         let bytes = self.admit(topic, record)?;
-        let free = self.shared.memory.acquire_many(bytes);
+        let free = self.shared.memory.take(&topic.state.share, bytes);
         match timeout(self.shared.config.delivery_timeout, free).await {
-            Ok(Ok(permit)) => permit.forget(),
-            Ok(Err(_)) => return Err(self.ended(topic)),
+            Ok(true) => {}
+            Ok(false) => return Err(self.ended(topic)),
             Err(_) => return Err(ProducerError::TimedOut { topic: topic.state.name.clone() }),
         }
         self.append(topic, record, bytes)
@@ -121,7 +121,7 @@ impl Producer {
         reserved: u32,
     ) -> Result<Delivery, ProducerError> {
         let give_back = |e| {
-            self.shared.memory.add_permits(reserved as usize);
+            self.shared.memory.release(&topic.state.share, reserved as usize);
             e
         };
         let partitions = topic.state.partitions.load();

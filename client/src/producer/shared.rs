@@ -9,12 +9,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 
 use super::{
-    DeliveryError, ProducerConfig,
+    Counters, DeliveryError, ProducerConfig,
     accumulator::{Accumulator, Identity, Partition},
     counters::Counting,
+    memory::Memory,
     topic::{Sticky, TopicState},
 };
 use crate::topology::TopicFacts;
@@ -26,8 +27,7 @@ pub(super) const FENCED: u8 = 2;
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) config: ProducerConfig,
-    /// Free bytes of the memory bound.
-    pub(super) memory: Semaphore,
+    pub(super) memory: Memory,
     pub(super) counting: Counting,
     pub(super) state: AtomicU8,
     /// A sender waits for memory: open batches are due now.
@@ -48,7 +48,7 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn new(config: ProducerConfig, first_identity: Identity) -> Arc<Self> {
         Arc::new(Self {
-            memory: Semaphore::new(config.memory_bytes),
+            memory: Memory::new(config.memory_bytes),
             config,
             counting: Counting::default(),
             state: AtomicU8::new(OPEN),
@@ -61,6 +61,14 @@ impl Shared {
             transactional: matches!(first_identity, Identity::Transactional { .. }),
             failure: Mutex::new(None),
         })
+    }
+
+    pub(super) fn counters(&self) -> Counters {
+        let c = &self.counting;
+        let read = |n: &std::sync::atomic::AtomicU64| n.load(Ordering::Relaxed);
+        let (acked, not_written, unknown) = (read(&c.acked), read(&c.not_written), read(&c.unknown));
+        let sent = self.partitions.lock().iter().map(|p| p.acc.lock().taken).sum();
+        Counters { sent, acked, not_written, unknown, batch_retries: read(&c.batch_retries) }
     }
 
     /// Tells the driver about a partition.
@@ -90,6 +98,7 @@ impl Shared {
                 producer: Arc::as_ptr(self) as usize,
                 partitions: arc_swap::ArcSwap::default(),
                 sticky: Arc::new(Sticky::default()),
+                share: Arc::default(),
                 max_message_bytes: facts.max_message_bytes.into(),
             })
         });
@@ -123,6 +132,7 @@ impl Shared {
                     topic_id: facts.id,
                     index,
                     sticky: state.sticky.clone(),
+                    share: state.share.clone(),
                     acc: Mutex::new(acc),
                 });
                 all.push(partition.clone());

@@ -7,7 +7,7 @@ use std::sync::{
 
 use arc_swap::ArcSwap;
 
-use super::accumulator::Partition;
+use super::{accumulator::Partition, memory::Share};
 
 /// A topic of a producer: made once, used for every record.
 #[derive(Clone, Debug)]
@@ -46,6 +46,7 @@ pub(super) struct TopicState {
     pub(super) producer: usize,
     pub(super) partitions: ArcSwap<Vec<Arc<Partition>>>,
     pub(super) sticky: Arc<Sticky>,
+    pub(super) share: Arc<Share>,
     pub(super) max_message_bytes: AtomicUsize,
 }
 

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    DeliveryError, Producer, ProducerConfig,
-    accumulator::Identity,
-    driver::{Command, Driver},
-    shared::Shared,
+    DeliveryError, Producer, ProducerConfig, accumulator::Identity, driver::Command, shared::Shared,
 };
 use crate::Client;
 
@@ -19,9 +16,7 @@ impl Producer {
     ) -> Self {
         // A batch in doubt aborts its transaction, so there is no need to ask whether it was written.
         config.outcome_timeout = Duration::ZERO;
-        let shared = Shared::new(config, Identity::Transactional { id, epoch });
-        let commands = Driver::start(client.clone(), shared.clone());
-        Self { client, shared, commands }
+        Self::new(client, Shared::new(config, Identity::Transactional { id, epoch }))
     }
 
     /// Why the current transaction must not commit, if a record of it has failed.

@@ -1,5 +1,6 @@
 //! How a client verifies brokers and proves who it is.
 
+mod grace;
 mod rejection;
 mod token;
 
@@ -11,8 +12,8 @@ use tidemill_runtime::net::{
 };
 use tidemill_types::ErrorCode;
 
-use self::token::Source;
-pub(crate) use self::{rejection::Trust, token::Token};
+use self::{grace::Files, token::Source};
+pub(crate) use self::{grace::Grace, rejection::Trust, token::Token};
 use crate::ClientError;
 
 /// TLS settings and credentials for [`crate::Client::connect_with`]. The default has none.
@@ -74,6 +75,9 @@ impl Security {
     }
 
     /// Authenticates with the token in this file, and follows its changes. Use it for a projected ServiceAccount token.
+    ///
+    /// Once a token from the file has worked, `UNAUTHENTICATED` is retried for 5 minutes, because a rotation can revoke the token
+    /// before the file is replaced.
     #[must_use]
     pub fn token_file(self, path: impl Into<PathBuf>) -> Self {
         Self { token: Some(Source::File(path.into())), ..self }
@@ -90,14 +94,22 @@ impl Security {
         let needs_tls =
             self.tls.is_some() || self.token.is_some() || servers.iter().any(|s| strip_https(s).is_some());
         let token = self.token.map(Token::load).transpose()?.map(Arc::new);
+        let is_file = |pem: &Pem| matches!(pem, Pem::File(path) if path.is_file());
+        let tls = self.tls.as_ref().filter(|_| self.dialer.is_none());
+        let certificate = tls.and_then(|tls| tls.certificate.as_ref()).is_some_and(|(pem, _)| is_file(pem));
+        let grace = Arc::new(Grace::new(Files {
+            ca: tls.and_then(|tls| tls.ca.as_ref()).is_some_and(is_file),
+            certificate,
+            credential: token.as_ref().map_or(certificate, |token| token.can_change()),
+        }));
         match self.dialer {
             Some(dialer) if needs_tls && !dialer.is_encrypted() => Err(invalid(
                 "a token, TLS settings and https:// require TLS, but the dialer allows plain text",
             )),
-            Some(dialer) => Ok(Transport { dialer, tls: None, token }),
+            Some(dialer) => Ok(Transport { dialer, tls: None, token, grace }),
             None if needs_tls => {
                 let tls = self.tls.unwrap_or_default();
-                Ok(Transport { dialer: dialer(&tls)?, tls: Some(tls), token })
+                Ok(Transport { dialer: dialer(&tls)?, tls: Some(tls), token, grace })
             }
             None => Ok(Transport::default()),
         }
@@ -111,6 +123,7 @@ pub(crate) struct Transport {
     /// What `dialer` was made from, unless the caller gave it.
     tls: Option<ClientTls>,
     pub(crate) token: Option<Arc<Token>>,
+    pub(crate) grace: Arc<Grace>,
 }
 
 impl Transport {

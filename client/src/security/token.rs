@@ -62,6 +62,11 @@ impl Token {
         Ok(Self { file, state: Mutex::new(State { header, checked: Instant::now(), is_failing: false }) })
     }
 
+    /// Whether it comes from a file that is read again.
+    pub(super) fn can_change(&self) -> bool {
+        self.file.is_some()
+    }
+
     /// The value of the `authorization` header.
     pub(crate) fn header(&self) -> HeaderValue {
         self.not_older_than(CHECK_INTERVAL)

@@ -6,6 +6,7 @@ mod consumer_tests;
 mod follow_tests;
 mod group_tests;
 pub(crate) mod groups;
+mod lifecycle_tests;
 mod limit_tests;
 mod producer_tests;
 mod services;
@@ -14,13 +15,14 @@ mod world;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+use futures::StreamExt;
 use parking_lot::Mutex;
 use tidemill_proto::v1::{
     consumer_server::ConsumerServer, groups_server::GroupsServer, metadata_server::MetadataServer,
     producer_server::ProducerServer,
 };
 use tokio::{net::TcpListener, sync::Notify};
-use tonic::transport::server::TcpIncoming;
+use tonic::transport::server::{Router, TcpIncoming};
 
 use self::world::{Dice, Fault, PartitionLog, World};
 use crate::{Client, ClientConfig};
@@ -38,6 +40,8 @@ pub(crate) struct Cluster {
     pub(crate) world: Arc<Mutex<World>>,
     pub(crate) grown: Arc<Notify>,
     pub(crate) groups: groups::Shared,
+    /// Each broker sends GOAWAY on its connections at each change, and accepts new ones.
+    goaway: tokio::sync::watch::Sender<()>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
 }
 
@@ -47,6 +51,27 @@ pub(crate) struct Broker {
     pub(crate) world: Arc<Mutex<World>>,
     pub(crate) grown: Arc<Notify>,
     pub(crate) groups: groups::Shared,
+}
+
+/// Replaces the server at each change of `goaway`. The old one finishes its calls and streams.
+async fn serve(router: Router, incoming: TcpIncoming, mut goaway: tokio::sync::watch::Receiver<()>) {
+    let (incoming, mut servers) = (Arc::new(Mutex::new(incoming)), tokio::task::JoinSet::new());
+    loop {
+        let (incoming, stop) = (incoming.clone(), tokio_util::sync::CancellationToken::new());
+        let stopped = stop.clone();
+        let accepted = futures::stream::poll_fn(move |cx| {
+            if stopped.is_cancelled() {
+                std::task::Poll::Pending
+            } else {
+                incoming.lock().poll_next_unpin(cx)
+            }
+        });
+        servers.spawn(router.clone().serve_with_incoming_shutdown(accepted, stop.clone().cancelled_owned()));
+        if goaway.changed().await.is_err() {
+            return;
+        }
+        stop.cancel();
+    }
 }
 
 impl Drop for Cluster {
@@ -90,17 +115,22 @@ impl Cluster {
         }));
         let grown = Arc::new(Notify::new());
         let groups = groups::Shared::default();
+        let goaway = tokio::sync::watch::Sender::new(());
         let tasks = listeners.into_iter().enumerate().map(|(me, listener)| {
             let broker = Broker { me, world: world.clone(), grown: grown.clone(), groups: groups.clone() };
             let server = tonic::transport::Server::builder()
                 .add_service(MetadataServer::new(broker.clone()))
                 .add_service(ConsumerServer::new(broker.clone()))
                 .add_service(GroupsServer::new(broker.clone()))
-                .add_service(ProducerServer::new(broker))
-                .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true)));
-            tokio::spawn(async move { server.await.unwrap() })
+                .add_service(ProducerServer::new(broker));
+            tokio::spawn(serve(
+                server,
+                TcpIncoming::from(listener).with_nodelay(Some(true)),
+                goaway.subscribe(),
+            ))
         });
-        Self { world: world.clone(), grown: grown.clone(), groups: groups.clone(), tasks: tasks.collect() }
+        let tasks = tasks.collect();
+        Self { world, grown, groups, goaway, tasks }
     }
 
     pub(crate) async fn client(&self) -> Client {

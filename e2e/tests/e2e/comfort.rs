@@ -1,8 +1,14 @@
 //! The conveniences of the CLI: contexts, completion, short flags, and other ways to write and read records.
 
-use std::{fs, path::Path, time::Duration};
+use std::{
+    fs,
+    io::{BufRead, BufReader},
+    path::Path,
+    process::Stdio,
+    time::Duration,
+};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use tidemill_e2e::{Cluster, Finished, Options, binary, program, run, tidemill};
 
 const LIMIT: Duration = Duration::from_secs(90);
@@ -50,6 +56,38 @@ fn a_context_names_the_cluster_and_the_shell_completes_its_topics() -> Result<()
     assert_eq!(run(&mut bash, b"", LIMIT)?.ok()?.stdout, "orders\n");
 
     assert_eq!(ok("cluster health")?, "healthy\n");
+    cluster.stop()
+}
+
+#[test]
+fn a_consumer_and_a_worker_wait_for_creation_and_say_so() -> Result<()> {
+    let mut cluster = Cluster::start(Options { bookies: 1, processes: false, ..Options::default() })?;
+    for (line, waits_for, create, write) in [
+        ("consume late --max 1 --wait-for-creation", "topic late", "topic create late", "produce late"),
+        (
+            "queue work jobs --max 1 --wait-for-creation -- cat",
+            "queue jobs",
+            "queue create jobs",
+            "queue send jobs",
+        ),
+    ] {
+        let mut command = program()?;
+        command.arg(format!("--server={}", cluster.server())).args(line.split(' '));
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        let mut warning = String::new();
+        let created = (|| {
+            BufReader::new(child.stderr.as_mut().context("no pipe")?).read_line(&mut warning)?;
+            ensure!(warning.contains(&format!("waiting for {waits_for}")), "{warning}");
+            stdout(&cluster, create)?;
+            cli(&cluster, write, b"first\n")?.ok().map(drop)
+        })();
+        if created.is_err() {
+            child.kill()?;
+        }
+        let output = child.wait_with_output()?;
+        created?;
+        assert!(output.status.success() && output.stdout.starts_with(b"first"), "{output:?}");
+    }
     cluster.stop()
 }
 

@@ -55,6 +55,9 @@ pub struct WorkArgs {
     /// Exit when the queue has no messages left, not even delayed ones.
     #[arg(long)]
     until_empty: bool,
+    /// Wait for the queue if it does not exist yet, instead of failing.
+    #[arg(long)]
+    wait_for_creation: bool,
     /// Duration of the leases. [default: the queue's lease duration]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     lease: Option<Duration>,
@@ -75,6 +78,12 @@ struct Worker {
 pub fn run(global: &Global, host: &VirtualHost, mut args: WorkArgs) -> Result<(), CliError> {
     connect::run_reporting(global, |client, Signals { stop, now }| async move {
         args.name = host.queue(&client, &args.name).await;
+        if args.wait_for_creation {
+            let Some(exists) = stop.run_until_cancelled(client.wait_for_queue(&args.name)).await else {
+                return Ok(());
+            };
+            exists?;
+        }
         let worker = Arc::new(Worker { args, queues: client.queues(), stop, kill: now });
         let mut jobs = JoinSet::new();
         let mut result = worker.dispatch(&mut jobs).await;
@@ -173,7 +182,7 @@ impl Worker {
             Err(error) => {
                 let status = error.split(": ").take(2).collect::<Vec<_>>().join(": ");
                 warn(&format!("message {} failed in delivery {} ({status})", message.id, message.deliveries));
-                Settlement::Release { delay: None, error }
+                Settlement::Retry { deliveries: message.deliveries, error }
             }
         };
         self.settle(&message, settlement).await;

@@ -45,6 +45,9 @@ pub struct ConsumeArgs {
     /// Exit after this many records. [default: no limit]
     #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) max: Option<u64>,
+    /// Wait for topics that do not exist yet, instead of failing.
+    #[arg(long)]
+    pub(super) wait_for_creation: bool,
     /// Which records of transactions to read.
     #[arg(long, value_enum, default_value = "read_committed")]
     pub(super) isolation: IsolationArg,

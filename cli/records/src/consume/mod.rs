@@ -73,6 +73,9 @@ async fn consume(
         IsolationArg::ReadUncommitted => Isolation::ReadUncommitted,
     });
     let what = format!("consume {}", args.topics.join(", "));
+    for topic in args.topics.iter().filter(|_| args.wait_for_creation) {
+        stop.run_until_cancelled(client.wait_for_topic(topic)).await.ok_or_else(interrupted)??;
+    }
     let decoder = tokio::select! {
         decoder = Box::pin(Decoder::open(&client, &args.decode, &args.topics)) => decoder?,
         () = stop.cancelled() => return Err(interrupted()),

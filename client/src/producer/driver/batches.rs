@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use tidemill_proto::v1;
+use tidemill_types::ErrorCode;
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{Driver, Found, Lane, Seat, Timer, lane::Todo};
@@ -92,7 +93,7 @@ impl Driver {
     }
 
     /// Decides every batch now, wherever it stands.
-    pub(super) fn abandon_all(&mut self) {
+    pub(super) fn abandon_all(&mut self, code: Option<ErrorCode>) {
         let count = self.shared.partitions.lock().len();
         self.seat(count.saturating_sub(1));
         for lane in 0..self.seats.len() {
@@ -106,14 +107,14 @@ impl Driver {
                 let deadline = batch.born;
                 seat.lane.push(batch, deadline);
             }
-            seat.lane.abandon();
+            seat.lane.abandon(code);
             self.report(lane);
         }
     }
 
     /// Fails every undecided batch, and makes sure that no late response to one is taken for that of a later batch.
     pub(super) fn discard(&mut self) {
-        self.abandon_all();
+        self.abandon_all(None);
         for link in self.links.iter_mut().filter(|link| !link.unanswered.is_empty()) {
             link.cut();
         }
@@ -248,7 +249,7 @@ impl Driver {
             }
             // In this order: whoever waits for the memory of a batch sees that it failed before it sends more.
             d.batch.state.resolve(d.outcome);
-            self.shared.memory.add_permits(d.batch.reserved);
+            self.shared.memory.release(&seat.partition.share, d.batch.reserved);
         }
     }
 

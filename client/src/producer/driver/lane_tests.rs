@@ -111,7 +111,7 @@ fn giving_up_tells_what_was_sent_from_what_was_not() {
     let mut lane = lane(Instant::now(), 7);
     let sent = send(&mut lane);
     lane.answer(sent[0].0, 1, Ok((Some(0), 1)));
-    lane.abandon();
+    lane.abandon(None);
     assert!(lane.is_empty());
     let (unknown, not_written) = (Err(NotDelivered::Unknown), Err(NotDelivered::NotWritten));
     assert_eq!(fates(&mut lane), [Ok(()), unknown, unknown, unknown, unknown, not_written, not_written]);

@@ -20,6 +20,7 @@ use std::{
 };
 
 use tidemill_proto::v1;
+use tidemill_types::ErrorCode;
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinSet,
@@ -70,8 +71,8 @@ pub(super) enum Command {
     Flush(oneshot::Sender<()>),
     /// Ends after a flush.
     Close(Option<oneshot::Sender<()>>),
-    /// Ends now.
-    Abort(oneshot::Sender<()>),
+    /// Ends now, and fails the undecided batches with this code.
+    Abort(oneshot::Sender<()>, Option<ErrorCode>),
     /// Fails all undecided batches and keeps running.
     Discard(oneshot::Sender<()>),
 }
@@ -223,9 +224,9 @@ impl Driver {
                 self.close_all();
                 self.closing.get_or_insert_default().extend(done);
             }
-            Command::Abort(done) => {
+            Command::Abort(done, code) => {
                 self.refuse_more();
-                self.abandon_all();
+                self.abandon_all(code);
                 self.closing.get_or_insert_default().push(done);
             }
             Command::Discard(done) => {

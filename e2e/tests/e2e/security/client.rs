@@ -70,15 +70,21 @@ impl Traffic {
                 self.read,
                 self.load.failures().await
             );
-            for event in self.member.poll(POLL).await? {
-                match event {
-                    GroupEvent::Read(Event::Batch(batch)) => self.read += batch.records.len() as u64,
-                    GroupEvent::Assigned(_) if self.read == 0 => {}
-                    other => bail!("unexpected event: {other:?}"),
-                }
-            }
+            self.count().await?;
         }
         Ok(self.member.commit().await?)
+    }
+
+    /// Polls once.
+    async fn count(&mut self) -> Result<()> {
+        for event in self.member.poll(POLL).await? {
+            match event {
+                GroupEvent::Read(Event::Batch(batch)) => self.read += batch.records.len() as u64,
+                GroupEvent::Assigned(_) if self.read == 0 => {}
+                other => bail!("unexpected event: {other:?}"),
+            }
+        }
+        Ok(())
     }
 
     async fn finish(self, reader: &Client) -> Result<()> {
@@ -163,6 +169,29 @@ async fn a_token_file_rotates_without_a_failed_request() -> Result<()> {
     while now()? < expires + 3 {
         traffic.flows().await?;
     }
+    traffic.finish(&admin).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revoked_token_is_retried_until_its_file_is_replaced() -> Result<()> {
+    let secure = SecureCluster::small(1, &[])?;
+    let admin = administrator(&secure).await?;
+    let file = secure.cluster.root().join("token");
+    replace(&file, &secure.user("app", &GRANTS).await?)?;
+    let security = Security::default().ca_file(secure.ca_file()).token_file(&file);
+    let client = connect(&secure, security.clone()).await?;
+    let mut traffic = Traffic::start(&client).await?;
+    traffic.flows().await?;
+
+    let token = secure.user("app", &GRANTS).await?;
+    assert_eq!(connect(&secure, security).await.unwrap_err().code, Some(ErrorCode::Unauthenticated));
+    let began = Instant::now();
+    while !traffic.member.last_error().is_some_and(|error| error.message.contains("was revoked")) {
+        ensure!(began.elapsed() < LIMIT, "the consumer was not refused");
+        traffic.count().await?;
+    }
+    replace(&file, &token)?;
+    traffic.flows().await?;
     traffic.finish(&admin).await
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::{Decided, Lane, Todo};
@@ -56,22 +57,24 @@ impl Lane {
     }
 
     /// The producer ends without waiting: what was never sent is not written, what has no definite answer stays unknown.
-    pub(in super::super) fn abandon(&mut self) {
+    pub(in super::super) fn abandon(&mut self, code: Option<ErrorCode>) {
         let last = self.last.as_ref().map_or_else(String::new, |e| format!("; last error: {e}"));
         let message = format!("aborted before it was acknowledged{last}");
         for at in 0..self.items.len() {
             let item = &self.items[at];
             if !item.decided {
                 let in_doubt = item.doubt || item.asked;
-                self.decide(at, Err(failure(in_doubt, None, &message)));
+                self.decide(at, Err(failure(in_doubt, code, &message)));
             }
         }
         self.first += self.items.len() as u64;
         self.items.clear();
         (self.next, self.unanswered, self.unanswered_bytes) = (0, 0, 0);
         self.questions.clear();
-        let asked =
-            self.inquiring.drain(..).map(|(_, batch, unknown)| Decided { batch, outcome: Err(unknown) });
+        let asked = self.inquiring.drain(..).map(|(_, batch, unknown)| Decided {
+            batch,
+            outcome: Err(DeliveryError { code: code.or(unknown.code), ..unknown }),
+        });
         self.decided.extend(asked);
     }
 
