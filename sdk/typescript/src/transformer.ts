@@ -25,7 +25,7 @@ const RESTART_CODES = new Set([
 export interface OutputRecord extends RecordFields {
   /** The topic to write it to. */
   topic: string;
-  /** In a compacted topic, `null` deletes the key. So does `undefined`, which is refused unless the input has no value. */
+  /** In a compacted topic, an absent value deletes the key. */
   value: Data | null | undefined;
 }
 
@@ -112,12 +112,9 @@ export class Transformer {
     const outputs = new Map<string, WireRecord[]>();
     const collect = async (input: ConsumedRecord): Promise<void> => {
       const tracer = (): string | undefined => input.traceparent ?? this.connection.settings.traceparent?.();
-      // A tombstone is received with an undefined value, which the transformation may pass on.
-      const absent = input.value === undefined ? null : undefined;
       // Convert all outputs first, so that an invalid one leaves nothing behind for the retry.
       const converted = (await this.transformation(input)).map(
-        (output) =>
-          [output.topic, toRecord(output.value === undefined ? absent : output.value, output, tracer)] as const,
+        (output) => [output.topic, toRecord(output.value ?? null, output, tracer)] as const,
       );
       for (const [topic, record] of converted) {
         if (!outputs.has(topic)) outputs.set(topic, []);

@@ -58,28 +58,22 @@ test("a client of a real cluster", { timeout: 600_000 }, async (t) => {
     assert.equal(outputs[0]?.traceparent, "trace");
   });
 
-  await t.test("passes a tombstone through a transformation, and refuses any other undefined value", async () => {
+  await t.test("writes a tombstone for an output whose value is undefined", async () => {
     await Promise.all([client.createTopic("table"), client.createTopic("copy")]);
     await Promise.all([client.publish("table", null, { key: "a" }), client.publish("table", "v", { key: "b" })]);
     const stop = new AbortController();
-    const errors: unknown[] = [];
-    const onError = (error: unknown) => (errors.push(error), "skip" as const);
-    const options = { group: "c", transactionalId: "c", signal: stop.signal, onError };
+    const options = { group: "c", transactionalId: "c", signal: stop.signal };
     const [outputs] = await Promise.all([
-      client
-        .publish("table", null, { key: "c" })
-        .then(() => take(client, "copy", "check-copy", 2))
-        .finally(() => stop.abort()),
+      take(client, "copy", "check-copy", 2).finally(() => stop.abort()),
       client.transform("table", options, ({ key }) => [{ topic: "copy", key, value: undefined }]),
     ]);
     assert.deepEqual(
       outputs.map(({ key, value }) => [String(key), value]),
       [
         ["a", undefined],
-        ["c", undefined],
+        ["b", undefined],
       ],
     );
-    assert.match(String(errors[0]), /invalid value undefined/);
   });
 
   await t.test("keeps the order of a FIFO key when a handler fails", async () => {
