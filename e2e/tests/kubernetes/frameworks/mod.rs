@@ -33,6 +33,7 @@ const BILLING: &str = "billing";
 const WORKERS: usize = 2;
 /// The lines that wait for the shop, which last for several seconds.
 const BACKLOG: usize = 50;
+const REVOKED: &str = "the token is not valid or was revoked";
 
 #[test]
 #[ignore = "minutes, and needs a JDK and Maven: cargo xtask e2e --full"]
@@ -97,9 +98,7 @@ impl<'a> Scene<'a> {
         self.add_broker()?;
         self.restart_brokers()?;
         // Only now is it certain that the shop has changed to its new token.
-        self.publish_until("the kept token to expire", |scene| {
-            refused(&scene.whoami(&kept)?, "UNAUTHENTICATED")
-        })?;
+        self.publish_until("the kept token to expire", |scene| refused(&scene.whoami(&kept)?, REVOKED))?;
         self.wait_for_progress()?;
 
         let handled = self.tree.finish(&self.programs, LIMIT)?;
@@ -135,7 +134,7 @@ impl<'a> Scene<'a> {
         })?;
         let kept = self.rotate_token(SHOP)?;
         let revoked = self.rotate_token(BILLING)?;
-        self.publish_until("the revocation", |scene| refused(&scene.whoami(&revoked)?, "UNAUTHENTICATED"))?;
+        self.publish_until("the revocation", |scene| refused(&scene.whoami(&revoked)?, REVOKED))?;
         self.whoami(&kept)?.ok().context("the previous token was not kept")?;
 
         for name in [SHOP, BILLING] {
@@ -153,7 +152,7 @@ impl<'a> Scene<'a> {
         })?;
         self.wait_for_progress()?;
         let log = kubectl(&["logs", "-n", ns, &format!("deployment/{BILLING}")])?.ok()?.stdout;
-        let refusals = log.lines().filter(|line| line.contains("UNAUTHENTICATED")).count();
+        let refusals = log.lines().filter(|line| line.contains(REVOKED)).count();
         seen(format!(
             "the CA and both tokens were rotated; gunicorn warned {refusals} times of its revoked token"
         ))?;
@@ -272,7 +271,9 @@ impl<'a> Scene<'a> {
     }
 
     fn whoami(&self, token: &str) -> Result<Finished> {
-        broker_cli(self.ns(), &["auth", "whoami", "--token-file=/dev/stdin"], token)
+        let name = format!("--tls-server-name={CLUSTER}.{}.svc", self.ns());
+        let args = ["auth", "whoami", "--token-file=/dev/stdin", "--ca-file=/etc/tidemill/tls/ca.crt", &name];
+        broker_cli(self.ns(), &args, token)
     }
 
     /// A file of the projected volume, as a service sees it.
