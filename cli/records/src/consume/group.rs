@@ -7,8 +7,8 @@ use std::{
 
 use tidemill_cli_common::{connect::lookup_failed, error::CliError, output, partitions::partitions};
 use tidemill_client::{
-    Client, CommitMode, ErrorCode, Event, GroupConsumer, GroupConsumerConfig, GroupEvent, RecordFilter,
-    TopicPartition,
+    Client, ClientError, CommitMode, ErrorCode, Event, GroupConsumer, GroupConsumerConfig, GroupEvent,
+    RecordFilter, TopicPartition,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -57,7 +57,7 @@ pub(super) async fn read(
     let done = m.run(args, what, printer, stop).await;
     // Whatever ended it: what is on standard output is committed, and the others need not wait for the session.
     let written = m.write(printer);
-    let committed = m.commit().await;
+    let committed = m.commit().await.map_err(CliError::from);
     m.consumer.leave().await;
     match done.and(written) {
         // Nobody reads on: that is no failure, but a commit that failed is one.
@@ -131,7 +131,7 @@ impl Member<'_> {
             // On standard output first, committed then.
             self.write(printer)?;
             if self.committed_at.elapsed() >= COMMIT {
-                self.commit().await?;
+                self.try_commit().await?;
             }
             if nothing && self.at_the_end().await? {
                 return Ok(());
@@ -157,7 +157,7 @@ impl Member<'_> {
             }
             GroupEvent::Revoking(parts) => {
                 self.write(printer)?;
-                self.commit().await?;
+                self.try_commit().await?;
                 for p in parts {
                     self.printed.remove(&p);
                     self.written.remove(&p);
@@ -234,17 +234,33 @@ impl Member<'_> {
         Ok(())
     }
 
-    async fn commit(&mut self) -> Result<(), CliError> {
+    async fn commit(&mut self) -> Result<(), ClientError> {
         self.committed_at = Instant::now();
         let written = std::mem::take(&mut self.written);
-        match self.consumer.commit_offsets(written).await {
+        match self.consumer.commit_offsets(written.clone()).await {
             Ok(()) => Ok(()),
             // Somebody else reads them again: printed twice, never lost.
             Err(e) if matches!(e.code, Some(ErrorCode::FencedMember | ErrorCode::UnknownMember)) => {
                 output::note(&format!("warning: {e}"));
                 Ok(())
             }
-            Err(e) => Err(e.into()),
+            Err(e) => {
+                if e.retryable {
+                    self.written = written;
+                }
+                Err(e)
+            }
+        }
+    }
+
+    /// Leaves the offsets for the next commit after a temporary failure, such as a token whose file is not replaced yet.
+    async fn try_commit(&mut self) -> Result<(), ClientError> {
+        match self.commit().await {
+            Err(e) if e.retryable => {
+                output::note(&format!("warning: {e}; retrying"));
+                Ok(())
+            }
+            result => result,
         }
     }
 
