@@ -24,7 +24,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 async fn main() -> Result<(), Box<dyn Error>> {
     let server = env::args().nth(1).unwrap_or_else(|| "127.0.0.1:7450".to_owned());
     let client = Client::connect(ClientConfig::new([server])).await?;
-    client.admin().create_topic(TOPIC, PARTITIONS, [], true).await?;
+    client.admin().ensure_topic(TOPIC, PARTITIONS, []).await?;
     tokio::time::timeout(LIMIT, run(&client)).await?
 }
 

@@ -16,7 +16,7 @@ use tidemill_client::{
 async fn main() -> Result<(), Box<dyn Error>> {
     let server = env::args().nth(1).unwrap_or_else(|| "127.0.0.1:7450".to_owned());
     let client = Client::connect(ClientConfig::new([server])).await?;
-    client.admin().create_topic("quickstart", 8, [], true).await?;
+    client.admin().ensure_topic("quickstart", 8, []).await?;
     produce(&client).await?;
     consume(&client).await
 }

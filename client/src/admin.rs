@@ -47,13 +47,29 @@ impl Admin {
         config: impl IntoIterator<Item = (String, String)>,
         if_not_exists: bool,
     ) -> Result<v1::Topic, ClientError> {
-        let request = v1::CreateTopicRequest {
-            name: name.to_owned(),
-            partitions,
-            config: config.into_iter().collect(),
-            if_not_exists,
-        };
-        let what = format!("create topic {name}");
+        let (name, config) = (name.to_owned(), config.into_iter().collect());
+        self.create(v1::CreateTopicRequest { name, partitions, config, if_not_exists, ..Default::default() })
+            .await
+    }
+
+    /// Creates a topic unless it exists, and leaves an existing one as it is. A program that calls this at every start
+    /// still starts after the topic was altered. A broker before 0.5.0 accepts only an identical topic.
+    ///
+    /// # Errors
+    /// As [`Self::create_topic`].
+    pub async fn ensure_topic(
+        &self,
+        name: &str,
+        partitions: u32,
+        config: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<v1::Topic, ClientError> {
+        let (name, config, if_exists) =
+            (name.to_owned(), config.into_iter().collect(), v1::IfExists::Keep.into());
+        self.create(v1::CreateTopicRequest { name, partitions, config, if_not_exists: true, if_exists }).await
+    }
+
+    async fn create(&self, request: v1::CreateTopicRequest) -> Result<v1::Topic, ClientError> {
+        let what = format!("create topic {}", request.name);
         let answer = self
             .client
             .call_any(&what, |call| {

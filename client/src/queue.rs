@@ -33,6 +33,19 @@ pub enum Settlement {
     },
     /// The work needs more time. The lease ends this long from now; `None` is the queue's lease duration.
     Extend(Option<Duration>),
+    /// The work failed, and other messages should run before it is tried again. The message waits for the queue's backoff.
+    /// If the queue sets none, it waits for 100 ms, doubled for each earlier delivery up to 30 seconds.
+    Retry {
+        /// The message's `deliveries`.
+        deliveries: u32,
+        /// The reason, which is kept for the dead letter.
+        error: String,
+    },
+}
+
+/// How long a message waits after its delivery number `deliveries` has failed, if its queue sets no backoff.
+fn fallback_delay_ms(deliveries: u32) -> u64 {
+    2u64.saturating_pow(deliveries.saturating_sub(1)).saturating_mul(100).min(30_000)
 }
 
 /// Manages and uses queues through any broker. Each method retries within the client's timeout, and returns the broker's error
@@ -71,6 +84,16 @@ impl Queues {
             let if_not_exists = request.if_not_exists || call.repeated;
             let request = call.request(v1::CreateQueueRequest { if_not_exists, ..request.clone() });
             async move { call.queues().create_queue(request).await }
+        })
+    }
+
+    /// Like [`Self::create`], but leaves an existing queue as it is. A program that calls this at every start still starts
+    /// after the queue was altered. A broker before 0.5.0 accepts only an identical queue.
+    pub fn ensure(&self, request: v1::CreateQueueRequest) -> Reply<'_, v1::Queue> {
+        self.create(v1::CreateQueueRequest {
+            if_not_exists: true,
+            if_exists: v1::IfExists::Keep.into(),
+            ..request
         })
     }
 
@@ -273,7 +296,17 @@ impl Queues {
                 }
                 Settlement::Release { delay, error } => {
                     let delay_ms = delay.map(|d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX));
-                    release(v1::ReleaseRequest { queue, receipts, delay_ms, error, not_started: false })
+                    release(v1::ReleaseRequest { queue, receipts, delay_ms, error, ..Default::default() })
+                }
+                Settlement::Retry { deliveries, error } => {
+                    let fallback_delay_ms = fallback_delay_ms(deliveries);
+                    release(v1::ReleaseRequest {
+                        queue,
+                        receipts,
+                        error,
+                        fallback_delay_ms,
+                        ..Default::default()
+                    })
                 }
                 Settlement::Return => {
                     release(v1::ReleaseRequest { queue, receipts, not_started: true, ..Default::default() })
@@ -298,4 +331,13 @@ impl Queues {
 /// Saturates, so that the broker refuses a value that is too large.
 fn millis(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_fallback_delay_doubles_up_to_its_limit() {
+        let delays = [0, 1, 2, 9, 10, u32::MAX].map(super::fallback_delay_ms);
+        assert_eq!(delays, [100, 100, 200, 25_600, 30_000, 30_000]);
+    }
 }

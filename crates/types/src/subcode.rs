@@ -35,6 +35,7 @@ impl Subcode<'static> {
         Self::SUBJECT_CLAIMED,
         Self::SCHEMA_REFERENCED,
         Self::DELETION_PROTECTED,
+        Self::CONNECTION_RENEWED,
     ];
     /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
     pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
@@ -78,6 +79,8 @@ impl Subcode<'static> {
     pub const SCHEMA_REFERENCED: Self = Self("SCHEMA_REFERENCED");
     /// With `WRONG_STATE`: the request would delete records of a topic or queue that has deletion protection.
     pub const DELETION_PROTECTED: Self = Self("DELETION_PROTECTED");
+    /// With `NOT_READY`: the broker ended a stream in order, so that its client can move to a new connection.
+    pub const CONNECTION_RENEWED: Self = Self("CONNECTION_RENEWED");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }

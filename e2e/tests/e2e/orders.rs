@@ -11,7 +11,7 @@ pub(crate) async fn create(secure: &SecureCluster) -> Result<()> {
     let channel = secure.channel().await?;
     let config = [("retention.ms".to_owned(), "-1".to_owned())].into();
     let topic =
-        v1::CreateTopicRequest { name: TOPIC.to_owned(), partitions: 1, config, if_not_exists: false };
+        v1::CreateTopicRequest { name: TOPIC.to_owned(), partitions: 1, config, ..Default::default() };
     AdminClient::new(channel.clone()).create_topic(with_token(&secure.admin, topic)?).await?;
     let published =
         MessagesClient::new(channel).publish(with_token(&secure.admin, publish("first"))?).await?;

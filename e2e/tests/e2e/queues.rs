@@ -171,7 +171,7 @@ async fn a_stream_leases_no_more_than_its_credit() -> Result<()> {
     let channel = tidemill_runtime::net::lazy(&tidemill_runtime::net::endpoint(&cluster.server())?);
     let mut stub = v1::queues_client::QueuesClient::new(channel);
     let (credit, requests) = mpsc::unbounded_channel();
-    credit.send(v1::ReceiveStreamRequest { queue: "jobs".into(), credit: 3, lease_ms: None })?;
+    credit.send(v1::ReceiveStreamRequest { queue: "jobs".into(), credit: 3, ..Default::default() })?;
     credit.send(v1::ReceiveStreamRequest { credit: 2, ..Default::default() })?;
     drop(credit);
     let mut stream = stub.receive_stream(UnboundedReceiverStream::new(requests)).await?.into_inner();

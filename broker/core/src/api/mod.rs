@@ -8,6 +8,7 @@ mod consumer;
 mod control;
 mod declare;
 pub mod exchanges;
+mod existing;
 mod fetch;
 pub mod fifo;
 mod group_overview;
@@ -42,7 +43,7 @@ pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
     admin::*, application_name::*, brokers::*, browse_queue::*, consumer::*, control::*, declare::*,
-    fetch::*, group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*, mirror_source::*,
-    mirror_tools::*, mirrors::*, offload::*, produce::*, publisher::*, queue::*, redrive::*, share::*,
-    statistics::*, stream::*, transactions::*, users::*,
+    existing::*, fetch::*, group_overview::*, groups::*, health::*, messages::*, mirror_omissions::*,
+    mirror_source::*, mirror_tools::*, mirrors::*, offload::*, produce::*, publisher::*, queue::*,
+    redrive::*, share::*, statistics::*, stream::*, transactions::*, users::*,
 };

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub use tidemill_queue::{Options as QueueOptions, Tally as QueueTally, keys as queue_keys};
 use tidemill_types::{Offset, Settings, StartAt, TopicId, Version};
 
-use super::produce::Header;
+use super::{existing::Existing, produce::Header};
 
 /// A queue to create.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +28,8 @@ pub struct QueueSpec {
     pub create_dead_letter_queue: bool,
     /// A queue with the same mode and settings counts as success.
     pub if_not_exists: bool,
+    /// Implies `if_not_exists`, and also accepts a queue of the same mode whose settings have changed since.
+    pub existing: Option<Existing>,
 }
 
 /// The definition of a queue.
@@ -295,4 +297,6 @@ pub struct SettleRequest {
     /// Treats a lease as a visibility timeout. Any receipt of a message acknowledges it, except in a FIFO queue, and no
     /// extension may reach beyond 12 hours after the delivery.
     pub visibility_rules: bool,
+    /// The delay of a failed message if neither its release nor the queue names one.
+    pub fallback_delay: Option<Duration>,
 }

@@ -30,6 +30,7 @@ pub(crate) fn spec(r: v1::CreateQueueRequest) -> Result<QueueSpec, RequestError>
         start_at: r.start_at.as_ref().map(group_config::start_at).transpose()?,
         create_dead_letter_queue: true,
         if_not_exists: r.if_not_exists,
+        existing: super::topic::existing(r.if_exists)?,
     })
 }
 

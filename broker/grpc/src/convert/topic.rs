@@ -1,11 +1,26 @@
 //! Topics and partitions.
 
-use tidemill_broker_core::api::{OwnerStatus, PartitionDescription, PartitionInfo, TopicInfo};
+use tidemill_broker_core::{
+    RequestError,
+    api::{Existing, OwnerStatus, PartitionDescription, PartitionInfo, TopicInfo},
+};
 use tidemill_partition_log::{CompactionStatus, LogState};
 use tidemill_proto::v1;
 use tidemill_types::Offset;
 
 use super::ledger;
+
+/// The `if_exists` of a request to create a topic or queue.
+pub(crate) fn existing(if_exists: i32) -> Result<Option<Existing>, RequestError> {
+    match v1::IfExists::try_from(if_exists) {
+        Ok(v1::IfExists::Unspecified) => Ok(None),
+        Ok(v1::IfExists::MatchNamed) => Ok(Some(Existing::MatchNamed)),
+        Ok(v1::IfExists::Keep) => Ok(Some(Existing::Keep)),
+        Err(_) => {
+            Err(RequestError::invalid("if_exists", if_exists, "IF_EXISTS_MATCH_NAMED or IF_EXISTS_KEEP"))
+        }
+    }
+}
 
 pub(crate) fn to_proto(t: TopicInfo) -> v1::Topic {
     v1::Topic {

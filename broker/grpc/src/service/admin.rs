@@ -19,8 +19,13 @@ fn connection_list_bytes(broker: &Broker) -> usize {
 impl Admin for AdminService {
     async fn create_topic(&self, request: Request<v1::CreateTopicRequest>) -> Reply<v1::CreateTopicResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let created =
-                broker.admin().create_topic(&ctx, &r.name, r.partitions, &r.config, r.if_not_exists).await?;
+            let admin = broker.admin();
+            let created = match topic::existing(r.if_exists)? {
+                Some(existing) => {
+                    admin.ensure_topic(&ctx, &r.name, r.partitions, &r.config, existing).await?
+                }
+                None => admin.create_topic(&ctx, &r.name, r.partitions, &r.config, r.if_not_exists).await?,
+            };
             Ok(v1::CreateTopicResponse { topic: Some(topic::to_proto(created)) })
         })
         .await

@@ -51,13 +51,20 @@ async fn settle(
     receipts: Vec<String>,
     settlement: Settlement,
 ) -> Reply<v1::SettleResponse> {
+    settle_as(broker, ctx, SettleRequest { queue, ..SettleRequest::default() }, receipts, settlement).await
+}
+
+/// Completes `request` with the same `settlement` for all `receipts`, and runs it.
+async fn settle_as(
+    broker: &Arc<Broker>,
+    ctx: &RequestContext,
+    request: SettleRequest,
+    receipts: Vec<String>,
+    settlement: Settlement,
+) -> Reply<v1::SettleResponse> {
     RequestError::check_count("receipts", receipts.len(), 1, MAX_ITEMS).map_err(status)?;
     let items = receipts.into_iter().map(|receipt| (receipt, settlement.clone())).collect();
-    let results = broker
-        .queues()
-        .consumers()
-        .settle_messages(ctx, SettleRequest { queue, items, visibility_rules: false })
-        .await;
+    let results = broker.queues().consumers().settle_messages(ctx, SettleRequest { items, ..request }).await;
     reply(results.and_then(|results| queue::settled(&results)))
 }
 
@@ -108,7 +115,9 @@ impl Queues for QueuesService {
         let (broker, ctx, r) = self.begin(request)?;
         let (delay, error) = (r.delay_ms.map(millis), error_text(r.error));
         let release = Settlement::Release { delay, error, not_started: r.not_started };
-        settle(broker, &ctx, r.queue, r.receipts, release).await
+        let fallback_delay = (r.fallback_delay_ms > 0).then(|| millis(r.fallback_delay_ms));
+        let request = SettleRequest { queue: r.queue, fallback_delay, ..SettleRequest::default() };
+        settle_as(broker, &ctx, request, r.receipts, release).await
     }
 
     async fn reject(&self, request: Request<v1::RejectRequest>) -> Reply<v1::SettleResponse> {

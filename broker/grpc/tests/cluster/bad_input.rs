@@ -198,7 +198,7 @@ async fn fetch_offsets_and_admin_refuse_what_is_wrong() {
         name: name.into(),
         partitions,
         config: [(key.to_owned(), value.to_owned())].into_iter().filter(|(k, _)| !k.is_empty()).collect(),
-        if_not_exists: false,
+        ..Default::default()
     };
     for (request, want, name) in [
         (create("..", 1, "", ""), ErrorCode::InvalidTopicName, "topic"),

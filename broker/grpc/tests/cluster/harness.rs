@@ -76,7 +76,7 @@ impl Broker {
             name: topic.to_owned(),
             partitions,
             config: config.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect::<HashMap<_, _>>(),
-            if_not_exists: false,
+            ..Default::default()
         };
         self.admin().create_topic(request).await.unwrap().into_inner().topic.unwrap()
     }

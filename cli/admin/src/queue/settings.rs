@@ -87,6 +87,7 @@ impl CreateArgs {
             topic_config: self.config.into_iter().flat_map(|settings| settings.0).collect(),
             start_at: at.map(|at| v1::StartAt { at: Some(at) }),
             if_not_exists: self.if_not_exists,
+            if_exists: v1::IfExists::Unspecified.into(),
             // The flag is among the settings, which a broker that does not know it rejects.
             allow_compacted: false,
         })

@@ -12,7 +12,7 @@ use tidemill_types::{
 use super::QueueAdmin;
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize, authorize_or_manage},
-    api::{QueueAccounts, QueueInfo, QueueSpec, QueueStats},
+    api::{Existing, QueueAccounts, QueueInfo, QueueSpec, QueueStats},
     audit::Change,
     error::{RequestError, quoted},
     names::group_name,
@@ -49,6 +49,22 @@ pub(super) fn exists(name: &GroupName, what: &str) -> RequestError {
         ErrorCode::QueueExists,
         format!("cannot create queue {}: {what}", quoted(name.as_str())),
     )
+}
+
+/// Fails unless the queue `old`, whose mode or settings differ from those of `spec`, satisfies that request.
+fn accept_changed(name: &GroupName, old: &GroupConfig, spec: &QueueSpec) -> Result<(), RequestError> {
+    let Some(existing) = spec.existing else { return Err(exists(name, "it exists with other settings")) };
+    if spec.fifo != (old.mode == GroupMode::FifoQueue) {
+        let what = if spec.fifo { "it exists and is not FIFO" } else { "it exists and is FIFO" };
+        return Err(exists(name, what));
+    }
+    match spec.settings.iter().find(|(key, value)| old.settings.get(key) != Some(*value)) {
+        Some((key, value)) if existing == Existing::MatchNamed => Err(exists(
+            name,
+            &format!("it exists with another value of {} than {}", quoted(key), quoted(value)),
+        )),
+        _ => Ok(()),
+    }
 }
 
 impl QueueAdmin {
@@ -118,15 +134,17 @@ impl QueueAdmin {
                 return Err(exists(&name, "a temporary queue has this name"));
             }
             let old = self.metadata.mirror().table().group(&name).cloned();
+            let may_exist = spec.if_not_exists || spec.existing.is_some();
             match &old {
                 Some(old) if !is_queue(old) => return Err(exists(&name, "a consumer group has this name")),
                 Some(old)
                     if old.config.mode != mode
                         || visible_settings(&old.config.settings) != config.settings =>
                 {
-                    return Err(exists(&name, "it exists with other settings"));
+                    accept_changed(&name, &old.config, &spec)?;
+                    return Ok((self.catalog.stored_definition(&name)?, false));
                 }
-                Some(_) if !spec.if_not_exists => return Err(exists(&name, "it exists")),
+                Some(_) if !may_exist => return Err(exists(&name, "it exists")),
                 Some(_) => {}
                 None if self.configs.name_usage(ctx, &name).await? != (false, false) => {
                     return Err(exists(&name, "a consumer group has this name"));
@@ -188,7 +206,10 @@ impl QueueAdmin {
                     Err(e) if e.code() != ErrorCode::Conflict => return Err(e),
                     // Another request was faster.
                     Err(e) => match self.groups.group_config(ctx, &name).await? {
-                        Some(other) if spec.if_not_exists && other.config == config => {}
+                        Some(other) if may_exist && other.config == config => {}
+                        Some(other) if spec.existing.is_some() && is_queue(&other) => {
+                            accept_changed(&name, &other.config, &spec)?;
+                        }
                         Some(_) => return Err(exists(&name, "it exists")),
                         None => return Err(e),
                     },

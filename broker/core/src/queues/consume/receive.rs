@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, stable_hash};
+use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, keys, stable_hash};
 use tidemill_types::{ErrorCode, GroupName};
 use tokio::time::Instant;
 
@@ -33,7 +33,8 @@ const WAIT_MARGIN: Duration = Duration::from_millis(500);
 /// How long a receive is retried after its wait.
 const RETRY_FOR: Duration = Duration::from_secs(30);
 
-fn action(index: usize, settlement: Settlement) -> Result<Action, RequestError> {
+/// `fallback_ms` is the delay of a failed message whose release names none.
+fn action(index: usize, settlement: Settlement, fallback_ms: Option<u64>) -> Result<Action, RequestError> {
     let cut = |mut error: String| {
         error.truncate(error.floor_char_boundary(MAX_ERROR_BYTES));
         error
@@ -42,6 +43,7 @@ fn action(index: usize, settlement: Settlement) -> Result<Action, RequestError> 
         Settlement::Acknowledge => Action::Acknowledge,
         Settlement::Release { delay, error, not_started } => {
             let delay_ms = bounded_ms(&format!("items[{index}].delay"), delay, MAX_DELAY_MS)?;
+            let delay_ms = delay_ms.or(fallback_ms.filter(|_| !not_started));
             Action::Release { delay_ms, error: error.map(cut), not_started }
         }
         Settlement::Reject { error } => Action::Reject { error: error.map(cut) },
@@ -201,10 +203,13 @@ impl Consumers {
             RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
             let queue = self.catalog.find_queue(ctx, &request.queue).await?;
             authorize_reader(ctx, &queue)?;
+            // A backoff of 0 that the queue sets itself asks for retries at once.
+            let fallback_ms = bounded_ms("fallback_delay_ms", request.fallback_delay, MAX_DELAY_MS)?
+                .filter(|_| queue.record.config.settings.get(keys::BACKOFF).is_none());
             let receipts = Receipts::of(self.node.cluster_id(), queue.name());
             let (mut items, mut results) = (Vec::new(), Vec::new());
             for (i, (text, settlement)) in request.items.into_iter().enumerate() {
-                let action = action(i, settlement)?;
+                let action = action(i, settlement, fallback_ms)?;
                 let own = receipt::unbound(&ctx.principal, queue.name(), &text);
                 results.push(
                     own.and_then(|own| receipts.decode(own))

@@ -174,7 +174,7 @@ fn queues() -> Vec<Rule> {
         rule("v1.Queues/AlterQueue", &["manage:group:jobs", "manage:topic:jobs"], Succeeds, &v1::AlterQueueRequest { name: "jobs".into(), settings: [("queue.lease.ms".into(), "60000".into())].into() }),
         rule("v1.Queues/Send", &["describe:group:jobs", "write:topic:jobs"], Succeeds, &v1::SendRequest { queue: "jobs".into(), messages: vec![message; 3], publisher: None }),
         rule("v1.Queues/Receive", &["read:group:jobs", "read:topic:jobs"], Succeeds, &v1::ReceiveRequest { queue: "jobs".into(), ..Default::default() }),
-        rule("v1.Queues/ReceiveStream", &["read:group:jobs", "read:topic:jobs"], Succeeds, &v1::ReceiveStreamRequest { queue: "jobs".into(), credit: 1, lease_ms: None }),
+        rule("v1.Queues/ReceiveStream", &["read:group:jobs", "read:topic:jobs"], Succeeds, &v1::ReceiveStreamRequest { queue: "jobs".into(), credit: 1, ..Default::default() }),
         rule("v1.Queues/Acknowledge", &["read:group:jobs", "read:topic:jobs"], Passes, &settle),
         rule("v1.Queues/Release", &["read:group:jobs", "read:topic:jobs"], Passes, &settle),
         rule("v1.Queues/Reject", &["read:group:jobs", "read:topic:jobs"], Passes, &settle),

@@ -1,0 +1,10 @@
+//! What a program accepts of a topic or queue that it creates at every start.
+
+/// Which existing topic or queue satisfies a request to create it. The request never changes that one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Existing {
+    /// One that has the settings that the request names. A topic may have more partitions.
+    MatchNamed,
+    /// One with any settings.
+    Keep,
+}
