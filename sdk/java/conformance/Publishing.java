@@ -59,7 +59,7 @@ final class Publishing {
     closing = true;
     boolean ok = true;
     try {
-      client.close(Duration.ofMillis(arguments.number("close_timeout_ms", 0)));
+      client.closeWithin(Duration.ofMillis(arguments.number("close_timeout_ms", 0)));
     } catch (TidemillException error) {
       System.err.println(error.getMessage());
       ok = false;

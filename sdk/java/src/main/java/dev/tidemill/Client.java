@@ -191,7 +191,7 @@ public final class Client implements AutoCloseable {
    * @throws TidemillException with {@code DEADLINE_EXCEEDED} and the numbers of these records, if
    *     it reaches the limit
    */
-  public void close(Duration timeout) {
+  public void closeWithin(Duration timeout) {
     lifecycle.close(Deadline.in(Checks.timeLimit("timeout", timeout)));
   }
 

@@ -86,7 +86,7 @@ public final class Settings {
 
   /**
    * Sets the time limit of {@link Client#close()}, which has none by default. See {@link
-   * Client#close(Duration)}.
+   * Client#closeWithin(Duration)}.
    */
   public Settings closeTimeout(Duration timeout) {
     closeTimeoutMs = Checks.timeLimit("closeTimeout", timeout);

@@ -96,7 +96,7 @@ class ClosingTest {
     var consumer = client.consume("slow", "slow", record -> stubborn.run());
     var worker = client.work(WorkOptions.queue("slow-jobs"), job -> stubborn.run());
     started.await();
-    assertThrows(TidemillException.class, () -> client.close(Duration.ZERO));
+    assertThrows(TidemillException.class, () -> client.closeWithin(Duration.ZERO));
     interrupted.await();
     assertEquals(
         "DEADLINE_EXCEEDED", assertThrows(TidemillException.class, consumer::await).code());
@@ -116,7 +116,7 @@ class ClosingTest {
     var channel = new WeakReference<>(client.channel());
     assertThrows(
         IllegalArgumentException.class, () -> new Settings().closeTimeout(Duration.ofMillis(-1)));
-    client.close(Duration.ZERO);
+    client.closeWithin(Duration.ZERO);
     client = null;
     while (channel.get() != null) {
       System.gc();
