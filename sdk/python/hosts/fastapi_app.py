@@ -1,4 +1,4 @@
-"""Publishes the body of each request, and consumes in a task: uvicorn fastapi_app:app"""
+"""Publishes the body of each request, and consumes in a task: uvicorn --timeout-graceful-shutdown 5 fastapi_app:app"""
 
 import asyncio
 import signal

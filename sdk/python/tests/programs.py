@@ -9,6 +9,7 @@ import socket
 import sys
 import threading
 import warnings
+from contextlib import suppress
 from functools import partial
 
 from support import stored
@@ -221,6 +222,91 @@ def signals():
         client.consume("never", group="never", handler=print, wait_for_creation=True)
     signal.raise_signal(signal.SIGINT)
     signal.raise_signal(signal.SIGTERM)
+
+
+def a_signal_limits_handlers_that_send_to_a_full_queue():
+    """Without the limit, each send would take a day."""
+    options, futures = {"close_timeout": 0.05, "delivery_timeout": 86_400}, []
+    with tidemill.connect() as client:
+        client.create_queue("full", settings={"queue.max.length": "1", "queue.overflow": "reject-publish"})
+        client.send("full", b"")
+
+    def source(name):
+        with tidemill.connect() as client:
+            client.create_queue(name)
+            client.send(name, b"")
+        return name
+
+    def blocking(name, run, number):
+        with tidemill.connect(**options) as client:
+            if number == signal.SIGTERM:
+                client.stop_on_signals()
+
+            def handle(_item):
+                futures.append(future := client.send_async("full", b""))
+                signal.pthread_kill(threading.main_thread().ident, number)
+                future.result()
+
+            run(client, source(name), handler=handle)
+
+    async def in_loop(name, run, number):
+        async with tidemill.aio.connect(**options) as client:
+            main = asyncio.current_task()
+            if number:
+                client.stop_on_signals()
+
+            async def handle(_item):
+                futures.append(future := await client.send_async("full", b""))
+                signal.raise_signal(number) if number else main.cancel()
+                await asyncio.shield(future)
+
+            await run(client, source(name), handler=handle)
+
+    def fails(function, *arguments):
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        try:
+            function(*arguments)
+        except tidemill.Error as error:
+            assert "did not close within 0.05 seconds" in error.message, error
+        else:
+            raise AssertionError("no error")
+        assert futures[-1].done() and futures.pop().exception().code == "DEADLINE_EXCEEDED" and not futures
+
+    fails(blocking, "term-consume", partial(tidemill.Client.consume, group="term-g"), signal.SIGTERM)
+    fails(blocking, "term-work", tidemill.Client.work, signal.SIGTERM)
+    fails(blocking, "interrupt-work", tidemill.Client.work, signal.SIGINT)
+    fails(asyncio.run, in_loop("term-aio", partial(tidemill.aio.Client.consume, group="term-aio-g"), signal.SIGTERM))
+    fails(asyncio.run, in_loop("cancel-aio", tidemill.aio.Client.work, None))
+
+
+def callbacks_call_stubs_and_fork():
+    with tidemill.connect() as client:
+        client.create_queue("callbacks")
+        stub, seen = QueuesStub(client.channel), []
+
+        def call_back(number, _future):
+            seen.append((number, stub.DescribeQueue(DescribeQueueRequest(name="callbacks")).fifo))
+            with suppress(RuntimeError):
+                client.flush()
+                seen.append("a callback has waited for itself")
+            if number == 1:
+                if (child := os.fork()) == 0:
+                    os._exit(client.send("callbacks", b"child").offset < 0)
+                join(child)
+                seen.append("forked")
+            if number == 2:
+                sys.exit()
+
+        # This holds the loop, because a callback that is added too late would run in this thread.
+        hold = threading.Event()
+        client._cores.get().runtime.soon(hold.wait)
+        for number in range(5):
+            client.send_async("callbacks", b"").add_done_callback(partial(call_back, number))
+        hold.set()
+        join(fork(partial(client.send, "callbacks", b"child")))
+        client.flush()
+        assert seen == [(0, False), (1, False), "forked", (2, False), (3, False), (4, False)], seen
 
 
 if __name__ == "__main__":

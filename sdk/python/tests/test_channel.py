@@ -6,6 +6,7 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from itertools import pairwise
 
 import grpc
 from support import TIMEOUT
@@ -75,7 +76,11 @@ class ChannelTest(unittest.TestCase):
         one = self.serve(("grpc.max_concurrent_streams", 1)).unary_unary("/t/One")
         hanging = one.future(b"hang")
         self.assertTrue(self.echo.started.wait(TIMEOUT))
-        queued, called = [one.future(b"%d" % number) for number in range(3)], threading.Event()
+        with self.assertLogs("tidemill") as logs:
+            queued, called = [one.future(b"%d" % number) for number in range(3)], threading.Event()
+            self.assertEqual(one.future(b"", timeout=0.05).code(), grpc.StatusCode.DEADLINE_EXCEEDED)
+        times = [record.created for record in logs.records if "allows only 1 at once" in record.getMessage()]
+        self.assertTrue(times and all(later - earlier > 5 for earlier, later in pairwise(times)), logs.output)
         queued[-1].add_done_callback(lambda _: called.set())
         self.assertTrue(hanging.cancel() and self.echo.cancelled.wait(TIMEOUT) and called.wait(TIMEOUT))
         self.assertRaises(grpc.FutureCancelledError, hanging.result)
@@ -113,6 +118,12 @@ class ChannelTest(unittest.TestCase):
                 await channel.channel_ready()
                 self.assertEqual([item async for item in channel.unary_stream("/t/Repeat")(b"a")], [b"a"] * 20)
                 self.assertEqual(await channel.stream_unary("/t/Join")(iter([b"a", b"b"])), b"ab")
+                for kind in ("unary_unary", "unary_stream", "stream_unary", "stream_stream"):
+                    call = getattr(channel, kind)("/t/Missing")(b"" if kind.startswith("unary") else None)
+                    names = ("UnaryUnaryCall", "UnaryStreamCall", "StreamUnaryCall", "StreamStreamCall")
+                    matches = [name for name in names if isinstance(call, getattr(grpc.aio, name))]
+                    self.assertEqual(matches, [kind.title().replace("_", "") + "Call"])
+                    call.cancel()
                 each = channel.stream_stream("/t/Each")()
                 await each.write(LARGE)
                 self.assertTrue(await each.read() == LARGE)

@@ -94,3 +94,10 @@ class ClosingTest(unittest.TestCase):
         self.assertRaisesRegex(ValueError, "invalid timeout -1", client.close, timeout=-1)
         self.assertRaisesRegex(ValueError, "invalid close_timeout nan", tidemill.connect, close_timeout=float("nan"))
         client.close(timeout=0)
+
+    def test_stop_does_not_start_the_limit(self):
+        client = tidemill.connect(self.cluster.server, close_timeout=0, **self.cluster.options)
+        client.stop()
+        client.create_topic("after-stop")
+        self.assertEqual(client.publish("after-stop", b"").offset, 0)
+        client.close()

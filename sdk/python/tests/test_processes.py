@@ -48,3 +48,10 @@ class ProcessTest(unittest.TestCase):
     def test_a_signal_reaches_earlier_handlers_and_a_second_one_ends_the_process(self):
         output, _ = run(PROGRAMS, "signals", status=-signal.SIGTERM)
         self.assertEqual(output, f"earlier {signal.SIGINT:d}\n")
+
+    def test_the_close_timeout_runs_from_a_signal_or_an_interruption(self):
+        run(PROGRAMS, "a_signal_limits_handlers_that_send_to_a_full_queue")
+
+    def test_callbacks_keep_their_order_and_can_call_stubs_and_fork(self):
+        _, errors = run(PROGRAMS, "callbacks_call_stubs_and_fork")
+        self.assertIn("a future's callback raised SystemExit", errors)

@@ -85,7 +85,7 @@ class HostTest(unittest.TestCase):
 
     def test_fastapi(self):
         # uvicorn raises the signal again after it has shut down.
-        self.serves("uvicorn --fd {fd} fastapi_app:app", statuses=(0, -signal.SIGTERM))
+        self.serves("uvicorn --timeout-graceful-shutdown 5 --fd {fd} fastapi_app:app", statuses=(0, -signal.SIGTERM))
         self.assertIn("Application shutdown complete", self.log.read_text())
 
     def test_uvicorn_stops_although_the_client_stops_on_signals(self):

@@ -12,12 +12,11 @@ from typing_extensions import Self, Unpack
 from ._consumer import Consumer, Topics
 from ._core import Core
 from ._cores import Cores
-from ._lane import complete
 from ._options import ConnectOptions, ConsumeOptions, PublishOptions, SendOptions, WorkOptions
 from ._outbox import Outgoing
 from ._pool import Pool
 from ._records import Bytes, Message, Output, Published, Record
-from ._runtime import Runtime
+from ._results import BlockingResult, ThreadReporter
 from ._signals import stop_on_signals
 from ._threads import CallingThread
 from ._transform import Transformer
@@ -38,7 +37,7 @@ class Client:
     """A blocking client, which threads can share. In a forked child, it opens a connection of its own."""
 
     def __init__(self, server: str | None = None, **options: Unpack[ConnectOptions]) -> None:
-        self._cores = Cores(lambda: complete, server, **options)
+        self._cores = Cores(ThreadReporter, server, **options)
         self._channel = Channel(self._cores.transport)
 
     def publish(self, topic: str, value: Bytes | None, **options: Unpack[PublishOptions]) -> Published:
@@ -47,21 +46,24 @@ class Client:
         Raises Error after a permanent failure or the delivery timeout. Its `outcome_unknown` tells whether the record
         may have been written.
         """
-        self._cores.get().runtime.refuse_waiting()
-        return self.publish_async(topic, value, **options).result()
+        core = self._cores.get()
+        core.runtime.refuse_waiting()
+        return _add(core, core.outbox.record(topic, value, **options), exposed=False).result()
 
     def publish_async(self, topic: str, value: Bytes | None, **options: Unpack[PublishOptions]) -> Future[Published]:
         """Like `publish`, but wait only while the client has no room. Records keep the order of the calls.
 
-        The future cannot be cancelled. Its callbacks run in the library's thread, so they must not block.
+        The future cannot be cancelled. Callbacks run in order in one thread of the library, so a slow one delays other
+        records and `close`. They may call a stub on `channel`, but no method of the client that waits.
         """
         core = self._cores.get()
         return _add(core, core.outbox.record(topic, value, **options))
 
     def send(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Published:
         """Store a message in a queue once, and wait until it is durable. It fails like `publish`."""
-        self._cores.get().runtime.refuse_waiting()
-        return self.send_async(queue, body, **options).result()
+        core = self._cores.get()
+        core.runtime.refuse_waiting()
+        return _add(core, core.outbox.message(queue, body, **options), exposed=False).result()
 
     def send_async(self, queue: str, body: Bytes, **options: Unpack[SendOptions]) -> Future[Published]:
         """Like `send`, but return a future as `publish_async` does."""
@@ -92,7 +94,7 @@ class Client:
         thread = CallingThread(core.runtime)
         consumer = Consumer(core.connection, thread, topics, group, **options)
         work = partial(consumer.run, _blocking(handler), at_most_once)
-        thread.serve(partial(core.run, work, consumer.stop))
+        thread.serve(partial(core.run, work, consumer.stop), core.note_interruption)
 
     def transform(
         self,
@@ -112,7 +114,7 @@ class Client:
         thread = CallingThread(core.runtime)
         consumer = Consumer(core.connection, thread, topics, group, **options)
         transformer = Transformer(consumer, core.outbox, transactional_id, _blocking(handler))
-        thread.serve(partial(core.run, transformer.run, consumer.stop))
+        thread.serve(partial(core.run, transformer.run, consumer.stop), core.note_interruption)
 
     def work(
         self, queue: str, *, handler: Callable[[Message], object], concurrency: int = 1, **options: Unpack[WorkOptions]
@@ -127,9 +129,9 @@ class Client:
         pool = Pool(core.runtime, _blocking(handler))
         worker = Worker(core.connection, queue, pool.run, concurrency, **options)
         try:
-            CallingThread(core.runtime).serve(partial(core.run, worker.run, worker.stop))
+            CallingThread(core.runtime).serve(partial(core.run, worker.run, worker.stop), core.note_interruption)
         finally:
-            pool.close(wait=not core.aborted)
+            pool.close(wait=not core.abandoned_handlers)
 
     def create_topic(
         self, name: str, *, partitions: int = 1, config: Mapping[str, str] | None = None, keep_existing: bool = False
@@ -161,18 +163,22 @@ class Client:
     def stop(self) -> None:
         """Ask all present and future consumers and workers to finish their running handlers and return.
 
-        It does not wait, so handlers and signal handlers can call it. Publishing still works.
+        It does not wait, so handlers and signal handlers can call it. Publishing still works, for as long as the
+        program likes, so this does not start the `close_timeout`.
         """
         self._cores.stop.set()
 
     def stop_on_signals(self) -> None:
         """Call `stop` at the first SIGTERM or SIGINT, and let a second one end the process. For the main thread.
 
+        The `close_timeout` runs from the signal, for stopping and closing together. At the limit the client gives up
+        as `close` does, consumers and workers return, and `close` raises the error.
+
         A handler that was installed before, such as uvicorn's, gets both signals too. In a forked child that runs no
         consumer or worker, the signals have their earlier effect.
         """
         self._cores.adopt()
-        stop_on_signals(self._cores.stop, self._cores.wants_signals, signal.SIG_DFL)
+        stop_on_signals(self._cores.stop_at_signal, self._cores.wants_signals, signal.SIG_DFL)
 
     def close(self, timeout: float | None = None) -> None:
         """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead.
@@ -182,7 +188,7 @@ class Client:
         """
         core, limit = self._cores.begin_closing(timeout)
         if core:
-            core.runtime.submit(core.close(limit)).result()
+            core.runtime.submit(core.close(limit, core.time_spent_stopping())).result()
 
     def __enter__(self) -> Self:
         return self
@@ -191,25 +197,9 @@ class Client:
         self.close()
 
 
-class _Result(Future[Published]):
-    """Raises an error in a forked child, where nothing would ever resolve it."""
-
-    runtime: Runtime
-
-    def result(self, timeout: float | None = None) -> Published:
-        if self.runtime.forked and not self.done():
-            self.runtime.refuse_waiting()
-        return super().result(timeout)
-
-    def exception(self, timeout: float | None = None) -> BaseException | None:
-        if self.runtime.forked and not self.done():
-            self.runtime.refuse_waiting()
-        return super().exception(timeout)
-
-
-def _add(core: Core, outgoing: Outgoing) -> Future[Published]:
-    result = _Result()
-    result.runtime = core.runtime
+def _add(core: Core, outgoing: Outgoing, *, exposed: bool = True) -> Future[Published]:
+    result = BlockingResult()
+    result.runtime, result.exposed = core.runtime, exposed
     result.set_running_or_notify_cancel()
     if admission := core.outbox.add(outgoing, result):
         admission.result()

@@ -8,9 +8,9 @@ from ._core import Core
 from ._credentials import Credentials
 from ._errors import Closed
 from ._exit import flush_at_exit
-from ._lane import Report
 from ._options import milliseconds
 from ._outbox import Outbox
+from ._results import Reporter
 from ._runtime import Runtime, current, started
 from ._settings import resolve
 from ._stop import Stop
@@ -22,7 +22,7 @@ class Cores:
 
     def __init__(
         self,
-        reporter: Callable[[], Report],
+        reporter: Callable[[Runtime], Reporter],
         server: str | None,
         *,
         delivery_timeout: float = 120.0,
@@ -64,6 +64,14 @@ class Cores:
     def adopt(self) -> None:
         """Make this process the one that wants signals."""
         self._origin = current()
+        if not self._closing:
+            self.get()
+
+    def stop_at_signal(self) -> None:
+        """Stop, and let the close timeout run from now."""
+        self.stop.set()
+        if core := self._cores.get(started()):
+            core.start_close_timeout()
 
     def begin_closing(self, timeout: float | None) -> tuple[Core | None, float | None]:
         """Stop. Return this process's Core if it has one, and the time limit for closing it."""
@@ -76,6 +84,7 @@ class Cores:
         if self._closing:
             raise Closed("the client is closed, in this process or before it was forked")
         connection = Connection(runtime, self._settings, self._credentials)
-        outbox = Outbox(runtime, connection, self._reporter(), self._delivery_timeout, self._traceparent)
+        reporter = self._reporter(runtime)
+        outbox = Outbox(runtime, connection, reporter, self._delivery_timeout, self._traceparent)
         flush_at_exit(runtime, outbox)
-        return Core(runtime, connection, outbox, self.stop)
+        return Core(runtime, connection, outbox, reporter, self.stop, self._close_timeout)

@@ -112,6 +112,14 @@ class Retry(Exception):
         super().__init__(reason)
         self.delay = delay
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        # The default would call the constructor without `delay`.
+        return _without_constructor, (type(self), self.args), vars(self)
+
+
+def _without_constructor(kind: type[Exception], arguments: tuple[object, ...]) -> Exception:
+    return kind.__new__(kind, *arguments)
+
 
 class Reject(Exception):
     """Raise this in a worker's handler to make the message a dead letter at once, with this text as its error."""

@@ -27,7 +27,10 @@ class ConnectOptions(TypedDict, total=False):
     delivery_timeout: float
     """How long a record may wait for its turn, and how long its request is then retried. The default is 120."""
     close_timeout: float | None
-    """The time limit of `close`, and so of leaving a `with` block. The default is no limit."""
+    """The time limit of `close`, and so of leaving a `with` block. The default is no limit.
+
+    With `stop_on_signals`, it runs from the signal.
+    """
     traceparent: Callable[[], str | None]
     """Returns the current trace context. It is called for each record, in the thread or task that publishes it."""
 

@@ -11,9 +11,10 @@ from typing import NamedTuple, TypeAlias
 
 from ._connection import Connection
 from ._errors import Closed, Error
-from ._lane import Entry, Lane, Report, Result, Target, complete, fail
+from ._lane import Entry, Lane, Result, Target, complete, fail
 from ._options import milliseconds
 from ._records import Bytes, Headers, copied, encode_headers
+from ._results import Reporter
 from ._runtime import Runtime
 from .v1.common_pb2 import Record
 from .v1.queues_pb2 import OutgoingMessage
@@ -69,11 +70,11 @@ class Outbox:
         self,
         runtime: Runtime,
         connection: Connection,
-        report: Report,
+        reporter: Reporter,
         timeout: float,
         traceparent: Callable[[], str | None] | None,
     ) -> None:
-        self._runtime, self._connection, self._report = runtime, connection, report
+        self._runtime, self._connection, self._reporter = runtime, connection, reporter
         self._timeout, self._traceparent = timeout, traceparent
         self._lock = threading.Lock()
         self._backlogs: dict[Target, _Backlog] = {}
@@ -169,6 +170,9 @@ class Outbox:
         for backlog, added in marks:
             while backlog.finished < added:
                 await self._progress.wait()
+        if self._closed:
+            # `abort` does not wait for the futures that it fails.
+            await self._reporter.wait()
 
     async def close(self) -> None:
         """Refuse new records, and wait for the others."""
@@ -211,7 +215,7 @@ class Outbox:
 
         for entry in entries:
             entry.error = entry.error and closed(entry.error)
-        fail(self._report, target, entries, closed(last))
+        fail(self._reporter.report, target, entries, closed(last))
 
     def _has_room(self, destination: _Destination, size: int) -> bool:
         if (total := self._held + size) <= MAX_HELD_BYTES:
@@ -222,7 +226,7 @@ class Outbox:
         """Put a record in its lane. The caller has the lock."""
         target, item, size = outgoing
         if (backlog := self._backlogs.get(target)) is None:
-            backlog = self._backlogs[target] = _Backlog(Lane(self._connection, target, self._report))
+            backlog = self._backlogs[target] = _Backlog(Lane(self._connection, target, self._reporter.report))
         # The loop takes entries without the lock, so this one must be there before the lane starts.
         backlog.entries.append(Entry(item, size, result, time.monotonic()))
         if backlog.added == backlog.finished:
@@ -271,7 +275,10 @@ class Outbox:
                 # Callers wait for these results, so even a malformed response must end in one.
                 for entry in backlog.batch:
                     entry.error, entry.in_doubt = None, True
-                fail(self._report, target, backlog.batch, Error("INTERNAL", f"cannot deliver the record: {error!r}"))
+                failure = Error("INTERNAL", f"cannot deliver the record: {error!r}")
+                fail(self._reporter.report, target, backlog.batch, failure)
+            # The records keep their room until then, so slow callbacks cannot let results pile up.
+            await self._reporter.wait()
             with self._lock:
                 self._held -= size
                 if left := self._held_by.pop(destination) - size:

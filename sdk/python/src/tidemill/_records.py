@@ -3,8 +3,8 @@
 import enum
 import threading
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import NamedTuple, TypeAlias
+from dataclasses import dataclass, field, fields, replace
+from typing import Any, NamedTuple, TypeAlias
 
 from ._errors import Error
 from .v1 import common_pb2, messages_pb2, queues_pb2
@@ -60,7 +60,22 @@ class Message(_WithHeaders):
     dead_letter: queues_pb2.DeadLetter | None = None
     """Where it comes from and why, if another queue gave it up."""
     cancelled: threading.Event = field(default_factory=threading.Event)
-    """Set when the lease is lost. Another worker may have the message then, so the handler should return."""
+    """Set when the lease is lost. Another worker may have the message then, so the handler should return.
+
+    A pickled message has an event of its own, which does not follow the lease.
+    """
+
+    def __copy__(self) -> "Message":
+        return replace(self)
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {each.name: getattr(self, each.name) for each in fields(self)} | {"cancelled": self.cancelled.is_set()}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        for name, value in (state | {"cancelled": threading.Event()}).items():
+            setattr(self, name, value)
+        if state["cancelled"]:
+            self.cancelled.set()
 
 
 @dataclass(slots=True)

@@ -1,10 +1,11 @@
-"""The library's thread and event loop. Each process has its own, so a forked child shares nothing with its parent."""
+"""The library's threads and event loop. Each process has its own, so a forked child shares nothing with its parent."""
 
 import asyncio
 
 # Its fork handler takes a lock that the loop may need. Handlers run in reverse order, so it must be registered first.
 import concurrent.futures.thread
 import os
+import queue
 import selectors
 import socket
 import sys
@@ -17,7 +18,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 T = TypeVar("T")
 
-# An application's callback can block the loop, and must not block forks for ever.
+# An application's callback can block, and must not block forks for ever.
 MAX_FORK_DELAY = 5.0
 
 if TYPE_CHECKING:
@@ -41,6 +42,10 @@ class Runtime:
         self._forker: int | None = None
         self._outer_loop: asyncio.AbstractEventLoop | None = None
         self._kept: object = None
+        self._callbacks: queue.SimpleQueue[tuple[Callable[[], None], asyncio.Future[None]]] = queue.SimpleQueue()
+        self._calling_back = threading.Lock()
+        self._callback_thread: int | None = None
+        self._callbacks_held_by: int | None = None
         self.loop = asyncio.SelectorEventLoop(_Selector(self))
 
     def is_current_thread(self) -> bool:
@@ -54,11 +59,20 @@ class Runtime:
         elif not self.forked:
             self.loop.call_soon_threadsafe(function, *arguments)
 
-    def refuse_waiting(self) -> None:
-        """Raise an error instead of letting the loop wait for itself, or a child for its parent's loop."""
+    def call_back(self, function: Callable[[], None]) -> "asyncio.Future[None]":
+        """From the loop, call a function in the thread for callbacks, after the earlier ones. It must not raise."""
+        done: asyncio.Future[None] = self.loop.create_future()
+        self._callbacks.put((function, done))
+        return done
+
+    def refuse_waiting(self, *, for_stub: bool = False) -> None:
+        """Raise an error instead of letting a thread wait for itself, or a child for its parent's loop.
+
+        Only the request of a stub does not depend on the thread for callbacks.
+        """
         if self.forked:
             raise RuntimeError("this began before the process was forked, so only the parent process can wait for it")
-        if self.is_current_thread():
+        if self.is_current_thread() or (not for_stub and threading.get_ident() == self._callback_thread):
             raise RuntimeError("a future's callback must not call a method of the client that waits")
 
     def submit(self, work: Coroutine[Any, Any, T]) -> "concurrent.futures.Future[T]":
@@ -97,6 +111,17 @@ class Runtime:
                 # `threading` has forgotten this greenlet in the child, and would print an error at its end.
                 threading.Event().wait()
 
+    def _run_callbacks(self) -> None:
+        self._callback_thread = threading.get_ident()
+        while not self.forked:
+            self._run_callback(*self._callbacks.get())
+
+    def _run_callback(self, function: Callable[[], None], done: "asyncio.Future[None]") -> None:
+        with self._calling_back:
+            if not self.forked:
+                function()
+        self.soon(done.set_result, None)
+
     def _suspend(self) -> None:
         # Under gevent, this thread is a greenlet, and asyncio would show its loop to all others.
         asyncio._set_running_loop(self._outer_loop)
@@ -110,8 +135,13 @@ class Runtime:
 
     def _hold(self) -> None:
         """Wait until no thread of the library holds a lock, and keep it so until `_release`."""
+        if self.is_current_thread():
+            return
+        # The loop must still run meanwhile, because a callback may be waiting for a stub.
+        if threading.get_ident() != self._callback_thread and self._calling_back.acquire(timeout=MAX_FORK_DELAY):
+            self._callbacks_held_by = threading.get_ident()
         deadline = time.monotonic() + MAX_FORK_DELAY
-        if self.is_current_thread() or not self._gate.acquire(timeout=MAX_FORK_DELAY):
+        if not self._gate.acquire(timeout=MAX_FORK_DELAY):
             return
         self._forker = threading.get_ident()
         for lock in self._busy.copy():
@@ -122,6 +152,9 @@ class Runtime:
         if self._forker == threading.get_ident():
             self._forker = None
             self._gate.release()
+        if self._callbacks_held_by == threading.get_ident():
+            self._callbacks_held_by = None
+            self._calling_back.release()
 
     def _abandon(self) -> None:
         self.forked = True
@@ -177,6 +210,8 @@ def current() -> Runtime:
             new.loop.close()
             return runtime
         try:
+            # This one cannot wait for its first use, because no thread can start during the flush at exit.
+            threading.Thread(target=runtime._run_callbacks, name="tidemill-callbacks", daemon=True).start()
             threading.Thread(target=runtime._run, name="tidemill", daemon=True).start()
         except RuntimeError:
             del _runtimes[pid]

@@ -5,11 +5,9 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
-from ._stop import Stop
 
-
-def stop_on_signals(stop: Stop, applies: Callable[[], bool], second_interrupt: Any) -> None:
-    """Set `stop` at the first signal, if `applies` returns true then. Otherwise the signal has its earlier effect.
+def stop_on_signals(stop: Callable[[], None], applies: Callable[[], bool], second_interrupt: Any) -> None:
+    """Call `stop` at the first signal, if `applies` returns true then. Otherwise the signal has its earlier effect.
 
     `second_interrupt` handles a second SIGINT, unless the application had a handler of its own.
     """
@@ -26,7 +24,7 @@ def _earlier(number: int) -> Any:
 
 
 class _Handler:
-    def __init__(self, stop: Stop, applies: Callable[[], bool], earlier: Any, second: Any) -> None:
+    def __init__(self, stop: Callable[[], None], applies: Callable[[], bool], earlier: Any, second: Any) -> None:
         self._stop, self._applies, self._earlier, self._second = stop, applies, earlier, second
 
     def __call__(self, number: int, frame: FrameType | None) -> None:
@@ -40,7 +38,7 @@ class _Handler:
         if installed := signal.getsignal(number) is self:
             signal.signal(number, following)
         for stop in stops:
-            stop.set()
+            stop()
         if is_custom:
             earlier(number, frame)
         elif installed and not stops:

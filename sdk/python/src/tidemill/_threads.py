@@ -63,7 +63,9 @@ class CallingThread:
 
         await self.call(handle_all)
 
-    def serve(self, work: Callable[[Stop], Coroutine[Any, Any, None]]) -> None:
+    def serve(
+        self, work: Callable[[Stop], Coroutine[Any, Any, None]], on_interrupt: Callable[[BaseException], None]
+    ) -> None:
         """Run jobs until the work ends. After KeyboardInterrupt or SystemExit, stop it in order and raise that."""
         interrupted = Stop()
         done = self._runtime.submit(work(interrupted))
@@ -76,9 +78,10 @@ class CallingThread:
                 with suppress(queue.Empty):
                     if job := self._jobs.get(timeout=0.5):
                         job()
-        except BaseException:
+        except BaseException as interruption:
             if self._runtime.forked:
                 raise
+            on_interrupt(interruption)
             interrupted.set()
             self._runtime.soon(self._abandon)
             with suppress(concurrent.futures.CancelledError):

@@ -4,7 +4,6 @@ import asyncio
 import inspect
 import signal
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -14,10 +13,10 @@ from typing_extensions import Self, Unpack
 from ._consumer import Consumer, Topics
 from ._core import Core
 from ._cores import Cores
-from ._lane import Outcomes, Report, complete
 from ._options import ConnectOptions, ConsumeOptions, PublishOptions, SendOptions, WorkOptions
 from ._outbox import Outgoing
 from ._records import Bytes, Message, Output, Published, Record
+from ._results import LoopReporter
 from ._signals import stop_on_signals
 from ._transform import Transformer
 from ._transport.aio import Channel
@@ -35,11 +34,12 @@ class Client:
     """A client for one event loop in each process.
 
     Cancelling `consume`, `transform` or `work` stops it in order: the running handlers finish first. A second
-    cancellation cancels them. Cancelling `publish` or `send` does not withdraw a record that the client has accepted.
+    cancellation, or the `close_timeout`, cancels them. Cancelling `publish` or `send` does not withdraw a record that
+    the client has accepted.
     """
 
     def __init__(self, server: str | None = None, **options: Unpack[ConnectOptions]) -> None:
-        self._cores = Cores(_reporter, server, **options)
+        self._cores = Cores(LoopReporter, server, **options)
         self._channel = Channel(self._cores.transport)
 
     async def publish(self, topic: str, value: Bytes | None, **options: Unpack[PublishOptions]) -> Published:
@@ -133,7 +133,8 @@ class Client:
     def stop_on_signals(self) -> None:
         """Call `stop` at the first SIGTERM or SIGINT, and give a second one its usual effect. For the main thread.
 
-        A handler that was installed before, such as uvicorn's, gets both signals too.
+        The `close_timeout` runs from the signal. A handler that was installed before, such as uvicorn's, gets both
+        signals too.
         """
         loop, cores = asyncio.get_running_loop(), self._cores
         cores.adopt()
@@ -141,7 +142,7 @@ class Client:
         def applies() -> bool:
             return cores.wants_signals() and not loop.is_closed()
 
-        stop_on_signals(cores.stop, applies, signal.default_int_handler)
+        stop_on_signals(cores.stop_at_signal, applies, signal.default_int_handler)
 
     async def close(self, timeout: float | None = None) -> None:
         """Stop, wait for all handlers and records, and disconnect. A handler must call `stop` instead.
@@ -150,25 +151,13 @@ class Client:
         """
         core, limit = self._cores.begin_closing(timeout)
         if core:
-            await core.close(limit)
+            await core.close(limit, core.time_spent_stopping())
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_exception: object) -> None:
         await self.close()
-
-
-def _reporter() -> Report:
-    """Return a function that resolves futures in the running loop. The records themselves do not depend on it."""
-    loop = asyncio.get_running_loop()
-
-    def report(outcomes: Outcomes) -> None:
-        # A program that exits without `close` has closed its loop.
-        with suppress(RuntimeError):
-            loop.call_soon_threadsafe(complete, outcomes)
-
-    return report
 
 
 async def _add(core: Core, outgoing: Outgoing) -> asyncio.Future[Published]:

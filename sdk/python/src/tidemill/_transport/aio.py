@@ -59,7 +59,8 @@ class Channel(BaseChannel, grpc.aio.Channel):
     def _bind(self, method: Method) -> Callable[..., "Rpc"]:
         def start(request: Any = None, *, request_iterator: Any = None, **options: Any) -> Rpc:
             requests = (request if request_iterator is None else request_iterator) if method.streams_requests else None
-            return Rpc(method, self._start(method, request, **options), requests)
+            kind = _KINDS[method.streams_requests, method.streams_responses]
+            return kind(method, self._start(method, request, **options), requests)
 
         return start
 
@@ -180,6 +181,19 @@ class Rpc(grpc.aio.Call):
             initial = grpc.aio.Metadata(*self._call.initial_metadata or ())
             trailers = grpc.aio.Metadata(*status.trailers)
             raise grpc.aio.AioRpcError(status.code, initial, trailers, status.details, status.details)
+
+
+def _kind(interface: type) -> type[Rpc]:
+    return type(interface.__name__, (Rpc, interface), {"__module__": __name__})
+
+
+# Programs tell the kinds of calls apart with `isinstance`. The key says whether requests and responses are streams.
+_KINDS = {
+    (False, False): _kind(grpc.aio.UnaryUnaryCall),
+    (False, True): _kind(grpc.aio.UnaryStreamCall),
+    (True, False): _kind(grpc.aio.StreamUnaryCall),
+    (True, True): _kind(grpc.aio.StreamStreamCall),
+}
 
 
 def _call_at_end(call: Call, function: Callable[[], object]) -> None:

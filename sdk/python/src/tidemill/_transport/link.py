@@ -1,6 +1,7 @@
 """One HTTP/2 connection to a server."""
 
 import asyncio
+import math
 import struct
 import time
 from collections.abc import Callable
@@ -11,6 +12,7 @@ import grpc
 import hpack
 
 from .._credentials import Credentials
+from .._retry import WAITING_LOG_INTERVAL, log
 from . import frames
 from .call import Call
 from .frames import NUMBER, frame
@@ -67,6 +69,7 @@ class Link(asyncio.Protocol):
         self._window = self._initial_window = frames.DEFAULT_WINDOW
         self._received = 0
         self._heard_at = self._used_at = self._pinged_at = time.monotonic()
+        self._warned_at = -math.inf
         self._timer: asyncio.TimerHandle | None = None
 
     def start(self, call: Call) -> None:
@@ -74,6 +77,7 @@ class Link(asyncio.Protocol):
         call.carrier = self
         self._queued[call] = None
         self._open_streams()
+        self._warn_of_queued_calls()
 
     def update(self, call: Call) -> None:
         """Act on new outgoing messages, on messages that were read, or on the request's end."""
@@ -259,6 +263,13 @@ class Link(asyncio.Protocol):
             if self._next_stream > frames.MAX_NUMBER:
                 self.retire()
 
+    def _warn_of_queued_calls(self) -> None:
+        if self._queued and (now := time.monotonic()) - self._warned_at >= WAITING_LOG_INTERVAL:
+            self._warned_at = now
+            text = "%d requests wait, because %s allows only %d at once on a connection: "
+            text += "end some streams, or use another client for them"
+            log.warning(text, len(self._queued), self.server, self._max_streams)
+
     def _send_all(self) -> None:
         for stream in list(self._streams.values()):
             self._send(stream)
@@ -314,6 +325,7 @@ class Link(asyncio.Protocol):
             return self._fail(f"it did not answer a ping within {PING_TIMEOUT:g} seconds")
         if not self._streams and now - self._used_at > IDLE_TIMEOUT:
             return self.retire()
+        self._warn_of_queued_calls()
         if (delay := self._heard_at + PING_AFTER - now) <= 0:
             self._write(frame(frames.PING, 0, 0, bytes(8)))
             self._pinged_at, delay = now, PING_TIMEOUT

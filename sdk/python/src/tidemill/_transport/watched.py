@@ -26,7 +26,7 @@ class Watched:
         """Block until the condition holds or the timeout has passed, and return whether it holds."""
         if condition():
             return True
-        self.runtime.refuse_waiting()
+        self.runtime.refuse_waiting(for_stub=True)
         deadline, event = time.monotonic() + (math.inf if timeout is None else timeout), threading.Event()
         self.listeners.append(event.set)
         try:
@@ -44,7 +44,7 @@ class Watched:
             return
         loop, event = asyncio.get_running_loop(), asyncio.Event()
         if loop is not self.runtime.loop:
-            self.runtime.refuse_waiting()
+            self.runtime.refuse_waiting(for_stub=True)
 
         def wake() -> None:
             if not condition():
