@@ -107,8 +107,8 @@ pub(super) async fn converge(
     }
     *status = Some(CredentialStatus { id: credential.id, ..wanted });
     let (about, note) = (user.object_ref(&()), format!("wrote a new credential to Secret {name}: {why}"));
-    events::publish(context, &about, EventType::Normal, "GenerateCredential", "GenerateCredential", &note)
-        .await;
+    // The recorder merges Events with the same reason and action, and keeps the first note.
+    events::publish(context, &about, EventType::Normal, "GenerateCredential", why, &note).await;
     Ok(())
 }
 
