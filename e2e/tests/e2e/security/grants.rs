@@ -1,8 +1,8 @@
 //! The least grants are enough through either broker, and reach nothing that belongs to others.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use tidemill_e2e::security::{SecureCluster, with_token};
 use tidemill_proto::v1::{
     self, admin_client::AdminClient, control_client::ControlClient, groups_client::GroupsClient,
@@ -280,7 +280,11 @@ async fn transactions_and_lists_keep_users_apart() -> Result<()> {
     let subscription = Some(v1::Subscription { topics: Vec::new(), pattern: ".*".into() });
     let join =
         v1::JoinGroupRequest { group: "g".into(), subscription: subscription.clone(), ..Default::default() };
-    groups.join_group(with_token(&alice, join)?).await?;
+    // The coordinator may still be taking over its partition.
+    let deadline = Instant::now() + LIMIT;
+    while let Err(status) = groups.join_group(with_token(&alice, join.clone())?).await {
+        ensure!(status.code() == Code::Unavailable && Instant::now() < deadline, status);
+    }
     let describe = with_token(&secure.admin, v1::DescribeGroupRequest { group: "g".into() })?;
     let member = groups.describe_group(describe).await?.into_inner().members.remove(0);
     assert_eq!(member.subscription, subscription);
