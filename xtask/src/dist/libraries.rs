@@ -47,13 +47,17 @@ fn go_module(workspace: &Workspace, version: &str) -> anyhow::Result<Vec<(String
     );
     let mut files = Vec::new();
     for file in workspace.files()? {
-        // `hosts` is a module of its own, and Go refuses an archive that contains another module.
-        if let Some(path) = Path::new(&file).strip_prefix(GO).ok().filter(|path| !path.starts_with("hosts")) {
+        if let Some(path) = Path::new(&file).strip_prefix(GO).ok().filter(|path| is_for_users(path)) {
             let name = format!("{module}@v{version}/{}", path.display());
             files.push((name, read(&workspace.root().join(&file))?));
         }
     }
     Ok(files)
+}
+
+/// The rest of the Go folder needs a checkout. `hosts` is also a module of its own, which Go refuses in an archive.
+fn is_for_users(path: &Path) -> bool {
+    !["hosts", "conformance", "check.sh", "generate.sh"].iter().any(|own| path.starts_with(own))
 }
 
 fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
@@ -73,7 +77,7 @@ mod tests {
         for path in ["go.mod", "LICENSE", "client.go", "tidemillv1/messages.pb.go"] {
             assert!(paths.contains(&path), "{path}");
         }
-        assert!(!paths.iter().any(|path| path.starts_with("hosts/")));
+        assert!(!paths.iter().any(|path| path.starts_with("hosts/") || path.contains(".sh")));
         assert!(go_module(&workspace, "2.0.0").unwrap_err().to_string().contains("must end in /v2"));
     }
 
