@@ -183,7 +183,7 @@ impl Contents {
 
     fn backup(&self) -> Option<Action> {
         let change = "a restore of the quorum rebuilds new ledgers from the bookies, but needs a backup for those \
-                      that exist now; run `tidemill admin metadata backup` after you raise the level";
+                      that exist now; run `tidemill admin metadata backup FOLDER` after you raise the level";
         self.has_topics.then(|| Action::new(REBUILD_LEVEL, change))
     }
 }

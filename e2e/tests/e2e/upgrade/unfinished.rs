@@ -70,7 +70,7 @@ fn a_protobuf_edition_is_registered_only_at_level_17() -> Result<()> {
     ensure!(refused.stderr.contains("Protobuf editions need feature level 17"), "{refused:?}");
 
     let actions = || cluster.json("admin feature-level show").map(|shown| shown["actions"].to_string());
-    let (backup, before) = ("`tidemill admin metadata backup`", actions()?);
+    let (backup, before) = ("`tidemill admin metadata backup FOLDER`", actions()?);
     ensure!(before.contains(backup) && !before.contains("operator"), "{before}");
     let raised = cluster.attempt("admin feature-level raise --yes", "")?;
     ensure!(raised.code == Some(0) && raised.stderr.contains(backup), "{raised:?}");
