@@ -9,7 +9,7 @@ from celery import Celery, signals
 import tidemill
 
 app = Celery("billing")
-# Each process of the pool connects anew when it first uses the client.
+# Each process of the pool opens its own connection at first use.
 client = tidemill.connect(close_timeout=20)
 
 

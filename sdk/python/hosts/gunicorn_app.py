@@ -7,7 +7,7 @@ from typing import Any
 
 import tidemill
 
-# With --preload, the master process runs this. Each worker connects anew when it first uses the client.
+# With --preload, the master process runs this. Each worker opens its own connection at first use.
 client = tidemill.connect(close_timeout=20)
 client.create_topic("orders", partitions=4, keep_existing=True)
 

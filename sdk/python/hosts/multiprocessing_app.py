@@ -5,7 +5,7 @@ import sys
 
 import tidemill
 
-# Each process of the pool connects anew when it first uses the client.
+# Each process of the pool opens its own connection at first use.
 client = tidemill.connect(close_timeout=20)
 
 
