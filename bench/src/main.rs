@@ -24,6 +24,8 @@ fn main() -> ExitCode {
     let args = args::Args::parse();
     let result = if args.profile {
         profile::run(&args)
+    } else if args.perf_report {
+        profile::report::run(&args)
     } else if args.large_cluster {
         large::run(&args)
     } else {

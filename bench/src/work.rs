@@ -24,7 +24,9 @@ pub(crate) enum Kind {
     Beside(u64),
     /// So many records a second.
     Latency(u64),
-    /// The same, with a reader.
+    /// The same, on a topic that the steps of all rates share.
+    Step(u64),
+    /// So many records a second, with a reader.
     EndToEnd(u64),
     /// Reads from the start what the throughput work before it has written.
     CatchUp(Reading),
@@ -56,7 +58,11 @@ impl Work {
     /// Records a second; 0 where it is not paced.
     pub(crate) fn rate(&self) -> u64 {
         match self.kind {
-            Kind::Beside(rate) | Kind::Latency(rate) | Kind::EndToEnd(rate) | Kind::Failover(_, rate) => rate,
+            Kind::Beside(rate)
+            | Kind::Latency(rate)
+            | Kind::Step(rate)
+            | Kind::EndToEnd(rate)
+            | Kind::Failover(_, rate) => rate,
             Kind::Throughput | Kind::CatchUp(_) => 0,
         }
     }
@@ -64,7 +70,9 @@ impl Work {
     /// What load clients call it.
     pub(crate) fn mode(&self) -> &'static str {
         match self.kind {
-            Kind::Throughput | Kind::Beside(_) | Kind::Latency(_) | Kind::Failover(..) => "produce",
+            Kind::Throughput | Kind::Beside(_) | Kind::Latency(_) | Kind::Step(_) | Kind::Failover(..) => {
+                "produce"
+            }
             Kind::EndToEnd(_) => "e2e",
             Kind::CatchUp(_) => "consume",
         }
@@ -87,6 +95,7 @@ impl Work {
             Kind::Throughput | Kind::CatchUp(_) => "write",
             Kind::Beside(_) => "beside",
             Kind::Latency(_) => "ack",
+            Kind::Step(_) => return "steps".to_owned(),
             Kind::EndToEnd(_) => "e2e",
             Kind::Failover(..) => "failover",
         };
@@ -124,6 +133,12 @@ pub(crate) fn run_in(time: Duration) -> [Work; 3] {
 /// Records of 100 bytes at full speed, to 8 partitions.
 pub(crate) fn reference(args: &Args) -> Work {
     writing(args.time(), 100, 8)
+}
+
+/// The same batches at a fixed rate, with a linger of 1 ms. It is short, because a search takes several.
+pub(crate) fn step(args: &Args, rate: u64) -> Work {
+    let linger = Duration::from_millis(1);
+    Work { kind: Kind::Step(rate), linger, ..writing(args.time() * 3 / 5, 100, 8) }
 }
 
 /// When the owner is struck, after the warm-up.

@@ -4,6 +4,7 @@ import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Properties;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
@@ -57,7 +58,9 @@ final class Kafka implements Peer {
         p.put("request.timeout.ms", "5000");
         p.put("default.api.timeout.ms", "60000");
         try (Admin admin = Admin.create(p)) {
-            admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 3))).all().get();
+            // Leaders and followers then sync each append before it counts.
+            Map<String, String> configs = settings.size("syncs", 0) == 0 ? Map.of() : Map.of("flush.messages", "1");
+            admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 3).configs(configs))).all().get();
         } catch (java.util.concurrent.ExecutionException e) {
             if (!(e.getCause() instanceof TopicExistsException)) throw e;
         }

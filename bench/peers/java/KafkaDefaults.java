@@ -44,6 +44,10 @@ final class KafkaDefaults {
     private volatile boolean ended;
     /** When the replay began and ended. */
     private volatile long replayBegin = Long.MAX_VALUE, replayEnd = Long.MAX_VALUE;
+    /** The time that the passes of a replay waited for their first records. */
+    private long startNanos;
+    /** The mean size of the producers' batches, over their last 30 to 60 s. */
+    private double batchBytes;
 
     private record Totals(long records, double seconds, double serverCpuSeconds) {}
 
@@ -107,7 +111,14 @@ final class KafkaDefaults {
         }
         for (int i = 0; i < consumers.size() + senders.size(); i++) tasks.take().get();
         Latencies shown = consumers.isEmpty() ? senders.get(0).acks : received;
-        return report(finished(records, begin, cpu), shown, new Latencies());
+        Totals totals = finished(records, begin, cpu);
+        batchBytes = producers.stream().mapToDouble(KafkaDefaults::meanBatchBytes).average().orElseThrow();
+        return report(totals, shown, new Latencies());
+    }
+
+    private static double meanBatchBytes(KafkaProducer<byte[], byte[]> producer) {
+        var metrics = producer.metrics().values().stream().filter(metric -> metric.metricName().name().equals("batch-size-avg"));
+        return (Double) metrics.findFirst().orElseThrow().metricValue();
     }
 
     /**
@@ -241,7 +252,10 @@ final class KafkaDefaults {
         for (long progress = System.nanoTime(); hasMarkers ? keyed < expected : read < stored; ) {
             requireProgress(progress, "the replay read " + read + " of " + stored + " offsets");
             var polled = consumer.poll(POLL);
-            if (!polled.isEmpty()) progress = System.nanoTime();
+            if (polled.isEmpty()) continue;
+            long now = System.nanoTime();
+            if (read == 0) startNanos += now - progress;
+            progress = now;
             for (ConsumerRecord<byte[], byte[]> record : polled) {
                 long offset = next[record.partition()];
                 if (hasMarkers ? record.offset() < offset : record.offset() != offset) {
@@ -295,8 +309,9 @@ final class KafkaDefaults {
         return new Totals(records, (System.nanoTime() - begin) / 1e9, serverCpuSeconds() - cpuBefore);
     }
 
-    private static String report(Totals totals, Latencies latencies, Latencies before) {
-        return String.format("{\"records\":%d,\"seconds\":%.6f,\"serverCpuSeconds\":%.3f,\"latencyUs\":%s,\"latencyBeforeUs\":%s}",
-                totals.records(), totals.seconds(), totals.serverCpuSeconds(), latencies.latencyJson(), before.latencyJson());
+    private String report(Totals totals, Latencies latencies, Latencies before) {
+        return String.format("{\"records\":%d,\"seconds\":%.6f,\"serverCpuSeconds\":%.3f,\"latencyUs\":%s,\"latencyBeforeUs\":%s,"
+                + "\"startSeconds\":%.6f,\"batchBytes\":%.1f}", totals.records(), totals.seconds(), totals.serverCpuSeconds(),
+                latencies.latencyJson(), before.latencyJson(), startNanos / 1e9, batchBytes);
     }
 }

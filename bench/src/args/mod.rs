@@ -30,35 +30,45 @@ pub(crate) struct Args {
     #[arg(long, group = "mode")]
     page: bool,
     /// Like --page, but only these sections, separated by commas. In `defaults`, --only and --skip choose among `live`, `wide`,
-    /// `full speed`, `zstd and transactions` and `large batches`, and --skip can leave out `Consume`, `during writes` and `disk bytes`.
-    /// In `network`, they choose among `low rate` and `full speed`, and --skip can leave out `replays`. In `idle`, they choose among
-    /// `idle queues`, `idle partitions` and `mirrored`.
+    /// `zstd and transactions` and `full speed`, and --skip can leave out `Consume`, `small syncs` and `during writes`. In `batches`,
+    /// they choose among `steps` and `large batches`, and --skip can leave out `disk bytes`. In `network`, they choose among `low rate`
+    /// and `full speed`, and --skip can leave out `replays`. In `paced`, they choose among `steps`, `on disk` and `on tmpfs`. In `idle`,
+    /// they choose among `idle queues`, `idle partitions` and `mirrored`.
     #[arg(long, value_enum, value_delimiter = ',', value_name = "NAME", group = "mode")]
     pub(crate) section: Vec<Section>,
-    /// Like --page, but skip the sections that already succeeded with the same build, machine and timing.
+    /// Like --page, but skip the sections that already succeeded with the same build, machine and options.
     #[arg(long = "continue", group = "mode")]
     pub(crate) continues: bool,
     /// Measure only this section and save it. The benchmark passes this to itself in a new network namespace.
     #[arg(long, value_enum, hide = true)]
     pub(crate) isolated: Option<Section>,
-    /// Compare --binary with this other tidemill binary, in the main loads of `defaults` and `network`, and in `paced` and `idle`.
+    /// Compare --binary with this other tidemill binary, in the main loads of `defaults`, `batches` and `network`, and in `paced` and `idle`.
     #[arg(long, value_name = "FILE")]
     pub(crate) baseline: Option<PathBuf>,
-    /// In the sections `defaults` and `network`: also measure --binary with these changes, which have the form of --set. May be given
+    /// In the sections `defaults`, `batches` and `network`: also measure --binary with these changes, which have the form of --set. May be given
     /// several times, each for a column of its own.
     #[arg(long, value_name = "CHANGES", requires = "section")]
     pub(crate) variant: Vec<Variant>,
-    /// In the sections `defaults` and `network`: change every Tidemill cluster. Give topic.KEY=VALUE, bookie.KEY=VALUE, broker.KEY=VALUE,
+    /// In the sections `defaults`, `batches` and `network`: change every Tidemill cluster. Give topic.KEY=VALUE, bookie.KEY=VALUE, broker.KEY=VALUE,
     /// or bookies=FILE to run the bookies and the metadata node from another binary, separated by commas.
     #[arg(long, value_name = "CHANGES", value_delimiter = ',', requires = "section")]
     pub(crate) set: Vec<Change>,
-    /// In the sections `defaults` and `network`: leave out Kafka.
+    /// In the sections `defaults`, `batches` and `network`: leave out Kafka.
     #[arg(long, requires = "section")]
     pub(crate) no_kafka: bool,
-    /// Records of a replay with default settings. They are written at 10,000 a second, and twice as many at full speed. Otherwise 3 million,
-    /// with --quick 50,000.
+    /// Records of a replay with default settings. They are written at 10,000 a second. Otherwise 3 million, with --quick 50,000.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..=100_000_000))]
     replay_records: Option<u64>,
+    /// Records of a write at full speed with default settings. Otherwise twice --replay-records, and in `network` as many.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..=200_000_000))]
+    pub(crate) full_speed_records: Option<u64>,
+    /// In the last round of `defaults`, `batches`, `network` and `paced`: sample the whole machine with `perf` during the main loads of
+    /// every system. The samples go to `profiles` in --out.
+    #[arg(long)]
+    pub(crate) perf: bool,
+    /// Instead of a comparison: summarise the samples that --perf has left in --out. --only and --skip choose among their file names.
+    #[arg(long, group = "mode", conflicts_with_all = FOR_THE_PAGE, conflicts_with_all = ["profile", "large_cluster"])]
+    pub(crate) perf_report: bool,
     /// Two rounds of short runs instead of three of long ones. The section `idle` has a hundredth of its queues and partitions.
     #[arg(long)]
     pub(crate) quick: bool,
@@ -82,6 +92,9 @@ pub(crate) struct Args {
     /// Where data lies while a system runs; removed afterwards. Its disk is the one that is measured.
     #[arg(long, default_value = "target/bench/data", value_name = "DIR")]
     pub(crate) data: PathBuf,
+    /// A directory on tmpfs, in which `paced` keeps about 5 GiB for a run without a disk.
+    #[arg(long, default_value = "/dev/shm", value_name = "DIR")]
+    pub(crate) tmpfs: PathBuf,
     /// Where the peers' packages are kept.
     #[arg(long, default_value = "target/bench/peers", value_name = "DIR")]
     pub(crate) packages: PathBuf,
@@ -144,6 +157,11 @@ impl Args {
         own
     }
 
+    /// The folder of the samples of `--perf`.
+    pub(crate) fn profiles(&self) -> PathBuf {
+        self.out.join("profiles")
+    }
+
     pub(crate) fn cap_bytes(&self) -> u64 {
         self.cap << 30
     }
@@ -164,7 +182,12 @@ mod tests {
         for line in ["bench --page --continue", "bench --section=idle --baseline=old", "bench --profile"] {
             assert!(is_valid(line), "{line}");
         }
-        for line in ["bench", "bench --page --profile", "bench --large-cluster --baseline=old"] {
+        for line in [
+            "bench",
+            "bench --page --profile",
+            "bench --large-cluster --baseline=old",
+            "bench --page --perf-report",
+        ] {
             assert!(!is_valid(line), "{line}");
         }
     }

@@ -7,7 +7,10 @@ use clap::ValueEnum;
 pub(crate) enum Section {
     /// Keyed writes, replays and wide consumers beside Kafka, with the client's default settings.
     Defaults,
-    /// Some of those loads with 1 ms of delay between hosts. Needs root.
+    /// The highest rate of batched writes with a p99 under 10 ms, and large batches, beside Kafka. Right after `defaults`, it uses
+    /// the same warm servers.
+    Batches,
+    /// Some loads of `defaults` with 1 ms of delay between hosts. Needs root.
     Network,
     /// Writes, reads, latency and transactions beside Kafka.
     Kafka,
@@ -19,7 +22,7 @@ pub(crate) enum Section {
     Queues,
     /// The Messages service beside an empty gRPC call.
     Messages,
-    /// Latency at a million records per second on one broker.
+    /// Latency of the Rust client on one broker, at rising rates and at a million records per second.
     Paced,
     /// CPU use of an empty cluster, and what idle queues, partitions and mirrored partitions add to it.
     Idle,

@@ -44,6 +44,13 @@ impl CoreTime {
     }
 }
 
+/// Seconds since the machine started in which a thread waited for a core, averaged over the cores. `None` if the kernel does not count them.
+pub(crate) fn waiting_seconds() -> Option<f64> {
+    let pressure = fs::read_to_string("/proc/pressure/cpu").ok()?;
+    let microseconds: f64 = pressure.lines().next()?.split_once("total=")?.1.parse().ok()?;
+    Some(microseconds / 1e6)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,7 @@
-//! Waits for the disk to become quiet.
+//! Waits for the disk to become quiet, and counts what it is given.
 
 use std::{
+    fs,
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
@@ -11,6 +12,14 @@ use tidemill_runtime::io::{Disk, File, RealDisk};
 /// Most bytes behind one sync.
 const GROUP: u64 = 4 << 20;
 
+/// Bytes that the device under `dir` has received, including the file system's journal. `None` if it is not a block device.
+pub(crate) fn written_bytes(dir: &Path) -> Option<f64> {
+    let device = rustix::fs::stat(dir).ok()?.st_dev;
+    let file = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
+    let sectors: f64 = fs::read_to_string(file).ok()?.split_whitespace().nth(6)?.parse().ok()?;
+    Some(sectors * 512.0)
+}
+
 fn nameless(dir: &Path) -> anyhow::Result<Arc<dyn File>> {
     let path = dir.join("limit");
     let file = RealDisk.create(&path, 0)?;
@@ -19,13 +28,13 @@ fn nameless(dir: &Path) -> anyhow::Result<Arc<dyn File>> {
     Ok(file)
 }
 
-/// Waits until small syncs have met no stall for two seconds, for twenty at most: a disk goes on with removals and full loads after they
+/// Waits until small syncs have met no stall for two seconds, for ten at most: a disk goes on with removals and full loads after they
 /// have returned, with pauses between its stalls.
 pub(crate) fn settle(dir: &Path) -> anyhow::Result<()> {
     const STALL_US: u64 = 10_000;
     const LOOK: Duration = Duration::from_millis(500);
     let (file, mut calm) = (nameless(dir)?, 0);
-    for _ in 0..40 {
+    for _ in 0..20 {
         calm = if stream(&*file, 1_000, LOOK)?.iter().all(|us| *us < STALL_US) { calm + 1 } else { 0 };
         if calm == 4 {
             return Ok(());

@@ -7,20 +7,31 @@ use std::{
     env,
     ffi::OsStr,
     fs,
-    io::{BufRead, BufReader},
     net::{Ipv4Addr, SocketAddr, TcpStream},
     os::unix::process::parent_id,
-    process::{Child, Command, Stdio},
+    path::Path,
+    process::Command,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, ensure};
 
-use super::process;
+use super::{
+    helper::{self, Helper},
+    process,
+};
 use crate::{args::Args, outcome::median};
 
 /// No server of the benchmark listens here.
 const CLOSED_PORT: u16 = 9;
+/// Linux sends smaller packets the longer a round trip takes, and each packet costs the relay CPU. The highest value turns that off.
+/// Every network namespace has its own value.
+const TSO_RTT_LOG: &str = "/proc/sys/net/ipv4/tcp_tso_rtt_log";
+
+/// Whether the kernel has `net.ipv4.tcp_tso_rtt_log`, which a [`Network`] sets on each of its hosts.
+pub(crate) fn has_tso_rtt_log() -> bool {
+    Path::new(TSO_RTT_LOG).exists()
+}
 
 /// Where a server runs.
 #[derive(Clone, Copy, Debug)]
@@ -61,29 +72,6 @@ pub(crate) fn run_isolated(section: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A program that prints a line when it is ready, and exits when its input is closed. That also happens if the benchmark is killed.
-struct Helper(Child);
-
-impl Helper {
-    fn start(mut command: Command) -> anyhow::Result<Self> {
-        let name = command.get_program().display().to_string();
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut helper = Self(child.with_context(|| format!("cannot start {name}"))?);
-        let output = helper.0.stdout.take().context("no output")?;
-        ensure!(BufReader::new(output).read_line(&mut String::new())? > 0, "{name} exited at its start");
-        Ok(helper)
-    }
-}
-
-impl Drop for Helper {
-    fn drop(&mut self) {
-        // Waiting closes its input first.
-        if let Err(error) = self.0.wait() {
-            eprintln!("  cannot wait for process {}: {error}", self.0.id());
-        }
-    }
-}
-
 /// The benchmark's own namespace and `N` others. Every packet between two of them passes through `peers/delay.py`.
 pub(crate) struct Network<const N: usize> {
     pub(crate) others: [Host; N],
@@ -107,9 +95,9 @@ impl<const N: usize> Network<N> {
         let mut others = [own; N];
         for (host, number) in others.iter_mut().zip(2..) {
             let mut holder = Command::new("unshare");
-            holder.args(["--net", "--", "sh", "-c", "echo; exec cat"]);
+            holder.arg("--net").args(helper::WAIT);
             let holder = Helper::start(holder)?;
-            *host = connect(number, Some(holder.0.id()))?;
+            *host = connect(number, Some(holder.pid()))?;
             holders.push(holder);
         }
         Ok(Self { others, relay, _holders: holders })
@@ -132,7 +120,7 @@ impl<const N: usize> Network<N> {
 
     /// What delaying packets has taken so far.
     pub(crate) fn relay_work(&self) -> anyhow::Result<RelayWork> {
-        let pid = self.relay.0.id();
+        let pid = self.relay.pid();
         let file = format!("/proc/{pid}/schedstat");
         let schedstat = fs::read_to_string(&file).with_context(|| format!("cannot read {file}"))?;
         let waiting_ns: f64 =
@@ -176,6 +164,11 @@ fn connect(number: u8, holder: Option<u32>) -> anyhow::Result<Host> {
     host.ip(&format!("address add {}/24 dev host{number}", host.address))?;
     // The default queue of 500 packets would drop some while the relay waits for a core.
     host.ip(&format!("link set host{number} txqueuelen 20000 up"))?;
+    if has_tso_rtt_log() {
+        let mut set = host.command("sh");
+        set.arg("-c").arg(format!("echo 31 >{TSO_RTT_LOG}"));
+        process::done(set).context("cannot set net.ipv4.tcp_tso_rtt_log")?;
+    }
     Ok(host)
 }
 

@@ -6,12 +6,13 @@ use anyhow::{Context, ensure};
 use serde::Deserialize;
 use tokio::runtime::Runtime;
 
-use super::sheet::{CPU, Figures, OURS, RATE};
+use super::sheet::{CPU, Figures, OURS, RATE, SYNCING_KAFKA};
 use crate::{
     args::Args,
     load::consume,
     machine::{
         disk, files,
+        helper::Helper,
         process::{self, Server},
     },
     outcome::{COPIES, Latency, as_f64},
@@ -24,6 +25,28 @@ const SLOWEST_RATE: u64 = 5_000;
 /// A smaller topic is read several times where that changes nothing, so that its replay lasts long enough to be measured.
 const REPLAYED_RECORDS: u64 = 3_000_000;
 const MAX_PASSES: u64 = 4;
+/// The Kafka that syncs writes one record for every so many of the others, because it is slower and its topics are not replayed.
+const SYNCING_DIVISOR: u64 = 4;
+
+/// The records of a warm-up, for each second of `--run-in`.
+#[derive(Clone, Copy)]
+pub(super) struct WarmUp {
+    pub(super) live: u64,
+    pub(super) full_speed: u64,
+    pub(super) replays: bool,
+}
+
+impl WarmUp {
+    /// The paced load takes three quarters of the time.
+    pub(super) const MIXED: Self = Self { live: 7_500, full_speed: 25_000, replays: true };
+}
+
+/// Bytes that have been written to disk so far.
+#[derive(Clone, Copy)]
+pub(super) struct Written {
+    servers: f64,
+    device: Option<f64>,
+}
 
 /// A load on a new topic.
 #[derive(Clone, Copy)]
@@ -62,13 +85,13 @@ impl Write {
     }
 
     /// The records that are sent: each producer sends the same number.
-    fn total(self) -> u64 {
+    pub(super) fn total(self) -> u64 {
         self.records.next_multiple_of(self.producers)
     }
 
     /// How often a replay of sorted data reads the topic.
     pub(super) fn passes(self) -> u64 {
-        (REPLAYED_RECORDS / self.total()).clamp(1, MAX_PASSES)
+        REPLAYED_RECORDS.div_ceil(self.total()).min(MAX_PASSES)
     }
 
     /// Bytes of the values on all replicas.
@@ -83,12 +106,16 @@ impl Write {
 }
 
 /// The client's result.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Measured {
     pub(super) records: u64,
     pub(super) seconds: f64,
-    server_cpu_seconds: f64,
+    pub(super) server_cpu_seconds: f64,
+    /// The time that the passes of a replay waited for their first records.
+    start_seconds: f64,
+    /// The mean size of a write's batches.
+    pub(super) batch_bytes: f64,
     /// Until a group has a record; without groups, until its acknowledgement.
     latency_us: Option<Latency>,
     /// Of the acknowledgements before a replay that ran during writes.
@@ -117,6 +144,8 @@ pub(super) struct Column<'a> {
     pub(super) running: Running,
     /// When the last load stopped writing.
     pub(super) written_at: Instant,
+    /// Whether this round takes profiles.
+    pub(super) is_sampled: bool,
 }
 
 impl<'a> Column<'a> {
@@ -125,11 +154,14 @@ impl<'a> Column<'a> {
         name: &'a str,
         system: &'a dyn System,
         tidemill: Option<&'a Members>,
+        warm_up: WarmUp,
     ) -> anyhow::Result<Self> {
         println!("  starting {name}");
+        let begin = Instant::now();
         let running = system.start(Owners::Three).with_context(|| format!("cannot start {name}"))?;
-        let mut column = Self { args, name, system, tidemill, running, written_at: Instant::now() };
-        column.warm_up().with_context(|| format!("cannot warm up {name}"))?;
+        let mut column = Self { args, name, system, tidemill, running, written_at: begin, is_sampled: false };
+        column.warm_up(warm_up).with_context(|| format!("cannot warm up {name}"))?;
+        println!("  start and warm-up, {name}: took {} s", begin.elapsed().as_secs());
         Ok(column)
     }
 
@@ -140,14 +172,32 @@ impl<'a> Column<'a> {
         self.args.wants(load) && !(is_other_build && saves_time)
     }
 
+    /// Whether it skips replays. A sync changes nothing about them.
+    pub(super) fn only_writes(&self) -> bool {
+        self.name == SYNCING_KAFKA
+    }
+
+    /// How many records it writes in a load of this size.
+    pub(super) fn share_of(&self, records: u64) -> u64 {
+        if self.only_writes() { records / SYNCING_DIVISOR } else { records }
+    }
+
+    /// Takes a profile until the result is dropped, if this round does.
+    pub(super) fn sample(&self, load: &str) -> Option<Helper> {
+        let name = format!("{} {load}", self.name);
+        self.is_sampled.then(|| self.running.sample(&self.args.profiles(), &name)).flatten()
+    }
+
     /// Lets the JVMs compile the code for small requests, for full batches and for replays. Only the client needs it against Tidemill.
-    fn warm_up(&mut self) -> anyhow::Result<()> {
+    fn warm_up(&mut self, warm_up: WarmUp) -> anyhow::Result<()> {
         let share = if self.system.compiles_as_it_runs() { 1 } else { 3 };
         let seconds = self.args.run_in().as_secs().div_ceil(share);
-        // The paced load takes three quarters of the time.
-        for write in [Write::live(seconds * 7_500), Write::full_speed(seconds * 25_000)] {
-            self.write(write)?;
-            self.read(write, "")?;
+        for write in [Write::live(seconds * warm_up.live), Write::full_speed(seconds * warm_up.full_speed)] {
+            self.system.create_topic(&self.running, write.topic, write.partitions)?;
+            self.send(write, "")?;
+            if warm_up.replays {
+                self.read(write, "")?;
+            }
         }
         self.system.clear(&mut self.running)
     }
@@ -163,9 +213,7 @@ impl<'a> Column<'a> {
         // Twice what the values take, for a sorted copy, and as much again for the padding of small batches.
         let room = as_f64(files::room(&self.args.data, self.args.cap_bytes()));
         ensure!(room > 4.0 * write.payload_bytes(), "the disk is nearly full, or --cap was reached");
-        let create = format!("{} create partitions={}", write.topic, write.partitions);
-        self.running.call(&create, Duration::ZERO)?.finish(|| false).context("cannot create the topic")?;
-        self.tidemill.map_or(Ok(()), |members| members.configure_topic(write.topic))?;
+        self.system.create_topic(&self.running, write.topic, write.partitions)?;
         files::synced(&self.args.data)?;
         if write.rate > 0 {
             disk::settle(&self.args.data)?;
@@ -208,7 +256,9 @@ impl<'a> Column<'a> {
         let measured = self.read(write, settings)?;
         let faults = process::cost(&self.running.servers).page_faults - faults_before;
         state.push(("page faults per 100 records", faults / as_f64(measured.records) * 100.0));
-        Ok([measured.rate_and_cpu(), vec![("seconds", measured.seconds)], state].concat())
+        let start = measured.start_seconds / measured.seconds * 100.0;
+        let times = vec![("seconds", measured.seconds), ("% of them before the first record", start)];
+        Ok([measured.rate_and_cpu(), times, state].concat())
     }
 
     /// Replays what `write` wrote while live traffic goes to another topic. That fills the brokers' caches, so no replay can follow.
@@ -223,12 +273,16 @@ impl<'a> Column<'a> {
             write.passes().div_ceil(2),
             self.args.time().as_millis()
         );
+        let _profile = self.sample("replay during writes");
         let measured = self.send(live, &settings)?;
         let p99_ms = |latency: Option<Latency>| latency.map(|us| us.p99 / 1e3).context("no latencies");
+        let (during, before) = (p99_ms(measured.latency_us)?, p99_ms(measured.latency_before_us)?);
         Ok(vec![
             (RATE, as_f64(measured.records) / measured.seconds),
-            ("writers' p99 ms during it", p99_ms(measured.latency_us)?),
-            ("writers' p99 ms before it", p99_ms(measured.latency_before_us)?),
+            ("seconds", measured.seconds),
+            ("writers' p99 ms during it", during),
+            ("writers' p99 ms before it", before),
+            ("writers' p99 during it / before it", during / before),
         ])
     }
 
@@ -239,8 +293,7 @@ impl<'a> Column<'a> {
         let before = cpu();
         let seconds = Runtime::new()?.block_on(Box::pin(consume::replay(address, write.topic, records)))?;
         let server_cpu_seconds = cpu() - before;
-        Ok(Measured { records, seconds, server_cpu_seconds, latency_us: None, latency_before_us: None }
-            .rate_and_cpu())
+        Ok(Measured { records, seconds, server_cpu_seconds, ..Measured::default() }.rate_and_cpu())
     }
 
     fn read(&mut self, write: Write, settings: &str) -> anyhow::Result<Measured> {
@@ -248,16 +301,32 @@ impl<'a> Column<'a> {
     }
 
     /// Returns when the system has no more disk writes to do.
-    pub(super) fn finish_background_work(&mut self, small_batches: bool) -> anyhow::Result<()> {
+    pub(super) fn finish_background_work(&mut self) -> anyhow::Result<()> {
         if let Some(members) = self.tidemill {
-            members.wait_for_sorting(&mut self.running, self.written_at, small_batches)?;
+            members.wait_for_sorting(&mut self.running, self.written_at)?;
         }
         files::synced(&self.args.data)
     }
 
-    /// Bytes that the servers have written to disk so far.
-    pub(super) fn written_bytes(&self) -> f64 {
-        process::cost(&self.running.servers).written_bytes
+    pub(super) fn written(&self) -> Written {
+        let servers = process::cost(&self.running.servers).written_bytes;
+        Written { servers, device: disk::written_bytes(&self.args.data) }
+    }
+
+    /// What was written since `before`, for each of `payload_bytes`. The disk has to be synced at both ends.
+    pub(super) fn amplification(&self, before: Written, payload_bytes: f64) -> Figures {
+        let now = self.written();
+        let mut figures =
+            vec![("disk bytes per payload byte", (now.servers - before.servers) / payload_bytes)];
+        if let Some((now, before)) = now.device.zip(before.device) {
+            figures.push(("device bytes per payload byte", (now - before) / payload_bytes));
+        }
+        figures
+    }
+
+    /// The CPU seconds of the servers that sort, so far. Kafka has none.
+    pub(super) fn bookie_cpu_seconds(&self) -> f64 {
+        self.tidemill.map_or(0.0, |_| Members::bookie_cpu_seconds(&self.running))
     }
 
     fn call(&mut self, mode: &str, write: Write, settings: &str) -> anyhow::Result<Measured> {

@@ -1,4 +1,4 @@
-//! The section with a million records per second on one broker. It watches the machine during each run, to explain a slow one.
+//! The section with the Rust client's batches on one broker. It watches the machine at a million records per second, to explain a slow run.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -6,49 +6,68 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 
 use super::{
     alone,
-    sheet::{BASELINE, CPU, OURS, RATE, Sheet},
+    sheet::{BASELINE, CPU, Figures, OURS, RATE, Sheet},
+    steps::{self, GOAL_MS as SLOW_MS},
 };
 use crate::{
     args::Args,
-    machine::{cores::CoreTime, disk, files, process},
+    machine::{
+        cores::{self, CoreTime},
+        disk, files, process,
+    },
     outcome::as_f64,
     system::{Owners, System, Tidemill, metric},
 };
 
-pub(super) const METHOD: &str = "`tidemill bench produce --rate 1000000 --linger 1ms` against one broker, for twice the usual time and \
-    without a warm-up. There are five runs unless `--rounds` is given, and the highest value of a range is that of the worst run. \
-    A run is slow if its p99 is above 10 ms. Its likely causes are inferred from the figures that are listed with it.";
+pub(super) const METHOD: &str = "`tidemill bench produce --linger 1ms` against one broker. The steps are those of the section \
+    `batches`. A million records per second are written for twice the usual time and without a warm-up, once with the data on the disk \
+    and once on tmpfs, where a sync costs nothing and a write costs a copy. A run is slow if its p99 is above 10 ms. Its likely causes \
+    are inferred from the figures that are listed with it.";
 
-const RUNS: u8 = 5;
-const SLOW_MS: f64 = 10.0;
 /// The bound of the bookies' sync histogram that is closest to [`SLOW_MS`], in seconds.
 const SLOW_SYNC: f64 = 0.008_192;
 const BOOKIES: f64 = 3.0;
 
 pub(super) fn measure(args: &Args, sheet: &mut Sheet) -> anyhow::Result<()> {
-    let mut builds = vec![(OURS, Tidemill::new(args)?)];
-    if let Some(binary) = &args.baseline {
-        builds.push((BASELINE, Tidemill::new(&args.for_build("baseline", binary))?));
-    }
-    for number in 1..=args.rounds.unwrap_or(RUNS) {
-        for (name, system) in &builds {
-            let run = Run::measure(args, system)?;
-            let figures = vec![
-                (RATE, run.rate),
-                (CPU, run.cpu_per_million),
-                ("p50 ms", run.p50_ms),
-                ("p99 ms", run.p99_ms),
-            ];
-            sheet.add("1,000,000 records/s of 100 B", name, Ok(figures))?;
-            sheet.note(format!("{name}, run {number}: {}", run.describe()));
+    ensure!(
+        ["steps", "on disk", "on tmpfs"].into_iter().any(|name| args.wants(name)),
+        "--only and --skip select none of: steps, on disk, on tmpfs"
+    );
+    let mut builds = vec![(OURS, args.clone())];
+    builds.extend(args.baseline.as_deref().map(|binary| (BASELINE, args.for_build("baseline", binary))));
+    for round in 1..=args.rounds() {
+        for (name, own) in &builds {
+            if let Some(Err(error)) = args.wants("steps").then(|| rising_rates(own, name, sheet)) {
+                sheet.add("Steps", name, Err(error))?;
+            }
+            let mut in_memory = own.clone();
+            in_memory.data = args.tmpfs.join(format!("tidemill-bench-{}", std::process::id()));
+            for (place, own) in [("on tmpfs", &in_memory), ("on disk", own)] {
+                if !args.wants(place) {
+                    continue;
+                }
+                let profile =
+                    (args.perf && round == args.rounds()).then(|| format!("{name} million {place}"));
+                let run = Run::measure(own, profile.as_deref());
+                files::removed(&own.data)?;
+                if let Ok(run) = &run {
+                    sheet.note(format!("{name} {place}, round {round}: {}", run.describe()));
+                }
+                sheet.add(&format!("1,000,000 records/s {place}"), name, run.map(|run| run.figures()))?;
+            }
         }
         builds.rotate_left(1);
     }
     Ok(())
+}
+
+fn rising_rates(args: &Args, column: &str, sheet: &mut Sheet) -> anyhow::Result<()> {
+    let system = Tidemill::new(args)?;
+    steps::measure(args, &system, &system.start(Owners::Usual)?, column, sheet)
 }
 
 /// One load on a new cluster, and what the machine did meanwhile.
@@ -62,6 +81,11 @@ struct Run {
     /// The seconds, in tenths, at which a record was acknowledged that had waited longer than [`SLOW_MS`].
     slow_moments: Vec<f64>,
     cores: CoreTime,
+    client_cpu: f64,
+    /// The time in which a thread waited for a core.
+    waiting_seconds: Option<f64>,
+    /// The time that a bookie spent in all its syncs, on average.
+    sync_seconds: f64,
     /// CPU seconds of everything but the servers and the client.
     other_cpu: f64,
     /// The longest time by which a sleeping thread woke up late.
@@ -73,16 +97,20 @@ struct Run {
 }
 
 impl Run {
-    fn measure(args: &Args, system: &Tidemill) -> anyhow::Result<Self> {
+    /// Takes a profile if it is given a name for one.
+    fn measure(args: &Args, profile: Option<&str>) -> anyhow::Result<Self> {
+        let system = &Tidemill::new(args)?;
         let running = system.start(Owners::Usual)?;
         files::synced(&args.data)?;
         disk::settle(&args.data)?;
         let arguments =
             format!("produce --json --rate=1000000 --linger=1ms --duration={}s", 2 * args.time().as_secs());
         let metrics_before = system.metrics("bookie-")?;
+        let _profile = profile.and_then(|name| running.sample(&args.profiles(), name));
         let cpu_before = process::cost(&running.servers).cpu_seconds;
-        let cores_before = CoreTime::now()?;
+        let (cores_before, waiting_before) = (CoreTime::now()?, cores::waiting_seconds());
         let (done, pause) = with_longest_pause(|| alone::bench(system, &running, &arguments))?;
+        let waiting_seconds = cores::waiting_seconds().zip(waiting_before).map(|(now, before)| now - before);
         let cores = CoreTime::now()?.since(cores_before);
         let cpu = process::cost(&running.servers).cpu_seconds - cpu_before;
         let metrics = system.metrics("bookie-")?;
@@ -91,6 +119,7 @@ impl Run {
         let latency = printed.latency_us.context("no latencies")?;
         let slow_slots = printed.slots.iter().zip(0..).filter(|((_, us), _)| as_f64(*us) / 1e3 > SLOW_MS);
         let sealed = |page: &str| metric(page, "tidemill_bookie_sealed_segments_total");
+        let syncing = |page: &str| metric(page, "tidemill_bookie_fsync_seconds_sum");
         Ok(Self {
             rate: as_f64(printed.records) / printed.seconds,
             cpu_per_million: cpu / as_f64(printed.records) * 1e6,
@@ -99,11 +128,30 @@ impl Run {
             seconds: printed.seconds,
             slow_moments: slow_slots.map(|(_, index)| as_f64(index) * printed.slot_seconds).collect(),
             cores,
+            client_cpu: done.cpu_seconds,
+            waiting_seconds,
+            sync_seconds: (syncing(&metrics)? - syncing(&metrics_before)?) / BOOKIES,
             other_cpu: (cores.busy - cpu - done.cpu_seconds).max(0.0),
             pause_ms: pause.as_secs_f64() * 1e3,
             slow_sync_seconds: (slow_sync_seconds(&metrics) - slow_sync_seconds(&metrics_before)) / BOOKIES,
             rolls: (sealed(&metrics)? - sealed(&metrics_before)?) / BOOKIES,
         })
+    }
+
+    fn figures(&self) -> Figures {
+        let mut figures = vec![
+            (RATE, self.rate),
+            (CPU, self.cpu_per_million),
+            ("p50 ms", self.p50_ms),
+            ("p99 ms", self.p99_ms),
+            ("all cores, % busy", self.cores.percent(self.cores.busy)),
+            ("all cores, % in the client", self.cores.percent(self.client_cpu)),
+            ("all cores, % taken by the host", self.cores.percent(self.cores.stolen)),
+            ("a bookie syncs, % of the time", self.sync_seconds / self.seconds * 100.0),
+        ];
+        let waiting = self.waiting_seconds.map(|seconds| seconds / self.seconds * 100.0);
+        figures.extend(waiting.map(|percent| ("a thread waits for a core, % of the time", percent)));
+        figures
     }
 
     /// Each is enough to delay one record in a hundred.

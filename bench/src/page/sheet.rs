@@ -1,6 +1,9 @@
 //! The figures of one section, round by round, and their table.
 
-use std::{fs, io, path::Path};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
@@ -11,24 +14,33 @@ use crate::outcome::median;
 pub(super) const OURS: &str = "Tidemill";
 pub(super) const BASELINE: &str = "Baseline";
 pub(super) const KAFKA: &str = "Kafka";
+pub(super) const SYNCING_KAFKA: &str = "Kafka that syncs";
 /// The names of the figures that the summary compares.
 pub(super) const RATE: &str = "records/s";
 pub(super) const CPU: &str = "server CPU";
 
 /// A section stops at this many failures, because each can take minutes.
-const MAX_FAILURES: usize = 6;
+const MAX_FAILURES: usize = 10;
 
 /// What one load showed: names with their units, and values.
 pub(super) type Figures = Vec<(&'static str, f64)>;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Sheet {
-    /// The build, machine and timing.
+    /// The build and the machine.
     setup: String,
+    /// The timing and the selection of loads, which can differ between the sections of a page.
+    #[serde(default)]
+    pub(super) options: String,
+    /// Where it is saved after every load, so that an interrupted section keeps its figures.
+    #[serde(skip)]
+    file: Option<PathBuf>,
+    #[serde(default)]
+    is_unfinished: bool,
     cells: Vec<Cell>,
     #[serde(default)]
     notes: Vec<String>,
-    pub(super) failures: Vec<String>,
+    failures: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -40,7 +52,39 @@ struct Cell {
 
 impl Sheet {
     pub(super) fn new(setup: &str) -> Self {
-        Self { setup: setup.to_owned(), cells: Vec::new(), notes: Vec::new(), failures: Vec::new() }
+        Self { setup: setup.to_owned(), ..Self::default() }
+    }
+
+    /// An empty sheet that replaces the section's saved one.
+    pub(super) fn begin(dir: &Path, name: &str, setup: &str, options: &str) -> anyhow::Result<Self> {
+        let file = Some(dir.join(format!("{name}.json")));
+        let sheet = Self { options: options.to_owned(), file, is_unfinished: true, ..Self::new(setup) };
+        sheet.save()?;
+        Ok(sheet)
+    }
+
+    /// Takes over what another process has saved in its file.
+    pub(super) fn reload(&mut self) -> anyhow::Result<()> {
+        let Some(file) = &self.file else { return Ok(()) };
+        *self = Self { file: Some(file.clone()), ..Self::parse(&fs::read_to_string(file)?, file)? };
+        Ok(())
+    }
+
+    fn parse(text: &str, file: &Path) -> anyhow::Result<Self> {
+        serde_json::from_str(text).with_context(|| format!("cannot read {}", file.display()))
+    }
+
+    /// Saves it with the section's result.
+    pub(super) fn finish(&mut self, result: anyhow::Result<()>) -> anyhow::Result<()> {
+        if let Err(error) = result {
+            self.fail(format!("{error:#}"));
+        }
+        self.is_unfinished = false;
+        self.save()
+    }
+
+    pub(super) fn has_succeeded(&self) -> bool {
+        !self.is_unfinished && self.failures.is_empty()
     }
 
     /// `None` if the section has not been measured with this setup.
@@ -50,16 +94,17 @@ impl Sheet {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             text => text?,
         };
-        let sheet: Self =
-            serde_json::from_str(&text).with_context(|| format!("cannot read {}", file.display()))?;
+        let sheet = Self::parse(&text, &file)?;
         Ok((sheet.setup == setup).then_some(sheet))
     }
 
-    pub(super) fn save(&self, dir: &Path, name: &str) -> anyhow::Result<()> {
-        Ok(fs::write(dir.join(format!("{name}.json")), serde_json::to_string_pretty(self)?)?)
+    fn save(&self) -> anyhow::Result<()> {
+        let Some(file) = &self.file else { return Ok(()) };
+        let text = serde_json::to_string_pretty(self)?;
+        fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
     }
 
-    pub(super) fn fail(&mut self, why: String) {
+    fn fail(&mut self, why: String) {
         eprintln!("  failed: {why}");
         self.failures.push(why);
     }
@@ -86,6 +131,7 @@ impl Sheet {
             Ok(figures) => self.fail(format!("{case}, {column}: not a number in {figures:?}")),
             Err(error) => self.fail(format!("{case}, {column}: {error:#}")),
         }
+        self.save()?;
         ensure!(self.failures.len() < MAX_FAILURES, "the section stopped after {MAX_FAILURES} failures");
         Ok(())
     }
@@ -171,6 +217,9 @@ impl Sheet {
         for why in &self.failures {
             text += &format!("\n**Failed:** {}\n", why.lines().next().unwrap_or_default());
         }
+        if self.is_unfinished {
+            text += "\n**Interrupted:** some cells have fewer rounds.\n";
+        }
         text
     }
 }
@@ -183,7 +232,7 @@ fn spread(rounds: &[f64]) -> String {
 }
 
 /// Three significant digits, and at most two decimals.
-fn rounded(value: f64) -> String {
+pub(super) fn rounded(value: f64) -> String {
     if value < 100.0 {
         let decimals = if value < 10.0 { 2 } else { 1 };
         return format!("{value:.decimals$}");
@@ -232,11 +281,16 @@ mod tests {
 
     #[test]
     fn saved_results_count_only_for_their_setup() {
-        let (dir, mut sheet) = (tempfile::tempdir().unwrap(), Sheet::new("build"));
+        let dir = tempfile::tempdir().unwrap();
+        let load = || Sheet::load(dir.path(), "kafka", "build").unwrap().unwrap();
+        let mut sheet = Sheet::begin(dir.path(), "kafka", "build", "3 rounds").unwrap();
         sheet.add("Write", "Tidemill", Ok(vec![("ms", 1.5)])).unwrap();
+        let interrupted = load();
+        assert!(interrupted.table().contains("1.50") && !interrupted.has_succeeded());
+        sheet.finish(Ok(())).unwrap();
+        assert!(load().has_succeeded());
         sheet.add("Read", "Tidemill", Ok(vec![("ms", f64::NAN)])).unwrap();
-        sheet.save(dir.path(), "kafka").unwrap();
-        let loaded = Sheet::load(dir.path(), "kafka", "build").unwrap().unwrap();
+        let loaded = load();
         assert_eq!((loaded.table(), loaded.failures.len()), (sheet.table(), 1));
         assert!(Sheet::load(dir.path(), "kafka", "another build").unwrap().is_none());
         assert!(Sheet::load(dir.path(), "tls", "build").unwrap().is_none());

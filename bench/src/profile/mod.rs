@@ -1,5 +1,6 @@
 //! `cargo xtask profile`: where the CPU time of the write path goes, by process and thread, and by stage and function where `perf` is installed.
 
+pub(crate) mod report;
 mod stages;
 
 use std::{
@@ -14,7 +15,7 @@ use anyhow::{Context, ensure};
 
 use crate::{
     args::Args,
-    machine::{files, process},
+    machine::{files, perf::FREQUENCY, process},
     outcome::{Printed, as_f64},
     system::{Owners, System, Tidemill},
     work,
@@ -22,8 +23,6 @@ use crate::{
 
 /// Of the same load before anything is counted.
 const RUN_IN: Duration = Duration::from_secs(3);
-/// Samples a second: not a divisor of the kernel's ticks.
-const SAMPLES: &str = "499";
 /// A function below this share is not shown, percent.
 const SHOWN: &str = "1";
 /// Longer names of functions are cut, characters.
@@ -134,7 +133,7 @@ fn table(before: &Times, after: &Times, millions: f64) -> String {
 fn sampled(pids: &BTreeMap<String, u32>, to: &Path, time: Duration) -> Option<std::process::Child> {
     let pids: Vec<String> = pids.values().map(ToString::to_string).collect();
     let mut perf = Command::new("perf");
-    perf.args(["record", "--quiet", "-g", "-F", SAMPLES, "-p", &pids.join(","), "-o"]).arg(to);
+    perf.args(["record", "--quiet", "-g", "-F", FREQUENCY, "-p", &pids.join(","), "-o"]).arg(to);
     perf.args(["--", "sleep", &time.as_secs().to_string()]);
     perf.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok()
 }

@@ -1,18 +1,20 @@
-//! Stages of the write path, told from the call stacks of `perf script`.
+//! Stages of writes and reads, told from the call stacks of `perf script`.
 
 use std::{collections::BTreeMap, fmt::Write};
 
 use crate::outcome::as_f64;
 
 /// A sample belongs to the first stage of which a function is on its stack. Of the program's stack only the top is known: it has no frame pointers.
-const STAGES: [(&str, &[&str]); 11] = [
+const STAGES: [(&str, &[&str]); 13] = [
     ("page faults", &["page_fault", "madvise"]),
     ("sending, in the kernel", &["tcp_sendmsg"]),
     ("receiving, in the kernel", &["tcp_recvmsg"]),
     ("writing and syncing, in the kernel", &["pwrite", "fdatasync", "fsync"]),
+    ("reading files, in the kernel", &["pread", "fadvise"]),
     ("waiting and waking", &["futex", "epoll", "eventfd"]),
     ("checksums", &["crc"]),
     ("copies", &["memmove", "memcpy", "memset"]),
+    ("packing and unpacking", &["tidemill_pack"]),
     ("checking records", &["tidemill_record"]),
     ("storage engine and bookie", &["tidemill_storage", "tidemill_bookie"]),
     ("partition log, ledger and broker", &["tidemill_partition_log", "tidemill_ledger", "tidemill_broker"]),

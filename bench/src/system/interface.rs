@@ -28,7 +28,17 @@ pub(crate) trait System {
 
     /// Makes the topic of a piece of work.
     fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
-        java::create(running, work)
+        self.create_topic(running, &work.topic(), work.partitions)
+    }
+
+    /// Creates a topic through the Java client.
+    fn create_topic(&self, running: &Running, topic: &str, partitions: u32) -> anyhow::Result<()> {
+        java::create(running, topic, &format!("partitions={partitions}"))
+    }
+
+    /// The bytes that one replica of `topic` takes, if that is the only large one. Preallocated space does not count.
+    fn stored_bytes(&self, _topic: &str) -> anyhow::Result<f64> {
+        anyhow::bail!("the stored bytes of this system cannot be counted")
     }
 
     /// The processes of a server that owns partitions of the topic, beside others that do.

@@ -46,6 +46,10 @@ fn fetch(place: &Place, pom: &str) -> anyhow::Result<PathBuf> {
 pub(super) fn prepare(place: &Place, pom: &str, peer: &str) -> anyhow::Result<()> {
     let jars = fetch(place, pom)?;
     let classes = classes(place, peer);
+    let compiled = classes.join("compiled");
+    if is_newer_than_all(&compiled, &place.clients.join("java"))? {
+        return Ok(());
+    }
     fs::create_dir_all(&classes)?;
     let mut javac = Command::new("javac");
     javac.args(["-nowarn", "-d"]).arg(&classes).arg("-cp").arg(all_of(&jars));
@@ -54,7 +58,19 @@ pub(super) fn prepare(place: &Place, pom: &str, peer: &str) -> anyhow::Result<()
     for file in ["Peer", "Settings", "Latencies", "Sender", "Load", "Main", peer] {
         javac.arg(place.clients.join("java").join(format!("{file}.java")));
     }
-    process::done(javac).context("the load client needs a JDK from 17 on").map(|_| ())
+    process::done(javac).context("the load client needs a JDK from 17 on")?;
+    Ok(fs::write(compiled, "")?)
+}
+
+/// Whether `file` exists, and was written after every file in `dir`.
+fn is_newer_than_all(file: &Path, dir: &Path) -> anyhow::Result<bool> {
+    let Ok(file) = fs::metadata(file) else { return Ok(false) };
+    for entry in fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))? {
+        if entry?.metadata()?.modified()? >= file.modified()? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Folder of the jars of a pom.
@@ -92,9 +108,9 @@ pub(super) fn running(
 }
 
 /// Makes the topic.
-pub(super) fn create(running: &Running, work: &Work) -> anyhow::Result<()> {
-    let line = format!("{} create partitions={}", work.topic(), work.partitions);
-    running.call(&line, Duration::ZERO)?.finish(|| false).map(drop).context("making the topic")
+pub(super) fn create(running: &Running, topic: &str, settings: &str) -> anyhow::Result<()> {
+    let line = format!("{topic} create {settings}");
+    running.call(&line, Duration::ZERO)?.finish(|| false).map(drop).context("cannot create the topic")
 }
 
 /// Starts a piece of work.

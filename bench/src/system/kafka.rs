@@ -23,6 +23,7 @@ use crate::{
         network::Host,
         process::{self, Server},
     },
+    outcome::as_f64,
     work::{TRANSACTION_RECORDS, Work},
 };
 
@@ -34,6 +35,8 @@ pub(crate) struct Kafka {
     /// With TLS on every listener: the folder with `ca.crt` and `keystore.pem`.
     certificate: Option<PathBuf>,
     hosts: [Host; 3],
+    /// Whether its new topics sync every append.
+    syncs: bool,
 }
 
 /// The settings that make Kafka and its clients trust a CA.
@@ -47,12 +50,17 @@ impl Kafka {
     }
 
     pub(super) fn at(place: Place) -> Self {
-        Self { place, certificate: None, hosts: [Host::LOOPBACK; 3] }
+        Self { place, certificate: None, hosts: [Host::LOOPBACK; 3], syncs: false }
     }
 
     /// With a node on each of these hosts.
     pub(crate) fn on(self, hosts: [Host; 3]) -> Self {
         Self { hosts, ..self }
+    }
+
+    /// With `flush.messages=1` on its topics. The servers' settings are the same, so it can use those that another instance has started.
+    pub(crate) fn syncing(self) -> Self {
+        Self { syncs: true, ..self }
     }
 
     /// With TLS on every listener. `certificate` is a folder with `ca.crt` and `keystore.pem`.
@@ -75,11 +83,12 @@ impl Kafka {
         Ok(("SSL", server))
     }
 
-    /// Whether a node still has the folder of a deleted partition.
-    fn is_deleting(&self) -> anyhow::Result<bool> {
+    /// Whether a node still has the folder of a partition that is not internal. It removes that after `log.segment.delete.delay.ms`.
+    fn has_partitions(&self) -> anyhow::Result<bool> {
         for id in 1..=3 {
             for entry in fs::read_dir(self.place.data.join(format!("{id}/log")))? {
-                if entry?.file_name().to_string_lossy().ends_with("-delete") {
+                let entry = entry?;
+                if entry.path().is_dir() && !entry.file_name().to_string_lossy().starts_with("__") {
                     return Ok(true);
                 }
             }
@@ -158,14 +167,32 @@ impl System for Kafka {
 
     fn clear(&self, running: &mut Running) -> anyhow::Result<()> {
         running.call("all clear", Duration::ZERO)?.finish(|| false)?;
-        // The brokers delete the files after `log.segment.delete.delay.ms`.
-        std::thread::sleep(Duration::from_secs(3));
         let deadline = Instant::now() + PATIENCE;
-        while self.is_deleting()? {
+        while self.has_partitions()? {
             ensure!(Instant::now() < deadline, "Kafka has not deleted its topics after {PATIENCE:?}");
             std::thread::sleep(process::LOOK);
         }
         Ok(())
+    }
+
+    fn create_topic(&self, running: &Running, topic: &str, partitions: u32) -> anyhow::Result<()> {
+        java::create(running, topic, &format!("partitions={partitions} syncs={}", u8::from(self.syncs)))
+    }
+
+    /// The first node's `.log` files. The indexes are preallocated, and their contents would add half a percent.
+    fn stored_bytes(&self, topic: &str) -> anyhow::Result<f64> {
+        let mut bytes = 0;
+        for partition in 0.. {
+            let dir = self.place.data.join(format!("1/log/{topic}-{partition}"));
+            if !dir.exists() {
+                break;
+            }
+            for file in files::with_extension(&dir, "log")? {
+                bytes += fs::metadata(file)?.len();
+            }
+        }
+        ensure!(bytes > 0, "the first node has no records of {topic}");
+        Ok(as_f64(bytes))
     }
 
     fn transactions_client(&self, running: &Running, warmup: Duration) -> anyhow::Result<Option<Command>> {

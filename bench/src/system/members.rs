@@ -16,6 +16,8 @@ use super::{
     java, kafka,
     place::Place,
     running::Running,
+    segments,
+    sorting::{EMPTY_LOGS, SORT_DELAY, SORT_PAUSE, Sorting},
     tidemill::metric,
 };
 use crate::{
@@ -26,21 +28,15 @@ use crate::{
         network::Host,
         process::{self, Server},
     },
-    outcome::MIB,
+    outcome::as_f64,
     work::Work,
 };
 
 /// Positions in the list of members, which is also that of the running servers. The metadata node is the first.
 const BOOKIES: std::ops::Range<usize> = 1..4;
 const BROKERS: std::ops::Range<usize> = 4..7;
-/// A bookie looks for segments to sort every 10 s, and starts in the third round after writes stop at the latest.
-const SORT_DELAY: Duration = Duration::from_secs(35);
-/// After that, sorts follow each other without a pause, so bookies that write nothing for this long have finished.
-const SORT_PAUSE: Duration = Duration::from_secs(5);
-/// A bookie does not sort fewer bytes than this, unless the batches are very small.
-const TOO_LITTLE_TO_SORT: f64 = 4.0 * MIB;
-/// A bookie can leave this many bytes unsorted for ten minutes.
-const SMALL_REMAINDER: f64 = 32.0 * MIB;
+/// Between two looks at how far the bookies have sorted.
+const SORT_LOOK: Duration = Duration::from_millis(500);
 
 /// The hosts of the members.
 #[derive(Clone, Copy)]
@@ -70,36 +66,6 @@ impl Member {
         // A broker that takes over many partitions with small batches can be slow to respond.
         let page = process::get_within(self.http, "/metrics", PATIENCE);
         Ok(page.with_context(|| format!("no metrics of {}", self.name))?.1)
-    }
-
-    /// `None` if the binary cannot sort.
-    fn sorting(&self) -> anyhow::Result<Option<Sorting>> {
-        let page = self.metrics()?;
-        if !page.contains("tidemill_bookie_sorted_segments_total") {
-            return Ok(None);
-        }
-        Ok(Some(Sorting {
-            stored: metric(&page, "tidemill_bookie_payload_bytes_total")?,
-            rewritten: metric(&page, "tidemill_bookie_rewritten_bytes_total")?,
-        }))
-    }
-}
-
-/// A bookie's bytes. The rewritten ones include headers and indexes, so they overstate the sorted entries a little.
-#[derive(Clone, Copy, Debug)]
-struct Sorting {
-    stored: f64,
-    rewritten: f64,
-}
-
-impl Sorting {
-    fn share(self) -> f64 {
-        (self.rewritten / self.stored).min(1.0)
-    }
-
-    fn is_complete(self) -> bool {
-        (self.rewritten > 0.0 || self.stored < TOO_LITTLE_TO_SORT)
-            && self.stored - self.rewritten < SMALL_REMAINDER
     }
 }
 
@@ -154,7 +120,7 @@ impl Members {
     }
 
     /// Applies the topic settings of `--set` and `--variant` to a new topic.
-    pub(crate) fn configure_topic(&self, topic: &str) -> anyhow::Result<()> {
+    fn configure_topic(&self, topic: &str) -> anyhow::Result<()> {
         for change in &self.changes {
             if let Change::Topic(setting) = change {
                 let mut alter = Command::new(&self.binary);
@@ -224,7 +190,8 @@ impl Members {
 
     /// Empty if the binary cannot sort.
     fn sorting(&self) -> anyhow::Result<Vec<Sorting>> {
-        self.all[BOOKIES].iter().filter_map(|bookie| bookie.sorting().transpose()).collect()
+        let of = |bookie: &Member| Sorting::parse(&bookie.metrics()?);
+        self.all[BOOKIES].iter().filter_map(|bookie| of(bookie).transpose()).collect()
     }
 
     /// The share of its data that the slowest bookie has sorted, from 0 to 1. `None` if the binary cannot sort.
@@ -232,36 +199,43 @@ impl Members {
         Ok(self.sorting()?.into_iter().map(Sorting::share).reduce(f64::min))
     }
 
-    /// Waits until a sort has had time to start since the load ended at `written_at`, and the bookies have stopped writing. With
-    /// `small_batches`, their metrics must also show that the data is sorted, unless they have settings that may turn sorting off.
-    pub(crate) fn wait_for_sorting(
-        &self,
-        running: &mut Running,
-        written_at: Instant,
-        small_batches: bool,
-    ) -> anyhow::Result<()> {
-        let has_settings = self.changes.iter().any(|change| matches!(change, Change::Bookie(_)));
-        let (mut written, mut since) = (0.0, Instant::now());
+    /// The CPU seconds of the bookies so far.
+    pub(crate) fn bookie_cpu_seconds(running: &Running) -> f64 {
+        running.servers.get(BOOKIES).unwrap_or_default().iter().map(|bookie| process::cpu(bookie.pid())).sum()
+    }
+
+    /// Waits until the bookies have sorted everything, including their active segments. Data that is not worth sorting stays in the
+    /// logs, so it also returns when they have had time to start since the load ended at `written_at`, and do nothing.
+    pub(crate) fn wait_for_sorting(&self, running: &mut Running, written_at: Instant) -> anyhow::Result<()> {
+        let (mut last, mut changed_at) = (self.sorting()?, Instant::now());
         loop {
+            thread::sleep(SORT_LOOK);
             running.servers.iter_mut().try_for_each(Server::check)?;
-            let now = process::cost(&running.servers[BOOKIES]).written_bytes;
-            // Logs and closed ledgers stay below this.
-            if now > written + MIB {
-                (written, since) = (now, Instant::now());
+            let bookies = self.sorting()?;
+            if !bookies.iter().any(|bookie| bookie.has_backlog()) && self.are_logs_empty()? {
+                return Ok(());
             }
-            if written_at.elapsed() > SORT_DELAY && since.elapsed() > SORT_PAUSE {
-                let bookies = self.sorting()?;
-                let is_turned_off = has_settings && bookies.iter().all(|bookie| bookie.rewritten < 1.0);
-                if !small_batches || is_turned_off || bookies.iter().all(|bookie| bookie.is_complete()) {
-                    return Ok(());
-                }
-                ensure!(
-                    since.elapsed() < PATIENCE,
-                    "the bookies stopped before they had sorted: {bookies:?}"
-                );
+            if bookies != last {
+                (last, changed_at) = (bookies, Instant::now());
             }
-            thread::sleep(Duration::from_secs(1));
+            let rests = written_at.elapsed() > SORT_DELAY && changed_at.elapsed() > SORT_PAUSE;
+            if rests && last.iter().all(|bookie| bookie.may_rest()) {
+                return Ok(());
+            }
+            ensure!(
+                changed_at.elapsed() < 2 * SORT_DELAY,
+                "the bookies stopped before they had sorted: {last:?}"
+            );
         }
+    }
+
+    fn are_logs_empty(&self) -> anyhow::Result<bool> {
+        for bookie in &self.all[BOOKIES] {
+            if !segments::logs_are_below(&self.place.data.join(&bookie.name), EMPTY_LOGS)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }
 
@@ -308,9 +282,14 @@ impl System for Members {
         Ok(())
     }
 
-    fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
-        java::create(running, work)?;
-        self.configure_topic(&work.topic())
+    fn create_topic(&self, running: &Running, topic: &str, partitions: u32) -> anyhow::Result<()> {
+        java::create(running, topic, &format!("partitions={partitions}"))?;
+        self.configure_topic(topic)
+    }
+
+    /// Of the first bookie.
+    fn stored_bytes(&self, _topic: &str) -> anyhow::Result<f64> {
+        segments::stored_bytes(&self.place.data.join(&self.all[BOOKIES.start].name)).map(as_f64)
     }
 
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
@@ -327,14 +306,5 @@ mod tests {
         assert!(are_shared(&[34.0, 33.0, 33.0], 100.0) && are_shared(&[31.0, 35.0, 34.0], 100.0));
         assert!(are_shared(&[3.0, 3.0, 2.0], 8.0) && !are_shared(&[4.0, 4.0, 0.0], 8.0));
         assert!(!are_shared(&[33.0, 33.0, 33.0], 100.0) && !are_shared(&[50.0, 50.0, 0.0], 100.0));
-    }
-
-    #[test]
-    fn sorting_is_complete_when_only_a_small_remainder_is_left() {
-        let is_complete = |(stored, rewritten): (f64, f64)| {
-            Sorting { stored: stored * MIB, rewritten: rewritten * MIB }.is_complete()
-        };
-        assert_eq!([(900.0, 950.0), (900.0, 880.0), (12.0, 8.0), (1.0, 0.0)].map(is_complete), [true; 4]);
-        assert_eq!([(900.0, 800.0), (12.0, 0.0)].map(is_complete), [false; 2]);
     }
 }

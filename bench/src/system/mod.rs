@@ -9,6 +9,8 @@ mod place;
 mod pulsar;
 mod rabbitmq;
 mod running;
+mod segments;
+mod sorting;
 mod tidemill;
 
 pub(crate) use self::{

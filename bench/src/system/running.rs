@@ -1,10 +1,10 @@
 //! The processes of a system.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use anyhow::Context;
 
-use crate::machine::{job::Job, process::Server};
+use crate::machine::{helper::Helper, job::Job, perf, process::Server};
 
 /// The process that does all work on one running system.
 pub(super) struct Client {
@@ -26,6 +26,11 @@ impl Running {
     pub(crate) fn call(&self, line: &str, time: Duration) -> anyhow::Result<Job> {
         let client = self.client.as_ref().context("this system has no Java client")?;
         Job::call(client.process.pid(), client.port, line, time)
+    }
+
+    /// Takes a profile into `dir` until the result is dropped.
+    pub(crate) fn sample(&self, dir: &Path, name: &str) -> Option<Helper> {
+        perf::sample(dir, name, &self.servers, self.client.as_ref().map(|client| client.process.pid()))
     }
 
     pub(crate) fn has_java_client(&self) -> bool {
