@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tidemill_runtime::{bulk, work};
 use tidemill_storage::Engine;
 use tidemill_types::LedgerId;
 use tokio::{
@@ -44,6 +45,7 @@ impl<'a, T: Send + 'static> Wait<'a, T> {
     }
 
     /// Runs `read` on a thread that may block, once it has a turn on `disk`. `read` gets a function that tells it when to stop.
+    /// A bulk read has a lower priority than adds.
     pub(super) async fn on_disk<R: Send + 'static>(
         &self,
         core: &Core,
@@ -58,7 +60,8 @@ impl<'a, T: Send + 'static> Wait<'a, T> {
         let is_bulk = self.is_bulk;
         let until = Instant::now() + BULK_TIME;
         let should_stop = move || is_bulk && (caller.is_closed() || Instant::now() >= until);
-        let done = tidemill_runtime::work::blocking(move || read(&engine, &should_stop)).await;
+        let job = move || read(&engine, &should_stop);
+        let done = if is_bulk { bulk::blocking(job) } else { work::blocking(job) }.await;
         // The caller treats an entry without a response as unknown.
         done.inspect_err(|error| tracing::error!(%ledger, %error, "a read task failed")).ok()
     }

@@ -20,6 +20,7 @@ use tidemill_kafka_wire::{
     ApiKey, DecodeError, Reader, RequestHeader, Wire,
     messages::{ProduceRequest, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest},
 };
+use tidemill_runtime::bulk;
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader},
     sync::{Semaphore, mpsc, oneshot},
@@ -53,6 +54,8 @@ const UNCHARGED_BYTES: usize = 64 << 10;
 const ELEMENT_BYTES: usize = 1 << 10;
 /// The array elements of a request are charged to the broker's memory beyond this number.
 const UNCHARGED_ELEMENTS: usize = 2_048;
+/// A response from this size on is sent by the bulk threads. Only a consumer that is behind gets so much at once.
+const BULK_RESPONSE_BYTES: usize = 512 << 10;
 /// A client that is silent for this long is taken not to use SASL. It is below the time that it has to authenticate.
 const CERTIFICATE_DELAY: Duration = Duration::from_secs(5);
 
@@ -300,7 +303,7 @@ impl Connection {
 
     async fn write(
         &self,
-        mut output: impl AsyncWrite + Unpin,
+        mut output: impl AsyncWrite + Send + Unpin + 'static,
         mut queue: mpsc::Receiver<Queued>,
     ) -> Result<(), Closed> {
         while let Some(reply) = responses::send_small(&mut output, &mut queue).await? {
@@ -313,8 +316,12 @@ impl Connection {
                     memory.reserve_response(bytes).await.unwrap_or_else(|_| memory.count_response(bytes)),
                 );
             }
-            responses::write_all(&mut output, &buffers).await?;
-            drop(charge);
+            let send = async move {
+                responses::write_all(&mut output, &buffers).await?;
+                drop(charge);
+                Ok::<_, Closed>(output)
+            };
+            output = if bytes >= BULK_RESPONSE_BYTES { bulk::run(send).await? } else { send.await? };
         }
         Ok(())
     }

@@ -235,10 +235,9 @@ pub(crate) fn bind_error(e: &tidemill_runtime::net::BindError) -> CliError {
     CliError::usage("start", e.to_string())
 }
 
-/// As many threads for connections that carry much to readers as `beside` has for all else.
+/// As many threads for catch-up reads and uploads as `beside` has for all else.
 pub(crate) fn bulk_threads(beside: &tokio::runtime::Runtime) -> Result<(), CliError> {
-    tidemill_runtime::net::bulk::start(beside.metrics().num_workers())
-        .map_err(|e| CliError::internal("runtime", e))
+    tidemill_runtime::bulk::start(beside.handle()).map_err(|e| CliError::internal("runtime", e))
 }
 
 #[cfg(test)]

@@ -205,6 +205,8 @@ impl Quorum {
     /// Connects in a task, so that the attempt ends even if every request that waits for it is cancelled.
     fn open(&self, address: String, generation: u64) -> Connection {
         let quorum = self.clone();
+        // All requests share the connection, so it must not stay on the threads of a catch-up read.
+        let _ordinary = tidemill_runtime::bulk::leave();
         let task = tokio::spawn(async move {
             let connected = quorum.connect(&address).await;
             let mut state = quorum.state.lock();

@@ -17,7 +17,6 @@ use crate::{
     CompactionCounters, Failures, LogMemory, PartitionLogConfig,
     cache::TailCache,
     envelope::TopicStamp,
-    priority::WritePriority,
     retention::Rule,
     schedule::Schedule,
     source::{BookieSource, LedgerSource},
@@ -107,7 +106,6 @@ pub struct LogContext {
     pub(crate) producers: Pool,
     pub(crate) compaction_keys: Pool,
     pub(crate) uploads: Pool,
-    pub(crate) write_priority: Arc<WritePriority>,
     pub(crate) tail_cache: Arc<TailCache>,
     pub(crate) trims: Arc<Semaphore>,
     /// One compaction at a time: its table of keys is the only large thing that it holds.
@@ -170,7 +168,6 @@ impl LogContext {
             catch_up,
             takeovers,
             takeover_line: tokio::sync::Mutex::default(),
-            write_priority: WritePriority::new(),
             tail_cache: TailCache::new(move |used| tail_cache.fit_cache(used)),
             trims: permits(TRIMS),
             compactions: permits(1),

@@ -11,6 +11,8 @@ pub mod audit;
 #[cfg(feature = "server")]
 pub mod background;
 #[cfg(feature = "server")]
+pub mod bulk;
+#[cfg(feature = "server")]
 pub mod clock;
 #[cfg(feature = "server")]
 pub mod config;

@@ -15,7 +15,6 @@ use tokio::sync::oneshot;
 use crate::{
     ProduceError, ProduceOutcome,
     envelope::{Compaction, Envelope, Kind, MAX_RECORDS, Mirrored},
-    priority::WriteTimer,
 };
 
 /// A share of the in-flight budget. It is returned when the batches are acknowledged or rejected.
@@ -24,7 +23,6 @@ pub struct Reservation {
     pub(super) _memory: Charge,
     /// Replaces `_memory` if the batches share a charge with others of their request.
     pub(super) _shared_memory: Option<Arc<Charge>>,
-    pub(super) _timer: Option<WriteTimer>,
     pub(super) allows_new: bool,
     /// The write may use the headroom of full disks.
     pub(super) is_essential: bool,

@@ -1,51 +1,29 @@
-//! Threads for connections that carry much to readers (docs/data-path.md).
+//! Moves a connection to the [bulk threads](crate::bulk) while it carries much to readers.
 //!
 //! Copying megabytes to and from sockets keeps a thread busy, and the kernel lets a busy thread wait for a processor where it would run
 //! a rested one at once. So that acknowledgements stay with rested threads, such connections are driven by others. Only their bytes move
-//! there: calls are served where they always are. Without [`start`], as in a simulation, nothing moves.
+//! there: calls are served where they always are.
 
 use std::{
     future::{Future, poll_fn},
-    io,
-    sync::{Arc, OnceLock},
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
 use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::Handle;
 
 use super::watched::Sent;
-use crate::world;
 
-/// What the threads are called.
-pub(super) const NAME: &str = "tidemill-bulk";
 /// Bytes in large writes after which a connection moves; it stays while it sends as many in each [`STAY`].
 pub(super) const MOVE_BYTES: usize = 4 << 20;
 /// A reader that has caught up goes back after twice this: away, each of its small answers crosses threads.
 const STAY: Duration = Duration::from_millis(500);
 
-/// Never shut down: tasks elsewhere may wait for its timers until the process ends.
-static THREADS: OnceLock<Runtime> = OnceLock::new();
-
-/// Makes so many threads, at least one, for the life of the process. Only the first call counts.
-///
-/// # Errors
-/// The system refuses what a runtime needs.
-pub fn start(threads: usize) -> io::Result<()> {
-    if THREADS.get().is_none() {
-        let mut builder = Builder::new_multi_thread();
-        let runtime = builder.worker_threads(threads.max(1)).thread_name(NAME).enable_all().build()?;
-        if let Err(second) = THREADS.set(runtime) {
-            second.shutdown_background();
-        }
-    }
-    Ok(())
-}
-
 pub(super) fn threads() -> Option<On> {
-    THREADS.get().filter(|_| !world::simulated()).map(|runtime| On(runtime.handle().clone()))
+    crate::bulk::handle().cloned().map(On)
 }
 
 /// Starts tasks on one runtime, whichever thread asks.

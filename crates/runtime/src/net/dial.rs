@@ -52,6 +52,8 @@ impl Dialer {
     /// A channel that connects when it is used, and again after an error.
     #[must_use]
     pub fn lazy(&self, endpoint: &Endpoint) -> Channel {
+        #[cfg(feature = "server")]
+        let _ordinary = crate::bulk::leave();
         if self.is_ours_to_dial(endpoint) {
             self.with_scheme(endpoint).connect_with_connector_lazy(self.connector(|io| io))
         } else {
@@ -63,13 +65,14 @@ impl Dialer {
     #[cfg(feature = "server")]
     #[must_use]
     pub fn lazy_patient(&self, endpoint: &Endpoint, patience: &super::Patience) -> Channel {
+        let _ordinary = crate::bulk::leave();
         let endpoint = self.with_scheme(endpoint).keep_alive_timeout(crate::defaults::BUSY_PING_TIMEOUT);
         let patience = patience.clone();
         let watch = move |io: BoxIo| -> BoxIo { Box::new(super::watchdog::Watchdog::new(io, patience)) };
         endpoint.connect_with_connector_lazy(self.connector(watch))
     }
 
-    /// The same for one that brings much: see [`super::bulk`].
+    /// The same for one that brings much: see [`crate::bulk`].
     #[cfg(feature = "server")]
     #[must_use]
     pub fn lazy_bulk(&self, endpoint: &Endpoint, patience: &super::Patience) -> Channel {

@@ -4,7 +4,7 @@ mod address;
 #[cfg(feature = "server")]
 mod admission;
 #[cfg(feature = "server")]
-pub mod bulk;
+mod bulk;
 mod dial;
 #[cfg(feature = "server")]
 mod file_share;

@@ -1,4 +1,4 @@
-//! The HTTP/2 connections of a gRPC server. tonic's own server would do, but keeps each on the threads that accepted it: see [`super::bulk`].
+//! The HTTP/2 connections of a gRPC server. tonic's own server would do, but keeps each on the threads that accepted it: see [`crate::bulk`].
 
 #[cfg(test)]
 mod tests;

@@ -27,6 +27,7 @@ impl Appender {
             if !state.barrier_running {
                 state.barrier_running = true;
                 let me = self.clone();
+                let _ordinary = tidemill_runtime::bulk::leave();
                 tokio::spawn(async move { me.run_barriers().await });
             }
             rx

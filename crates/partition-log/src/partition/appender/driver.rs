@@ -62,6 +62,7 @@ impl Appender {
         } else if !matches!(self.next_action(state), Action::Wait | Action::Exit) {
             state.driver_running = true;
             let me = self.clone();
+            let _ordinary = tidemill_runtime::bulk::leave();
             tokio::spawn(async move { me.drive().await });
         }
     }

@@ -64,14 +64,7 @@ impl Appender {
                 return Err(ProduceError::Overloaded { retry_after: wait });
             }
         }
-        let timer = (!self.is_internal()).then(|| self.owner.ctx.write_priority.time_write(permits));
-        Ok(Reservation {
-            _memory: memory,
-            _shared_memory: shared,
-            _timer: timer,
-            allows_new: true,
-            is_essential: false,
-        })
+        Ok(Reservation { _memory: memory, _shared_memory: shared, allows_new: true, is_essential: false })
     }
 
     pub(in crate::partition) fn submit(

@@ -71,10 +71,6 @@ impl Positions {
         self.list.is_empty()
     }
 
-    pub(super) fn used_within(&self, now: Duration, period: Duration) -> usize {
-        self.list.iter().rev().take_while(|p| now.saturating_sub(p.used) < period).count()
-    }
-
     /// Drops the positions that were not used within `timeout`, and returns spare memory.
     pub(super) fn expire(&mut self, now: Duration, timeout: Duration) {
         self.list.retain(|p| now.saturating_sub(p.used) < timeout);

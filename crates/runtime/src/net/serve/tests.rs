@@ -18,7 +18,7 @@ use crate::net::{self, Socket};
 const LIMIT: Duration = Duration::from_secs(120);
 
 fn on_bulk() -> bool {
-    std::thread::current().name() == Some(bulk::NAME)
+    crate::bulk::is_current()
 }
 
 /// Tells on which threads it was written last.
@@ -70,7 +70,7 @@ struct Server {
 
 impl Server {
     async fn start() -> Self {
-        bulk::start(1).unwrap();
+        crate::bulk::tests::start_once();
         let listener = net::bind("test", "127.0.0.1:0".parse().unwrap()).await.unwrap();
         let address = listener.local_addr();
         let (written_on_bulk, end) = (Arc::<Mutex<bool>>::default(), CancellationToken::new());
