@@ -85,7 +85,7 @@ pub use control::Control;
 pub use deadline::{Deadline, Expired};
 pub use error::{ErrorDetails, RequestError, quoted};
 pub use exchanges::{Exchanges, PublishEvents, Publisher};
-pub use fetch::{FetchSession, LogEnds, ReadPosition, Reads, SessionKey, SessionTopic};
+pub use fetch::{FetchSession, LogEnds, ReadPosition, Reads, Rotation, SessionKey, SessionTopic};
 pub use fronts::{Front, FrontContext, Fronts};
 pub use groups::Groups;
 pub use groups::classic::GroupStatus;

@@ -4,7 +4,7 @@
 //! read for every request. A session that cannot be kept is dropped, and the client then sends a full request.
 
 use tidemill_broker_core::{
-    FetchSession, ReadPosition, SessionKey, SessionTopic, limits::MAX_FETCH_PARTITIONS,
+    FetchSession, ReadPosition, Rotation, SessionKey, SessionTopic, limits::MAX_FETCH_PARTITIONS,
 };
 use tidemill_kafka_wire::{
     Code, Uuid,
@@ -38,6 +38,8 @@ pub(crate) struct Session {
 pub(crate) struct Sessions {
     current: Option<Box<Session>>,
     last_id: i32,
+    /// It also serves the fetches without a session.
+    pub(crate) rotation: Rotation,
 }
 
 /// Whether a request lists only what has changed in its session.

@@ -65,6 +65,17 @@ pub struct Gap {
     pub to: Offset,
 }
 
+/// How far a reader is behind the end of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lag {
+    /// At the end or close to it.
+    Tail,
+    /// Further behind, but its records are in the tail cache.
+    Cached,
+    /// Its records must be read from the bookies or the bucket.
+    Stored,
+}
+
 /// Answer to a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadResult {

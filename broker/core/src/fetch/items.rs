@@ -2,7 +2,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
+use tidemill_partition_log::{FetchError, Lag, PartitionLog, ReadResult};
 use tidemill_types::{Offset, PartitionId};
 
 use super::{Reads, slow_reads::SlowRead};
@@ -12,6 +12,7 @@ use crate::{
     error::RequestError,
     limits,
     metadata::{LastTopic, Topic},
+    topic_settings::MERGE_LEVEL,
 };
 
 /// How the partitions of a fetch are read.
@@ -33,6 +34,8 @@ pub(super) struct Item {
     pub(super) redriven: Vec<Range<Offset>>,
     /// Whether small batches are merged.
     pub(super) merges_batches: bool,
+    /// How far it was behind before its latest read.
+    pub(super) lag: Lag,
     pub(super) state: Result<Reading, RequestError>,
     /// Its read, while that waits for the bucket in the background.
     pub(super) slow: Option<SlowRead>,
@@ -57,8 +60,23 @@ impl Item {
         let state = open(reads, ctx, &request, last_topic);
         let topic = state.as_ref().ok().filter(|_| for_client).map(|reading| &reading.topic);
         let hides_redriven = topic.is_some_and(|topic| !topic.compacted);
-        let merges_batches = merge_batches && topic.is_some_and(|topic| topic.merges_batches);
-        Self { request, isolation, hides_redriven, redriven: Vec::new(), merges_batches, state, slow: None }
+        // Below that level, a topic could not turn merging off.
+        let merges_batches = merge_batches
+            && topic.is_some_and(|topic| topic.merges_batches)
+            && reads.metadata.known_level() >= MERGE_LEVEL;
+        let (redriven, lag) = (Vec::new(), Lag::Tail);
+        Self { request, isolation, hides_redriven, redriven, merges_batches, lag, state, slow: None }
+    }
+
+    /// Starts loading what the consumer's next fetch will read here.
+    pub(super) fn prepare_next_read(&self) {
+        let (Ok(Reading { log, found, .. }), None) = (&self.state, &self.slow) else { return };
+        let asked = self.request.offset;
+        log.prepare_read(
+            found.as_ref().map_or(asked, |found| found.next_offset.max(asked)),
+            self.limit(),
+            self.merges_batches,
+        );
     }
 
     /// The most bytes that this partition may return.

@@ -1,41 +1,40 @@
 //! Merges the small batches of a consumer that is catching up.
 //!
 //! It is the last step of a read. Aborted and redriven batches are gone by then, and leave gaps that no merged batch spans. The
-//! read is already cut to the fetch's limits and charged, and merging only makes it smaller.
+//! read is within its share of the fetch's limits, and merging only makes it smaller.
 
 use std::cell::RefCell;
 
 use bytes::Bytes;
-use tidemill_partition_log::StoredBatch;
+use tidemill_partition_log::{MIN_MERGED_BATCHES, StoredBatch};
 use tidemill_record::Merger;
-
-use super::Reads;
-use crate::topic_settings::MERGE_LEVEL;
-
-/// A consumer that finds fewer batches is at the end of the log or reads large batches, so the copy would gain nothing.
-const MIN_BATCHES: usize = 16;
 
 thread_local! {
     static MERGER: RefCell<Merger> = RefCell::default();
 }
 
-/// Merges what can be merged, and returns the number of bytes that this saves.
-pub(super) fn merge(reads: &Reads, batches: &mut Vec<StoredBatch>) -> usize {
-    // Below that level, a topic could not turn merging off.
-    if batches.len() < MIN_BATCHES || reads.metadata.known_level() < MERGE_LEVEL {
-        return 0;
+/// What merging has removed from a read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Savings {
+    pub(super) batches: usize,
+    pub(super) bytes: usize,
+}
+
+/// Merges what can be merged.
+pub(super) fn merge(batches: &mut Vec<StoredBatch>) -> Savings {
+    if batches.len() < MIN_MERGED_BATCHES {
+        return Savings::default();
     }
     let stored_bytes = size(batches);
     let stored_count = batches.len();
     let merged =
         MERGER.with_borrow_mut(|merger| merger.merge(batches, |batch| (batch.base_offset, &mut batch.bytes)));
     if merged.is_empty() {
-        return 0;
+        return Savings::default();
     }
     batches.shrink_to_fit();
-    reads.node.metrics().fetch_merged_batches.inc_by((stored_count - batches.len()) as u64);
     release_sources(batches, &merged, stored_bytes);
-    stored_bytes - size(batches)
+    Savings { batches: stored_count - batches.len(), bytes: stored_bytes - size(batches) }
 }
 
 fn size(batches: &[StoredBatch]) -> usize {

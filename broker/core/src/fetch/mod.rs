@@ -9,11 +9,13 @@ mod lookups;
 mod merge;
 mod open_transactions;
 mod partition_offsets;
+mod partition_read;
 mod poll;
 mod read;
 mod records;
 mod redriven;
 mod room;
+mod rotation;
 mod session;
 mod share;
 mod slow_reads;
@@ -21,8 +23,11 @@ mod stream;
 
 use std::sync::Arc;
 
-pub use self::session::{FetchSession, LogEnds, ReadPosition, SessionKey, SessionTopic};
 use self::{known_ends::KnownEnds, slow_reads::SlowReads};
+pub use self::{
+    rotation::Rotation,
+    session::{FetchSession, LogEnds, ReadPosition, SessionKey, SessionTopic},
+};
 use crate::{common::Common, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
 
 /// Reads records and looks up offsets.

@@ -7,10 +7,12 @@ use std::{
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use prometheus_client::metrics::gauge::Gauge;
+use tidemill_partition_log::Lag;
 use tidemill_record::Limits;
+use tidemill_runtime::{bulk, work};
 
 use super::{
-    FetchSession, Reads, SessionKey,
+    FetchSession, Reads, Rotation, SessionKey,
     items::{Item, ReadOptions},
     read::{self, Cutoff},
     records,
@@ -53,6 +55,7 @@ struct Items<'a> {
     all: Vec<Item>,
     /// Adds the partitions that change while the fetch runs.
     session: Option<(&'a mut FetchSession, ReadOptions)>,
+    rotation: Option<&'a Rotation>,
 }
 
 impl Reads {
@@ -66,7 +69,21 @@ impl Reads {
         ctx: &'a RequestContext,
         request: FetchRequest,
     ) -> BoxFuture<'a, Result<FetchResponse, RequestError>> {
-        Box::pin(async move { self.fetch_with(ctx, request, None, !ctx.forwarded).await })
+        self.fetch_in_turn(ctx, request, None)
+    }
+
+    /// As [`Self::fetch`], but with a `rotation` the partitions that are behind take turns. A response then has about four
+    /// full reads of them, unless `min_bytes` needs more, and the next reads are prepared meanwhile.
+    ///
+    /// # Errors
+    /// As [`Self::fetch`].
+    pub fn fetch_in_turn<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: FetchRequest,
+        rotation: Option<&'a Rotation>,
+    ) -> BoxFuture<'a, Result<FetchResponse, RequestError>> {
+        Box::pin(async move { self.fetch_with(ctx, request, None, !ctx.forwarded, rotation).await })
     }
 
     /// As [`Self::fetch`], but it first waits for the caller's quota of bytes out, and charges what it reads.
@@ -79,10 +96,10 @@ impl Reads {
         request: FetchRequest,
         patience: Patience,
     ) -> BoxFuture<'a, Result<FetchResponse, RequestError>> {
-        Box::pin(async move { self.fetch_with(ctx, request, Some(patience), !ctx.forwarded).await })
+        Box::pin(async move { self.fetch_with(ctx, request, Some(patience), !ctx.forwarded, None).await })
     }
 
-    /// As [`Self::fetch`], for the partitions of `session` instead of those of `request`, and without decoding. It returns only
+    /// As [`Self::fetch_in_turn`], for the partitions of `session` instead of those of `request`, and without decoding. It returns only
     /// the partitions that have records, an error, or other offsets than in their previous result.
     ///
     /// # Errors
@@ -92,13 +109,14 @@ impl Reads {
         ctx: &'a RequestContext,
         session: &'a mut FetchSession,
         request: FetchRequest,
+        rotation: Option<&'a Rotation>,
     ) -> BoxFuture<'a, Result<(SessionResults, ResponseCharge), RequestError>> {
         Box::pin(async move {
             let (max_bytes, until) = self.bounds(ctx, &request, session.partition_count(), false)?;
             session.begin(self, ctx);
             let FetchRequest { isolation, merge_batches, .. } = request;
             let options = ReadOptions { isolation, for_client: !ctx.forwarded, merge_batches };
-            let mut items = Items { all: Vec::new(), session: Some((&mut *session, options)) };
+            let mut items = Items { all: Vec::new(), session: Some((&mut *session, options)), rotation };
             let mut room = Room::new(max_bytes, 0, self.node.pools().responses.empty(ctx.holder.as_ref()));
             self.fill(ctx, &mut items, next_turn(), &mut room, until, None).await?;
             let all = items.all;
@@ -135,7 +153,7 @@ impl Reads {
     /// Counts a finished fetch, and returns the charge for its response.
     fn count_response(&self, mut room: Room) -> ResponseCharge {
         self.node.metrics().fetch_calls.inc();
-        self.node.metrics().fetch_bytes.inc_by((room.used - room.saved) as u64);
+        self.node.metrics().fetch_bytes.inc_by(room.used as u64);
         if room.used == 0 {
             room.release();
         }
@@ -150,6 +168,7 @@ impl Reads {
         request: FetchRequest,
         pacing: Option<Patience>,
         for_client: bool,
+        rotation: Option<&Rotation>,
     ) -> Result<FetchResponse, RequestError> {
         let count = request.partitions.len();
         RequestError::check_count("partitions", count, 1, limits::MAX_FETCH_PARTITIONS)?;
@@ -170,16 +189,17 @@ impl Reads {
         let (partitions, room) = loop {
             let workspace = if request.decode { records::workspace(max_bytes, inflate_limit) } else { 0 };
             let mut room = Room::new(max_bytes, workspace, responses.empty(holder));
-            let mut filled = Items { all: items, session: None };
+            let mut filled = Items { all: items, session: None, rotation };
             self.fill(ctx, &mut filled, start, &mut room, until, pacing).await?;
             items = filled.all;
             if !request.decode {
                 break (items.into_iter().map(Item::into_response).collect(), room);
             }
             let requests: Vec<_> = items.iter().map(|i| i.request.clone()).collect();
+            let is_catch_up = items.iter().any(|item| item.lag == Lag::Stored);
             // The room goes along, because the work continues even if this future is dropped.
-            let work = move || (records::decode(items, start, max_bytes, inflate_limit), room);
-            let done = tidemill_runtime::work::blocking(work).await;
+            let job = move || (records::decode(items, start, max_bytes, inflate_limit), room);
+            let done = if is_catch_up { bulk::blocking(job) } else { work::blocking(job) }.await;
             let (decoded, mut room) =
                 done.map_err(|e| RequestError::internal("decode records", &e.to_string()))?;
             if let Some(records::Decoded { partitions, bytes, surplus }) = decoded {
@@ -199,7 +219,7 @@ impl Reads {
     async fn fill(
         &self,
         ctx: &RequestContext,
-        Items { all: items, session }: &mut Items<'_>,
+        Items { all: items, session, rotation }: &mut Items<'_>,
         turn: usize,
         room: &mut Room,
         Until { min_bytes, wait, bucket_wait }: Until,
@@ -217,8 +237,9 @@ impl Reads {
                 _ => ReadTurn::default(),
             };
             let before = room.used;
+            let cutoff = Cutoff::before(ctx.deadline);
             let read =
-                ctx.deadline.bound(read::round(self, items, start, room, Cutoff::before(ctx.deadline))).await;
+                ctx.deadline.bound(read::round(self, items, start, room, cutoff, *rotation, min_bytes)).await;
             if pacing.is_some() {
                 ctx.principal.charge_read(room.used - before);
             }
@@ -239,7 +260,7 @@ impl Reads {
                 return Err(RequestError::deadline());
             }
             let wait = if needs_bucket { bucket_wait } else { wait };
-            if room.used >= min_bytes
+            if room.stored() >= min_bytes
                 || room.full
                 || items.iter().any(Item::is_urgent)
                 || wait.passed()
@@ -352,8 +373,8 @@ impl Serve for FetchRequest {
     type Part = Reads;
 
     fn serve<'a>(self, reads: &'a Reads, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(
-            async move { reads.fetch_with(ctx, self, None, false).await.map(|response| response.partitions) },
-        )
+        Box::pin(async move {
+            reads.fetch_with(ctx, self, None, false, None).await.map(|response| response.partitions)
+        })
     }
 }

@@ -8,9 +8,9 @@ use crate::memory::Charge;
 pub(super) struct Room {
     /// Bytes that may still go into the response.
     pub(super) left: usize,
-    /// Bytes of batches in the response, as they are stored.
+    /// Bytes of batches in the response.
     pub(super) used: usize,
-    /// How many of them merging has removed. They still count, or a full response could wait for `min_bytes`.
+    /// Bytes that merging has removed from them.
     pub(super) saved: usize,
     /// Something did not fit, so waiting for more is pointless.
     pub(super) full: bool,
@@ -39,6 +39,11 @@ impl Room {
             waited: false,
             shortfall: None,
         }
+    }
+
+    /// The bytes that count towards `min_bytes`. Without those that merging has removed, a full response could wait for more.
+    pub(super) fn stored(&self) -> usize {
+        self.used + self.saved
     }
 
     /// Cuts `read` to what fits, and charges for it. Without memory, nothing of it is kept.

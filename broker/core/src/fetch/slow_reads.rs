@@ -6,16 +6,14 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
-use tidemill_types::{Epoch, Offset, PartitionId};
+use tidemill_types::Offset;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
 
-use crate::{
-    api::Isolation,
-    memory::{Charge, Pool},
-};
+use super::partition_read::{Found, Outcome, Position};
+use crate::memory::{Charge, Pool};
 
 /// The most reads that run in the background or wait to be picked up.
 const MAX_READS: usize = 4_096;
@@ -25,23 +23,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(60);
 const KEEP: Duration = Duration::from_secs(10);
 /// How long after a failed read the bucket is expected to be slow.
 const SUSPECT_FOR: Duration = Duration::from_secs(60);
-
-pub(super) type Outcome = Result<ReadResult, FetchError>;
-
-/// What a read was asked for.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Position {
-    partition: PartitionId,
-    epoch: Epoch,
-    offset: Offset,
-    isolation: Isolation,
-}
-
-impl Position {
-    pub(super) fn new(log: &PartitionLog, offset: Offset, isolation: Isolation) -> Self {
-        Self { partition: log.id(), epoch: log.epoch(), offset, isolation }
-    }
-}
 
 /// A read in the background.
 #[derive(Clone)]
@@ -150,7 +131,8 @@ impl SlowReads {
     }
 
     fn finish(&self, read: &Running, outcome: Outcome) {
-        let bytes = outcome.as_ref().map_or(0, |found| found.batches.iter().map(|b| b.bytes.len()).sum());
+        let bytes =
+            outcome.as_ref().map_or(0, |found| found.read.batches.iter().map(|b| b.bytes.len()).sum());
         let mut charge = self.memory.empty(None);
         if !charge.try_resize(bytes) {
             // Only the fetches that are waiting get it. A later one reads it again, usually from a cache.
@@ -187,8 +169,12 @@ pub(super) fn no_response() -> FetchError {
 pub(super) fn refreshed(outcome: Outcome, log: &PartitionLog, offset: Offset) -> Option<Outcome> {
     let (log_start, high_watermark) = (log.log_start(), log.high_watermark());
     match outcome {
-        Ok(read) if read.next_offset <= offset || log_start > read.log_start.max(offset) => None,
-        Ok(read) => Some(Ok(ReadResult { high_watermark, log_start, ..read })),
+        Ok(Found { read, .. }) if read.next_offset <= offset || log_start > read.log_start.max(offset) => {
+            None
+        }
+        Ok(found) => {
+            Some(Ok(Found { read: ReadResult { high_watermark, log_start, ..found.read }, ..found }))
+        }
         Err(FetchError::OutOfRange { .. }) => None,
         Err(error) => Some(Err(error)),
     }
@@ -197,15 +183,18 @@ pub(super) fn refreshed(outcome: Outcome, log: &PartitionLog, offset: Offset) ->
 #[cfg(test)]
 mod tests {
     use tidemill_partition_log::StoredBatch;
-    use tidemill_types::TopicId;
+    use tidemill_types::{Epoch, PartitionId, TopicId};
 
     use super::*;
+    use crate::{api::Isolation, fetch::merge::Savings};
 
     const POSITION: Position = Position {
         partition: PartitionId { topic: TopicId(1), index: 0 },
         epoch: Epoch(1),
         offset: Offset(0),
         isolation: Isolation::ReadCommitted,
+        hides_redriven: true,
+        merges_batches: true,
     };
 
     /// Starts a read that finds 100 bytes after so many seconds.
@@ -215,7 +204,8 @@ mod tests {
             let batch = StoredBatch { base_offset: Offset(0), append_time_ms: 0, bytes: vec![0; 100].into() };
             let (log_start, end) = (Offset(0), Offset(1));
             let batches = vec![batch];
-            (7, Ok(ReadResult { batches, high_watermark: end, log_start, next_offset: end, gap: None }))
+            let read = ReadResult { batches, high_watermark: end, log_start, next_offset: end, gap: None };
+            (7, Ok(Found { read, redriven: Vec::new(), savings: Savings::default() }))
         };
         reads.adopt(std::iter::once(read).collect(), &[(7, position)])?.pop()
     }
@@ -227,8 +217,17 @@ mod tests {
         let read = reads.find(POSITION).unwrap();
         assert_eq!(reads.take(&read), None);
         read.finished().await;
-        assert_eq!(reads.take(&read).unwrap().unwrap().next_offset, Offset(1));
+        assert_eq!(reads.take(&read).unwrap().unwrap().read.next_offset, Offset(1));
         assert!(reads.is_empty() && !reads.is_failing());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_consumer_that_needs_the_stored_batches_does_not_find_the_read_of_another() {
+        let reads = SlowReads::new(Pool::fixed(1 << 20));
+        start(&reads, POSITION, 5).unwrap().finished().await;
+        assert!(reads.find(Position { merges_batches: false, ..POSITION }).is_none());
+        assert!(reads.find(Position { hides_redriven: false, ..POSITION }).is_none());
+        assert!(reads.find(POSITION).is_some());
     }
 
     #[tokio::test(start_paused = true)]
@@ -250,6 +249,6 @@ mod tests {
         let second = start(&reads, other, 2).unwrap();
         second.finished().await;
         assert!(reads.find(POSITION).is_some() && reads.find(other).is_none());
-        assert_eq!(reads.take(&second).unwrap().unwrap().batches.len(), 1);
+        assert_eq!(reads.take(&second).unwrap().unwrap().read.batches.len(), 1);
     }
 }

@@ -22,7 +22,7 @@ fn seek(session: &mut FetchSession, topic: &str, partition: u32, offset: i64) {
 /// The partitions of the response, and the number of their batches.
 async fn fetch(node: &Node, session: &mut FetchSession) -> Vec<(u32, usize)> {
     let (found, _) =
-        node.core.reads().fetch_in_session(&ctx(), session, FetchRequest::default()).await.unwrap();
+        node.core.reads().fetch_in_session(&ctx(), session, FetchRequest::default(), None).await.unwrap();
     found.iter().map(|(key, found)| (key.1, found.batches.len())).collect()
 }
 

@@ -28,6 +28,7 @@ mod plain;
 mod queues;
 mod raw;
 mod reading;
+mod rotation;
 mod round_trip;
 mod schemas;
 mod session;

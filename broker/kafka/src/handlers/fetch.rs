@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use tidemill_broker_core::{
-    Deadline, ResponseCharge, SessionKey, SessionTopic,
+    Deadline, ResponseCharge, Rotation, SessionKey, SessionTopic,
     api::{self, Isolation},
     limits,
 };
@@ -44,6 +44,9 @@ pub(crate) fn size(bytes: i32) -> u32 {
 pub(crate) async fn fetch(mut call: Call, mut request: FetchRequest) -> (FetchResponse, ResponseCharge) {
     let sessions = call.fetch_sessions.clone();
     let mut sessions = sessions.lock().await;
+    // A mirror's link is usually long, so it gets as much for each round trip as it asks for.
+    let rotation = (!is_mirror(&call)).then(|| sessions.rotation.clone());
+    let rotation = rotation.as_ref();
     let resolved: Vec<Resolved> = request.topics.iter().map(|topic| resolve(&call, topic)).collect();
     let allowance = call.record_bytes();
     let session = if is_incremental(&request) {
@@ -75,9 +78,9 @@ pub(crate) async fn fetch(mut call: Call, mut request: FetchRequest) -> (FetchRe
         merge_batches: !is_mirror(&call),
         ..Default::default()
     };
-    let Some(session) = session else { return fetch_listed(&call, request, resolved, read).await };
+    let Some(session) = session else { return fetch_listed(&call, request, resolved, read, rotation).await };
     let session_id = session.id;
-    match call.broker.reads().fetch_in_session(&call.ctx, &mut session.partitions, read).await {
+    match call.broker.reads().fetch_in_session(&call.ctx, &mut session.partitions, read, rotation).await {
         Ok((found, charge)) => {
             let topics = if is_incremental(&request) {
                 changed_topics(&call, session, found)
@@ -182,6 +185,7 @@ async fn fetch_listed(
     request: FetchRequest,
     resolved: Vec<Resolved>,
     read: api::FetchRequest,
+    rotation: Option<&Rotation>,
 ) -> (FetchResponse, ResponseCharge) {
     let mut partitions = Vec::new();
     for (topic, (name, id)) in
@@ -197,7 +201,7 @@ async fn fetch_listed(
         }));
     }
     let read = api::FetchRequest { partitions, ..read };
-    let (found, failure) = match call.broker.reads().fetch(&call.ctx, read).await {
+    let (found, failure) = match call.broker.reads().fetch_in_turn(&call.ctx, read, rotation).await {
         Ok(found) => (found, Code::UNKNOWN_SERVER_ERROR),
         Err(e) => (api::FetchResponse::default(), codes::read(&e)),
     };

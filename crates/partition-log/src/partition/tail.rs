@@ -23,12 +23,16 @@ use super::{
     pending::{Content, LogPosition, PendingEntry, Waiter},
 };
 use crate::{
-    StoredBatch,
+    Lag, StoredBatch,
     cache::{Tail as Evict, TailCache},
 };
 
 /// How many entries without batches a read passes in order to return at least one batch.
 const MAX_SKIPPED_ENTRIES: usize = 1_024;
+
+/// A reader with more entries or more bytes ahead of it is catching up, even if they are cached.
+const TAIL_ENTRIES: usize = 256;
+const TAIL_BYTES: usize = 1 << 20;
 
 /// The memory of a cached entry besides its batches: its header and envelope, their allocation, and its places in two queues.
 const ENTRY_OVERHEAD: usize = 352;
@@ -259,6 +263,22 @@ impl Tail {
             split(c, offset, &mut found.batches);
         }
         Some(found)
+    }
+
+    /// How far a reader at `offset` is behind.
+    pub(super) fn lag(&self, offset: Offset) -> Lag {
+        if offset >= self.high_watermark() {
+            return Lag::Tail;
+        }
+        let t = self.inner.lock();
+        let first = first_ending_after(&t.cached, |c| c.end <= offset);
+        if t.cached.get(first).is_none_or(|c| c.base > offset) {
+            return Lag::Stored;
+        }
+        // One large entry is as new as a small one, so the first does not count.
+        let is_near = t.cached.len() - first <= TAIL_ENTRIES
+            && t.cached.range(first + 1..).map(|c| c.bytes).sum::<usize>() <= TAIL_BYTES;
+        if is_near { Lag::Tail } else { Lag::Cached }
     }
 
     /// Drops the cached entries that end at or before `offset`, because the log no longer contains them as they were written.

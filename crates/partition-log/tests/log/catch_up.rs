@@ -5,11 +5,11 @@ use std::{
     time::Duration,
 };
 
-use tidemill_partition_log::{LogState, PartitionLog};
+use tidemill_partition_log::{GapKind, Lag, LogState, PartitionLog};
 use tidemill_types::{EntryId, ErrorCode, Offset};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use crate::cluster::{Broker, Cluster, batch, produce, submit};
+use crate::cluster::{Broker, Cluster, batch, produce};
 
 const ENTRIES: i64 = 200;
 
@@ -215,38 +215,73 @@ async fn a_read_whose_ledger_keeps_being_replaced_is_retryable_and_not_trimmed()
     assert_eq!(log.read(Offset(50), 1).await.unwrap().batches[0].base_offset, Offset(50));
 }
 
-/// Reads the first ledger so many times. Returns how long that took on the paused clock.
-async fn replay(log: &Arc<PartitionLog>, times: usize) -> Duration {
-    let start = Instant::now();
-    for _ in 0..times {
-        let mut at = Offset(0);
-        while at < Offset(ENTRIES) {
-            at = log.read(at, 32 << 10).await.unwrap().next_offset;
-        }
-    }
-    start.elapsed()
+/// Prepares a read and lets its load finish. The clock is paused: it moves when all tasks wait.
+async fn prepare(log: &Arc<PartitionLog>, offset: Offset) {
+    log.prepare_read(offset, 32 << 10, false);
+    sleep(Duration::from_millis(100)).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_wait_only_while_writes_are_slow() {
+async fn a_prepared_read_does_not_go_to_the_bookies() {
     let (c, _b, log) = filled(1 << 20).await;
-    produce(&log, "open").await;
-    sleep(Duration::from_secs(1)).await;
-    c.hold_adds(true);
-    let mut writes = Vec::new();
-    for _ in 0..4 {
-        writes.push(submit(&log, batch(&["slow"], None)).await);
+    for start in [0, 120] {
+        let (before, mut at, mut bytes) = (c.network.sent(), Offset(start), 0);
+        for _ in 0..2 {
+            prepare(&log, at).await;
+            let reads = c.network.reads();
+            let read = log.read(at, 64 << 10).await.unwrap();
+            assert_eq!((read.batches[0].base_offset, c.network.reads()), (at, reads));
+            bytes += read.batches.iter().map(|b| b.bytes.len()).sum::<usize>();
+            at = read.next_offset;
+        }
+        let sent = c.network.sent() - before;
+        assert!(sent * 2 <= bytes * 3, "{sent} bytes were read for {bytes}");
     }
-    sleep(Duration::from_millis(20)).await;
-    c.hold_adds(false);
-    for write in writes {
-        write.await.unwrap();
-    }
-    // More than 64 MiB/s in the window of the slow writes.
-    assert_eq!(replay(&log, 80).await, Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_waits_for_its_preparation_instead_of_repeating_it() {
+    let (c, _b, log) = filled(1 << 20).await;
+    let before = c.network.reads();
+    log.prepare_read(Offset(0), 32 << 10, false);
+    log.prepare_read(Offset(0), 32 << 10, false);
+    log.read(Offset(0), 32 << 10).await.unwrap();
     sleep(Duration::from_millis(100)).await;
-    let limited = replay(&log, 10).await;
-    assert!((10..=60).contains(&limited.as_millis()), "2 MB at 64 MiB/s took {limited:?}");
-    sleep(Duration::from_millis(250)).await;
-    assert_eq!(replay(&log, 10).await, Duration::ZERO, "nobody writes");
+    assert_eq!(c.network.reads() - before, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_prepared_while_memory_is_short() {
+    let (c, _b, log) = filled(64 << 10).await;
+    let before = c.network.reads();
+    prepare(&log, Offset(0)).await;
+    assert_eq!(c.network.reads(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn prepared_records_are_not_served_after_a_seek_a_deletion_or_a_release() {
+    let (_c, _b, log) = filled(1 << 20).await;
+    prepare(&log, Offset(0)).await;
+    assert_eq!(log.read(Offset(100), 1).await.unwrap().batches[0].base_offset, Offset(100));
+
+    assert_eq!(log.delete_records(Offset(5)).await.unwrap(), Offset(5));
+    let read = log.read(Offset(0), 32 << 10).await.unwrap();
+    assert_eq!((read.gap.unwrap().kind, read.batches[0].base_offset), (GapKind::Trimmed, Offset(5)));
+
+    prepare(&log, Offset(150)).await;
+    assert_eq!(log.release().await, LogState::Closed);
+    assert_eq!(log.read(Offset(150), 32 << 10).await.unwrap_err().code(), ErrorCode::NotOwner);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_is_behind_if_its_records_are_many_or_not_cached() {
+    let c = Cluster::with(|c| c.tail_cache_bytes = 1 << 20);
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    for _ in 0..300 {
+        produce(&log, "v").await;
+    }
+    assert_eq!([0, 200, 300].map(|offset| log.lag(Offset(offset))), [Lag::Cached, Lag::Tail, Lag::Tail]);
+    let (_c, _b, log) = filled(1 << 20).await;
+    assert_eq!([ENTRIES - 1, ENTRIES].map(|offset| log.lag(Offset(offset))), [Lag::Stored, Lag::Tail]);
 }

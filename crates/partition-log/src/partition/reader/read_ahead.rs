@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use tidemill_ledger::ReadError;
 use tidemill_memory::Charge;
-use tidemill_types::{EntryId, EntryRun, Offset};
+use tidemill_runtime::bulk;
+use tidemill_types::{EntryId, Offset, PackedRun};
 use tokio::task::JoinHandle;
 
 use super::{
@@ -14,7 +15,6 @@ use super::{
 use crate::{
     FetchError,
     partition::entries::{corrupt, fetch_error},
-    priority::Background,
     source::ReadHandle,
 };
 
@@ -30,7 +30,7 @@ fn affordable(max_bytes: usize, free: usize) -> usize {
 
 /// A background read of the entries after a run.
 pub(super) struct Prefetch {
-    task: JoinHandle<Result<EntryRun, ReadError>>,
+    task: JoinHandle<Result<PackedRun, ReadError>>,
     _memory: Charge,
 }
 
@@ -41,13 +41,29 @@ impl Drop for Prefetch {
 }
 
 impl Reader<'_> {
-    /// Reads the entries after a run, more or less than `max_bytes` depending on the free budget.
+    /// As [`Self::load_run`], and prefetches what follows.
     pub(super) async fn read_run(
+        &self,
+        previous: Run,
+        offset: Offset,
+        max_bytes: usize,
+    ) -> Result<Run, FetchError> {
+        // Prefetch only for a consumer that came back for more, so that fetching one record stays one read.
+        let prefetches = previous.origin == Origin::Read && self.reads_ahead;
+        let (mut run, handle) = self.load_run(previous, offset, max_bytes).await?;
+        if prefetches && run.next <= run.last {
+            run.prefetch = self.prefetch(handle, run.next, max_bytes, run.size());
+        }
+        Ok(run)
+    }
+
+    /// Reads the entries after a run, more or less than `max_bytes` depending on the free budget. Also returns their ledger.
+    pub(super) async fn load_run(
         &self,
         mut previous: Run,
         offset: Offset,
         max_bytes: usize,
-    ) -> Result<Run, FetchError> {
+    ) -> Result<(Run, Arc<dyn ReadHandle>), FetchError> {
         let (ledger, from) = (previous.ledger, previous.next);
         let handle = self.open(ledger).await?;
         let last = handle.last_entry();
@@ -66,29 +82,19 @@ impl Reader<'_> {
             let free = self.free();
             let want = affordable(max_bytes, free).max(ahead);
             let _reading = self.try_reserve(want.min(free));
-            handle.read_range(from, last, want).await.map_err(|e| fetch_error(&e, offset))?
+            handle
+                .read_run(from, last, want, self.wants_blocks(max_bytes))
+                .await
+                .map_err(|e| fetch_error(&e, offset))?
         };
         // The result can exceed the requested size by up to one entry.
         let bytes = read.size();
-        let mut run = previous.followed_by(read, last, self.try_reserve(bytes));
-        // Prefetch only for a consumer that came back for more, so that fetching one record stays one read.
-        if previous.origin != Origin::Located && run.next <= last {
-            self.yield_to_writes(bytes).await;
-            if previous.origin == Origin::Read && self.reads_ahead {
-                run.prefetch = self.prefetch(handle, run.next, max_bytes, bytes);
-            }
-        }
-        Ok(run)
+        Ok((previous.followed_by(read, last, self.try_reserve(bytes)), handle))
     }
 
-    /// Waits if catch-up reads are slowing down this broker's writes. A coordinator that replays its log never waits.
-    async fn yield_to_writes(&self, bytes: usize) {
-        if self.appender.is_internal() {
-            return;
-        }
-        let now = self.ctx.clock.boottime();
-        let readers = 1 + self.cache.lock().as_ref().map_or(0, |cache| cache.runs.active(now));
-        self.ctx.write_priority.yield_to_writes(Background::Read { readers }, bytes).await;
+    /// Whether there is plenty of memory to read ahead for a fetch of `max_bytes`.
+    pub(super) fn can_afford_ahead(&self, max_bytes: usize) -> bool {
+        self.ctx.config.read_ahead_bytes.max(max_bytes) <= self.free_share()
     }
 
     /// Starts a prefetch if there is plenty of memory. `last_bytes` is the size of the previous read, which large
@@ -102,11 +108,13 @@ impl Reader<'_> {
     ) -> Option<Prefetch> {
         let want = self.ctx.config.read_ahead_bytes.max(max_bytes);
         let expected = want.max(last_bytes);
-        if expected > self.free_share() {
+        if !self.can_afford_ahead(expected) {
             return None;
         }
         let memory = self.try_reserve(expected)?;
-        let task = tokio::spawn(async move { handle.read_range(from, handle.last_entry(), want).await });
+        let blocks = self.wants_blocks(max_bytes);
+        let read = async move { handle.read_run(from, handle.last_entry(), want, blocks).await };
+        let task = if self.appender.is_internal() { tokio::spawn(read) } else { bulk::spawn(read) };
         Some(Prefetch { task, _memory: memory })
     }
 
