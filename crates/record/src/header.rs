@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use tidemill_types::Offset;
+use tidemill_types::{Offset, entry::crc32c};
 
 use crate::{Attributes, BatchError, ProducerFields};
 
@@ -155,7 +155,7 @@ impl BatchHeader {
 
 /// CRC32C of a whole batch: from the attributes to the end.
 pub(crate) fn crc_of(batch: &[u8]) -> u32 {
-    crc_fast::crc32_iscsi(batch.get(ATTRIBUTES..).unwrap_or_default())
+    crc32c(&[batch.get(ATTRIBUTES..).unwrap_or_default()])
 }
 
 /// Computes the CRC of a whole batch and writes it into the header.

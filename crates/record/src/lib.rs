@@ -8,6 +8,7 @@
 //! | a broker that stores it | [`assign_offset`], [`set_append_time`] | no |
 //! | a reader of stored bytes | [`check_stored`], [`records()`] | yes, up to [`Limits::inflated`] |
 //! | a broker that sends small batches to a consumer | [`Merger`] | only the start of each record |
+//! | a bookie that has stored merged batches | [`split::Splitter`] | only the start of each record |
 //! | a producer | [`BatchBuilder`], [`partition_for_key`] | |
 //! | the end of a transaction | [`control`] | yes |
 //!
@@ -33,8 +34,9 @@ pub mod producer;
 pub mod provenance;
 pub mod reader;
 pub mod record;
+pub mod split;
 pub mod stamp;
-mod varint;
+pub mod varint;
 
 pub use attributes::{Attributes, TimestampType};
 pub use batches::{Batch, Batches, batches};

@@ -1,6 +1,6 @@
 //! Joins small neighbouring batches for a consumer, which then handles one header and one checksum instead of hundreds.
 //!
-//! Only each record's length and its two deltas are rewritten. The result has no producer, and is never stored.
+//! Only each record's length and its two deltas are rewritten. The result has no producer. [`crate::split`] reverses it.
 
 use bytes::Bytes;
 use tidemill_types::Offset;
@@ -28,6 +28,14 @@ pub struct Merger {
     /// The end of the records in the buffer.
     end: usize,
     /// The size of the batches that they came from.
+    source_bytes: usize,
+}
+
+/// What a [`Merger`] held at some time.
+#[derive(Clone, Copy, Debug)]
+pub struct Mark {
+    header: Option<BatchHeader>,
+    end: usize,
     source_bytes: usize,
 }
 
@@ -79,14 +87,26 @@ impl Merger {
         indexes
     }
 
-    fn clear(&mut self) {
+    /// What it holds now, for [`Self::rewind`].
+    #[must_use]
+    pub fn mark(&self) -> Mark {
+        Mark { header: self.header, end: self.end, source_bytes: self.source_bytes }
+    }
+
+    /// Drops the batches that were pushed since `mark`, which must be from the same merged batch.
+    pub fn rewind(&mut self, mark: Mark) {
+        (self.header, self.end, self.source_bytes) = (mark.header, mark.end, mark.source_bytes);
+    }
+
+    /// Starts a new merged batch.
+    pub fn clear(&mut self) {
         self.header = None;
         self.end = HEADER_BYTES;
         self.source_bytes = 0;
     }
 
     /// Appends the records of a batch. Returns `None`, and keeps what it had, if the batch cannot join.
-    fn push(&mut self, base_offset: Offset, batch: &[u8]) -> Option<()> {
+    pub fn push(&mut self, base_offset: Offset, batch: &[u8]) -> Option<()> {
         let source = candidate(batch)?;
         let mut merged = self.header.unwrap_or_else(|| empty_header(base_offset, &source));
         let is_neighbour = base_offset.0.checked_sub(merged.base_offset.0) == Some(merged.count.into())
@@ -104,7 +124,7 @@ impl Merger {
     }
 
     /// The batch in the buffer, in an allocation of exactly its size.
-    fn finish(&mut self) -> Option<Bytes> {
+    pub fn finish(&mut self) -> Option<Bytes> {
         let mut header = self.header?;
         header.batch_length = i32::try_from(self.end - FRAME_BYTES).ok()?;
         header.last_offset_delta = header.count - 1;
@@ -116,7 +136,7 @@ impl Merger {
 }
 
 /// The header of a batch, if nothing in it prevents merging.
-fn candidate(batch: &[u8]) -> Option<BatchHeader> {
+pub(crate) fn candidate(batch: &[u8]) -> Option<BatchHeader> {
     if batch.len() >= SMALL_BATCH_BYTES {
         return None;
     }

@@ -1,6 +1,8 @@
 //! Variable-length numbers: seven bits per byte, least significant first, the eighth says that more follows; signed
 //! numbers are zigzag encoded before, so that small negative ones stay short.
 
+use crate::cursor::Cursor;
+
 /// Bytes that a 64-bit number takes at most.
 pub(crate) const MAX_BYTES: usize = 10;
 
@@ -38,6 +40,27 @@ pub(crate) fn put(buf: &mut [u8], mut at: usize, v: i64) -> usize {
     }
     buf[at] = (rest & 0x7f) as u8;
     at + 1
+}
+
+/// Appends `v`.
+#[inline]
+pub fn push(out: &mut Vec<u8>, v: i64) {
+    let mut rest = zigzag(v);
+    while rest >= 0x80 {
+        out.push((rest & 0x7f) as u8 | 0x80);
+        rest >>= 7;
+    }
+    out.push((rest & 0x7f) as u8);
+}
+
+/// Takes a number off the start of `bytes`. Returns `None` if it is truncated or has more than 64 bits.
+#[inline]
+pub fn take(bytes: &mut &[u8]) -> Option<i64> {
+    let all = *bytes;
+    let mut cursor = Cursor::new(all, 0);
+    let v = cursor.varlong("number").ok()?;
+    *bytes = &all[all.len() - cursor.remaining()..];
+    Some(v)
 }
 
 #[cfg(test)]

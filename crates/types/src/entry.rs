@@ -93,6 +93,19 @@ pub struct EntryHeader {
     pub head_crc: u32,
 }
 
+/// Where an entry stands in its ledger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EntryPlace {
+    /// The ledger.
+    pub ledger: LedgerId,
+    /// The entry.
+    pub entry: EntryId,
+    /// LAC of the writer at the first send.
+    pub lac: EntryId,
+    /// The cumulative length of the entry before it, or 0 for the first.
+    pub cumulative_before: u64,
+}
+
 /// An entry: its header and its bytes, reference-counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -122,10 +135,16 @@ impl<'a, T: AsRef<[Bytes]> + ?Sized> From<&'a T> for Body<'a> {
     }
 }
 
+/// Up to this many bytes, a plain loop with the CRC instruction is faster than `crc-fast`, which prepares constants in each call.
+const SHORT_INPUT: usize = 1 << 10;
+
 /// CRC-32C (Castagnoli).
 #[must_use]
 #[expect(clippy::cast_possible_truncation, reason = "a 32-bit CRC in a 64-bit return type")]
 pub fn crc32c(parts: &[&[u8]]) -> u32 {
+    if parts.iter().all(|part| part.len() <= SHORT_INPUT) {
+        return parts.iter().fold(0, |crc, part| ::crc32c::crc32c_append(crc, part));
+    }
     let mut d = crc_fast::Digest::new(CrcAlgorithm::Crc32Iscsi);
     for p in parts {
         d.update(p);
@@ -133,13 +152,43 @@ pub fn crc32c(parts: &[&[u8]]) -> u32 {
     d.finalize() as u32
 }
 
-fn be<const N: usize>(b: &[u8], at: usize) -> [u8; N] {
+pub(crate) fn be<const N: usize>(b: &[u8], at: usize) -> [u8; N] {
     let mut out = [0; N];
     out.copy_from_slice(&b[at..at + N]);
     out
 }
 
 impl EntryHeader {
+    /// The header of a new entry, and its bytes.
+    pub(crate) fn encode(
+        EntryPlace { ledger, entry, lac, cumulative_before }: EntryPlace,
+        envelope: &[u8],
+        body_len: usize,
+        body_crc: u32,
+    ) -> Result<(Self, [u8; HEADER_LEN]), EntryError> {
+        let envelope_len = fits("envelope", envelope.len(), MAX_ENVELOPE_LEN)?;
+        let body_len = fits("body", body_len, MAX_BODY_LEN)?;
+        if entry.0 < 0 || lac.0 < -1 || lac >= entry {
+            return Err(EntryError::BadPosition);
+        }
+        let cumulative_length = cumulative_before
+            .checked_add(u64::from(envelope_len) + u64::from(body_len))
+            .ok_or(EntryError::BadPosition)?;
+        let mut head = [0; HEADER_LEN];
+        head[..2].copy_from_slice(&MAGIC.to_be_bytes());
+        head[2] = VERSION;
+        head[4..8].copy_from_slice(&envelope_len.to_be_bytes());
+        head[8..16].copy_from_slice(&ledger.0.to_be_bytes());
+        head[16..24].copy_from_slice(&entry.0.to_be_bytes());
+        head[24..32].copy_from_slice(&lac.0.to_be_bytes());
+        head[32..40].copy_from_slice(&cumulative_length.to_be_bytes());
+        head[40..44].copy_from_slice(&body_len.to_be_bytes());
+        head[44..48].copy_from_slice(&body_crc.to_be_bytes());
+        let head_crc = crc32c(&[&head[..48], envelope]);
+        head[48..].copy_from_slice(&head_crc.to_be_bytes());
+        Ok((Self { ledger, entry, lac, cumulative_length, envelope_len, body_len, body_crc, head_crc }, head))
+    }
+
     /// Reads the header at the start of `b` and checks magic, version, ranges and ceilings, not the digests.
     ///
     /// # Errors
@@ -234,31 +283,14 @@ impl Entry {
     ) -> Result<Self, EntryError> {
         let Body { parts, crc: body_crc } = body.into();
         let body_len: usize = parts.iter().map(Bytes::len).sum();
-        let envelope_len = fits("envelope", envelope.len(), MAX_ENVELOPE_LEN)?;
-        let body_len = fits("body", body_len, MAX_BODY_LEN)?;
-        if entry.0 < 0 || lac.0 < -1 || lac >= entry {
-            return Err(EntryError::BadPosition);
-        }
-        let cumulative_length = cumulative_before + u64::from(envelope_len) + u64::from(body_len);
-        let mut b = BytesMut::with_capacity(HEADER_LEN + envelope.len() + body_len as usize);
-        b.put_u16(MAGIC);
-        b.put_u8(VERSION);
-        b.put_u8(0);
-        b.put_u32(envelope_len);
-        b.put_u64(ledger.0);
-        b.put_i64(entry.0);
-        b.put_i64(lac.0);
-        b.put_u64(cumulative_length);
-        b.put_u32(body_len);
-        b.put_u32(body_crc);
-        let head_crc = crc32c(&[&b[..48], envelope]);
-        b.put_u32(head_crc);
+        let place = EntryPlace { ledger, entry, lac, cumulative_before };
+        let (header, head) = EntryHeader::encode(place, envelope, body_len, body_crc)?;
+        let mut b = BytesMut::with_capacity(header.total_len());
+        b.put_slice(&head);
         b.put_slice(envelope);
         for p in parts {
             b.put_slice(p);
         }
-        let header =
-            EntryHeader { ledger, entry, lac, cumulative_length, envelope_len, body_len, body_crc, head_crc };
         Ok(Self { header, bytes: b.freeze() })
     }
 
@@ -351,6 +383,8 @@ mod tests {
     #[test]
     fn known_crc() {
         assert_eq!(crc32c(&[b"1234", b"56789"]), 0xE306_9283);
+        let long: Vec<u8> = (0..=u8::MAX).cycle().take(2 * SHORT_INPUT).collect();
+        assert_eq!(crc32c(&[&long]), crc32c(&[&long[..SHORT_INPUT], &long[SHORT_INPUT..]]));
     }
 
     proptest! {

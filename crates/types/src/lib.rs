@@ -3,6 +3,7 @@
 //!
 //! Nothing here does I/O, reads a clock or knows a transport.
 
+pub mod block;
 pub mod claim;
 pub mod cleanup;
 pub mod digest;
@@ -50,7 +51,7 @@ pub mod user;
 pub use claim::{Claim, OperatorEpoch, Tombstone, TopicControl};
 pub use cleanup::{Cleanup, CleanupPolicy};
 pub use entry::{Body, Entry, EntryError, EntryHeader};
-pub use entry_run::{EntryRun, EntryView, RunCursor, RunPiece};
+pub use entry_run::{EntryRun, EntryView, PackedRun, RunCursor, RunItem, RunPiece, RunWriter};
 pub use error::{ErrorCode, StatusClass};
 pub use field_error::FieldError;
 pub use filter::{InvalidFilter, RecordFilter};

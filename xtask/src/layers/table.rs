@@ -61,6 +61,7 @@ impl Layer {
             "tidemill-runtime"
             | "tidemill-proto"
             | "tidemill-record"
+            | "tidemill-pack"
             | "tidemill-placement"
             | "tidemill-transaction"
             | "tidemill-queue"
