@@ -94,6 +94,34 @@ def entry(data):
     return ledger, number, kind, list(batches(body)) if kind == "data" else []
 
 
+def block(data):
+    """block.md: what `entry` returns, for each of its entries."""
+    magic, version, _, length, ledger, first, _, entries, _, _, _, check = unpack(">2sBBIQqqIIIII", data)
+    need((magic, version) == (b"TB", 1) and crc(data[:48] + data[52:]) == check, "a block")
+    values, at = batches(data[52 + length :]), 52
+
+    def numbers(count):
+        """Reads so many numbers of the side table, and returns the last one."""
+        nonlocal at
+        value = None
+        for _ in range(count):
+            value, at = varint(data, at)
+        return value
+
+    numbers(4)
+    for number in range(first, first + entries):
+        count = numbers(1) if numbers(1) & 1 else 1
+        numbers(1)
+        records = 0
+        for _ in range(count):
+            producer = numbers(1)
+            numbers(0 if producer >> 2 else 3)
+            records += numbers(1) if producer & 2 else 1
+            numbers(producer & 1)
+        yield ledger, number, "data", [next(values) for _ in range(records)]
+    need(at == 52 + length and not list(values), "the side table of a block")
+
+
 def framed(path, magic):
     """bookie-directory.md: the body of a cookie or control file."""
     data = path.read_bytes()
@@ -115,8 +143,8 @@ def segment(path, uuid):
         at += 48
         for _ in range(count):
             kind, size = data[at], unpack(">I", data, at + 4)[0]
-            if kind in (1, 2):
-                ledger, number, *rest = entry(data[at + 8 : at + 8 + size])
+            content = data[at + 8 : at + 8 + size]
+            for ledger, number, *rest in [entry(content)] if kind in (1, 2) else block(content) if kind == 6 else []:
                 found[ledger, number] = rest
             at += 8 + size
         at = (end + 4095) // 4096 * 4096

@@ -1,7 +1,12 @@
 //! Finding and reading one entry. An error on the way is an unknown, damage is `Corrupt`, and only an index that is whole says no (R14).
 
 use bytes::Bytes;
-use tidemill_types::{Entry, EntryHeader, EntryId, LedgerId, entry::HEADER_LEN};
+use tidemill_pack::{Packed, unpack};
+use tidemill_types::{
+    Entry, EntryHeader, EntryId, LedgerId,
+    block::{Block, BlockHeader},
+    entry::HEADER_LEN,
+};
 
 use crate::{
     counters::add,
@@ -23,6 +28,24 @@ pub(crate) enum Resolved {
     /// A segment was replaced meanwhile: look the ledger up again.
     Moved,
     Failed(IndexError),
+}
+
+/// The entries of the block that a series of reads has opened last. It is never kept for longer, because it would hide new damage.
+#[derive(Default)]
+pub(crate) struct OpenBlock {
+    /// The segment's number, and the block's place in it.
+    at: Option<(u32, Place)>,
+    entries: Vec<Entry>,
+}
+
+impl OpenBlock {
+    /// A copy of the entry, which does not keep its neighbours alive.
+    fn get(&self, key: Key, mode: ReadMode) -> Option<ReadOutcome> {
+        let first = self.entries.first()?.header();
+        let entry = self.entries.get(usize::try_from(key.entry.0 - first.entry.0).ok()?)?;
+        let bytes = cut(entry.bytes(), mode);
+        (first.ledger == key.ledger).then(|| ReadOutcome::Entry(Bytes::copy_from_slice(&bytes)))
+    }
 }
 
 /// Asks the extents, the newest first. They are only those whose range contains the entry, so there is usually one.
@@ -52,7 +75,7 @@ pub(crate) fn resolve(shared: &Shared, lane: &Lane, extents: &[Extent], entry: i
 fn is_damaged(segment: &Segment, found: &Result<Option<Place>, IndexError>) -> bool {
     match found {
         Ok(Some(place)) => match segment.read(*place, place.len as usize) {
-            Ok(bytes) => Entry::decode(bytes).is_err(),
+            Ok(bytes) => Packed::decode(bytes).is_none(),
             Err(e) => e.kind() == std::io::ErrorKind::UnexpectedEof,
         },
         Err(IndexError::Damaged) => true,
@@ -97,7 +120,7 @@ fn cut(bytes: &Bytes, mode: ReadMode) -> Bytes {
 }
 
 /// Checks what was read against its digests and against what was asked.
-pub(crate) fn check(shared: &Shared, bytes: &Bytes, key: Key, mode: ReadMode) -> ReadOutcome {
+fn check(shared: &Shared, bytes: &Bytes, key: Key, mode: ReadMode) -> ReadOutcome {
     let good = |h: &EntryHeader| h.ledger == key.ledger && h.entry == key.entry;
     let ok = match mode {
         ReadMode::Full => Entry::decode(bytes.clone()).is_ok_and(|e| good(e.header())),
@@ -106,34 +129,58 @@ pub(crate) fn check(shared: &Shared, bytes: &Bytes, key: Key, mode: ReadMode) ->
     if ok {
         return ReadOutcome::Entry(cut(bytes, mode));
     }
+    corrupt(shared, key, 1)
+}
+
+/// Notes that `count` entries from `key` on fail their check.
+pub(crate) fn corrupt(shared: &Shared, key: Key, count: u32) -> ReadOutcome {
     add(&shared.counters.corrupt_reads, 1);
-    shared.damage.note(key.ledger, key.entry.0, key.entry.0);
-    tracing::error!(ledger = key.ledger.0, entry = key.entry.0, "a stored entry is corrupt");
+    let is_new = !shared.damage.has(key.ledger, key.entry.0);
+    shared.damage.note(key.ledger, key.entry.0, key.entry.0 + i64::from(count) - 1);
+    // A repair reads each entry of a damaged block.
+    if is_new {
+        tracing::error!(ledger = key.ledger.0, entry = key.entry.0, "a stored entry is corrupt");
+    }
     ReadOutcome::Corrupt
 }
 
 /// Reads and checks an entry at its place.
-pub(crate) fn fetch(
+fn fetch(
     shared: &Shared,
     segment: &Segment,
     place: Place,
     key: Key,
     mode: ReadMode,
+    open: &mut OpenBlock,
 ) -> ReadOutcome {
+    let at = Some((segment.number, place));
+    if open.at == at
+        && let Some(outcome) = open.get(key, mode)
+    {
+        return outcome;
+    }
     let first = match mode {
         ReadMode::Full => place.len as usize,
         ReadMode::Head => HEAD_GUESS,
     };
     let mut read = segment.read(place, first);
+    let is_block = read.as_ref().is_ok_and(|bytes| BlockHeader::parse(bytes).is_some());
     if mode == ReadMode::Head
         && let Ok(bytes) = &read
-        && let Ok(h) = EntryHeader::parse(bytes)
-        && h.head_len() > bytes.len()
-        && h.head_len() <= place.len as usize
+        && let Some(needed) =
+            EntryHeader::parse(bytes).ok().map(|h| h.head_len()).or(is_block.then_some(place.len as usize))
+        && needed > bytes.len()
+        && needed <= place.len as usize
     {
-        read = segment.read(place, h.head_len());
+        read = segment.read(place, needed);
     }
     match read {
+        Ok(bytes) if is_block => {
+            let entries =
+                Block::decode(bytes).and_then(|block| unpack(&block)).unwrap_or_default().to_entries();
+            *open = OpenBlock { at, entries };
+            open.get(key, mode).unwrap_or_else(|| corrupt(shared, key, 1))
+        }
         Ok(bytes) => check(shared, &bytes, key, mode),
         Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof => failed(shared, &IndexError::Damaged),
         Err(error) => {
@@ -153,7 +200,7 @@ pub(crate) fn in_state(
 ) -> Option<ReadOutcome> {
     let located = state.locate(entry.0);
     // Only presence is asked: limbo does not matter, or nothing could be repaired in it.
-    outcome_of(shared, ledger, located, entry, mode, || ReadOutcome::NoSuchEntry)
+    outcome_of(shared, ledger, located, entry, mode, &mut OpenBlock::default(), || ReadOutcome::NoSuchEntry)
 }
 
 /// Where `locate` said; `None` = moved.
@@ -163,6 +210,7 @@ fn outcome_of(
     located: Located,
     entry: EntryId,
     mode: ReadMode,
+    open: &mut OpenBlock,
     absent: impl FnOnce() -> ReadOutcome,
 ) -> Option<ReadOutcome> {
     let lane = shared.lane_of(ledger);
@@ -171,9 +219,9 @@ fn outcome_of(
         Located::Memory(bytes) => ReadOutcome::Entry(cut(&bytes, mode)),
         Located::Pending => ReadOutcome::Unknown(UnknownReason::Pending),
         Located::Absent => absent(),
-        Located::At(segment, place) => fetch(shared, &*lane.segment(segment)?, place, key, mode),
+        Located::At(segment, place) => fetch(shared, &*lane.segment(segment)?, place, key, mode, open),
         Located::Sealed(extents) => match resolve(shared, lane, &extents, entry.0) {
-            Resolved::At(segment, place) => fetch(shared, &segment, place, key, mode),
+            Resolved::At(segment, place) => fetch(shared, &segment, place, key, mode, open),
             Resolved::Absent => absent(),
             Resolved::Moved => return None,
             Resolved::Failed(e) => failed(shared, &e),
@@ -183,6 +231,18 @@ fn outcome_of(
 
 /// Reads one entry.
 pub(crate) fn read(shared: &Shared, id: LedgerId, entry: EntryId, mode: ReadMode) -> ReadOutcome {
+    read_next(shared, id, entry, mode, &mut OpenBlock::default())
+}
+
+/// Reads one of a series of entries, which may share a block.
+pub(crate) fn read_next(
+    shared: &Shared,
+    id: LedgerId,
+    entry: EntryId,
+    mode: ReadMode,
+    open: &mut OpenBlock,
+) -> ReadOutcome {
+    let was_known_damaged = shared.damage.has(id, entry.0);
     loop {
         if shared.poisoned().is_some() {
             return ReadOutcome::Unknown(UnknownReason::Stopped);
@@ -201,9 +261,31 @@ pub(crate) fn read(shared: &Shared, id: LedgerId, entry: EntryId, mode: ReadMode
             negative(shared, Some(&state))
         };
         drop(state);
-        if let Some(outcome) = outcome_of(shared, &ledger, located, entry, mode, || absent) {
+        if let Some(outcome) = outcome_of(shared, &ledger, located, entry, mode, open, || absent) {
+            if outcome == ReadOutcome::Corrupt && !was_known_damaged {
+                note_block(shared, &ledger, entry.0);
+            }
             return outcome;
         }
+    }
+}
+
+/// Notes the entries that share a damaged one's block, so that one repair brings them all. The index names them, because the
+/// block's own header cannot be trusted.
+fn note_block(shared: &Shared, ledger: &Ledger, entry: i64) {
+    let place_of = |entry: i64| {
+        let Located::Sealed(extents) = ledger.state.lock().locate(entry) else { return None };
+        let Resolved::At(segment, place) = resolve(shared, shared.lane_of(ledger), &extents, entry) else {
+            return None;
+        };
+        Some((segment.number, place))
+    };
+    let Some(place) = place_of(entry) else { return };
+    let is_in_block = |entry: &i64| place_of(*entry) == Some(place);
+    let first = (0..entry).rev().take_while(is_in_block).last().unwrap_or(entry);
+    let last = (entry..i64::MAX).take_while(is_in_block).last().unwrap_or(entry);
+    if first < last {
+        shared.damage.note(ledger.id, first, last);
     }
 }
 

@@ -49,7 +49,7 @@ pub(crate) enum End {
 /// Where consecutive entries are, in their order.
 pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
-    /// A stretch is one or more entries with only record headers between them.
+    /// A stretch is one or more entries or blocks with only record headers between them.
     pub(crate) stretches: Vec<Place>,
     pub(crate) entries: usize,
     pub(crate) end: End,
@@ -58,6 +58,10 @@ pub(crate) struct Plan {
     max_entries: usize,
     bytes_left: usize,
     entry_overhead: usize,
+    /// What each further entry of a block counts towards the bytes that were wanted.
+    packed_entry_bytes: usize,
+    /// The segment's number and the place of the last entry, unless that is in memory.
+    last_place: Option<(u32, Place)>,
 }
 
 /// The sealed segments that may have the next entry.
@@ -69,16 +73,19 @@ struct Sealed {
 }
 
 impl Plan {
-    pub(crate) fn new(shared: &Shared, wanted: Wanted<'_>) -> Self {
+    /// The first and the last block may have more entries than the plan.
+    pub(crate) fn new(shared: &Shared, wanted: Wanted<'_>, packed_entry_bytes: usize) -> Self {
         let mut plan = Self {
             steps: Vec::new(),
             stretches: Vec::new(),
             entries: 0,
             end: End::NotFound,
             next: wanted.first.0,
-            max_entries: wanted.max_entries.min(MAX_ENTRIES),
+            max_entries: wanted.max_entries,
             bytes_left: wanted.max_bytes,
             entry_overhead: wanted.entry_overhead,
+            packed_entry_bytes,
+            last_place: None,
         };
         while plan.end == End::NotFound
             && shared.poisoned().is_none()
@@ -140,6 +147,9 @@ impl Plan {
                     // This extent replaces the older ones from that entry on.
                     last = last.min(entry - 1);
                 }
+                if self.last_place == Some((segment.number, place)) && self.entries > before {
+                    return self.add_packed(entry == self.next && entry <= last);
+                }
                 entry == self.next && entry <= last && self.add_place(&segment, place)
             });
             if walked.is_err() || self.entries > before || self.end != End::NotFound {
@@ -161,16 +171,32 @@ impl Plan {
         self.bytes_left = self.bytes_left.saturating_sub(cost);
         self.entries += 1;
         self.next = self.next.saturating_add(1);
-        if self.entries >= self.max_entries || self.stretches.len() >= MAX_STRETCHES {
+        if self.entries >= self.max_entries.min(MAX_ENTRIES) || self.stretches.len() >= MAX_STRETCHES {
             self.end = End::Complete;
         }
         true
+    }
+
+    /// Counts a further entry of the last block, which is read anyway. If the entry is not the current one, the plan ends, because
+    /// only its last block may be cut short.
+    fn add_packed(&mut self, is_current: bool) -> bool {
+        let is_added = is_current && self.entries < self.max_entries;
+        if is_added {
+            self.bytes_left = self.bytes_left.saturating_sub(self.packed_entry_bytes);
+            self.entries += 1;
+            self.next = self.next.saturating_add(1);
+        }
+        if !is_added || self.entries >= self.max_entries.min(MAX_ENTRIES) {
+            self.end = End::Complete;
+        }
+        is_added
     }
 
     fn add_memory(&mut self, bytes: &Bytes) -> bool {
         let is_admitted = self.admit(bytes.len());
         if is_admitted {
             self.steps.push(Step::Memory(bytes.clone()));
+            self.last_place = None;
         }
         is_admitted
     }
@@ -179,6 +205,7 @@ impl Plan {
         if !self.admit(place.len as usize) {
             return false;
         }
+        self.last_place = Some((segment.number, place));
         let (start, end) = bounds(place);
         let index = self.stretches.len();
         match self.steps.last_mut() {

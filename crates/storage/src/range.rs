@@ -49,9 +49,9 @@ fn read_entries(shared: &Shared, wanted: Wanted<'_>, out: &mut Vec<Item>) {
 }
 
 fn read_heads(shared: &Shared, wanted: Wanted<'_>, out: &mut Vec<Item>) {
-    let (mut entry, mut bytes) = (wanted.first, 0);
+    let (mut entry, mut bytes, mut open) = (wanted.first, 0, lookup::OpenBlock::default());
     while out.len() < wanted.max_entries && (out.is_empty() || !(wanted.should_stop)()) {
-        let outcome = lookup::read(shared, wanted.ledger, entry, ReadMode::Head);
+        let outcome = lookup::read_next(shared, wanted.ledger, entry, ReadMode::Head, &mut open);
         let ReadOutcome::Entry(b) = &outcome else {
             out.push((entry, outcome));
             return;
@@ -149,9 +149,12 @@ pub(crate) fn ranges(shared: &Shared, id: LedgerId) -> RangesOutcome {
 
 /// A reader stops at a damaged page, also on the way to an entry that another page or an older run has: that one is damaged too.
 fn note_hidden(shared: &Shared, id: LedgerId, held: &[EntryRange], unclear: &[EntryRange]) {
+    let mut open = lookup::OpenBlock::default();
     for u in unclear {
         for entry in held.iter().flat_map(|h| h.first.max(u.first).0..=h.last.min(u.last).0) {
-            if lookup::read(shared, id, EntryId(entry), ReadMode::Head) == ReadOutcome::Corrupt {
+            if lookup::read_next(shared, id, EntryId(entry), ReadMode::Head, &mut open)
+                == ReadOutcome::Corrupt
+            {
                 shared.damage.note(id, entry, entry);
             }
         }

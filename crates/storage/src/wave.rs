@@ -3,8 +3,9 @@
 use std::{io, sync::Arc};
 
 use bytes::Bytes;
+use tidemill_pack::{UNPACKED_OVERHEAD, entries_of, within};
 use tidemill_runtime::io::File;
-use tidemill_types::{EntryId, EntryRun};
+use tidemill_types::{EntryId, EntryRun, PackedRun};
 
 use crate::{
     format::index::Place,
@@ -22,24 +23,45 @@ const MAX_COPIED_GAP: u64 = 8 << 10;
 
 /// The result of [`crate::Engine::read_run`].
 #[derive(Debug)]
-pub struct RunOutcome {
+pub struct RunOutcome<R = EntryRun> {
     /// The entries. There may be none.
-    pub run: EntryRun,
+    pub run: R,
     /// Whether the next entry was wanted and is missing, damaged or unreadable. Only a single read can say which (R14).
     pub is_interrupted: bool,
 }
 
-/// Reads a run of entries. A segment holds what many ledgers wrote, so the run may be scattered. Unless it is read in bulk, the disk
-/// is told of all its parts before the first is read, and of as many after them, where the reader will continue.
+/// Reads a run, and unpacks its blocks.
 pub(crate) fn read(shared: &Shared, wanted: Wanted<'_>) -> RunOutcome {
-    let plan = Plan::new(shared, wanted);
+    let (stored, last) = read_stored(shared, wanted, UNPACKED_OVERHEAD);
+    let end = stored.run.end();
+    let run = entries_of(stored.run, wanted.first, last, wanted.max_bytes);
+    RunOutcome { is_interrupted: run.is_empty() || (stored.is_interrupted && run.end() == end), run }
+}
+
+/// Reads a run, and unpacks only a block that is partly wanted.
+pub(crate) fn read_packed(shared: &Shared, wanted: Wanted<'_>) -> RunOutcome<PackedRun> {
+    let (stored, last) = read_stored(shared, wanted, 0);
+    let end = stored.run.end();
+    let run = within(stored.run, wanted.ledger, wanted.first, last);
+    RunOutcome { is_interrupted: run.is_empty() || (stored.is_interrupted && run.end() == end), run }
+}
+
+/// Reads a run as it is stored, and also returns the last entry that is wanted of it. A segment holds what many ledgers wrote, so the
+/// run may be scattered. Unless it is read in bulk, the disk is told of all its parts before the first is read, and of as many after
+/// them, where the reader will continue.
+fn read_stored(
+    shared: &Shared,
+    wanted: Wanted<'_>,
+    packed_entry_bytes: usize,
+) -> (RunOutcome<PackedRun>, EntryId) {
+    let plan = Plan::new(shared, wanted, packed_entry_bytes);
     let bulk = read_bulk(&plan);
     let is_bulk = bulk.is_some();
     if !is_bulk && plan.stretches.len() > 1 {
         advise(&plan);
     }
     if !is_bulk && plan.end == End::Full {
-        advise(&Plan::new(shared, Wanted { first: EntryId(plan.next), ..wanted }));
+        advise(&Plan::new(shared, Wanted { first: EntryId(plan.next), ..wanted }, packed_entry_bytes));
     }
     let mut bulk = bulk.into_iter().flatten();
     let mut buffer = RunBuffer::with_capacity(capacity(&plan, is_bulk));
@@ -66,10 +88,11 @@ pub(crate) fn read(shared: &Shared, wanted: Wanted<'_>) -> RunOutcome {
             break;
         }
     }
-    let run = EntryRun::verify(wanted.ledger, wanted.first, EntryId(plan.next - 1), buffer.finish());
-    let is_interrupted =
-        run.is_empty() || (!is_stopped && (run.len() < plan.entries || plan.end == End::NotFound));
-    RunOutcome { run, is_interrupted }
+    let last = EntryId(plan.next - 1);
+    let run = PackedRun::verify_overlapping(wanted.ledger, wanted.first, last, buffer.finish());
+    let is_short = run.end().is_none_or(|end| end <= last);
+    let is_interrupted = run.is_empty() || (!is_stopped && (is_short || plan.end == End::NotFound));
+    (RunOutcome { run, is_interrupted }, last)
 }
 
 fn capacity(plan: &Plan, is_bulk: bool) -> usize {

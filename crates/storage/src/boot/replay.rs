@@ -126,10 +126,11 @@ impl<'a> Replay<'a> {
 
     fn record(&mut self, segment: u32, record: Record, offset: u64, rows: &mut Rows) {
         match record {
-            Record::Add { header, len } => {
-                if !self.hides(header.ledger, segment) {
-                    let place = Place { offset: u32::try_from(offset).unwrap_or(u32::MAX), len };
-                    rows.insert((header.ledger, header.entry.0), (place, header.lac.0));
+            Record::Add { .. } | Record::Block { .. } => {
+                for row in record.rows(u32::try_from(offset).unwrap_or(u32::MAX)) {
+                    if !self.hides(row.ledger, segment) {
+                        rows.insert((row.ledger, row.entry), (row.place, row.lac));
+                    }
                 }
             }
             Record::Fence { ledger } => {

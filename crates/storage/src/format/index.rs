@@ -16,7 +16,7 @@ pub(crate) const ROWS_PER_PAGE: u32 = 340;
 pub(crate) const RUN: usize = 48;
 const PAGE_CRC_AT: usize = BLOCK_LEN - 4;
 
-/// Where an entry's bytes lie in a segment.
+/// Where an entry's bytes lie in a segment, or those of the block that holds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) offset: u32,
@@ -55,15 +55,18 @@ pub(crate) struct BuiltIndex {
 /// Encodes rows that are sorted by ledger and entry and have no duplicates.
 pub(crate) fn build(uuid: Uuid, rows: &[IndexRow]) -> BuiltIndex {
     let mut out = BuiltIndex::default();
+    let mut previous = None;
     for page_rows in rows.chunks(ROWS_PER_PAGE as usize) {
         let page_start = out.pages.len();
         for r in page_rows {
+            // The rows of a block share its place, which counts once.
+            let bytes = if previous.replace(r.place) == Some(r.place) { 0 } else { r.place.len };
             let base = match out.runs.last_mut() {
                 Some(run) if run.ledger == r.ledger && u32::try_from(r.entry - run.first).is_ok() => {
                     run.last = r.entry;
                     run.max_lac = run.max_lac.max(r.lac);
                     run.count += 1;
-                    run.bytes = run.bytes.saturating_add(r.place.len);
+                    run.bytes = run.bytes.saturating_add(bytes);
                     run.first
                 }
                 _ => {

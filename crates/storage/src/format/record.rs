@@ -6,10 +6,17 @@
 //! | 3 fence | ledger (8) |
 //! | 4 explicit LAC | ledger (8), LAC (8) |
 //! | 5 collect | ledger (8), bound (4): what lies in segments of lower numbers is deleted, and what lies before in this segment |
+//! | 6 block | packed entries; only in rewritten segments |
 
-use tidemill_types::{EntryHeader, EntryId, LedgerId};
+use tidemill_types::{
+    EntryHeader, EntryId, LedgerId,
+    block::{BlockContents, BlockHeader},
+};
 
-use super::codec::Reader;
+use super::{
+    codec::Reader,
+    index::{IndexRow, Place},
+};
 
 /// Bytes in front of a record.
 pub(crate) const RECORD_HEAD: usize = 8;
@@ -20,6 +27,21 @@ pub(crate) enum Record {
     Fence { ledger: LedgerId },
     Lac { ledger: LedgerId, lac: EntryId },
     Collect { ledger: LedgerId, bound: u32 },
+    Block { contents: BlockContents, len: u32 },
+}
+
+impl Record {
+    /// The index rows of the entries that it holds, if its bytes are at `offset`. Those of a block share its place.
+    pub(crate) fn rows(self, offset: u32) -> impl Iterator<Item = IndexRow> {
+        let held = match self {
+            Self::Add { header: h, len } => Some((h.ledger, h.entry.0..=h.entry.0, h.lac.0, len)),
+            Self::Block { contents: c, len } => Some((c.ledger, c.first.0..=c.last().0, c.lac.0, len)),
+            Self::Fence { .. } | Self::Lac { .. } | Self::Collect { .. } => None,
+        };
+        held.into_iter().flat_map(move |(ledger, entries, lac, len)| {
+            entries.map(move |entry| IndexRow { ledger, entry, place: Place { offset, len }, lac })
+        })
+    }
 }
 
 pub(crate) const ADD: u8 = 1;
@@ -27,6 +49,7 @@ pub(crate) const RECOVERY_ADD: u8 = 2;
 const FENCE: u8 = 3;
 const LAC: u8 = 4;
 const COLLECT: u8 = 5;
+pub(crate) const PACKED: u8 = 6;
 
 /// What stands in front of a record's bytes.
 pub(crate) fn put_head(out: &mut Vec<u8>, kind: u8, len: usize) {
@@ -73,6 +96,11 @@ pub(crate) fn parse(body: &[u8], at: usize) -> Option<(Record, usize, usize)> {
             }
             f.0 = &[];
             Record::Add { header, len }
+        }
+        PACKED => {
+            let header = BlockHeader::parse(bytes).filter(|header| header.total_len() == bytes.len())?;
+            f.0 = &[];
+            Record::Block { contents: header.contents, len }
         }
         FENCE => Record::Fence { ledger: LedgerId(f.u64()?) },
         LAC => Record::Lac { ledger: LedgerId(f.u64()?), lac: EntryId(f.i64()?) },

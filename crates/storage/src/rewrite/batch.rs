@@ -3,6 +3,7 @@
 use std::{io, sync::Arc};
 
 use bytes::Bytes;
+use tidemill_pack::Packed;
 use tidemill_types::EntryId;
 
 use super::{
@@ -10,8 +11,7 @@ use super::{
     copy::{Live, keep, kept},
 };
 use crate::{
-    lookup::check,
-    outcome::{ReadMode, ReadOutcome},
+    lookup::corrupt,
     segment::{Key, Segment},
     shared::Shared,
     window::Window,
@@ -37,8 +37,8 @@ impl<'a> BatchReader<'a> {
         Self { shared, purpose, window: Window::default(), uncached }
     }
 
-    /// The bytes of as many leading entries as fit into a batch, at least one, without gaps.
-    pub(super) fn read(&mut self, entries: &[Live]) -> Result<Bytes, Stop> {
+    /// What is stored for as many leading elements as fit into a batch, at least one.
+    pub(super) fn read(&mut self, entries: &[Live]) -> Result<Vec<Packed>, Stop> {
         let limit = (self.shared.config.segment_bytes / PARTS).min(MAX_BYTES);
         // Each entry with its position in the batch.
         let mut stored: Vec<(&Live, usize)> = Vec::new();
@@ -72,14 +72,18 @@ impl<'a> BatchReader<'a> {
                 self.purpose.after_read(charged)?;
             }
         }
-        let batch = Bytes::from(batch);
-        for &(l, at) in &stored {
-            let key = Key { ledger: l.ledger, entry: EntryId(l.entry) };
-            let bytes = batch.slice(at..at + l.place.len as usize);
-            if check(self.shared, &bytes, key, ReadMode::Full) == ReadOutcome::Corrupt {
-                return Err(keep(&l.segment));
-            }
-        }
-        Ok(batch)
+        let mut batch = Bytes::from(batch);
+        let verify = |l: &Live| {
+            let holds =
+                |found: &Packed| [l.entry, l.end() - 1].iter().all(|e| found.contains(l.ledger, EntryId(*e)));
+            Packed::decode(batch.split_to(l.place.len as usize)).filter(holds).ok_or_else(|| self.damaged(l))
+        };
+        entries[..stored.len()].iter().map(verify).collect()
+    }
+
+    /// Notes that these entries are damaged.
+    pub(super) fn damaged(&self, l: &Live) -> Stop {
+        corrupt(self.shared, Key { ledger: l.ledger, entry: EntryId(l.entry) }, l.count);
+        keep(&l.segment)
     }
 }

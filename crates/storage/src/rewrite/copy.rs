@@ -8,19 +8,18 @@ use std::{
     },
 };
 
-use bytes::Bytes;
 use tidemill_runtime::io::File;
-use tidemill_types::{EntryHeader, LedgerId};
+use tidemill_types::LedgerId;
 
-use super::{Handles, Purpose, Stop, batch::BatchReader, unlink};
+use super::{Handles, Purpose, Stop, batch::BatchReader, groups::Groups, unlink};
 use crate::{
     counters::add,
     format::{
         BLOCK, block_up,
         control::segment_name,
-        group::{GROUP_HEAD, GroupBuilder},
+        group::GROUP_HEAD,
         header::SegmentHeader,
-        index::{self, IndexRow, Place, Run},
+        index::{self, Place, Run},
         record,
     },
     lane::{Lane, seal},
@@ -36,13 +35,53 @@ pub(super) struct Copied {
     pub(super) runs: Vec<Run>,
     /// Every ledger that the sources name, by the handle that it had when it was copied.
     pub(super) ledgers: Handles,
+    /// The entries that went into new blocks.
+    packed_entries: u64,
+    /// The live bytes of the sources.
+    source_bytes: u64,
 }
 
+impl Copied {
+    /// Counts what packing has done, once the copy has replaced its sources.
+    pub(super) fn count(&self, shared: &Shared, lane: &Lane) {
+        if self.packed_entries > 0 {
+            tracing::debug!(target: "tidemill_rare", "packed entries of segments");
+        }
+        add(&shared.counters.packed_entries, self.packed_entries);
+        let copied_bytes = self.segment.copied_bytes.load(Ordering::Relaxed);
+        add(&lane.packed_away_bytes, self.source_bytes.saturating_sub(copied_bytes));
+    }
+}
+
+/// A live entry, or consecutive live entries of one block.
 pub(super) struct Live {
     pub(super) ledger: LedgerId,
     pub(super) entry: i64,
+    pub(super) count: u32,
     pub(super) segment: Arc<Segment>,
     pub(super) place: Place,
+}
+
+impl Live {
+    /// The entry after the last one.
+    pub(super) fn end(&self) -> i64 {
+        self.entry + i64::from(self.count)
+    }
+}
+
+/// Appends `next`, without the entries that the last element has already. Neighbours in one block become one element.
+fn append(all: &mut Vec<Live>, mut next: Live) {
+    if let Some(last) =
+        all.last_mut().filter(|l| l.ledger == next.ledger && (l.entry..=l.end()).contains(&next.entry))
+    {
+        next.count = u32::try_from(next.end() - last.end()).unwrap_or(0);
+        next.entry = last.end();
+        if next.count == 0 || (last.segment.number, last.place) == (next.segment.number, next.place) {
+            last.count += next.count;
+            return;
+        }
+    }
+    all.push(next);
 }
 
 pub(super) fn kept(error: &io::Error, segment: &Segment) -> Stop {
@@ -85,7 +124,7 @@ fn live(
                 let Located::Sealed(extents) = located else { continue };
                 match lookup::resolve(shared, lane, &extents, entry) {
                     Resolved::At(s, place) if sources.iter().any(|source| source.number == s.number) => {
-                        out.push(Live { ledger: run.ledger, entry, segment: s, place });
+                        append(&mut out, Live { ledger: run.ledger, entry, count: 1, segment: s, place });
                     }
                     Resolved::Failed(e) => return Err(index_error(&e, source)),
                     Resolved::At(..) | Resolved::Absent | Resolved::Moved => {}
@@ -94,14 +133,19 @@ fn live(
         }
     }
     out.sort_unstable_by_key(|l| (l.ledger, l.entry));
-    out.dedup_by_key(|l| (l.ledger, l.entry));
-    Ok(out)
+    let mut distinct = Vec::with_capacity(out.len());
+    for next in out {
+        append(&mut distinct, next);
+    }
+    Ok(distinct)
 }
 
-/// Bytes that the new segment will have: on a full disk it may not take more than it says.
-fn size(entries: &[Live], group_bytes: usize) -> u64 {
+/// The most bytes that the new segment will have: on a full disk it may not take more than it says.
+fn size(entries: &[Live], group_bytes: usize, packs: bool) -> u64 {
     let (mut data, mut group, mut ledgers) = (0, 0, 0);
-    let close = |group: u64| if group == 0 { 0 } else { block_up(GROUP_HEAD as u64 + group) };
+    // Blocks are smaller than their entries, but may fall into more groups, each with its own padding.
+    let slack = if packs { 2 * BLOCK } else { 0 };
+    let close = |group: u64| if group == 0 { 0 } else { block_up(GROUP_HEAD as u64 + group) + slack };
     for (i, l) in entries.iter().enumerate() {
         let len = u64::from(l.place.len);
         if group > 0 && group + len > group_bytes as u64 {
@@ -110,7 +154,8 @@ fn size(entries: &[Live], group_bytes: usize) -> u64 {
         group += record::RECORD_HEAD as u64 + len;
         ledgers += u64::from(i == 0 || entries[i - 1].ledger != l.ledger);
     }
-    let pages = (entries.len() as u64).div_ceil(u64::from(index::ROWS_PER_PAGE));
+    let pages =
+        entries.iter().map(|l| u64::from(l.count)).sum::<u64>().div_ceil(u64::from(index::ROWS_PER_PAGE));
     BLOCK + data + close(group) + pages * BLOCK + block_up(ledgers * index::RUN as u64) + BLOCK
 }
 
@@ -131,7 +176,11 @@ pub(super) fn copy(
     let mut ledgers = Handles::new();
     let entries = live(shared, lane, sources, &mut ledgers)?;
     let path = lane.dir.join(segment_name(number));
-    let size = size(&entries, group_bytes(shared));
+    let packs = shared.packs();
+    if packs {
+        tracing::debug!(target: "tidemill_rare", "begins to pack segments");
+    }
+    let size = size(&entries, group_bytes(shared), packs);
     let created = match purpose {
         // Nobody takes the room between the reserve's end and this file's beginning.
         Purpose::Reclaim { .. } => {
@@ -156,13 +205,16 @@ pub(super) fn copy(
         first_group: 1,
         len: AtomicU64::new(size),
         live: AtomicI64::new(0),
-        copied_bytes: AtomicU64::new(entries.iter().map(|l| u64::from(l.place.len)).sum()),
+        copied_bytes: AtomicU64::new(0),
         keep: AtomicBool::new(false),
         footer: OnceLock::new(),
     };
     let reader = BatchReader::new(shared, purpose, sources);
-    match fill(shared, lane, &segment, &entries, reader, purpose) {
-        Ok(runs) => Ok(Copied { segment: Arc::new(segment), runs, ledgers }),
+    match fill(shared, lane, &segment, &entries, reader, purpose, packs) {
+        Ok((runs, packed_entries)) => {
+            let source_bytes = entries.iter().map(|l| u64::from(l.place.len)).sum();
+            Ok(Copied { segment: Arc::new(segment), runs, ledgers, packed_entries, source_bytes })
+        }
         Err(stop) => {
             if matches!(stop, Stop::Kept) {
                 unlink(&*shared.disk, &segment.path);
@@ -172,6 +224,7 @@ pub(super) fn copy(
     }
 }
 
+/// Returns the directory, and the number of entries that were packed.
 fn fill(
     shared: &Shared,
     lane: &Lane,
@@ -179,7 +232,8 @@ fn fill(
     entries: &[Live],
     mut reader: BatchReader<'_>,
     purpose: Purpose<'_>,
-) -> Result<Vec<Run>, Stop> {
+    packs: bool,
+) -> Result<(Vec<Run>, u64), Stop> {
     let write = |parts: &[&[u8]], at: u64| {
         segment.file.write_blocks_at(parts, at).map_err(|e| kept(&e, segment))?;
         let len = parts.iter().map(|p| p.len() as u64).sum();
@@ -194,44 +248,30 @@ fn fill(
         rewritten: true,
         first_group: 1,
     };
-    let mut at = write(&[&header.encode()], 0)?;
+    let at = write(&[&header.encode()], 0)?;
     let fatal = |e: io::Error, path| Stop::Fatal(shared.poison("sync", path, &e));
     // Durable before the first group: a boot that finds groups under a header that it cannot read must take them for data (R21).
     segment.file.sync_data().map_err(|e| fatal(e, &segment.path))?;
-    let mut rows = Vec::with_capacity(entries.len());
-    let mut builder = GroupBuilder::default();
-    builder.clear();
-    let mut group = 1;
-    let mut batch = Bytes::new();
-    for (i, l) in entries.iter().enumerate() {
-        if batch.is_empty() {
-            batch = reader.read(&entries[i..])?;
+    let mut groups = Groups::new(segment.uuid, at, group_bytes(shared), packs, &write);
+    let mut rest = entries.iter();
+    while !rest.as_slice().is_empty() {
+        for (stored, live) in reader.read(rest.as_slice())?.into_iter().zip(&mut rest) {
+            if !groups.add(stored, live.entry..live.end())? {
+                return Err(reader.damaged(live));
+            }
         }
-        let bytes = batch.split_to(l.place.len as usize);
-        if !builder.is_empty() && builder.len() + bytes.len() > group_bytes(shared) {
-            at = write(&builder.finish(segment.uuid, group, false), at)?;
-            group += 1;
-            builder.clear();
-        }
-        let in_group = builder.push(|b| record::put_entry(b, record::ADD, &bytes));
-        let place =
-            Place { offset: u32::try_from(at + in_group as u64).map_err(|_| Stop::Kept)?, len: l.place.len };
-        let lac = EntryHeader::parse(&bytes).map_or(-1, |h| h.lac.0);
-        rows.push(IndexRow { ledger: l.ledger, entry: l.entry, place, lac });
     }
-    if !builder.is_empty() {
-        at = write(&builder.finish(segment.uuid, group, false), at)?;
-        group += 1;
-    }
-    debug_assert_eq!(at, block_up(at.max(GROUP_HEAD as u64)));
-    let built = index::build(segment.uuid, &rows);
-    let tail = seal::tail(segment, group - 1, at, &built, None);
-    write(&[&tail.bytes], at)?;
+    let written = groups.finish()?;
+    debug_assert_eq!(written.end, block_up(written.end.max(GROUP_HEAD as u64)));
+    let built = index::build(segment.uuid, &written.rows);
+    segment.copied_bytes.store(built.runs.iter().map(|run| u64::from(run.bytes)).sum(), Ordering::Relaxed);
+    let tail = seal::tail(segment, written.groups, written.end, &built, None);
+    write(&[&tail.bytes], written.end)?;
     let len = tail.footer.file_len();
     segment.file.set_len(len).map_err(|e| kept(&e, segment))?;
     segment.file.sync_data().map_err(|e| fatal(e, &segment.path))?;
     shared.disk.sync_dir(&lane.dir).map_err(|e| fatal(e, &lane.dir))?;
     segment.len.store(len, Ordering::Relaxed);
     segment.set_sealed(tail.footer);
-    Ok(built.runs)
+    Ok((built.runs, written.packed_entries))
 }

@@ -3,8 +3,9 @@
 use std::io;
 
 use bytes::Bytes;
+use tidemill_pack::Packed;
 use tidemill_runtime::io::File;
-use tidemill_types::{Entry, LedgerId};
+use tidemill_types::{EntryId, LedgerId};
 
 use crate::{
     format::{
@@ -85,7 +86,7 @@ pub(super) fn check_rows(
     pace: &dyn Fn(u64) -> bool,
     mut out: Checked,
 ) -> io::Result<Option<Checked>> {
-    rows.sort_unstable_by_key(|r| r.place.offset);
+    rows.sort_unstable_by_key(|r| (r.place.offset, r.entry));
     let mut rest = &rows[..];
     while let Some(first) = rest.first() {
         let start = u64::from(first.place.offset);
@@ -160,13 +161,13 @@ fn rows(
 }
 
 fn check_window(bytes: &Bytes, start: u64, window: &[Row], bad: &mut Vec<(LedgerId, i64)>) {
-    for r in window {
-        let from = usize::try_from(u64::from(r.place.offset) - start).unwrap_or(usize::MAX);
-        let to = from.saturating_add(r.place.len as usize);
-        let entry = (to <= bytes.len()).then(|| Entry::decode(bytes.slice(from..to)).ok()).flatten();
-        let good = entry.is_some_and(|e| e.header().ledger == r.ledger && e.header().entry.0 == r.entry);
-        if !good {
-            bad.push((r.ledger, r.entry));
-        }
+    // The entries of a block share its place, and its fate.
+    for rows in window.chunk_by(|a, b| a.place == b.place) {
+        let place = rows[0].place;
+        let from = usize::try_from(u64::from(place.offset) - start).unwrap_or(usize::MAX);
+        let to = from.saturating_add(place.len as usize);
+        let stored = (to <= bytes.len()).then(|| Packed::decode(bytes.slice(from..to))).flatten();
+        let is_good = |r: &Row| stored.as_ref().is_some_and(|s| s.contains(r.ledger, EntryId(r.entry)));
+        bad.extend(rows.iter().filter(|r| !is_good(r)).map(|r| (r.ledger, r.entry)));
     }
 }

@@ -16,8 +16,7 @@ use crate::{
         BLOCK_LEN,
         footer::Footer,
         header::SegmentHeader,
-        index::{self, IndexRow, Place, ROWS_PER_PAGE},
-        record::Record,
+        index::{self, IndexRow, ROWS_PER_PAGE},
         scan::scan,
     },
     lane::Lane,
@@ -62,9 +61,8 @@ fn index_from_groups(
 ) -> io::Result<Option<Vec<u8>>> {
     let mut rows = BTreeMap::new();
     scan(&segment.file, segment.uuid, segment.first_group, &mut |record, offset| {
-        if let (Record::Add { header, len }, Ok(offset)) = (record, u32::try_from(offset)) {
-            let (ledger, entry, place) = (header.ledger, header.entry.0, Place { offset, len });
-            rows.insert((ledger, entry), IndexRow { ledger, entry, place, lac: header.lac.0 });
+        if let Ok(offset) = u32::try_from(offset) {
+            rows.extend(record.rows(offset).map(|row| ((row.ledger, row.entry), row)));
         }
     })?;
     // The index leaves out the ledgers that were collected before the segment was sealed.

@@ -38,7 +38,7 @@ fn filled(seed: u64, lanes: usize) -> (Bench, Engine) {
 }
 
 /// Reads everything once. Answers segments and damaged entries found.
-fn pass(engine: &Engine) -> (u64, u64) {
+pub(crate) fn pass(engine: &Engine) -> (u64, u64) {
     let mut at = ScrubPosition::default();
     let (mut segments, mut found, mut read) = (0, 0, 0);
     loop {
@@ -57,7 +57,7 @@ fn pass(engine: &Engine) -> (u64, u64) {
     }
 }
 
-fn files(bench: &Bench, lane: usize) -> Vec<(PathBuf, Vec<u8>)> {
+pub(crate) fn files(bench: &Bench, lane: usize) -> Vec<(PathBuf, Vec<u8>)> {
     let dir = PathBuf::from(format!("/lane{lane}"));
     let segments = bench.disk.list(&dir).unwrap().into_iter().filter(|i| i.name.ends_with(".seg"));
     segments
