@@ -63,6 +63,10 @@ pub struct BookieConfig {
     pub rewrite_bytes_per_second: u64,
     /// Whether segments with small batches are sorted by ledger. Rewrites that free space run in any case. Default: true.
     pub sort_segments: bool,
+    /// Whether rewrites pack small entries into blocks, from feature level 18. Default: true.
+    pub pack_entries: bool,
+    /// Whether the files of removed segments are overwritten by new ones, which makes small syncs cheaper. Default: true.
+    pub reuse_segments: bool,
     /// Rate limit for all re-replication to this bookie, in bytes per second. Default: 32 MiB.
     pub repair_bytes_per_second: u64,
     /// Time between garbage collection passes, in milliseconds. A read-only bookie runs one at least every 15
@@ -101,6 +105,8 @@ impl Default for BookieConfig {
             rewrite_live_percent: defaults::REWRITE_LIVE_PERCENT,
             rewrite_bytes_per_second: 32 << 20,
             sort_segments: true,
+            pack_entries: true,
+            reuse_segments: true,
             repair_bytes_per_second: defaults::REPAIR_BYTES_PER_SECOND,
             gc_pass_ms: u64::try_from(defaults::GC_PASS.as_millis()).unwrap_or(600_000),
             scrub_interval_ms: u64::try_from(defaults::SCRUB_INTERVAL.as_millis()).unwrap_or(604_800_000),

@@ -58,11 +58,13 @@ impl Collector for EngineCollector {
             ("failed_writes", "Segments abandoned after a failed write", stats.failed_writes),
             ("sealed_segments", "Segments sealed", stats.sealed_segments),
             ("removed_segments", "Segments removed", stats.removed_segments),
+            ("reused_segments", "Segments written into the file of a removed one", stats.reused_segments),
             (
                 "sorted_segments",
                 "Segments rewritten in ledger order to speed up reads",
                 stats.sorted_segments,
             ),
+            ("packed_entries", "Entries rewritten into packed blocks", stats.packed_entries),
             ("scrubbed_bytes", "Bytes verified by the scrubber", stats.scrubbed_bytes),
             ("scrubbed_segments", "Segments verified by the scrubber", stats.scrubbed_segments),
             (

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::{Stream, stream};
 use tidemill_proto::bookie::{ReadRunRequest, ReadRunResponse};
 use tidemill_storage::{Engine, ReadMode, RunOutcome};
-use tidemill_types::EntryId;
+use tidemill_types::{EntryId, PackedRun};
 use tokio::sync::mpsc::{self, Sender};
 use tonic::Status;
 
@@ -37,23 +37,32 @@ pub(super) fn start(
         let budgets = budgets.one_of(request.connections);
         let owner = core.clone();
         core.sup.spawn_until_stop("read", async move {
-            run(&owner, &serving.engine, plan, &budgets, &caller).await;
+            run(&owner, &serving.engine, plan, request.blocks, &budgets, &caller).await;
         });
     }
     Ok(stream::poll_fn(move |cx| responses.poll_recv(cx)))
 }
 
-async fn run(core: &Core, engine: &Engine, mut plan: Plan, budgets: &Budgets, caller: &Sender<Response>) {
+async fn run(
+    core: &Core,
+    engine: &Engine,
+    mut plan: Plan,
+    blocks: bool,
+    budgets: &Budgets,
+    caller: &Sender<Response>,
+) {
     let mut wait = Wait::new(caller, plan.is_bulk());
     loop {
-        let make = || part(core, engine, plan, &wait);
+        let make = || part(core, engine, plan, blocks, &wait);
         let Some((outcome, permit)) = wait.build(budgets, MESSAGE_BYTES, make).await else { return };
         let RunOutcome { run, is_interrupted } = outcome;
         let Some(end) = run.end() else { return };
         let bytes = run.size();
-        let mean_entry = bytes / run.len();
+        let (items, stored) =
+            run.iter().fold((0, 0), |(items, sum), item| (items + 1, sum + item.bytes().len()));
+        let mean_item = bytes / items;
         core.counters.reads.inc_by(run.len() as u64);
-        core.counters.read_bytes.inc_by(run.iter().map(|entry| entry.header().total_len() as u64).sum());
+        core.counters.read_bytes.inc_by(stored as u64);
         let mut permit = Some(permit);
         let mut pieces = run.into_pieces().into_iter().peekable();
         while let Some(piece) = pieces.next() {
@@ -64,8 +73,8 @@ async fn run(core: &Core, engine: &Engine, mut plan: Plan, budgets: &Budgets, ca
                 return;
             }
         }
-        // With less than two mean entries left, another part would be tiny or exceed the limit.
-        if is_interrupted || end.0 > plan.last || bytes + 2 * mean_entry > plan.max_bytes {
+        // With less than two mean entries or blocks left, another part would be tiny or exceed the limit.
+        if is_interrupted || end.0 > plan.last || bytes + 2 * mean_item > plan.max_bytes {
             return;
         }
         plan = Plan { first: end.0, max_bytes: plan.max_bytes - bytes, ..plan };
@@ -78,8 +87,9 @@ async fn part(
     core: &Core,
     engine: &Engine,
     plan: Plan,
+    blocks: bool,
     wait: &Wait<'_, Response>,
-) -> Option<(RunOutcome, usize)> {
+) -> Option<(RunOutcome<PackedRun>, usize)> {
     let first = EntryId(plan.first);
     let entries = usize::try_from(plan.last - plan.first + 1).unwrap_or(usize::MAX);
     let bytes = plan.max_bytes.min(MESSAGE_BYTES);
@@ -87,7 +97,12 @@ async fn part(
     let needs_disk = engine.try_read_cached(plan.ledger, first, ReadMode::Full).is_none();
     let disk = engine.disk_of(plan.ledger).filter(|_| needs_disk);
     let read = move |engine: &Engine, should_stop: &dyn Fn() -> bool| {
-        engine.read_run(plan.ledger, first, entries, bytes, should_stop)
+        if blocks {
+            return engine.read_packed_run(plan.ledger, first, entries, bytes, should_stop);
+        }
+        let RunOutcome { run, is_interrupted } =
+            engine.read_run(plan.ledger, first, entries, bytes, should_stop);
+        RunOutcome { run: run.into(), is_interrupted }
     };
     let outcome = wait.on_disk(core, engine, plan.ledger, disk, read).await?;
     let size = outcome.run.size();

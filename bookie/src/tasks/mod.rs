@@ -3,6 +3,7 @@
 mod gc;
 mod limbo;
 mod maintenance;
+mod packing;
 mod patrol;
 mod repair;
 mod scrub;
@@ -11,6 +12,7 @@ mod sorting;
 
 pub(crate) use gc::run as gc;
 pub(crate) use maintenance::run as maintain;
+pub(crate) use packing::run as allow_packing;
 pub(crate) use patrol::run as patrol;
 pub(crate) use repair::run as repair;
 pub(crate) use scrub::{report as report_damage, run as scrub};

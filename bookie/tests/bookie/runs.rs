@@ -13,7 +13,7 @@ use crate::{
 
 /// The run, after a check that the bookie sent nothing else.
 async fn read_run(bookie: &Bookie, read: ReadRequest) -> EntryRun {
-    let request = ReadRunRequest { read: Some(read.clone()), connections: 2 };
+    let request = ReadRunRequest { read: Some(read.clone()), connections: 2, blocks: false };
     let mut stream = bookie.data.clone().read_run(request).await.unwrap().into_inner();
     let mut pieces = Vec::new();
     while let Some(message) = soon("a run", stream.message()).await.unwrap() {
@@ -93,8 +93,12 @@ async fn a_run_never_denies_or_fences() {
         Some(ReadRequest { last: 100_000, ..good.clone() }),
         Some(ReadRequest { max_bytes: u32::MAX, ..good }),
     ] {
-        let refused =
-            bookie.data.clone().read_run(ReadRunRequest { read, connections: 0 }).await.unwrap_err();
+        let refused = bookie
+            .data
+            .clone()
+            .read_run(ReadRunRequest { read, connections: 0, blocks: false })
+            .await
+            .unwrap_err();
         assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused}");
     }
     assert_eq!(adds.add(ledger, 1, b"b").await, Code::Ok);

@@ -41,6 +41,7 @@ async fn the_transport_reads_the_start_of_a_range_that_is_longer_than_a_bookie_a
             max_bytes: 1 << 20,
             header_only: false,
             fence: false,
+            blocks: false,
         };
         let stored: Vec<_> =
             (first..3).map(|id| (EntryId(id), ReadAnswer::Found(entry(ledger, id, b"a")))).collect();

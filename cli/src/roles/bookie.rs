@@ -55,6 +55,11 @@ impl Role for Bookie {
             "sort-segments",
             "Sort segments with small batches by ledger, which speeds up replays and writes the data twice",
         ),
+        (
+            "pack-entries",
+            "Pack small batches into blocks when a segment is rewritten, which saves space and speeds up replays",
+        ),
+        ("reuse-segments", "Reuse the files of removed segments, which makes small writes cheaper"),
         ("repair-bytes-per-second", "Maximum rate at which repairs copy data to this bookie, per second"),
         ("gc-pass-ms", "Interval between garbage collections"),
     ];

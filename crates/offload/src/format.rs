@@ -11,6 +11,8 @@ use crate::{ObjectKey, StoreError};
 /// Seven letters and the version.
 pub(crate) type Magic = [u8; 8];
 pub(crate) const LEDGER_MAGIC: &Magic = b"TMLEDGR\x01";
+/// The same format, but its blocks may hold packed entries.
+pub(crate) const PACKED_LEDGER_MAGIC: &Magic = b"TMLEDGR\x02";
 pub(crate) const MANIFEST_MAGIC: &Magic = b"TMMANIF\x01";
 pub(crate) const CATALOG_MAGIC: &Magic = b"TMCATLG\x01";
 /// The footer's length and CRC, and the magic number.
@@ -68,13 +70,13 @@ impl ObjectRef {
         }
     }
 
-    pub(crate) fn trailer(&self) -> Vec<u8> {
-        [&self.footer_len.to_be_bytes()[..], &self.footer_crc.to_be_bytes(), LEDGER_MAGIC].concat()
+    pub(crate) fn trailer(&self, magic: &Magic) -> Vec<u8> {
+        [&self.footer_len.to_be_bytes()[..], &self.footer_crc.to_be_bytes(), magic].concat()
     }
 
     pub(crate) fn from_trailer(key: &str, size: u64, mut trailer: &[u8]) -> Result<Self, StoreError> {
         match (trailer.try_get_u32(), trailer.try_get_u32()) {
-            (Ok(footer_len), Ok(footer_crc)) if trailer == LEDGER_MAGIC => {
+            (Ok(footer_len), Ok(footer_crc)) if trailer == LEDGER_MAGIC || trailer == PACKED_LEDGER_MAGIC => {
                 Ok(Self { size, footer_len, footer_crc })
             }
             _ => Err(StoreError::corrupt(key, "it is truncated, or has an unknown format")),
@@ -145,7 +147,9 @@ impl Footer {
         let (bytes, trailer) = tail
             .split_at_checked(object.footer_len as usize)
             .ok_or_else(|| corrupt("its footer is truncated"))?;
-        if trailer != object.trailer() || crc32c(&[bytes]) != object.footer_crc {
+        let is_known =
+            [LEDGER_MAGIC, PACKED_LEDGER_MAGIC].iter().any(|magic| trailer == object.trailer(magic));
+        if !is_known || crc32c(&[bytes]) != object.footer_crc {
             return Err(corrupt("the checksum of its footer does not match"));
         }
         let footer = Self::parse(bytes).ok_or_else(|| corrupt("its footer is malformed"))?;

@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use tidemill_pack::{Packed, Packer};
 use tidemill_types::{Entry, EntryId, entry::crc32c};
 use tokio::task::JoinHandle;
 
 use crate::{
     LedgerInfo, ObjectInfo, ObjectRef, Operation, Store, StoreError,
     backend::Upload,
-    format::{Block, Footer, LEDGER_MAGIC, MAX_FOOTER_LEN, TRAILER_LEN},
+    format::{Block, Footer, LEDGER_MAGIC, MAX_FOOTER_LEN, PACKED_LEDGER_MAGIC, TRAILER_LEN},
 };
 
 /// A block ends before the entry that would take it above this size.
@@ -24,6 +25,8 @@ pub struct LedgerWriter {
     store: Store,
     info: LedgerInfo,
     last_entry: EntryId,
+    /// `None` in an object that older versions must be able to read.
+    packer: Option<Box<Packer>>,
     blocks: Vec<Block>,
     /// The entries of the unfinished block, and the first one's id.
     block: Vec<u8>,
@@ -44,6 +47,7 @@ impl LedgerWriter {
             store,
             info,
             last_entry: EntryId::NONE,
+            packer: None,
             blocks: Vec::new(),
             block: Vec::new(),
             block_first: EntryId::FIRST,
@@ -56,26 +60,67 @@ impl LedgerWriter {
         }
     }
 
+    /// Packs small entries, which needs feature level 18. It has no effect after the first entry.
+    pub fn allow_packing(&mut self) {
+        if self.last_entry == EntryId::NONE {
+            self.packer = Some(Box::default());
+            self.unsent = VecDeque::from([Bytes::from_static(PACKED_LEDGER_MAGIC)]);
+        }
+    }
+
     /// Adds the next entry. Waits for the rate limit and for the previous part.
     ///
     /// # Errors
     /// The store's error, or [`StoreError::Invalid`] if the entry is not the next one of the ledger.
     pub async fn append(&mut self, entry: &Entry) -> Result<(), StoreError> {
+        self.append_packed(Packed::Entry(entry.clone())).await
+    }
+
+    /// As [`Self::append`], also for entries that are packed already.
+    ///
+    /// # Errors
+    /// As [`Self::append`], and [`StoreError::Invalid`] for packed entries without [`Self::allow_packing`].
+    pub async fn append_packed(&mut self, item: Packed) -> Result<(), StoreError> {
         self.begin_call()?;
-        let (header, next) = (entry.header(), self.last_entry.next());
-        if header.ledger != self.info.ledger || header.entry != next {
+        let ((ledger, first, last), next) = (item.span(), self.last_entry.next());
+        if ledger != self.info.ledger || first != next {
             return Err(StoreError::Invalid(format!(
-                "expected entry {next} of ledger {}, but got entry {} of ledger {}",
-                self.info.ledger, header.entry, header.ledger
+                "expected entry {next} of ledger {}, but got entry {first} of ledger {ledger}",
+                self.info.ledger
             )));
         }
-        if self.block.len() + entry.bytes().len() > BLOCK_BYTES {
-            self.end_block().await;
-            self.send_full_parts().await?;
+        let mut finished = Vec::new();
+        match (&mut self.packer, item) {
+            (Some(packer), Packed::Entry(entry)) => packer.push(entry, &mut finished),
+            (Some(packer), block) => {
+                packer.flush(&mut finished);
+                finished.push(block);
+            }
+            (None, entry @ Packed::Entry(_)) => finished.push(entry),
+            (None, Packed::Block(_)) => {
+                return Err(StoreError::Invalid(format!("{} cannot hold packed entries", self.info.key())));
+            }
         }
-        self.block.extend_from_slice(entry.bytes());
-        self.last_entry = next;
+        self.store_all(finished).await?;
+        self.last_entry = last;
         self.broken = false;
+        Ok(())
+    }
+
+    async fn store_all(&mut self, items: Vec<Packed>) -> Result<(), StoreError> {
+        for item in items {
+            if self.block.len() + item.bytes().len() > BLOCK_BYTES {
+                self.end_block().await;
+                self.send_full_parts().await?;
+            }
+            if matches!(item, Packed::Block(_)) {
+                tracing::debug!(target: "tidemill_rare", "packed entries of an object");
+            }
+            if self.block.is_empty() {
+                self.block_first = item.span().1;
+            }
+            self.block.extend_from_slice(item.bytes());
+        }
         Ok(())
     }
 
@@ -85,6 +130,12 @@ impl LedgerWriter {
     /// The store's error, or [`StoreError::Corrupt`]. The object may exist, and must not be used.
     pub async fn finish(mut self) -> Result<ObjectRef, StoreError> {
         self.begin_call()?;
+        let mut finished = Vec::new();
+        let magic = self.packer.take().map_or(LEDGER_MAGIC, |mut packer| {
+            packer.flush(&mut finished);
+            PACKED_LEDGER_MAGIC
+        });
+        self.store_all(finished).await?;
         self.end_block().await;
         let (store, key) = (self.store.clone(), self.info.key());
         let (bucket, cluster) = store.writable().await?;
@@ -96,7 +147,7 @@ impl LedgerWriter {
             footer_len.ok_or_else(|| StoreError::Invalid(format!("{key} has too many blocks")))?;
         let size = self.size + u64::from(footer_len) + TRAILER_LEN;
         let object = ObjectRef { size, footer_len, footer_crc: crc32c(&[&tail]) };
-        tail.extend(object.trailer());
+        tail.extend(object.trailer(magic));
         self.push(tail.into());
         self.send_full_parts().await?;
         let written = if self.upload.is_none() {
@@ -159,7 +210,6 @@ impl LedgerWriter {
             len,
             crc: crc32c(&[&bytes]),
         });
-        self.block_first = self.last_entry.next();
         self.push(bytes.into());
     }
 

@@ -17,7 +17,6 @@ mod memory;
 mod mirror;
 mod partition;
 pub mod pipeline;
-mod priority;
 pub mod producers;
 pub mod rebuild;
 pub mod retention;
@@ -38,11 +37,11 @@ pub use memory::LogMemory;
 pub use mirror::{Durable, MirrorError, MirrorPosition, MirroredAppend};
 pub use partition::entries::stored_batches;
 pub use partition::{
-    ForceCloseError, INTERNAL_SETTING, LostRecords, OFFSETS_GIVEN_UP, PartitionLog, ProduceHandle,
-    Reservation, SizeMemo, StoredBytes, force_close, forecast_loss, release_removed,
+    ForceCloseError, INTERNAL_SETTING, LostRecords, MIN_MERGED_BATCHES, OFFSETS_GIVEN_UP, PartitionLog,
+    ProduceHandle, Reservation, SizeMemo, StoredBytes, force_close, forecast_loss, release_removed,
 };
 pub use types::{
-    BatchOutcome, CompactionCounters, CompactionStatus, Description, Gap, GapKind, ListedOffset, LogCounters,
-    LogState, OffsetSpec, ProduceOutcome, ReadResult, StoredBatch,
+    BatchOutcome, CompactionCounters, CompactionStatus, Description, Gap, GapKind, Lag, ListedOffset,
+    LogCounters, LogState, OffsetSpec, ProduceOutcome, ReadResult, StoredBatch,
 };
 pub use write_mode::{FinalEnd, WriteMode};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_ledger::{EntryHead, LedgerClient, LedgerReader, ReadError};
-use tidemill_types::{Entry, EntryId, EntryRun, LedgerId, LedgerRecord};
+use tidemill_types::{Entry, EntryId, EntryRun, LedgerId, LedgerRecord, PackedRun};
 
 /// Opens ledgers for reading, wherever they are stored. Fetches, offset lookups, retention, compaction, the rebuild of producer
 /// state and forced closes all read through it.
@@ -51,6 +51,16 @@ pub(crate) trait ReadHandle: Send + Sync {
         max_bytes: usize,
     ) -> BoxFuture<'_, Result<EntryRun, ReadError>>;
 
+    /// As [`Self::read_range`], but blocks that have only wanted entries may stay packed.
+    fn read_packed(
+        &self,
+        from: EntryId,
+        to: EntryId,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Result<PackedRun, ReadError>> {
+        async move { Ok(self.read_range(from, to, max_bytes).await?.into()) }.boxed()
+    }
+
     /// Reads headers and envelopes of `from..=to`, without the bodies.
     fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>>;
 }
@@ -58,6 +68,21 @@ pub(crate) trait ReadHandle: Send + Sync {
 impl dyn ReadHandle + '_ {
     pub(crate) fn is_empty(&self) -> bool {
         self.last_entry() < EntryId::FIRST
+    }
+
+    /// [`ReadHandle::read_packed`] if the caller has a use for `blocks`, or else [`ReadHandle::read_range`].
+    pub(crate) async fn read_run(
+        &self,
+        from: EntryId,
+        to: EntryId,
+        max_bytes: usize,
+        blocks: bool,
+    ) -> Result<PackedRun, ReadError> {
+        if blocks {
+            self.read_packed(from, to, max_bytes).await
+        } else {
+            Ok(self.read_range(from, to, max_bytes).await?.into())
+        }
     }
 
     pub(crate) async fn read(&self, entry: EntryId) -> Result<Entry, ReadError> {
@@ -96,6 +121,15 @@ impl ReadHandle for LedgerReader {
         max_bytes: usize,
     ) -> BoxFuture<'_, Result<EntryRun, ReadError>> {
         LedgerReader::read_range(self, from, to, max_bytes).boxed()
+    }
+
+    fn read_packed(
+        &self,
+        from: EntryId,
+        to: EntryId,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Result<PackedRun, ReadError>> {
+        LedgerReader::read_packed(self, from, to, max_bytes)
     }
 
     fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>> {

@@ -38,7 +38,7 @@ pub(super) async fn read(
     let Some(info) = table.get(source) else { return Said::Nothing(Unknown::Closed) };
     let target =
         Target { cluster, bookie: source, incarnation: info.incarnation, endpoint: info.endpoint.clone() };
-    let spec = ReadSpec { ledger, first, last, max_bytes, header_only: false, fence: false };
+    let spec = ReadSpec { ledger, first, last, max_bytes, header_only: false, fence: false, blocks: false };
     let mut why = Unknown::TimedOut;
     let start = tokio::time::Instant::now();
     for n in (0..TRIES).take_while(|_| start.elapsed() < RETRY_WITHIN) {

@@ -63,6 +63,8 @@ pub(crate) const KEYS: &[(&str, Allowed)] = &[
     ("bookie.rewrite-live-percent", Range(0, 90)),
     ("bookie.rewrite-bytes-per-second", Range(1, MAX)),
     ("bookie.sort-segments", Flag),
+    ("bookie.pack-entries", Flag),
+    ("bookie.reuse-segments", Flag),
     ("bookie.repair-bytes-per-second", Range(1, MAX)),
     ("bookie.gc-pass-ms", Range(1, MAX)),
     ("broker.cors-origins", Text),

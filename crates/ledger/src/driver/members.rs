@@ -54,6 +54,7 @@ async fn ask(shared: &Arc<Shared>, record: &LedgerRecord, bookie: BookieId) -> H
         max_bytes: 1,
         header_only: false,
         fence: false,
+        blocks: false,
     };
     match tokio::time::timeout(shared.config.add_timeout, shared.transport.read(target, spec))
         .await

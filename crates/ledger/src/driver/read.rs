@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use tidemill_types::{BookieId, Entry, EntryHeader, EntryId, EntryRun, LedgerId, LedgerRecord};
+use tidemill_types::{BookieId, Entry, EntryHeader, EntryId, EntryRun, LedgerId, LedgerRecord, PackedRun};
 
 use super::{
     duplicates::Duplicates,
@@ -118,6 +118,23 @@ impl LedgerReader {
             let max_bytes = u32::try_from(max_bytes.clamp(1, MAX_READ)).unwrap_or(u32::MAX);
             let want = Want { from, to: to.max(from), max_bytes, header_only: false };
             self.run(want, read_calls::entries).await
+        })
+    }
+
+    /// As [`Self::read_range`], but the bookie may send packed blocks in place of their entries.
+    ///
+    /// # Errors
+    /// [`ReadError`] about the first entry.
+    pub fn read_packed(
+        &self,
+        from: EntryId,
+        to: EntryId,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Result<PackedRun, ReadError>> {
+        Box::pin(async move {
+            let max_bytes = u32::try_from(max_bytes.clamp(1, MAX_READ)).unwrap_or(u32::MAX);
+            let want = Want { from, to: to.max(from), max_bytes, header_only: false };
+            self.run(want, read_calls::packed).await
         })
     }
 
@@ -300,6 +317,7 @@ impl LedgerReader {
             max_bytes: want.max_bytes,
             header_only: want.header_only,
             fence: false,
+            blocks: false,
         };
         match self.shared.target(bookie) {
             None => futures::future::ready((bookie, ReadAnswer::Unknown(Unknown::Closed), 0)).boxed(),

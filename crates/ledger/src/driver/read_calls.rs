@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
-use tidemill_types::{EntryHeader, EntryRun, RunPiece, entry::HEADER_LEN};
+use tidemill_types::{EntryHeader, EntryRun, PackedRun, RunPiece, entry::HEADER_LEN};
 
 use super::read::EntryHead;
 use crate::{
@@ -15,23 +15,48 @@ use crate::{
 /// A verified response, and the bytes that were received for it.
 pub(super) type Received<T> = (ReadAnswer<T>, usize);
 pub(super) type Call<T> = fn(Arc<dyn Transport>, Target, ReadSpec) -> BoxFuture<'static, Received<T>>;
+/// Verifies a response. Returns `None` if its first entry is not intact.
+type Check<T> = fn(ReadSpec, Vec<RunPiece>) -> Option<T>;
 
-/// Reads whole entries. Only [`Transport::read`] can deny an entry, so it is asked whenever there is no run.
+/// Reads whole entries.
 pub(super) fn entries(
     transport: Arc<dyn Transport>,
     target: Target,
     spec: ReadSpec,
 ) -> BoxFuture<'static, Received<EntryRun>> {
+    run(transport, target, spec, |spec, pieces| {
+        Some(EntryRun::verify(spec.ledger, spec.first, spec.last, pieces)).filter(|run| !run.is_empty())
+    })
+}
+
+/// Reads whole entries, or the blocks into which the bookie has packed them.
+pub(super) fn packed(
+    transport: Arc<dyn Transport>,
+    target: Target,
+    spec: ReadSpec,
+) -> BoxFuture<'static, Received<PackedRun>> {
+    run(transport, target, ReadSpec { blocks: true, ..spec }, |spec, pieces| {
+        Some(PackedRun::verify(spec.ledger, spec.first, spec.last, pieces)).filter(|run| !run.is_empty())
+    })
+}
+
+/// Only [`Transport::read`] can deny an entry, so it is asked whenever there is no run.
+fn run<T: Send + 'static>(
+    transport: Arc<dyn Transport>,
+    target: Target,
+    spec: ReadSpec,
+    check: Check<T>,
+) -> BoxFuture<'static, Received<T>> {
     async move {
         if spec.last > spec.first {
             match transport.read_run(target.clone(), spec).await {
                 Ok(pieces) if pieces.is_empty() => {}
-                Ok(pieces) => return verify(spec, pieces),
+                Ok(pieces) => return verify(spec, pieces, check),
                 Err(why) => return (ReadAnswer::Unknown(why), 0),
             }
         }
         match found(spec, transport.read(target, spec).await) {
-            Ok(entries) => verify(spec, entries.into_iter().map(RunPiece::from).collect()),
+            Ok(entries) => verify(spec, entries.into_iter().map(RunPiece::from).collect(), check),
             Err(answer) => (answer, 0),
         }
     }
@@ -65,10 +90,9 @@ pub(super) fn heads(
 }
 
 /// If the first entry fails the end-to-end check, the answer is unknown, whatever the bookie thinks.
-fn verify(spec: ReadSpec, pieces: Vec<RunPiece>) -> Received<EntryRun> {
+fn verify<T>(spec: ReadSpec, pieces: Vec<RunPiece>, check: Check<T>) -> Received<T> {
     let bytes = pieces.iter().map(|piece| piece.bytes.len()).sum();
-    let run = EntryRun::verify(spec.ledger, spec.first, spec.last, pieces);
-    (if run.is_empty() { ReadAnswer::Unknown(Unknown::Corrupt) } else { ReadAnswer::Found(run) }, bytes)
+    (check(spec, pieces).map_or(ReadAnswer::Unknown(Unknown::Corrupt), ReadAnswer::Found), bytes)
 }
 
 /// The bytes of the consecutive entries that were found, at least one, or else the answer about the first entry.

@@ -280,7 +280,15 @@ fn read(
         let mut tries = 0;
         // The byte limit may end an answer early: go on from where it stopped.
         while left <= last && tries < TRIES {
-            let spec = ReadSpec { ledger, first: left, last, max_bytes: 8 << 20, header_only: false, fence };
+            let spec = ReadSpec {
+                ledger,
+                first: left,
+                last,
+                max_bytes: 8 << 20,
+                header_only: false,
+                fence,
+                blocks: false,
+            };
             let items = match shared.target(bookie) {
                 None => Some(Vec::new()),
                 Some(t) => shared.response(bookie, shared.transport.read(t, spec)).await,

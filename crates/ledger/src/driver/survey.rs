@@ -120,8 +120,15 @@ impl Surveyor {
     ) -> BoxFuture<'_, Result<Option<EntryHead>, SurveyError>> {
         const ACTION: &str = "read an entry";
         Box::pin(async move {
-            let spec =
-                ReadSpec { ledger, first: entry, last: entry, max_bytes: 1, header_only: true, fence: false };
+            let spec = ReadSpec {
+                ledger,
+                first: entry,
+                last: entry,
+                max_bytes: 1,
+                header_only: true,
+                fence: false,
+                blocks: false,
+            };
             let call = |t| read_calls::heads(self.shared.transport.clone(), t, spec);
             match self.ask(bookie, ACTION, call).await?.0 {
                 ReadAnswer::Found(heads) => Ok(heads.into_iter().next()),
@@ -147,8 +154,15 @@ impl Surveyor {
         Box::pin(async move {
             let (mut first, last) = (entries.first, entries.last);
             while first <= last {
-                let spec =
-                    ReadSpec { ledger, first, last, max_bytes: COPY_BYTES, header_only: false, fence: false };
+                let spec = ReadSpec {
+                    ledger,
+                    first,
+                    last,
+                    max_bytes: COPY_BYTES,
+                    header_only: false,
+                    fence: false,
+                    blocks: false,
+                };
                 let call = |t| read_calls::entries(self.shared.transport.clone(), t, spec);
                 let mut read = match self.ask(from, ACTION, call).await?.0 {
                     ReadAnswer::Found(run) => run.to_entries(),

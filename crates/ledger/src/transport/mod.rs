@@ -77,6 +77,8 @@ pub struct ReadSpec {
     pub header_only: bool,
     /// With the fence flag: each entry is answered.
     pub fence: bool,
+    /// [`Transport::read_run`] may return a packed block in place of its entries.
+    pub blocks: bool,
 }
 
 /// The answer about one entry; bytes are not checked yet.

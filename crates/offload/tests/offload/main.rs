@@ -3,6 +3,7 @@
 
 mod credentials;
 mod objects;
+mod packed;
 mod prefixes;
 mod reads;
 mod stores;

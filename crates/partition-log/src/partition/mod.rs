@@ -61,7 +61,7 @@ pub use self::{
     appender::INTERNAL_SETTING,
     force_close::{ForceCloseError, LostRecords, OFFSETS_GIVEN_UP, force_close, forecast_loss},
     pending::{ProduceHandle, Reservation},
-    reader::release_removed,
+    reader::{MIN_MERGED_BATCHES, release_removed},
     size::{SizeMemo, StoredBytes},
 };
 
@@ -296,7 +296,7 @@ impl PartitionLog {
         offset: Offset,
         max_bytes: usize,
     ) -> BoxFuture<'_, Result<ReadResult, FetchError>> {
-        Box::pin(self.read_watched(offset, max_bytes, Isolation::ReadCommitted))
+        Box::pin(self.read_watched(offset, max_bytes, Isolation::ReadCommitted, false))
     }
 
     /// Waits until the high watermark is above `offset`, or the log is not serving any more.
@@ -405,7 +405,7 @@ impl PartitionLog {
         }
         if self.offloader().claim_run(now) {
             let log = self.clone();
-            tokio::spawn(async move { log.offloader().run().await });
+            tidemill_runtime::bulk::spawn(async move { log.offloader().run().await });
         }
     }
 

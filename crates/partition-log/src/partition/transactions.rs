@@ -22,7 +22,21 @@ impl PartitionLog {
         max_bytes: usize,
         isolation: Isolation,
     ) -> BoxFuture<'_, Result<ReadResult, FetchError>> {
-        Box::pin(self.read_watched(offset, max_bytes, isolation))
+        Box::pin(self.read_watched(offset, max_bytes, isolation, false))
+    }
+
+    /// [`Self::read_with`] for a consumer that accepts merged batches. A packed block that fits may come back as one batch without
+    /// a producer, which costs no work for each record.
+    ///
+    /// # Errors
+    /// [`FetchError`].
+    pub fn read_merged(
+        self: &Arc<Self>,
+        offset: Offset,
+        max_bytes: usize,
+        isolation: Isolation,
+    ) -> BoxFuture<'_, Result<ReadResult, FetchError>> {
+        Box::pin(self.read_watched(offset, max_bytes, isolation, true))
     }
 
     /// [`Self::list_offset`] with a choice of isolation.

@@ -46,10 +46,11 @@ impl PartitionLog {
         offset: Offset,
         max_bytes: usize,
         isolation: Isolation,
+        merges: bool,
     ) -> Result<ReadResult, FetchError> {
         let read = Read { offset, isolation };
         let mut unfinished = Unfinished { log: self, read, began: Some(self.owner.ctx.clock.boottime()) };
-        let result = self.reader().read_visible(offset, max_bytes, isolation).await;
+        let result = self.reader().merging(merges).read_visible(offset, max_bytes, isolation).await;
         unfinished.began.take();
         if let Some(error) = result.as_ref().err().filter(|error| is_failure(error)) {
             self.read_failed(read, &error.to_string());

@@ -98,6 +98,8 @@ pub struct Tier {
     bucket: Option<Bucket>,
     /// The cluster is known to have the feature level, which is never lowered.
     supported: AtomicBool,
+    /// The feature level is known to allow packed entries in objects.
+    packs: AtomicBool,
     compaction_held: AtomicBool,
     holds: hold::Holds,
     manifests: Manifests,
@@ -120,6 +122,7 @@ impl Tier {
             holds: hold::Holds::default(),
             bucket,
             supported: AtomicBool::new(false),
+            packs: AtomicBool::new(false),
             manifests: Manifests::default(),
             waits: Waits::default(),
             space: Mutex::default(),
@@ -162,6 +165,17 @@ impl Tier {
             self.supported.fetch_or(info.feature_level >= TIER_LEVEL, Ordering::Relaxed);
         }
         Ok(self.known_supported())
+    }
+
+    /// Whether the cluster's feature level allows packed entries in objects.
+    pub(crate) async fn may_pack(&self) -> Result<bool, MetaError> {
+        if !self.packs.load(Ordering::Relaxed) {
+            let Answer::Cluster(info) = self.meta.query(Query::Cluster).await? else {
+                return Err(unexpected());
+            };
+            self.packs.fetch_or(info.feature_level >= tidemill_pack::PACK_LEVEL, Ordering::Relaxed);
+        }
+        Ok(self.packs.load(Ordering::Relaxed))
     }
 
     pub(crate) fn known_supported(&self) -> bool {

@@ -9,7 +9,7 @@ use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemill_ledger::{EntryHead, LedgerReader, ReadError};
 use tidemill_offload::ObjectReader;
-use tidemill_types::{EntryId, EntryRun, LedgerId, LedgerRecord, PartitionId};
+use tidemill_types::{EntryId, EntryRun, LedgerId, LedgerRecord, PackedRun, PartitionId};
 
 use super::{Tier, TierError, lookup::Location};
 use crate::source::{BookieSource, LedgerSource, ReadHandle};
@@ -65,6 +65,19 @@ struct Object {
     reader: ObjectReader,
     /// The object of the next ledger, until its prefetch has started.
     next: Mutex<Option<ObjectReader>>,
+}
+
+impl Object {
+    /// Prefetches the next ledger if a read of `from..=to` is near the end of this one.
+    fn prefetch_next(&self, from: EntryId, to: EntryId) {
+        // A read of a single entry is a lookup, after which nobody continues into the next ledger.
+        if to > from
+            && self.reader.is_near_end(from)
+            && let Some(next) = self.next.lock().take()
+        {
+            next.prefetch();
+        }
+    }
 }
 
 impl Handle {
@@ -158,16 +171,25 @@ impl ReadHandle for Handle {
         let to = to.max(from).min(self.last);
         let from_object = move |object: Arc<Object>| async move {
             let entries = object.reader.read_range(from, to, max_bytes).await?;
-            // A read of a single entry is a lookup, after which nobody continues into the next ledger.
-            if to > from
-                && object.reader.is_near_end(from)
-                && let Some(next) = object.next.lock().take()
-            {
-                next.prefetch();
-            }
+            object.prefetch_next(from, to);
             Ok(entries)
         };
         self.read_either(from, self.bookies.read_range(from, to, max_bytes), from_object).boxed()
+    }
+
+    fn read_packed(
+        &self,
+        from: EntryId,
+        to: EntryId,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Result<PackedRun, ReadError>> {
+        let to = to.max(from).min(self.last);
+        let from_object = move |object: Arc<Object>| async move {
+            let run = object.reader.read_packed(from, to, max_bytes).await?;
+            object.prefetch_next(from, to);
+            Ok(run)
+        };
+        self.read_either(from, self.bookies.read_packed(from, to, max_bytes), from_object).boxed()
     }
 
     fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>> {

@@ -140,6 +140,7 @@ async fn read_replica(
         max_bytes: CALL_BYTES,
         header_only,
         fence: false,
+        blocks: false,
     };
     while next <= last && has_small_entries(record) {
         let pieces =

@@ -114,7 +114,15 @@ mod tests {
         };
         let last = |first, last| {
             let (ledger, first, last) = (LedgerId(1), EntryId(first), EntryId(last));
-            let spec = ReadSpec { ledger, first, last, max_bytes: 1, header_only: false, fence: false };
+            let spec = ReadSpec {
+                ledger,
+                first,
+                last,
+                max_bytes: 1,
+                header_only: false,
+                fence: false,
+                blocks: false,
+            };
             request(&target, spec).last
         };
         assert_eq!([last(0, 99_999), last(0, 100_000), last(7, 1_000_000)], [99_999, 99_999, 100_006]);

@@ -4,8 +4,9 @@ use std::sync::atomic::Ordering;
 
 use tidemill_ledger::ReadError;
 use tidemill_offload::{LedgerInfo, LedgerWriter, StoreError};
+use tidemill_pack::unpack;
 use tidemill_types::{
-    EntryId, LedgerId, LedgerRecord,
+    EntryId, LedgerId, LedgerRecord, RunItem,
     meta::{Answer, Command, MAX_BATCH, PartitionView, Query, Rejection, TierCommand, TierStep},
     tier::{TierObject, TierSegment},
 };
@@ -15,8 +16,10 @@ use super::Offloader;
 use crate::{
     FetchError,
     envelope::Envelope,
-    partition::{entries::envelope_of, swap::RewriteError},
-    priority::Background,
+    partition::{
+        entries::{corrupt, envelope_of},
+        swap::RewriteError,
+    },
     tier::{Bucket, TierError, manifest},
 };
 
@@ -70,6 +73,19 @@ fn is_lost(error: &StoreError) -> bool {
     matches!(error, StoreError::NotFound { .. } | StoreError::Corrupt { .. })
 }
 
+/// The envelope of an entry, or of the last one in a block.
+fn last_envelope(item: &RunItem<'_>) -> Result<Envelope, FetchError> {
+    match item {
+        RunItem::Entry(entry) => envelope_of(entry.envelope()),
+        RunItem::Block(block) => {
+            let entries = unpack(block).unwrap_or_default();
+            envelope_of(
+                entries.iter().last().ok_or_else(|| corrupt("its last block is malformed"))?.envelope(),
+            )
+        }
+    }
+}
+
 impl Offloader<'_> {
     async fn propose(&self, step: TierStep) -> Result<(), StepError> {
         let command = TierCommand::Step { partition: self.owner.id, epoch: self.owner.epoch, step };
@@ -106,6 +122,7 @@ impl Offloader<'_> {
         let _memory = self.while_serving(async { Ok(ctx.uploads.charge(None, buffered).await) }).await?;
         let topic = ctx.meta.query(Query::Topic(partition.topic)).await.map_err(TierError::from)?;
         let Answer::Topic(Some(topic)) = topic else { return Err(StepError::Changed) };
+        let packs = ctx.tier.may_pack().await.map_err(TierError::from)?;
 
         // O2: the metadata names the object before it exists.
         let id = Uuid::new_v4();
@@ -115,7 +132,10 @@ impl Offloader<'_> {
         let info =
             LedgerInfo { partition, topic, ledger, epoch: record.epoch, base_offset, records, attempt: id };
         let mut writer = bucket.store.write_ledger(info);
-        let last = match self.while_serving(self.copy(record, &mut writer)).await {
+        if packs {
+            writer.allow_packing();
+        }
+        let last = match self.while_serving(self.copy(record, &mut writer, packs)).await {
             Ok(last) => last,
             Err(error) => {
                 writer.abort().await;
@@ -149,29 +169,33 @@ impl Offloader<'_> {
         Ok(())
     }
 
-    /// Copies all entries from the bookies. Returns the envelope of the last one.
-    async fn copy(&self, record: &LedgerRecord, writer: &mut LedgerWriter) -> Result<Envelope, StepError> {
+    /// Copies all entries from the bookies, with their `blocks` or without. Returns the envelope of the last one.
+    async fn copy(
+        &self,
+        record: &LedgerRecord,
+        writer: &mut LedgerWriter,
+        blocks: bool,
+    ) -> Result<Envelope, StepError> {
         let unreadable =
             |why: String| StepError::Unreadable(format!("cannot upload ledger {}: {why}", record.id));
         let end = record.last_entry.unwrap_or(EntryId::NONE);
         let handle = self.owner.ctx.source.open(record.clone());
         let mut next = EntryId::FIRST;
         loop {
-            let entries = match handle.read_range(next, end, READ_BYTES).await {
-                Ok(run) => run.to_entries(),
+            let run = match handle.read_run(next, end, READ_BYTES, blocks).await {
+                Ok(run) => run,
                 Err(ReadError::Deleted(_)) => return Err(StepError::Changed),
                 Err(error @ ReadError::Meta(_)) => return Err(StepError::Failed(error.to_string())),
                 Err(error) => return Err(unreadable(error.to_string())),
             };
-            for entry in &entries {
-                writer.append(entry).await?;
-                next = entry.header().entry.next();
-                if next > end {
-                    return envelope_of(&entry.envelope()).map_err(|error| unreadable(error.to_string()));
+            for item in run.iter() {
+                next = item.last().next();
+                let envelope = (next > end).then(|| last_envelope(&item));
+                writer.append_packed(item.into()).await?;
+                if let Some(envelope) = envelope {
+                    return envelope.map_err(|error| unreadable(error.to_string()));
                 }
             }
-            let bytes = entries.iter().map(|entry| entry.bytes().len()).sum();
-            self.owner.ctx.write_priority.yield_to_writes(Background::Upload, bytes).await;
             tokio::task::yield_now().await;
         }
     }

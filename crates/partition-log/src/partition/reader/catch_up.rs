@@ -1,9 +1,10 @@
 //! Catch-up reads: finds the entry of an offset and reads on from there. They neither fill nor evict the tail cache.
 
-use tidemill_types::{ChainElement, EntryId, LedgerId, Offset};
+use tidemill_types::{ChainElement, EntryId, LedgerId, Offset, RunItem};
 
 use super::{
     Reader,
+    blocks::Taken,
     copies::{copy_each, copy_together},
     runs::Run,
     search::search,
@@ -18,7 +19,8 @@ use crate::{
 };
 
 /// Where a read continues.
-enum Cursor {
+#[expect(clippy::large_enum_variant, reason = "it is only returned, never stored")]
+pub(super) enum Cursor {
     At(Run),
     /// No record is left before this offset.
     EmptyUntil(Offset),
@@ -37,7 +39,20 @@ impl Reader<'_> {
             },
         };
         loop {
-            while let Some((entry, next)) = run.peek() {
+            while let Some((item, next)) = run.peek() {
+                let entry = match item {
+                    RunItem::Entry(entry) => entry,
+                    RunItem::Block(block) => {
+                        match self.take_block(&block, offset, max_bytes, &mut bytes, &mut found.batches)? {
+                            Taken::All(end) => run.advance(next, end),
+                            Taken::Until(end) => {
+                                run.advance_in_block(end);
+                                return Ok(self.finish(run, found, bytes));
+                            }
+                        }
+                        continue;
+                    }
+                };
                 let envelope = envelope_of(entry.envelope())?;
                 let size = entry.header().total_len();
                 let is_full = !found.batches.is_empty() && bytes + size > max_bytes;
@@ -124,13 +139,13 @@ impl Reader<'_> {
         })
     }
 
-    fn take_run(&self, offset: Offset) -> Option<Run> {
+    pub(super) fn take_run(&self, offset: Offset) -> Option<Run> {
         let ledger = self.known_ledger_of(offset)?.ledger;
         let mut c = self.cache.lock();
         c.as_mut()?.runs.take(ledger, offset)
     }
 
-    fn keep_run(&self, mut run: Run) {
+    pub(super) fn keep_run(&self, mut run: Run) {
         run.drop_uncharged();
         let now = self.ctx.clock.boottime();
         self.cache_or_new().runs.keep(run, now, &self.ctx.catch_up);
@@ -138,7 +153,7 @@ impl Reader<'_> {
 
     /// Finds the entry that contains `offset`, or the next one in a compacted ledger: by the chain's base offsets,
     /// then the index, then entry headers.
-    async fn locate(&self, offset: Offset, max_bytes: usize) -> Result<Cursor, FetchError> {
+    pub(super) async fn locate(&self, offset: Offset, max_bytes: usize) -> Result<Cursor, FetchError> {
         let element = self.chain.ledger_of(offset).ok_or_else(|| match self.chain.log_start() {
             log_start if log_start > offset => FetchError::Trimmed { log_start },
             _ => corrupt(format!("no ledger holds offset {offset}")),

@@ -5,8 +5,8 @@ use bytes::{Bytes, BytesMut};
 
 use crate::StoredBatch;
 
-/// A batch of this size is not copied. It keeps about sixteen times its size alive at most.
-const MIN_SHARED: usize = 64 << 10;
+/// A batch of this size, such as that of a full block, is not copied. It keeps about sixteen times its size alive at most.
+const MIN_SHARED: usize = 60 << 10;
 
 /// Call it after batches were removed from a read of `bytes_read`. If less than half is left, the rest stops sharing their memory.
 pub fn release_removed(batches: &mut [StoredBatch], bytes_read: usize) {

@@ -1,5 +1,6 @@
 //! The reader: serves fetches from the tail cache or from the ledgers of the chain.
 
+mod blocks;
 mod catch_up;
 mod copies;
 mod handles;
@@ -8,6 +9,7 @@ mod manifests;
 mod offsets;
 mod outcomes;
 mod positions;
+mod prepare;
 mod read_ahead;
 mod runs;
 mod search;
@@ -18,7 +20,7 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tidemill_record::{BatchHeader, Compacted, Compactor, Record};
 use tidemill_types::Offset;
 
-pub use self::copies::release_removed;
+pub use self::{blocks::MIN_MERGED_BATCHES, copies::release_removed};
 pub(super) use self::{copies::copy_each, isolation::transactional_header};
 use self::{handles::Handles, manifests::Manifests, runs::Runs};
 use super::{
@@ -42,6 +44,7 @@ struct Cache {
     handles: Handles,
     manifests: Manifests,
     runs: Runs,
+    preparation: Option<prepare::Preparation>,
     scans: Vec<outcomes::Scan>,
     /// Monotonic time at which a maintenance tick first found no runs.
     idle_since: Option<Duration>,
@@ -67,6 +70,8 @@ pub(super) struct Reader<'a> {
     tail: &'a Tail,
     appender: &'a Arc<Appender>,
     reads_ahead: bool,
+    /// Whether its caller accepts merged batches.
+    merges: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -77,7 +82,7 @@ impl<'a> Reader<'a> {
         tail: &'a Tail,
         appender: &'a Arc<Appender>,
     ) -> Self {
-        Self { cache: &state.0, ctx, chain, tail, appender, reads_ahead: true }
+        Self { cache: &state.0, ctx, chain, tail, appender, reads_ahead: true, merges: false }
     }
 
     /// Locks the cache. If there is none, it creates one, which maintenance must then expire.
@@ -95,7 +100,13 @@ impl<'a> Reader<'a> {
         Self { reads_ahead: false, ..self }
     }
 
+    /// A reader that may return the batch of a packed block in place of the stored ones.
+    pub(super) fn merging(self, merges: bool) -> Self {
+        Self { merges, ..self }
+    }
+
     pub(super) async fn read(&self, offset: Offset, max_bytes: usize) -> Result<ReadResult, FetchError> {
+        self.await_preparation(offset).await;
         self.appender.check_readable()?;
         if offset >= self.tail.high_watermark() {
             // Only the owner may say where the log ends (1.7).

@@ -4,7 +4,8 @@
 use std::{collections::VecDeque, time::Duration};
 
 use tidemill_memory::{Charge, Pool};
-use tidemill_types::{EntryId, EntryRun, EntryView, LedgerId, Offset, RunCursor};
+use tidemill_pack::Merged;
+use tidemill_types::{EntryId, LedgerId, Offset, PackedRun, RunCursor, RunItem};
 
 use super::{
     positions::{Position, Positions},
@@ -16,8 +17,6 @@ use crate::envelope::{Envelope, Kind};
 const MAX_RUNS: usize = 8;
 /// A consumer that has not fetched for this long has reached the tail or is gone.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// A consumer that has fetched within this time is still catching up.
-const ACTIVE: Duration = Duration::from_secs(1);
 /// Stands for a ledger end that is not known yet.
 const UNKNOWN: EntryId = EntryId(i64::MAX);
 
@@ -45,7 +44,7 @@ pub(super) struct Run {
     from: Offset,
     /// The offset after all returned entries. The consumer continues there unless its response was truncated.
     position: Offset,
-    entries: EntryRun,
+    entries: PackedRun,
     /// The entry of `from`.
     start: RunCursor,
     /// The first entry that was not returned yet.
@@ -67,7 +66,7 @@ impl Run {
             origin: Origin::Located,
             from,
             position: from,
-            entries: EntryRun::default(),
+            entries: PackedRun::default(),
             start: RunCursor::default(),
             cursor: RunCursor::default(),
             permit: None,
@@ -77,7 +76,7 @@ impl Run {
     }
 
     /// The run that follows this fully consumed one.
-    pub(super) fn followed_by(&self, entries: EntryRun, last: EntryId, permit: Option<Charge>) -> Self {
+    pub(super) fn followed_by(&self, entries: PackedRun, last: EntryId, permit: Option<Charge>) -> Self {
         let next = entries.end().unwrap_or(self.next);
         let mut run = Self {
             last,
@@ -96,7 +95,10 @@ impl Run {
     }
 
     pub(super) fn has_records(&self) -> bool {
-        self.entries.iter().any(|entry| Envelope::parse(entry.envelope()).is_ok_and(|e| e.kind == Kind::Data))
+        self.entries.iter().any(|item| match item {
+            RunItem::Entry(entry) => Envelope::parse(entry.envelope()).is_ok_and(|e| e.kind == Kind::Data),
+            RunItem::Block(_) => true,
+        })
     }
 
     /// The bytes of its buffers.
@@ -104,8 +106,8 @@ impl Run {
         self.entries.size()
     }
 
-    /// The first entry that was not returned yet, and the cursor after it.
-    pub(super) fn peek(&self) -> Option<(EntryView<'_>, RunCursor)> {
+    /// The first entry or block that was not wholly returned yet, and the cursor after it.
+    pub(super) fn peek(&self) -> Option<(RunItem<'_>, RunCursor)> {
         self.entries.get(self.cursor)
     }
 
@@ -113,6 +115,11 @@ impl Run {
     pub(super) fn advance(&mut self, next: RunCursor, end: Offset) {
         self.cursor = next;
         self.position = self.position.max(end);
+    }
+
+    /// Stays at that block, whose records before `end` were returned.
+    pub(super) fn advance_in_block(&mut self, end: Offset) {
+        self.advance(self.cursor, end);
     }
 
     /// Frees the returned entries if the pool is not charged for them.
@@ -131,7 +138,7 @@ impl Run {
     }
 
     fn entry_at(&self, cursor: RunCursor) -> EntryId {
-        self.entries.get(cursor).map_or(self.next, |(entry, _)| entry.header().entry)
+        self.entries.get(cursor).map_or(self.next, |(item, _)| item.first())
     }
 
     fn into_position(self) -> Position {
@@ -165,15 +172,25 @@ impl Run {
 
     /// Continues at `offset`, but at the entry `limit` at the latest.
     fn skip_to(&mut self, offset: Offset, limit: EntryId) {
-        while let Some((entry, next)) = self.entries.get(self.start)
-            && entry.header().entry < limit
-            && Envelope::parse(entry.envelope()).is_ok_and(|envelope| envelope.next_offset() <= offset)
+        while let Some((item, next)) = self.entries.get(self.start)
+            && item.last() < limit
+            && end_of(&item).is_some_and(|end| end <= offset)
         {
             self.start = next;
         }
         self.cursor = self.start;
         self.from = offset;
         self.position = offset;
+    }
+}
+
+/// The offset after the records of an entry or a block.
+fn end_of(item: &RunItem<'_>) -> Option<Offset> {
+    match item {
+        RunItem::Entry(entry) => {
+            Envelope::parse(entry.envelope()).ok().map(|envelope| envelope.next_offset())
+        }
+        RunItem::Block(block) => Merged::of(block).map(|merged| merged.next_offset),
     }
 }
 
@@ -214,10 +231,9 @@ impl Runs {
         self.loaded.is_empty() && self.evicted.is_empty()
     }
 
-    /// How many consumers are catching up, without those whose run is taken.
-    pub(super) fn active(&self, now: Duration) -> usize {
-        let loaded = self.loaded.iter().filter(|r| now.saturating_sub(r.used) < ACTIVE).count();
-        loaded + self.evicted.used_within(now, ACTIVE)
+    /// Whether it has so many consumers that a run is evicted before its consumer comes back.
+    pub(super) fn is_crowded(&self) -> bool {
+        !self.evicted.is_empty()
     }
 
     /// Drops idle runs.
