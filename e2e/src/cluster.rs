@@ -256,11 +256,7 @@ impl Cluster {
     /// It does not answer, or has no such figure.
     pub fn figure(&self, bookie: &str, name: &str) -> Result<f64> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.port(&format!("{bookie}-http"))?));
-        let (_, page) = http::get(address, "/metrics")?;
-        let start = format!("tidemill_bookie_{name}{{");
-        let line = page.lines().find(|l| l.starts_with(&start));
-        let line = line.with_context(|| format!("no {name} in {page}"))?;
-        Ok(line.rsplit(' ').next().context("a value")?.parse()?)
+        http::bookie_figure(address, name)
     }
 
     /// Kills a member at once and waits until it is gone.

@@ -2,7 +2,7 @@
 
 use std::{
     io::{Read, Write},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     thread,
     time::{Duration, Instant},
@@ -70,9 +70,15 @@ pub fn tidemill(args: &[&str], input: &[u8], limit: Duration) -> Result<Finished
 /// # Errors
 /// As [`binary`].
 pub fn program() -> Result<Command> {
-    let mut command = Command::new(binary()?);
+    Ok(program_at(&binary()?))
+}
+
+/// Like [`program`] for another binary, such as that of an earlier release.
+#[must_use]
+pub fn program_at(binary: &Path) -> Command {
+    let mut command = Command::new(binary);
     without_own_variables(&mut command);
-    Ok(command)
+    command
 }
 
 /// Takes from a program what is meant for the tests.

@@ -16,6 +16,18 @@ pub fn get(addr: SocketAddr, path: &str) -> Result<(u16, String)> {
     request(addr, "GET", path, "")
 }
 
+/// A metric of the bookie with this HTTP address, by its name without `tidemill_bookie_`.
+///
+/// # Errors
+/// It does not respond, or has no such metric.
+pub fn bookie_figure(addr: SocketAddr, name: &str) -> Result<f64> {
+    let (_, page) = get(addr, "/metrics")?;
+    let start = format!("tidemill_bookie_{name}{{");
+    let line = page.lines().find(|l| l.starts_with(&start));
+    let line = line.with_context(|| format!("no {name} in {page}"))?;
+    Ok(line.rsplit(' ').next().context("a value")?.parse()?)
+}
+
 /// Status code and body of a request with a body.
 ///
 /// # Errors

@@ -22,8 +22,8 @@ mod zone_traffic;
 
 pub use apart::{Apart, cannot_part};
 pub use cluster::{Cluster, Options, free};
-pub use command::{Finished, binary, full, program, run, tidemill};
-pub use http::{get, request};
+pub use command::{Finished, binary, full, program, program_at, run, tidemill};
+pub use http::{bookie_figure, get, request};
 pub use issuer::Issuer;
 pub use load::{Load, Sent, check, client, read_all};
 pub use mount::Mount;

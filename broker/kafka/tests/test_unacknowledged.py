@@ -14,10 +14,10 @@ from test_protocol import API_VERSIONS, Connection, Partition, batch
 NOT_ENOUGH_REPLICAS = 19
 
 
-def metric(cluster, name):
+def metric(cluster, name, role="broker"):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with opener.open(f"http://{cluster.http}/metrics", timeout=WAIT) as page:
-        return sum(map(int, re.findall(rf"^tidemill_broker_{name}\S* (\d+)", page.read().decode(), re.MULTILINE)))
+        return sum(map(int, re.findall(rf"^tidemill_{role}_{name}\S* (\d+)", page.read().decode(), re.MULTILINE)))
 
 
 @pytest.fixture

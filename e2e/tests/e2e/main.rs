@@ -17,6 +17,7 @@ mod input;
 mod mirror_commands;
 mod offload;
 mod orders;
+mod packed;
 mod plan;
 mod protection;
 mod queues;

@@ -34,7 +34,14 @@ pub(super) struct Special {
 
 pub(super) const PRIVILEGED: Special = Special {
     package: E2E,
-    filters: &["faults::full::", "queues::full::", "health::disks::", "chaos::apart::", "cuts::"],
+    filters: &[
+        "faults::full::",
+        "queues::full::",
+        "packed::full::",
+        "health::disks::",
+        "chaos::apart::",
+        "cuts::",
+    ],
     needs: &[&ROOT, &NETWORK_TOOLS],
 };
 pub(super) const INSTRUCTIONS: Special = Special {

@@ -133,12 +133,15 @@ fn flip(cluster: &Cluster, member: &str, dice: &mut Dice) -> Result<()> {
         .filter(|p| p.extension().is_some_and(|e| e == "seg"))
         .collect();
     segments.sort();
-    let path = segments.get(dice.roll(segments.len().max(1))).context("no segment")?;
-    let file = fs::OpenOptions::new().read(true).write(true).open(path)?;
     let at = 4_096 + dice.roll(64 << 10) as u64;
+    // The bookie may just have removed a segment, and one that holds only a checkpoint is short.
+    let open = |path| fs::OpenOptions::new().read(true).write(true).open(path).ok();
+    let is_long = |file: &fs::File| file.metadata().is_ok_and(|metadata| metadata.len() > at);
+    let files: Vec<_> = segments.iter().filter_map(open).filter(is_long).collect();
+    let file = files.get(dice.roll(files.len().max(1))).context("no segment")?;
     let mut byte = [0];
-    std::os::unix::fs::FileExt::read_exact_at(&file, &mut byte, at)?;
+    std::os::unix::fs::FileExt::read_exact_at(file, &mut byte, at)?;
     byte[0] ^= 1 << dice.roll(8);
-    std::os::unix::fs::FileExt::write_all_at(&file, &byte, at)?;
+    std::os::unix::fs::FileExt::write_all_at(file, &byte, at)?;
     Ok(())
 }

@@ -5,12 +5,12 @@ use std::{
     fs::{self, File},
     net::SocketAddr,
     path::PathBuf,
-    process::{Child, Stdio},
+    process::{Child, Command, Stdio},
 };
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
-use tidemill_e2e::{Finished, free, get, program, tidemill};
+use tidemill_e2e::{Finished, binary, bookie_figure, free, get, program_at, run};
 
 use super::check::{Cli, LIMIT};
 
@@ -22,6 +22,8 @@ pub(crate) struct Members {
     running: BTreeMap<String, Child>,
     /// Variables for the members that are started next.
     pub(crate) env: Vec<(&'static str, &'static str)>,
+    /// Replaces the binary under test for commands, and for the members that are started next.
+    pub(crate) binary: Option<PathBuf>,
 }
 
 impl Members {
@@ -31,6 +33,7 @@ impl Members {
             addresses: BTreeMap::new(),
             running: BTreeMap::new(),
             env: Vec::new(),
+            binary: None,
         })
     }
 
@@ -51,6 +54,15 @@ impl Members {
         Ok(self.addresses.get(name).with_context(|| format!("{name} was never started"))?.0)
     }
 
+    /// A metric of a bookie, by its name without `tidemill_bookie_`.
+    pub(crate) fn figure(&self, bookie: &str, name: &str) -> Result<f64> {
+        bookie_figure(self.addresses[bookie].1, name)
+    }
+
+    fn program(&self) -> Result<Command> {
+        Ok(program_at(&self.binary.clone().map_or_else(binary, Ok)?))
+    }
+
     /// Gives a stopped member other addresses at its next start.
     pub(crate) fn forget_address(&mut self, name: &str) {
         self.addresses.remove(name);
@@ -69,7 +81,7 @@ impl Members {
                 self.addresses.insert(name.to_owned(), (free()?, free()?));
             }
             let ((grpc, http), (role, _)) = (self.addresses[name], name.split_once('-').context("a role")?);
-            let mut command = program()?;
+            let mut command = self.program()?;
             command.args([role, "--name", name, &format!("--listen={grpc}"), &format!("--http={http}")]);
             match role {
                 "meta" => command.arg("--data-dir").arg(self.path(name)),
@@ -129,7 +141,7 @@ impl Cli for Members {
         let servers: Vec<String> = brokers.map(|name| self.addresses[name].0.to_string()).collect();
         let server = format!("--server={}", servers.join(","));
         let flag = (!servers.is_empty()).then_some(server.as_str());
-        tidemill(&[flag.as_slice(), args].concat(), input.as_bytes(), LIMIT)
+        run(self.program()?.args(flag).args(args), input.as_bytes(), LIMIT)
     }
 
     fn logs(&self) -> String {

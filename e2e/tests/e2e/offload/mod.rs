@@ -16,6 +16,8 @@ use anyhow::{Result, ensure};
 use serde_json::Value;
 use tidemill_e2e::{Cluster, Finished, Options, program, run};
 
+use crate::health::Cli;
+
 /// Longer than this is a hang.
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -61,13 +63,12 @@ fn wait_until(cluster: &Cluster, what: &str, mut condition: impl FnMut() -> Resu
 }
 
 /// Uploads a topic that has `local.retention.ms=0`, and waits until the bookies no longer serve its records.
-fn move_to_bucket(cluster: &Cluster, topic: &str) -> Result<()> {
-    cli(cluster, &format!("topic offload {topic} --wait"))?;
-    wait_until(cluster, "the records are only in the bucket", || {
-        let described = json(cluster, &format!("topic describe {topic}"))?;
-        let moved = |t: &Value| t["localStart"].is_i64() && t["localStart"] == t["highWatermark"];
-        Ok(described["tiers"].as_array().is_some_and(|tiers| tiers.iter().all(moved)))
-    })
+pub(crate) fn move_to_bucket(cluster: &impl Cli, topic: &str) -> Result<()> {
+    cluster.ok(&format!("topic offload {topic} --wait"))?;
+    let moved = |t: &Value| t["localStart"].is_i64() && t["localStart"] == t["highWatermark"];
+    let all_moved = |topic: &Value| topic["tiers"].as_array().is_some_and(|tiers| tiers.iter().all(moved));
+    let describe = || cluster.json(&format!("topic describe {topic}"));
+    cluster.until("the records are only in the bucket", describe, all_moved).map(drop)
 }
 
 /// The error of a `tidemill up` that must not start.

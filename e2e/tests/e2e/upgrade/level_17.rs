@@ -41,10 +41,10 @@ const FIXTURE: Fixture = Fixture {
 const IN_SNAPSHOT: &str = "first";
 const PASSWORD: &str = "not the token";
 /// The bucket is kept in the data directory.
-const BUCKET: &str = "bucket";
+pub(super) const BUCKET: &str = "bucket";
 
 /// Gives the next start the bucket. The site is fixed, so the bucket's `writer` object fits wherever the directory is.
-fn add_bucket(secure: &mut SecureCluster) {
+pub(super) fn add_bucket(secure: &mut SecureCluster) {
     let offload = format!("broker.offload={}", secure.cluster.data().join(BUCKET).display());
     secure.cluster.options_mut().set.extend([offload, "broker.offload-site=fixture".to_owned()]);
 }

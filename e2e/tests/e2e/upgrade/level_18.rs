@@ -1,26 +1,44 @@
-//! Data in the formats of feature level 18 opens whole: protected topics and queues, truncations, checked changes of topics, and
-//! previous credentials.
+//! Data in the formats of feature level 18 opens whole: protected topics and queues, truncations, checked changes of topics,
+//! previous credentials, and packed blocks in segments and in the bucket.
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
 use std::{fs, time::SystemTime};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tidemill_e2e::Cluster;
 
 use super::{
     fixture::{Fixture, options},
+    kafka::Kafka,
+    level_17::{BUCKET, add_bucket},
     recording::Recording,
     set::Set,
+    wait_until,
+};
+use crate::{
+    offload::move_to_bucket,
+    packed::{
+        files::packed_entries,
+        log::{self, Log},
+    },
 };
 
 const FIXTURE: Fixture =
     Fixture::new(18, &["in-snapshot-declared", "in-snapshot-rotated", "queue.deletion.protection"]);
+/// The batches of each packed topic.
+const BATCHES: u16 = 300;
 
 #[test]
 fn data_of_feature_level_18_opens_whole() -> Result<()> {
-    let mut secure = FIXTURE.start(options())?;
+    let mut secure = FIXTURE.open(options())?;
+    for folder in ["bookie-0", BUCKET] {
+        let packed = packed_entries(&secure.cluster.data().join(folder))?;
+        ensure!(packed >= 2 * usize::from(BATCHES), "{folder} has {packed} packed entries");
+    }
+    add_bucket(&mut secure);
+    secure.cluster.up()?;
     for set in FIXTURE.sets(&secure) {
         for line in [
             "topic delete @kept --yes",
@@ -36,6 +54,8 @@ fn data_of_feature_level_18_opens_whole() -> Result<()> {
         set.run("queue alter @jobs --deletion-protection=false")?;
         set.run("topic delete @jobs --yes")?;
         check_rotation(&set)?;
+        let mut kafka = Kafka::login(&secure, "admin", &secure.admin)?;
+        packed_logs(&set, BATCHES)?.iter().try_for_each(|log| log.check(&mut kafka))?;
     }
     secure.cluster.kill_all()
 }
@@ -61,7 +81,25 @@ fn tokens_file(set: &Set<'_>) -> String {
     format!("{}-tokens.json", set.prefix)
 }
 
+/// A topic that is stored only on the bookie, and one that is stored only in the bucket.
+fn packed_logs(set: &Set<'_>, batches: u16) -> Result<[Log; 2]> {
+    let log = |name| Log::with(&format!("{}-{name}", set.prefix), batches);
+    Ok([log("packed")?, log("offloaded")?])
+}
+
+fn record_blocks(set: &Set<'_>) -> Result<()> {
+    set.run("topic create @packed --retention unlimited --config offload.enabled=false")?;
+    set.run("topic create @offloaded --retention unlimited --config local.retention.ms=0")?;
+    let bookie = set.secure.cluster.data().join("bookie-0");
+    let (before, mut logs) = (packed_entries(&bookie)?, packed_logs(set, 0)?);
+    log::write(&mut Kafka::login(set.secure, "admin", &set.secure.admin)?, &mut logs, BATCHES)?;
+    // A bookie without writes seals its segment, and packs it.
+    wait_until("the blocks", || Ok(packed_entries(&bookie)? >= before + 2 * usize::from(BATCHES)))?;
+    move_to_bucket(set.secure, &logs[1].topic)
+}
+
 fn record(set: &Set<'_>) -> Result<()> {
+    record_blocks(set)?;
     set.create_topic("@kept")?;
     set.write("produce @kept", 3)?;
     set.run("topic truncate @kept --partition 0 --before 2 --yes")?;
@@ -91,8 +129,12 @@ fn record(set: &Set<'_>) -> Result<()> {
 #[ignore = "writes e2e/fixtures/level-18.tar.gz, which must not change once the level is released"]
 fn record_feature_level_18() -> Result<()> {
     let mut recording = Recording::start(FIXTURE, options())?;
+    recording.secure.cluster.stop()?;
+    fs::create_dir(recording.secure.cluster.data().join(BUCKET))?;
+    add_bucket(&mut recording.secure);
+    recording.secure.cluster.up()?;
     record(&recording.set())?;
     recording.restart(Cluster::stop)?;
     record(&recording.set())?;
-    recording.finish(&["in-snapshot-tokens.json", "in-log-tokens.json"])
+    recording.finish(&["in-snapshot-tokens.json", "in-log-tokens.json", BUCKET])
 }

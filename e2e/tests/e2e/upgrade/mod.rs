@@ -19,6 +19,7 @@ mod level_16;
 mod level_17;
 mod level_18;
 mod level_9;
+mod packing;
 mod record;
 mod recording;
 pub(crate) mod set;
