@@ -8,11 +8,13 @@ mod storage;
 use std::{fs, path::Path};
 
 use crate::common::*;
+use tidemill_pack::{Packer, testing::Log};
 use tidemill_runtime::io::{Disk, OpenMode};
 use tidemill_storage::{
     AddKind, ReadOutcome, ScrubPosition,
     recode::{self, Format},
 };
+use tidemill_types::LedgerId;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/corpus/storage");
 
@@ -60,6 +62,7 @@ fn seeds() -> Vec<(String, Format, Vec<u8>)> {
         ("header", Format::Header, block(0).to_vec()),
         ("footer", Format::Footer, cat(&[&(segment.len() as u64).to_be_bytes(), footer])),
         ("group", Format::Group, block(1).to_vec()),
+        ("group-packed", Format::Group, with_block(block(1))),
         ("page", Format::Page, cat(&[uuid, &0u32.to_be_bytes(), &segment[index_at..index_at + 4096]])),
         ("directory", Format::Directory, cat(&[&rows.to_be_bytes(), &segment[runs_at..states_at]])),
         ("checkpoint", Format::Checkpoint, cat(&[&footer[60..68], states])),
@@ -68,6 +71,22 @@ fn seeds() -> Vec<(String, Format, Vec<u8>)> {
     ]
     .map(|(name, format, bytes)| (name.to_owned(), format, bytes))
     .to_vec()
+}
+
+/// The same group with a packed block as its only record.
+fn with_block(group: &[u8]) -> Vec<u8> {
+    let (mut log, mut packer, mut packed) = (Log::new(LedgerId(1)), Packer::default(), Vec::new());
+    for _ in 0..3 {
+        packer.push(log.record(b"value"), &mut packed);
+    }
+    packer.flush(&mut packed);
+    let block = packed[0].bytes();
+    let len = block.len() as u32;
+    let lengths = [8 + len, 1, 0, 0].map(u32::to_be_bytes).concat();
+    let mut bytes = [&group[..32], &lengths, &[6, 0, 0, 0], &len.to_be_bytes(), block].concat();
+    bytes.resize(4096, 0);
+    recode::seal(Format::Group, &mut bytes);
+    bytes
 }
 
 /// The file of a lane with two damaged entries.
