@@ -21,12 +21,13 @@ use crate::workspace::Workspace;
 const KEPT: &str = "sim/cluster/seeds.txt";
 /// The other scenarios, each with the seeds that every run includes, in the same format. A scenario's name is its flag, and
 /// begins the names of its rare situations.
-const SCENARIOS: [(&str, &str); 5] = [
+const SCENARIOS: [(&str, &str); 6] = [
     ("mixed", "sim/cluster/mixed-seeds.txt"),
     ("mirror", "sim/cluster/mirror-seeds.txt"),
     ("overload", "sim/cluster/overload-seeds.txt"),
     ("rebuild", "sim/cluster/rebuild-seeds.txt"),
     ("deletion", "sim/cluster/deletion-seeds.txt"),
+    ("packing", "sim/cluster/packing-seeds.txt"),
 ];
 
 /// How a run tells of a rare situation.
@@ -34,7 +35,7 @@ const SOMETIMES: &str = "sometimes: ";
 /// A run of so many seeds has to reach every rare situation.
 const LONG: usize = 300;
 /// These begin the names of the situations that every run with their scenario's fixed seeds has to reach.
-const REQUIRED: [&str; 2] = ["mixed: progress: ", "deletion: allowed: "];
+const REQUIRED: [&str; 3] = ["mixed: progress: ", "deletion: allowed: ", "packing: "];
 
 /// For each rare situation, how often it occurred and in how many seeds.
 type Seen = BTreeMap<String, (u64, u64)>;
@@ -60,6 +61,9 @@ pub(crate) struct Args {
     /// The same for the deletion scenario
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild"])]
     deletion: bool,
+    /// The same for the packing scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion"])]
+    packing: bool,
     /// This seed alone
     #[arg(long)]
     seed: Option<u64>,
@@ -111,7 +115,8 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         .or(args.mirror.then_some("mirror"))
         .or(args.overload.then_some("overload"))
         .or(args.rebuild.then_some("rebuild"))
-        .or(args.deletion.then_some("deletion"));
+        .or(args.deletion.then_some("deletion"))
+        .or(args.packing.then_some("packing"));
     if let Some(number) = args.seed {
         let mut command = Command::new(&program.0);
         command.args(Seed { scenario, number }.flags());
@@ -329,16 +334,10 @@ mod tests {
     #[test]
     fn every_run_includes_the_fixed_seeds_of_each_scenario() {
         let workspace = Workspace::find().unwrap();
-        let [all, mixed, mirror, overload, rebuild, deletion] =
-            [None, Some("mixed"), Some("mirror"), Some("overload"), Some("rebuild"), Some("deletion")]
-                .map(|only| fixed(&workspace, only).unwrap());
-        assert!(
-            all[0].scenario.is_none()
-                && all.ends_with(
-                    &[&mixed[..], &mirror[..], &overload[..], &rebuild[..], &deletion[..]].concat()
-                ),
-            "{all:?}"
-        );
+        let all = fixed(&workspace, None).unwrap();
+        let each = SCENARIOS.map(|(name, _)| fixed(&workspace, Some(name)).unwrap());
+        assert!(all[0].scenario.is_none() && all.ends_with(&each.concat()), "{all:?}");
+        let [mixed, mirror, ..] = each;
         assert_eq!(mixed[0].to_string(), "mixed seed 43");
         assert_eq!(mirror[0].flags(), ["--mirror", "--seed", "1"]);
         assert_eq!(["mirror: a", "fault: b"].map(scenario_of), [Some("mirror"), None]);

@@ -47,6 +47,9 @@ pub(crate) struct Args {
     /// Run the deletion scenario
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "round_trips", "idle", "sabotage"])]
     deletion: bool,
+    /// Run the packing scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion", "round_trips", "idle"])]
+    packing: bool,
     /// Count the round trips to the bookies that a write and a delivery take
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "sabotage", "calm"])]
     round_trips: bool,
@@ -94,6 +97,7 @@ impl Args {
             _ if self.overload => ("overload ", "cargo xtask sim --overload"),
             _ if self.rebuild => ("rebuild ", "cargo xtask sim --rebuild"),
             _ if self.deletion => ("deletion ", "cargo xtask sim --deletion"),
+            _ if self.packing => ("packing ", "cargo xtask sim --packing"),
             _ if self.round_trips => ("round trip ", "sim-cluster --round-trips"),
             _ if self.idle => ("idle ", "sim-cluster --idle"),
             _ => ("", "cargo xtask sim"),
@@ -126,7 +130,11 @@ impl Args {
         if self.rebuild {
             return Plan::rebuild(self.seed, faults);
         }
-        let mut plan = if self.mixed { Plan::mixed(self.seed, faults) } else { Plan::new(self.seed, faults) };
+        let mut plan = match (self.mixed, self.packing) {
+            (true, _) => Plan::mixed(self.seed, faults),
+            (_, true) => Plan::packing(self.seed, faults),
+            _ => Plan::new(self.seed, faults),
+        };
         if self.sabotage {
             plan.sabotage();
         }

@@ -20,7 +20,9 @@ use crate::{
         self, Pace, Topic, Views, Written,
         group::{self, Steps},
         kept::{self, Asked},
-        operator, removed, rotation, topic, transactions,
+        operator, removed,
+        replay::Replay,
+        rotation, topic, transactions,
     },
     plan::Plan,
     settle,
@@ -113,6 +115,10 @@ impl Clients {
         if self.plan.members > 0 {
             group = Some(self.group(&brokers, used[0].ends.subscribe()).await?);
         }
+        let mut replaying = self.plan.packing.then(|| {
+            let replay = Replay::new(&self.plan.broker_names(), used[0].topic.clone(), trace.clone());
+            tokio::spawn(replay.run(seed, stop.clone()))
+        });
         let asked = Asked::default();
         let mut others = JoinSet::new();
         if let Some(kept) = used.iter().map(|u| &u.topic).find(|t| t.kept_bytes > 0) {
@@ -195,6 +201,9 @@ impl Clients {
             let last = settle::history(&client, &u.topic, &u.written, live, &trace).await?;
             let truncated = if u.topic.kept_bytes > 0 { *asked.lock() } else { 0 };
             removed::check_last_read(&u.topic, &u.written, truncated, &last, &(began..crate::now()), &trace)?;
+            if let Some(replaying) = replaying.take() {
+                replaying.await??.check(&last).await?;
+            }
             if u.topic.name == topic::PLAIN
                 && let Some(group) = group.take()
             {

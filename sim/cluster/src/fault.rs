@@ -4,6 +4,25 @@ use std::time::Duration;
 
 use tidemill_runtime::io::{CrashPlan, OpKind};
 
+/// What interrupts a rewrite. No simulated time passes during one, so no other fault can.
+#[derive(Clone, Copy, Debug)]
+pub enum Interruption {
+    /// The machine loses power, with torn sectors.
+    PowerLoss {
+        /// The operations of the disk that still succeed.
+        after: u64,
+        /// How long the machine stays down.
+        down: Duration,
+    },
+    /// The disk fills up.
+    Full {
+        /// The bytes that stay free.
+        left: u64,
+        /// How long it stays full.
+        time: Duration,
+    },
+}
+
 /// A fault. Hosts by name.
 #[derive(Clone, Debug)]
 pub enum Fault {
@@ -49,6 +68,10 @@ pub enum Fault {
     Room(String),
     /// A bit of a segment flips, at rest: chosen by the number.
     Flip(String, u64),
+    /// The same among the blocks of a rewritten segment.
+    FlipPacked(String, u64),
+    /// This happens to the bookie in the middle of the next rewrite in which it packs.
+    WhilePacking(String, Interruption),
     /// The disk is replaced by an empty one while the process is down.
     Wipe(String, u64),
     /// The wall clock jumps, ms.

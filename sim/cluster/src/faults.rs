@@ -20,6 +20,7 @@ use crate::{
     lines::Lines,
     links::{Links, Trouble},
     network::Network,
+    packing,
     plan::Plan,
     run::LONGEST,
     set_now,
@@ -241,6 +242,10 @@ impl<'a> Faults<'a> {
             Fault::Shrink(name, left) => self.with(name, |h| h.shrink(*left)),
             Fault::Room(name) => self.with(name, Host::make_room),
             Fault::Flip(name, number) => self.with(name, |h| h.flip(*number)),
+            Fault::FlipPacked(name, number) => self.with(name, |h| h.flip_packed(*number)),
+            Fault::WhilePacking(name, interruption) => {
+                self.with(name, |h| packing::interrupt(h, *interruption, &self.requests, &self.trace));
+            }
             Fault::Jump(name, ms) => self.with(name, |h| h.clock.jump(*ms)),
             Fault::Skew(name, ppm) => self.with(name, |h| h.clock.skew(*ppm)),
             Fault::Drift(name, ppm) => self.with(name, |h| h.clock.drift(*ppm)),
@@ -289,6 +294,7 @@ impl<'a> Faults<'a> {
         self.trace.line(format_args!("fault: everything is healed"));
         self.later.clear();
         self.upon.clear();
+        self.trace.clear_traps();
         self.set_bucket(tidemill_offload::Faults::default());
         self.client.lag(Duration::ZERO);
         let names: Vec<String> = self.hosts.keys().cloned().collect();

@@ -13,13 +13,14 @@ use tidemill_runtime::{
     io::{CrashPlan, Disk, OpenMode, SimDisk},
     net,
 };
+use tokio::runtime;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     clock::HostClock,
     lines::Lines,
     network::{Interface, Network},
-    overload,
+    overload, packing,
     trace::Trace,
     world::{Delay, Machines},
 };
@@ -68,6 +69,8 @@ pub struct Host {
     stop: Arc<Mutex<CancellationToken>>,
     /// Of the process that runs now.
     metrics: Arc<Mutex<Metrics>>,
+    /// Of the process that runs now.
+    runtime: Arc<Mutex<Option<runtime::Id>>>,
     settings: Settings,
     trace: Trace,
     machines: Machines,
@@ -98,6 +101,8 @@ pub struct Settings {
     pub time_settle_ms: u64,
     /// Ledgers have one replica, because there is only one bookie.
     pub one_bookie: bool,
+    /// Bookies have the small segments of the packing scenario, and brokers serve Kafka's protocol.
+    pub packing: bool,
     /// The network of the overload scenario. With it, the roles have that scenario's settings.
     pub network: Option<Network>,
 }
@@ -128,6 +133,7 @@ impl Host {
             disk_bytes: Arc::new(Mutex::new(DISK_BYTES)),
             stop: Arc::default(),
             metrics: Arc::default(),
+            runtime: Arc::default(),
             settings: settings.clone(),
             trace: trace.clone(),
             machines: machines.clone(),
@@ -204,6 +210,21 @@ impl Host {
         self.trace.line(format_args!("{}: bit {bit} of {}: {flipped:?}", self.name, file.name));
     }
 
+    /// Flips one bit among the blocks of a rewritten segment, chosen by `number`.
+    pub(crate) fn flip_packed(&self, number: u64) {
+        match packing::flip(&self.disk(), number) {
+            Ok(place) => {
+                self.trace.line(format_args!("{}: a packed segment is damaged at {place}", self.name));
+            }
+            Err(error) => self.trace.line(format_args!("{}: no bit was flipped: {error}", self.name)),
+        }
+    }
+
+    /// Whether the caller is a part of this host's process.
+    pub(crate) fn is_current(&self) -> bool {
+        runtime::Handle::try_current().is_ok_and(|current| *self.runtime.lock() == Some(current.id()))
+    }
+
     /// The metrics of its latest process, as text.
     pub(crate) fn metrics(&self) -> String {
         self.metrics.lock().encode()
@@ -227,6 +248,7 @@ impl Host {
     /// It did not start.
     pub async fn run(self) -> anyhow::Result<()> {
         self.machines.mine(self.delay.clone(), self.lines.clone());
+        *self.runtime.lock() = Some(runtime::Handle::current().id());
         let stop = CancellationToken::new();
         *self.stop.lock() = stop.clone();
         let sup = Supervisor::new(Health::new());
@@ -303,6 +325,9 @@ impl Host {
                 if let Some(node) = node {
                     config = overload::config::bookie(config, node);
                 }
+                if self.settings.packing {
+                    config = packing::bookie(config);
+                }
                 if self.settings.idle {
                     config.gc_pass_ms = BookieConfig::default().gc_pass_ms;
                     config.scrub_interval_ms = BookieConfig::default().scrub_interval_ms;
@@ -349,10 +374,13 @@ impl Host {
                     let address = SocketAddr::new(listen.ip(), tidemill_amqp::DEFAULT_PORT);
                     fronts.push(tidemill_amqp::front(net::bind("AMQP", address).await?, &config));
                 }
-                if !self.settings.source_brokers.is_empty() {
+                let has_source = !self.settings.source_brokers.is_empty();
+                if has_source || self.settings.packing {
                     let address = SocketAddr::new(listen.ip(), tidemill_kafka::DEFAULT_PORT);
-                    config = self.with_source(config, address);
+                    config = self.with_kafka(config, address);
                     fronts.push(tidemill_kafka::front(net::bind("Kafka", address).await?, &config));
+                }
+                if has_source {
                     let (topics, positions) = (Duration::from_secs(2), Duration::from_secs(1));
                     let timing = Timing { topics, positions, ..Timing::default() };
                     fronts.push(tidemill_mirror::front_with(&config, timing));
@@ -366,17 +394,18 @@ impl Host {
         Ok(())
     }
 
-    fn with_source(&self, config: BrokerConfig, kafka: SocketAddr) -> BrokerConfig {
+    fn with_kafka(&self, config: BrokerConfig, kafka: SocketAddr) -> BrokerConfig {
         let address = |host: &str| format!("{host}:{}", kafka.port());
-        let bootstrap_servers = self.settings.source_brokers.iter().copied().map(address).collect();
+        let bootstrap_servers: Vec<_> = self.settings.source_brokers.iter().copied().map(address).collect();
+        let source = (!bootstrap_servers.is_empty()).then(|| SourceConfig {
+            name: SOURCE.to_owned(),
+            bootstrap_servers,
+            ..SourceConfig::default()
+        });
         BrokerConfig {
             kafka_listen: Some(kafka),
             kafka_advertise: Some(address(&self.name)),
-            mirror_sources: vec![SourceConfig {
-                name: SOURCE.to_owned(),
-                bootstrap_servers,
-                ..SourceConfig::default()
-            }],
+            mirror_sources: Vec::from_iter(source),
             ..config
         }
     }

@@ -15,6 +15,7 @@ pub mod load;
 pub mod network;
 pub mod oracle;
 pub mod overload;
+pub mod packing;
 pub mod plan;
 pub mod quorum_loss;
 pub mod round_trips;

@@ -61,6 +61,8 @@ pub struct Plan {
     pub routing: bool,
     /// The mixed scenario includes lasting obstacles and their remedies.
     pub progress: bool,
+    /// The run is one of the packing scenario.
+    pub packing: bool,
     /// Set if the quorum is lost, and restored from this.
     pub backup: Option<Backup>,
     /// Connections can be late.
@@ -107,6 +109,7 @@ impl Plan {
             mixed: false,
             routing: false,
             progress: false,
+            packing: false,
             backup: None,
             late: rng.random_bool(0.4),
             patience: Duration::from_millis(if rng.random_bool(0.3) {

@@ -41,6 +41,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         source_brokers: &[],
         time_settle_ms: TIME_SETTLE_MS,
         one_bookie: false,
+        packing: false,
         network: None,
     };
     let roles = std::iter::once((META, Role::Meta))

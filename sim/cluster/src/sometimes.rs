@@ -172,6 +172,16 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("deletion: allowed: message expired", "oracle: removal allowed: Expired"),
     ("deletion: allowed: message acknowledged", "oracle: removal allowed: Requested"),
     ("deletion: allowed: message delivered after its delay", "oracle: delivered after its delay"),
+    // The packing scenario. The fixed seeds alone must reach these.
+    ("packing: blocks on a bookie", "packed entries of segments"),
+    ("packing: blocks in the bucket", "packed entries of an object"),
+    ("packing: power lost during a rewrite", "loses power while it packs"),
+    ("packing: disk filled during a rewrite", "runs out of space while it packs"),
+    ("packing: bit flipped in a packed segment", "a packed segment is damaged at"),
+    ("packing: damage found", "stored entries are corrupt"),
+    ("packing: ledger repaired", "repaired ledger="),
+    ("packing: block returned as one batch", "a block is returned as one batch"),
+    ("packing: block unpacked by a broker", "a block is unpacked for a reader"),
     // The overload scenario.
     ("overload: segment sorted", "sorted a segment by ledger"),
     ("overload: replica replaced", "repaired ledger="),

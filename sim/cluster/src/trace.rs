@@ -28,6 +28,19 @@ struct Inner {
     seen: BTreeMap<&'static str, u64>,
     /// Words that somebody waits for, and whether a line had them since.
     awaited: BTreeMap<&'static str, bool>,
+    traps: Vec<Trap>,
+}
+
+/// Runs while a role logs a line with `mark`, until it returns `true`.
+struct Trap {
+    mark: &'static str,
+    spring: Box<dyn Fn() -> bool + Send>,
+}
+
+impl std::fmt::Debug for Trap {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.mark)
+    }
 }
 
 impl Trace {
@@ -67,6 +80,23 @@ impl Trace {
         {
             t.failed.get_or_insert(e);
         }
+        // Without the lock, so that a trap can add a line. At most one springs for each line.
+        let mut traps = std::mem::take(&mut t.traps);
+        drop(t);
+        if let Some(sprung) = traps.iter().position(|trap| text.contains(trap.mark) && (trap.spring)()) {
+            traps.remove(sprung);
+        }
+        self.0.lock().traps = traps;
+    }
+
+    /// Calls `spring` in the middle of the work of whoever logs these words, each time until it returns `true`.
+    pub(crate) fn trap(&self, mark: &'static str, spring: impl Fn() -> bool + Send + 'static) {
+        self.0.lock().traps.push(Trap { mark, spring: Box::new(spring) });
+    }
+
+    /// Removes the traps that have not sprung.
+    pub(crate) fn clear_traps(&self) {
+        self.0.lock().traps.clear();
     }
 
     /// From now on it is noted whether a line has these words.

@@ -8,7 +8,7 @@ fn run(args: &[&str]) -> (bool, String) {
     (out.status.success(), String::from_utf8(out.stdout).unwrap())
 }
 
-/// L2b. The seed has crashes, cuts and slow disks in it.
+/// L2b. The seed has random faults, packing, offloading, and catch-up reads through both protocols.
 #[test]
 fn a_seed_gives_the_same_bytes_twice() {
     let dir = tempfile::tempdir().unwrap();
@@ -16,7 +16,7 @@ fn a_seed_gives_the_same_bytes_twice() {
         .iter()
         .map(|name| {
             let path = dir.path().join(name);
-            let (ok, said) = run(&["--seed", "3", "--trace", path.to_str().unwrap()]);
+            let (ok, said) = run(&["--packing", "--seed", "4", "--trace", path.to_str().unwrap()]);
             assert!(ok, "{said}");
             fs::read(path).unwrap()
         })

@@ -52,6 +52,7 @@ pub fn run(seed: u64, faults: bool, trace: &Trace) -> Result<Outcome> {
         // Short, because the wait hides a deletion that is early by less.
         time_settle_ms: 1_500,
         one_bookie: true,
+        packing: false,
         network: None,
     };
     for (name, role) in roles(&plan) {

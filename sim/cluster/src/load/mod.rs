@@ -15,6 +15,7 @@ pub(crate) mod queues;
 mod read;
 pub mod record;
 pub(crate) mod removed;
+pub(crate) mod replay;
 pub(crate) mod restore;
 pub(crate) mod rotation;
 pub(crate) mod round_trips;

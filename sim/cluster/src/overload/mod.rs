@@ -51,6 +51,7 @@ pub fn run(seed: u64, trace: &Trace) -> Result<Outcome> {
         source_brokers: &[],
         time_settle_ms: TIME_SETTLE_MS,
         one_bookie: false,
+        packing: false,
         network: Some(network.clone()),
     };
     let (machines, mut hosts) = (Machines::default(), BTreeMap::new());

@@ -130,6 +130,7 @@ impl BookieData for Front {
             max_bytes: r.max_bytes,
             header_only: r.header_only,
             fence: r.fence,
+            blocks: false,
         };
         let items = self.behind.read(self.target(), spec).await;
         let answers = items.into_iter().map(|(e, a)| {
@@ -316,7 +317,15 @@ async fn many_at_once_are_answered_by_a_bookie_without_calls_for_many() {
     let endpoint = c.meta.bookies().borrow().get(bookie).unwrap().endpoint.clone();
     let target = Target { cluster: CLUSTER, bookie, incarnation: Incarnation(1), endpoint };
     let t = GrpcTransport::new();
-    let spec = |e| ReadSpec { ledger, first: e, last: e, max_bytes: 1, header_only: false, fence: false };
+    let spec = |e| ReadSpec {
+        ledger,
+        first: e,
+        last: e,
+        max_bytes: 1,
+        header_only: false,
+        fence: false,
+        blocks: false,
+    };
     let reads = join_all((0..50).map(|e| t.read(target.clone(), spec(EntryId(e))))).await;
     for (body, read) in (0..).zip(reads) {
         assert!(matches!(&read[..], [(_, ReadAnswer::Found(b))] if b.ends_with(&[body])), "{read:?}");
@@ -344,6 +353,7 @@ async fn another_identity_is_unknown() {
         max_bytes: 1,
         header_only: false,
         fence: false,
+        blocks: false,
     };
     let read = t.read(stranger.clone(), spec).await;
     assert!(matches!(read[0].1, ReadAnswer::Unknown(_)), "{read:?}");

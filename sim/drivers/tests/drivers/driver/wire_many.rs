@@ -83,6 +83,7 @@ async fn parts_find_their_read_and_one_that_is_cut_off_is_made_again_from_its_st
         max_bytes: 100,
         header_only: false,
         fence: false,
+        blocks: false,
     };
     let reads = join_all((0..20).map(|n| t.read(target.clone(), spec(n)))).await;
     for (n, read) in (0..).zip(reads) {

@@ -80,6 +80,7 @@ fn spec(ledger: u64, entries: i64) -> ReadSpec {
         max_bytes: 1_000,
         header_only: false,
         fence: false,
+        blocks: false,
     }
 }
 
@@ -101,6 +102,16 @@ async fn an_older_bookie_is_asked_once_and_again_after_its_restart() {
     assert_eq!(calls.lock().values().sum::<usize>(), 1);
     let upgraded = Target { incarnation: Incarnation(2), ..old };
     assert_eq!(transport.read_run(upgraded, spec(1, 100)).await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_bookie_learns_whether_the_reader_takes_blocks() {
+    let (target, _) = serve(|r| Ok(stream::iter([Ok(piece(100 + usize::from(r.blocks)))]).boxed())).await;
+    let transport = GrpcTransport::new();
+    for (blocks, len) in [(false, 100), (true, 101)] {
+        let pieces = transport.read_run(target.clone(), ReadSpec { blocks, ..spec(1, 100) }).await.unwrap();
+        assert_eq!(pieces[0].bytes.len(), len);
+    }
 }
 
 #[tokio::test]

@@ -192,7 +192,15 @@ async fn r1_a_read_of_recovery_fences_over_the_wire() {
         let (incarnation, endpoint) = (info.incarnation, info.endpoint.clone());
         let target = Target { cluster: w.quorum.cluster, bookie, incarnation, endpoint };
         let (ledger, first) = (writer.ledger(), EntryId(0));
-        let spec = ReadSpec { ledger, first, last: first, max_bytes: 1 << 20, header_only: false, fence };
+        let spec = ReadSpec {
+            ledger,
+            first,
+            last: first,
+            max_bytes: 1 << 20,
+            header_only: false,
+            fence,
+            blocks: false,
+        };
         soon("a read", transport.read(target, spec)).await
     };
     // Without the flag nothing changes.
