@@ -56,6 +56,7 @@ const WORKING: (&str, &str) = ("InProgress", "Progressing");
 const REJECTED: (&str, &str) = ("Failed", "Degraded");
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn a_consumer_group_is_configured_judged_and_reset_once() -> Result<()> {
     Operator::installed()?;
     let namespace = Namespace::create("groups")?;

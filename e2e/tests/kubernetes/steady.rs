@@ -12,6 +12,7 @@ use crate::written::{CHILDREN, written};
 const LIMIT: Duration = Duration::from_secs(180);
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn restarts_and_forced_syncs_write_nothing_also_under_traffic() -> Result<()> {
     let namespace = Namespace::with_cluster("steady", Size::SMALL)?;
     let ns = namespace.name();

@@ -186,6 +186,7 @@ fn purged(place: &Place) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn of_all_who_want_a_topic_one_has_it() -> Result<()> {
     let place = Place::new("claims")?;
     let all = two_objects(&place)

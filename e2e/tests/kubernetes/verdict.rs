@@ -57,6 +57,7 @@ fn script(kind: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask e2e --full"]
 fn every_row_of_the_verdict_table_is_judged_alike() -> Result<()> {
     Operator::installed()?;
     let namespace = Namespace::create("verdicts")?;

@@ -185,7 +185,11 @@ mod tests {
         assert_eq!(full.len(), STEPS.len());
         let all = run(Args { all: true, ..Args::default() });
         full.retain(|name| !all.contains(name));
-        assert_eq!(full, ["release-features", "rustdoc", "nginx", "bench-tests", "hosts", "crowd"]);
+        assert_eq!(
+            full.join(" "),
+            "release-features rustdoc nginx bench-tests examples-go examples-java examples-node \
+             release-files hosts crowd"
+        );
     }
 
     #[test]

@@ -4,14 +4,16 @@ use super::job::Job;
 
 /// The arguments of `cargo xtask sim` without `--full`. Seeds are slow in the development build, so each scenario gets only a few.
 const SHORT: &[&[&str]] = &[
-    // Seeds 1 to 4 include each workload that the seed's number selects in `sim/cluster/src/plan.rs`.
+    // These include each workload that the seed's number selects in `sim/cluster/src/plan.rs`.
     &["--seed", "1"],
     &["--seed", "2"],
-    &["--seed", "3"],
     &["--seed", "4"],
-    // The fixed seeds of these two must reach certain situations together, so all of them run.
-    &["--mixed", "--seeds", "0"],
+    // Both have routing, the progress check and full disks.
+    &["--mixed", "--seed", "2"],
+    &["--mixed", "--seed", "5"],
+    // The fixed seeds of these must reach certain situations together, so all of them run.
     &["--deletion", "--seeds", "0"],
+    &["--packing", "--seeds", "0"],
     &["--mirror", "--seed", "1"],
     &["--overload", "--seed", "1"],
     &["--rebuild", "--seed", "1"],

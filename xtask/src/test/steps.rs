@@ -35,6 +35,7 @@ impl Step {
     /// Whether only `--full` runs the step, because it is slow and rarely finds anything.
     pub(super) fn is_long(&self) -> bool {
         ["release-features", "rustdoc", "bench-tests", "hosts", "nginx", "crowd"].contains(&self.name)
+            || ["examples-go", "examples-java", "examples-node", "release-files"].contains(&self.name)
     }
 }
 
@@ -420,7 +421,7 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "amqp-clients",
-        about: "the AMQP listener with the Go client, kombu, Celery and Flower; --full adds applications and RabbitMQ",
+        about: "the AMQP listener with the Go client, kombu and Celery; --full adds applications and RabbitMQ",
         lane: Lane::Either,
         needs: &[&BASH, &PYTHON, &GO],
         after: &["build"],

@@ -36,7 +36,7 @@ pub(crate) fn mutated_json_schemas_are_refused_or_consistent() {
 }
 
 fn run(exercise: fn(&[u8]) -> bool, target: &str) {
-    let rounds = if std::env::var_os("TIDEMILL_FULL").is_some() { 6000 } else { 300 };
+    let rounds = if std::env::var_os("TIDEMILL_FULL").is_some() { 6000 } else { 100 };
     for entry in
         std::fs::read_dir(format!("{}/../../fuzz/corpus/{target}", env!("CARGO_MANIFEST_DIR"))).unwrap()
     {

@@ -1,6 +1,9 @@
 //! No released command or flag is removed.
 
-use std::{collections::BTreeSet, fs};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+};
 
 use anyhow::{Context, Result, ensure};
 use tidemill_e2e::tidemill;
@@ -53,19 +56,25 @@ fn no_command_or_flag_is_removed() -> Result<()> {
     ensure!(table("")?.contains("\ntopic list\t"), "the commands cannot be read from the help");
     let overview = help("")?;
     let global = flags(&overview);
+    // Releases share most commands, and each question to the program starts a process.
+    let mut released = BTreeMap::<String, BTreeSet<String>>::new();
     for_each_release(|release| {
-        let mut missing = Vec::new();
         for line in fs::read_to_string(release.join("commands.tsv"))?.lines() {
-            let (command, released) = line.split_once('\t').context("a line without a tab")?;
-            let help = help(command)?;
-            let current = flags(&help);
-            for flag in released.split_whitespace() {
-                if !(current.contains(flag) || global.contains(flag) || is_hidden(command, flag)?) {
-                    missing.push(format!("{command} {flag}"));
-                }
+            let (command, flags) = line.split_once('\t').context("a line without a tab")?;
+            released.entry(command.to_owned()).or_default().extend(flags.split_whitespace().map(Into::into));
+        }
+        Ok(())
+    })?;
+    let mut missing = Vec::new();
+    for (command, released) in &released {
+        let help = help(command)?;
+        let current = flags(&help);
+        for flag in released.iter().map(String::as_str) {
+            if !(current.contains(flag) || global.contains(flag) || is_hidden(command, flag)?) {
+                missing.push(format!("{command} {flag}"));
             }
         }
-        ensure!(missing.is_empty(), "removed: {missing:#?}");
-        Ok(())
-    })
+    }
+    ensure!(missing.is_empty(), "removed: {missing:#?}");
+    Ok(())
 }
