@@ -177,6 +177,35 @@ fn live_and_sort(bench: &Bench, engine: &Engine, told: &Shared, life: i64) {
     }
 }
 
+/// A life in which every full segment is sorted at once, and its file becomes a later one. The last one is erased.
+fn live_and_reuse(bench: &Bench, engine: &Engine, told: &Shared, life: i64) {
+    engine.allow_reuse();
+    engine.allow_packing();
+    let short = (1000 + life) as u64;
+    let first = life * 40;
+    for e in first..first + 40 {
+        for ledger in [1, 2, 3, 5] {
+            send(engine, told, ledger, e, AddKind::Normal);
+        }
+        match e % 40 {
+            0..10 => send(engine, told, short, e, AddKind::Normal),
+            20 => collect(engine, told, short),
+            _ => {}
+        }
+        if e % 10 == 3 {
+            fence(engine, told, 200 + e as u64);
+            lac(engine, told, 2, e + 100);
+        }
+        engine.step();
+        while engine.sort(&|_| true).is_ok_and(|sorted| sorted) {}
+    }
+    bench.clock.advance(Duration::from_secs(600));
+    let _ = engine.maintain(&|_| {});
+    if engine.poisoned().is_none() {
+        told.lock().positions = engine.positions();
+    }
+}
+
 type Script = fn(&Bench, &Engine, &Shared, i64);
 
 fn check(engine: &Engine, report: &BootReport, told: &Told, what: &str) {
@@ -276,6 +305,26 @@ fn power_loss_at_every_operation_of_a_sort() {
     matrix(live_and_sort, 1, 1, &PLANS);
     matrix(live_and_sort, 1, 1, &[CrashPlan::LastChange]);
     matrix(live_and_sort, 2, 3, &PLANS);
+}
+
+#[test]
+fn r19_power_loss_at_every_operation_of_a_reuse() {
+    matrix(live_and_reuse, 1, 1, &PLANS);
+}
+
+#[test]
+fn a_reused_file_never_has_its_old_name_and_its_new_header() {
+    matrix(live_and_reuse, 1, 1, &[CrashPlan::LastChange]);
+}
+
+#[test]
+fn the_reusing_script_reuses_files_and_copies_checkpoints() {
+    let bench = Bench::new(0, 1);
+    let told: Shared = Shared::default();
+    let (engine, _) = bench.boot();
+    live_and_reuse(&bench, &engine, &told, 0);
+    let s = engine.stats();
+    assert!(s.reused_segments > 0 && s.sorted_segments == s.sealed_segments && s.collected == 1, "{s:?}");
 }
 
 #[test]
