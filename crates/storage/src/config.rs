@@ -82,6 +82,8 @@ pub struct EngineConfig {
     pub rewrite_below: f64,
     /// Whether segments with scattered ledgers are sorted.
     pub sort_segments: bool,
+    /// Whether the files of removed segments become new ones, after [`crate::Engine::allow_reuse`].
+    pub reuse_segments: bool,
     /// Who runs the lanes.
     pub driver: Driver,
     /// The clock of time-outs and measurements.
@@ -114,6 +116,7 @@ impl EngineConfig {
             space: SpaceLimits::default(),
             rewrite_below: 0.5,
             sort_segments: true,
+            reuse_segments: true,
             driver: Driver::Threads,
             clock: Arc::new(SystemClock),
             new_uuid: Arc::new(Uuid::new_v4),

@@ -31,8 +31,8 @@ macro_rules! counters {
 counters! {
     bytes_written, payload_bytes, rewritten_bytes, groups, closing_groups, entries, refused_fenced, refused_overloaded,
     refused_read_only, first_touches, conflicts, replaced, corrupt_reads, fences_waited, fences_of_unknown, failed_writes, collected,
-    sealed_segments, removed_segments, sorted_segments, scrubbed_bytes, scrubbed_segments, scrub_damaged_segments,
-    scrub_failed_reads, prepared_rolls,
+    sealed_segments, removed_segments, sorted_segments, packed_entries, scrubbed_bytes, scrubbed_segments, scrub_damaged_segments,
+    scrub_failed_reads, prepared_rolls, reused_segments,
 }
 
 pub(crate) fn add(counter: &AtomicU64, n: u64) {

@@ -5,7 +5,9 @@
 
 mod activity;
 mod batch;
+mod checkpoint;
 mod copy;
+mod groups;
 pub(crate) mod runs;
 pub(crate) mod sort;
 
@@ -23,7 +25,7 @@ use crate::{
     counters::add,
     error::Poison,
     format::{BLOCK, control::Control},
-    lane::{Lane, reserve::margin},
+    lane::{Lane, reserve::margin, reuse},
     ledger::Ledger,
     report::SpaceState,
     segment::{Extent, Segment},
@@ -83,6 +85,7 @@ pub(crate) fn maintain(shared: &Shared, throttle: &dyn Fn(u64)) -> Result<bool, 
     }
     let mut worked = false;
     for lane in &shared.lanes {
+        reuse::erase_stale(shared, lane, throttle)?;
         match round(shared, lane, throttle) {
             Ok(w) => worked |= w,
             Err(Stop::Kept) => {}
@@ -107,7 +110,7 @@ fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, S
     if !dead.is_empty() {
         unlist(shared, lane, &dead, |_| {})?;
         drop(candidates);
-        remove(shared, lane, dead);
+        remove(shared, lane, dead, false);
         return Ok(true);
     }
     let mut sources: Vec<Arc<Segment>> = Vec::new();
@@ -162,7 +165,8 @@ fn replace(
     listed?;
     lane.segments.write().insert(new.number, Arc::clone(&new));
     point(shared, lane, &sources, &copied);
-    remove(shared, lane, sources);
+    copied.count(shared, lane);
+    remove(shared, lane, sources, matches!(purpose, Purpose::Sort { .. }));
     Ok(())
 }
 
@@ -249,8 +253,9 @@ fn hide_copy(lane: &Lane, ledger: LedgerId, segment: u32) {
     }
 }
 
-/// Unlinks segments that nothing points to. Readers that hold them open go on. A failed unlink is made good at the next boot.
-fn remove(shared: &Shared, lane: &Lane, segments: Vec<Arc<Segment>>) {
+/// Unlinks segments that nothing points to, or keeps their files for reuse. Readers that hold them open go on.
+/// A failed unlink is made good at the next boot.
+fn remove(shared: &Shared, lane: &Lane, segments: Vec<Arc<Segment>>, were_sorted: bool) {
     let numbers: Vec<u32> = segments.iter().map(|s| s.number).collect();
     {
         let mut all = lane.segments.write();
@@ -259,13 +264,17 @@ fn remove(shared: &Shared, lane: &Lane, segments: Vec<Arc<Segment>>) {
         }
     }
     for s in segments {
-        // A reader that still has the segment could not reopen it after the unlink.
-        if Arc::strong_count(&s) > 1
-            && let Err(error) = s.file.pin()
-        {
-            tracing::warn!(%error, path = %s.path.display(), "cannot keep a removed segment open; reads in progress may have to retry");
+        match Arc::try_unwrap(s) {
+            Ok(s) if reuse::is_reusable(shared, &s, were_sorted) => reuse::keep_as_spare(shared, lane, s),
+            Ok(s) => unlink(&*shared.disk, &s.path),
+            Err(s) => {
+                // A reader that still has the segment could not reopen it after the unlink.
+                if let Err(error) = s.file.pin() {
+                    tracing::warn!(%error, path = %s.path.display(), "cannot keep a removed segment open; reads in progress may have to retry");
+                }
+                unlink(&*shared.disk, &s.path);
+            }
         }
-        unlink(&*shared.disk, &s.path);
     }
     lane.unhide(&numbers);
     add(&shared.counters.removed_segments, numbers.len() as u64);

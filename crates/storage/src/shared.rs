@@ -46,6 +46,10 @@ pub(crate) struct Shared {
     pub(crate) damage: Damage,
     pub(crate) limbo: AtomicBool,
     pub(crate) read_only: AtomicBool,
+    /// See [`Self::packs`].
+    pub(crate) may_pack: AtomicBool,
+    /// See [`crate::Engine::allow_reuse`].
+    pub(crate) is_reuse_allowed: AtomicBool,
     /// One cookie per lane, in the order of the lanes.
     pub(crate) cookies: Mutex<Vec<Cookie>>,
     /// One change of them at a time. Who only looks at them does not wait for its syncs.
@@ -72,6 +76,8 @@ impl Shared {
         Self {
             limbo: AtomicBool::new(cookies.iter().any(|c| c.limbo)),
             read_only: AtomicBool::new(false),
+            may_pack: AtomicBool::new(false),
+            is_reuse_allowed: AtomicBool::new(false),
             cache: PageCache::new(pages.max(16)),
             counters: Counters::default(),
             damage: Damage::default(),
@@ -106,12 +112,22 @@ impl Shared {
         reason.clone()
     }
 
+    /// Whether rewrites pack small entries into blocks. Blocks that exist are read in any case.
+    pub(crate) fn packs(&self) -> bool {
+        self.may_pack.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn poisoned(&self) -> Option<&Poison> {
         self.poison.get()
     }
 
     pub(crate) fn limbo(&self) -> bool {
         self.limbo.load(Ordering::SeqCst)
+    }
+
+    /// Whether the files of removed segments are kept for new ones.
+    pub(crate) fn reuses(&self) -> bool {
+        self.config.reuse_segments && self.is_reuse_allowed.load(Ordering::Relaxed)
     }
 
     pub(crate) fn lane_of(&self, ledger: &Ledger) -> &Arc<Lane> {

@@ -72,10 +72,14 @@ pub struct Stats {
     pub sealed_segments: u64,
     /// Rolls into a segment that was prepared beforehand.
     pub prepared_rolls: u64,
+    /// Rolls into the file of a removed segment.
+    pub reused_segments: u64,
     /// Segments removed.
     pub removed_segments: u64,
     /// Segments rewritten only to put them in ledger order.
     pub sorted_segments: u64,
+    /// Entries that were rewritten into blocks.
+    pub packed_entries: u64,
     /// Bytes read by scrubbing.
     pub scrubbed_bytes: u64,
     /// Segments read by scrubbing.

@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicU8, AtomicU64, Ordering},
+    atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering},
 };
 
 use parking_lot::{Mutex, RwLock};
@@ -100,7 +100,9 @@ fn lane(index: usize, s: ScannedLane, queue_bytes: usize) -> (Lane, Rest) {
         writable_bytes: AtomicU64::new(0),
         essential_bytes: AtomicU64::new(0),
         deleted_bytes: AtomicU64::new(0),
+        packed_away_bytes: AtomicU64::new(0),
         needs_no_sort: Mutex::default(),
+        is_short_lived: AtomicBool::new(false),
         dir: s.dir,
     };
     let rest = Rest {

@@ -132,8 +132,11 @@ pub(crate) fn list(
             leftovers.push(path);
         } else if !adopt && header.is_some_and(|h| h.rewritten) {
             leftovers.push(path);
-        } else if has_groups(&*file).map_err(|e| OpenError::io("reading", &path, e))? {
+        } else if has_groups(&*file, header.map(|h| h.uuid))
+            .map_err(|e| OpenError::io("reading", &path, e))?
+        {
             // A header that cannot be parsed means keep (R21); groups that no list knows mean that the list is old.
+            // Groups with another uuid than the header's are stale bytes of a reused file.
             losses.push(Loss::SegmentUnlisted { path: path.clone() });
             strays.push(path);
         } else {

@@ -248,6 +248,26 @@ impl Engine {
         crate::wave::read(&self.shared, wanted)
     }
 
+    /// As [`Self::read_run`], but blocks that have only wanted entries stay packed.
+    #[must_use]
+    pub fn read_packed_run(
+        &self,
+        ledger: LedgerId,
+        first: EntryId,
+        max_entries: usize,
+        max_bytes: usize,
+        should_stop: &dyn Fn() -> bool,
+    ) -> crate::RunOutcome<tidemill_types::PackedRun> {
+        let entry_overhead = crate::format::record::RECORD_HEAD;
+        let wanted = Wanted { ledger, first, max_entries, max_bytes, entry_overhead, should_stop };
+        crate::wave::read_packed(&self.shared, wanted)
+    }
+
+    /// From now on, rewrites pack small entries into blocks. Versions before feature level 18 cannot read those.
+    pub fn allow_packing(&self) {
+        self.shared.may_pack.store(true, Ordering::Relaxed);
+    }
+
     /// The index of the data directory that stores a ledger, if it is held.
     #[must_use]
     pub fn disk_of(&self, ledger: LedgerId) -> Option<usize> {
@@ -326,6 +346,12 @@ impl Engine {
         self.shared.read_only.store(read_only, Ordering::Relaxed);
     }
 
+    /// Lets lanes reuse segment files, if [`EngineConfig::reuse_segments`] is set. Call it only from feature level 18: after a crash,
+    /// release 0.4.0 would take the stale groups in a prepared segment for lost data.
+    pub fn allow_reuse(&self) {
+        self.shared.is_reuse_allowed.store(true, Ordering::Relaxed);
+    }
+
     /// Takes the lock of a ledger before its record is read for the last time (R20). `None` when it is not held or locked already.
     /// Adds and fences that come meanwhile wait; listings and reads of what is missing answer `Unknown(Collecting)`.
     #[must_use]
@@ -334,7 +360,7 @@ impl Engine {
         Some(CollectGuard { shared: Arc::clone(&self.shared), ledger: Some(locked), id: ledger })
     }
 
-    /// One round of maintenance: removes a dead segment or rewrites one below the live share. `throttle` is called with the bytes
+    /// One round of maintenance: removes a dead segment or rewrites one below the live share, and erases old bytes in reused files. `throttle` is called with the bytes
     /// copied and may sleep. Answers whether there was something to do.
     ///
     /// # Errors

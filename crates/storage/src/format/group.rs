@@ -26,6 +26,7 @@ pub(crate) const MAGIC: [u8; 4] = *b"TMGR";
 const VERSION: u8 = 1;
 /// Bytes in front of the records.
 pub(crate) const GROUP_HEAD: usize = 48;
+pub(crate) const UUID_AT: usize = 8;
 const CRC_AT: usize = 44;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,6 @@
 //! Reading a segment group by group (R19).
+//!
+//! Only groups with the segment's uuid count. Whatever else follows the last one is zeros, or stale bytes of a reused file.
 
 use std::io;
 
@@ -47,10 +49,19 @@ fn group_at(file: &dyn File, uuid: Uuid, at: u64, len: u64) -> io::Result<Option
 /// Bytes of one read of a search.
 const STEP: usize = 1 << 20;
 
-/// The first block at or behind `from`, a multiple of [`BLOCK`], that starts like a group, of whatever segment, and for which `test` has
+/// Whether a block starts like a group of the segment with this uuid, or of any segment if there is none.
+fn starts_group(block: &[u8], uuid: Option<Uuid>) -> bool {
+    block.starts_with(&group::MAGIC)
+        && uuid.is_none_or(|uuid| {
+            block.get(group::UUID_AT..).is_some_and(|rest| rest.starts_with(uuid.as_bytes()))
+        })
+}
+
+/// The first block at or behind `from`, a multiple of [`BLOCK`], that [starts like a group](starts_group), and for which `test` has
 /// an answer. What was never written is not read: a segment is preallocated, and holes read as zeros (`File::next_data`).
 fn find<T>(
     file: &dyn File,
+    uuid: Option<Uuid>,
     from: u64,
     test: &mut dyn FnMut(u64) -> io::Result<Option<T>>,
 ) -> io::Result<Option<T>> {
@@ -67,7 +78,7 @@ fn find<T>(
                 return Ok(None);
             }
             for (i, block) in buf[..n].chunks(BLOCK_LEN).enumerate() {
-                if block.starts_with(&group::MAGIC)
+                if starts_group(block, uuid)
                     && let Some(found) = test(at + i as u64 * BLOCK)?
                 {
                     return Ok(Some(found));
@@ -81,15 +92,15 @@ fn find<T>(
 
 /// The next valid group of this segment at or behind `at` with a number above `number`.
 fn later(file: &dyn File, uuid: Uuid, at: u64, len: u64, number: u64) -> io::Result<Option<u64>> {
-    find(file, at, &mut |at| {
+    find(file, Some(uuid), at, &mut |at| {
         let found = group_at(file, uuid, at, len)?;
         Ok(found.filter(|(h, _)| h.number > number).map(|_| at))
     })
 }
 
-/// Whether any block behind the first one starts like a group, of whatever segment.
-pub(crate) fn has_groups(file: &dyn File) -> io::Result<bool> {
-    Ok(find(file, BLOCK, &mut |_| Ok(Some(())))?.is_some())
+/// Whether any block behind the first one [starts like a group](starts_group).
+pub(crate) fn has_groups(file: &dyn File, uuid: Option<Uuid>) -> io::Result<bool> {
+    Ok(find(file, uuid, BLOCK, &mut |_| Ok(Some(())))?.is_some())
 }
 
 /// Reads the groups of a segment whose first group is `first`, and calls `visit` with each record and the offset of its bytes in the file.
@@ -138,9 +149,9 @@ pub(crate) fn scan(
         end.data_end = at;
     }
     if at + BLOCK <= len {
-        let mut mark = [0; 4];
+        let mut mark = [0; GROUP_HEAD];
         file.read_exact_at(&mut mark, at)?;
-        end.torn = mark == group::MAGIC;
+        end.torn = starts_group(&mark, Some(uuid));
     }
     Ok(end)
 }

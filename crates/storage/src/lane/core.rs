@@ -5,7 +5,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tidemill_types::LedgerId;
 
 use super::{
-    Lane, ahead::Ahead, next_segment::NextSegment, queue::Op, recent::RecentEntries, roll::RollError,
+    Lane,
+    ahead::Ahead,
+    early_roll::EarlyRoll,
+    next_segment::NextSegment,
+    queue::Op,
+    recent::RecentEntries,
+    reuse::{Spares, Stale},
+    roll::RollError,
     runway::Runway,
 };
 use crate::{
@@ -34,6 +41,9 @@ pub(crate) struct ActiveSegment {
     /// Plain adds stay out: it is in the headroom, or a group did not fit and there was no room for another segment.
     pub(crate) is_full: bool,
     pub(crate) runway: Runway,
+    /// What its file may still hold of an earlier segment.
+    pub(crate) stale: Option<Stale>,
+    pub(crate) early: EarlyRoll,
 }
 
 /// What the runner of a lane does next.
@@ -56,6 +66,9 @@ pub(crate) struct Core {
     pub(crate) builder: GroupBuilder,
     pub(crate) ahead: Ahead,
     pub(super) next: NextSegment,
+    pub(super) spares: Spares,
+    /// The unused number just below that of the newest log segment.
+    pub(super) skipped_number: Option<u32>,
     pub(crate) next_group: u64,
     /// When the closing group is due (R19).
     pub(crate) closing_at: Option<Duration>,
@@ -76,6 +89,8 @@ impl Core {
             builder: GroupBuilder::default(),
             ahead: Ahead::default(),
             next: NextSegment::default(),
+            spares: Spares::default(),
+            skipped_number: None,
             next_group,
             closing_at: None,
             space_at: Duration::ZERO,
@@ -108,6 +123,7 @@ impl Core {
         self.lane.queue.take(shared.config.group_bytes, &mut ops);
         if !ops.is_empty() {
             self.commit(shared, ops)?;
+            self.plan_early_roll(shared);
             self.prepare_next_segment(shared, now)?;
             return Ok(Next::Again);
         }
@@ -125,7 +141,8 @@ impl Core {
     /// An orderly end leaves a sealed segment, so that the next boot reads a footer and scans nothing.
     fn end(&mut self, shared: &Shared) -> Result<(), Poison> {
         self.discard_next_segment(shared)?;
-        if self.active.as_ref().is_some_and(|a| a.data_end > BLOCK) {
+        self.spares.delete_all(&*shared.disk);
+        if self.active.as_ref().is_some_and(|a| a.data_end > BLOCK || a.stale.is_some()) {
             return match self.seal(shared, |_| {}) {
                 Ok(()) => {
                     // Another program could take the space that sealing has freed, and the next start needs some.

@@ -84,7 +84,7 @@ impl Core {
         };
         let (plain, essential) = match self.lane.space_state() {
             SpaceState::ReadWrite => {
-                let allocated = open + self.next.bytes();
+                let allocated = open + self.next.bytes() + self.spares.bytes();
                 (allocated + spare_bytes(shared, space), allocated + in_new_segments)
             }
             SpaceState::ReadOnly => (0, open + in_new_segments),

@@ -5,12 +5,14 @@ mod ahead;
 mod apply;
 pub(crate) mod control;
 mod core;
+mod early_roll;
 mod group;
 pub(crate) mod headroom;
 mod next_segment;
 pub(crate) mod queue;
 mod recent;
 pub(crate) mod reserve;
+pub(crate) mod reuse;
 pub(crate) mod roll;
 mod runway;
 pub(crate) mod seal;
@@ -22,7 +24,7 @@ use std::{
     path::PathBuf,
     sync::{
         Arc,
-        atomic::{AtomicU8, AtomicU64},
+        atomic::{AtomicBool, AtomicU8, AtomicU64},
     },
 };
 
@@ -64,8 +66,12 @@ pub(crate) struct Lane {
     pub(crate) essential_bytes: AtomicU64,
     /// Bytes of entries collected since the start.
     pub(crate) deleted_bytes: AtomicU64,
+    /// Bytes by which packing has lowered the live bytes since the start.
+    pub(crate) packed_away_bytes: AtomicU64,
     /// Sealed log segments that were measured since the start, and would gain too little from sorting.
     pub(crate) needs_no_sort: Mutex<BTreeSet<u32>>,
+    /// Whether its data is usually deleted before it would be sorted.
+    pub(crate) is_short_lived: AtomicBool,
 }
 
 impl Lane {

@@ -1,6 +1,6 @@
 //! Creates and syncs the next segment in the background, so that a roll stops the lane for three syncs instead of seven.
 //!
-//! The file has a header and no groups, and the control file lists it only at the roll. After a crash, every version therefore
+//! The file has a header and no groups of its own, and the control file lists it only at the roll. After a crash, the boot therefore
 //! removes it as a leftover.
 
 use std::{
@@ -13,7 +13,7 @@ use std::{
 
 use tidemill_runtime::io::{Disk, File};
 
-use super::{core::Core, headroom::spare_bytes, roll::staggered};
+use super::{core::Core, headroom::spare_bytes, reuse::Stale, roll::staggered};
 use crate::{
     config::Driver,
     error::Poison,
@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// A segment is prepared only if the disk has room for this many. A sort needs the other three.
-const SPARE_SEGMENTS: u64 = 4;
+pub(super) const SPARE_SEGMENTS: u64 = 4;
 /// The least time between two preparations of which the first was not used.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -34,6 +34,8 @@ pub(super) struct NewSegment {
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
     pub(super) size: u64,
+    /// `None` unless the file is reused.
+    pub(super) stale: Option<Stale>,
 }
 
 /// Why a segment was not created.
@@ -74,6 +76,15 @@ impl NextSegment {
         self.ready.as_ref().map_or(0, |segment| segment.size)
     }
 
+    pub(super) fn is_ready(&self) -> bool {
+        self.ready.is_some()
+    }
+
+    /// What the prepared file holds of an earlier segment.
+    pub(super) fn stale(&self) -> Option<Stale> {
+        self.ready.as_ref()?.stale
+    }
+
     /// Waits for the background thread, so that nothing writes to the directory after the lane has stopped.
     pub(super) fn abandon(&mut self) {
         if let Some(thread) = self.running.take() {
@@ -93,7 +104,7 @@ impl Core {
         shared.poisoned().cloned().map_or(Ok(()), Err)
     }
 
-    /// Starts to prepare the next segment once the active one is three quarters full, so most idle lanes take no extra space.
+    /// Starts to prepare the next segment once the active one is three quarters of the way to its roll, so most idle lanes take no extra space.
     pub(super) fn prepare_next_segment(&mut self, shared: &Shared, now: Duration) -> Result<(), Poison> {
         if self.next.ready.as_ref().is_some_and(|segment| segment.header.number < self.next.min_number) {
             self.discard_next_segment(shared)?;
@@ -101,30 +112,43 @@ impl Core {
         let Some(active) = &self.active else { return Ok(()) };
         let len = active.segment.len.load(Ordering::Relaxed);
         let is_started = self.next.running.is_some() || self.next.ready.is_some();
-        if is_started || self.open_bytes() > len / 4 || now < self.next.retry_at {
+        let is_near =
+            self.open_bytes() <= len / 4 || active.early.at.is_some_and(|at| active.data_end >= at / 4 * 3);
+        if is_started || !is_near || now < self.next.retry_at {
             return Ok(());
         }
         // Every group takes at least one block, so the active segment cannot reach this number.
         let first_group = self.next_group + len.saturating_sub(active.data_end) / BLOCK;
+        let early_size = active.early.file_size();
         self.next.retry_at = now + RETRY_AFTER;
         if !self.has_spare_segments(shared, SPARE_SEGMENTS) {
             return Ok(());
         }
         let header = self.new_header(shared, first_group);
-        let size = staggered(shared.config.segment_bytes, header.uuid);
+        let size = early_size.unwrap_or_else(|| staggered(shared.config.segment_bytes, header.uuid));
+        let spare = self.spares.take(size);
+        let spare_path = spare.as_ref().map(|spare| spare.path.clone());
         let disk = Arc::clone(&shared.disk);
         let dir = self.lane.dir.clone();
         let create = move || {
+            if let Some(spare) = spare {
+                return spare.into_segment(&*disk, dir, header);
+            }
             let path = dir.join(segment_name(header.number));
             let file = disk.create(&path, size).map_err(CreateError::Write)?;
-            NewSegment { header, path, file, size }.initialise(&*disk, dir)
+            NewSegment { header, path, file, size, stale: None }.initialise(&*disk, dir)
         };
         if matches!(shared.config.driver, Driver::Inline { .. }) {
             return self.store_next_segment(shared, create());
         }
         match std::thread::Builder::new().name("lane-prepare".to_owned()).spawn(create) {
             Ok(thread) => self.next.running = Some(thread),
-            Err(error) => tracing::warn!(%error, "cannot start the thread that prepares the next segment"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot start the thread that prepares the next segment");
+                if let Some(path) = spare_path {
+                    unlink(&*shared.disk, &path);
+                }
+            }
         }
         Ok(())
     }
@@ -144,8 +168,9 @@ impl Core {
         Ok(self.next.ready.take())
     }
 
-    /// Gives the space of a prepared segment back before it could count against any limit.
+    /// Gives the space of spare files and of a prepared segment back before it could count against any limit.
     pub(super) fn discard_next_segment_if_short(&mut self, shared: &Shared) -> Result<(), Poison> {
+        self.delete_spares_if_short(shared);
         let is_started = self.next.running.is_some() || self.next.ready.is_some();
         if is_started && !self.has_spare_segments(shared, 1) {
             self.discard_next_segment(shared)?;
@@ -163,7 +188,7 @@ impl Core {
         Ok(())
     }
 
-    fn has_spare_segments(&self, shared: &Shared, count: u64) -> bool {
+    pub(super) fn has_spare_segments(&self, shared: &Shared, count: u64) -> bool {
         let needed = count.saturating_mul(shared.config.segment_bytes);
         !self.is_short_of_space()
             && shared.disk.space(&self.lane.dir).is_ok_and(|space| spare_bytes(shared, space) >= needed)

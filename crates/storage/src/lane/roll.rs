@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::{
     core::{ActiveSegment, Core},
+    early_roll::EarlyRoll,
     next_segment::{CreateError, NewSegment},
     reserve::Need,
     runway::Runway,
@@ -83,11 +84,14 @@ impl Core {
                 Need::Essential => !a.is_reserve,
                 Need::Urgent => true,
             };
-            if !a.must_seal && fits && open_to {
+            let (must_seal, has_room) = (a.must_seal, !a.must_seal && fits && open_to);
+            if has_room && !self.is_early_roll_due() {
                 return Ok(());
             }
-            let must_seal = a.must_seal;
             self.discard_next_segment_if_short(shared)?;
+            if has_room {
+                return if self.is_early_roll_due() { self.roll(shared, need) } else { Ok(()) };
+            }
             // What is left in it stays for what must get through: it is sealed when there is another one to go on in.
             if !must_seal && need != Need::Urgent && !self.room_for_segment(shared, need) {
                 if let Some(a) = &mut self.active {
@@ -115,6 +119,8 @@ impl Core {
         };
         let first_group = new.header.first_group;
         self.next_group = first_group;
+        let stale = new.stale;
+        add(&shared.counters.reused_segments, u64::from(stale.is_some()));
         let segment = self.adopt(shared, new);
         let is_reserve = open_to == Need::Urgent;
         self.lane.segments.write().insert(segment.number, Arc::clone(&segment));
@@ -126,7 +132,9 @@ impl Core {
             must_seal: false,
             is_reserve,
             is_full: open_to == Need::Essential,
-            runway: Runway::default(),
+            runway: Runway::written_up_to(stale.map_or(0, |stale| stale.end)),
+            stale,
+            early: EarlyRoll::default(),
         });
         if is_reserve {
             self.keep_reserve(shared);
@@ -144,10 +152,19 @@ impl Core {
     }
 
     /// The header of a new log segment, with a number that no other one gets.
-    pub(super) fn new_header(&self, shared: &Shared, first_group: u64) -> SegmentHeader {
-        let number = self.lane.control.lock().allocate();
+    pub(super) fn new_header(&mut self, shared: &Shared, first_group: u64) -> SegmentHeader {
+        let mut control = self.lane.control.lock();
+        self.skipped_number = shared.packs().then(|| control.allocate());
+        let number = control.allocate();
+        drop(control);
         let uuid: Uuid = (shared.config.new_uuid)();
         SegmentHeader { lane: self.lane.uuid, uuid, number, rewritten: false, first_group }
+    }
+
+    /// An unused number between the log segment `after` and the active one, for a copy of the checkpoint.
+    pub(crate) fn take_skipped_number(&mut self, after: u32) -> Option<u32> {
+        let active = self.active.as_ref().filter(|_| !self.stopped)?.segment.number;
+        self.skipped_number.take_if(|number| after < *number && *number < active)
     }
 
     /// Marks the active segment as sealed and lists its prepared successor with one change of the control file.
@@ -168,7 +185,7 @@ impl Core {
         let (file, size, open_to) = self
             .segment_file(shared, &path, size, need)
             .map_err(|e| self.stall(shared, "new segment", &e))?;
-        let new = match (NewSegment { header, path, file, size })
+        let new = match (NewSegment { header, path, file, size, stale: None })
             .initialise(&*shared.disk, self.lane.dir.clone())
         {
             Ok(new) => new,

@@ -4,7 +4,7 @@
 //! same block does not. So one small group brings zeros along for the next ones. A scan reads them as it reads what was never written (R19).
 
 /// Up to this length, bytes, the extents cost a group more than its bytes would cost a second time.
-const SMALL: u64 = 16 << 10;
+pub(super) const SMALL: u64 = 16 << 10;
 /// Small groups in a row before the first zeros: a lane under full load, which has a small one now and then, writes none.
 const STREAK: u32 = 8;
 /// Short, since the group that brings them waits for them.
@@ -18,6 +18,11 @@ pub(crate) struct Runway {
 }
 
 impl Runway {
+    /// For a file whose blocks up to `end` were written before, and so need no zeros.
+    pub(super) fn written_up_to(end: u64) -> Self {
+        Self { end, small_in_a_row: 0 }
+    }
+
     /// What to write behind a group of `len` bytes at `at`, in a file of `file_len`: whole blocks, mostly none.
     pub(super) fn behind(&mut self, at: u64, len: u64, file_len: u64) -> &'static [u8] {
         self.small_in_a_row = if len <= SMALL { self.small_in_a_row.saturating_add(1) } else { 0 };

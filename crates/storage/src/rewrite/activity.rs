@@ -17,6 +17,15 @@ pub(super) struct Totals {
     pub(super) live: u64,
     /// Since the start.
     pub(super) deleted: u64,
+    /// By how much packing has shrunk the entries since the start.
+    pub(super) packed_away: u64,
+}
+
+impl Totals {
+    /// It grows by the bytes that are written, and by nothing else.
+    pub(super) fn written(&self) -> u64 {
+        self.live + self.deleted + self.packed_away
+    }
 }
 
 #[derive(Debug)]
@@ -35,11 +44,14 @@ impl Activity {
 
     pub(super) fn observe(&mut self, now: Totals) {
         let elapsed = now.at.saturating_sub(self.last.at);
+        let written = now.written().saturating_sub(self.last.written());
         if elapsed < MIN_INTERVAL {
+            // An early roll can come this soon after a quiet interval.
+            self.write_rate = self.write_rate.map(|rate| rate.max(written / MIN_INTERVAL.as_secs()));
             return;
         }
         let deleted = now.deleted - self.last.deleted;
-        self.write_rate = Some((now.live + deleted).saturating_sub(self.last.live) / elapsed.as_secs());
+        self.write_rate = Some(written / elapsed.as_secs());
         self.recently_deleted =
             (self.recently_deleted + deleted) / (SHORT_LIFE + elapsed).as_secs() * SHORT_LIFE.as_secs();
         self.last = now;
@@ -64,7 +76,12 @@ mod tests {
     fn steady(minutes: u64, retention_minutes: u64) -> Activity {
         let totals = |seconds: u64| {
             let kept = seconds.min(retention_minutes * 60);
-            Totals { at: Duration::from_secs(seconds), live: kept << 20, deleted: (seconds - kept) << 20 }
+            Totals {
+                at: Duration::from_secs(seconds),
+                live: kept << 20,
+                deleted: (seconds - kept) << 20,
+                packed_away: 0,
+            }
         };
         let mut activity = Activity::new(totals(0));
         (1..=minutes * 6).for_each(|n| activity.observe(totals(n * 10)));
@@ -77,6 +94,14 @@ mod tests {
         assert!(!steady(14, 30).is_quiet((14 * 60) << 20));
         assert!(steady(15, 30).is_quiet((15 * 60) << 20));
         assert!(!steady(60, 30).is_quiet((14 * 60) << 20), "deletions do not hide writes");
+    }
+
+    #[test]
+    fn packing_does_not_hide_writes() {
+        let start = Totals { at: Duration::ZERO, live: 100 << 20, deleted: 0, packed_away: 0 };
+        let mut activity = Activity::new(start);
+        activity.observe(Totals { at: MIN_INTERVAL, packed_away: 10 << 20, ..start });
+        assert!(!activity.is_quiet(32 << 20));
     }
 
     #[test]

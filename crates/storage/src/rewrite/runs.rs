@@ -10,7 +10,7 @@ use crate::{
 /// Runs of this many bytes are cheap to read as they are.
 const LONG_RUN: u64 = 64 << 10;
 /// With a mean run below this, reading costs a system call for every few records.
-const TINY_RUN: u64 = 2 << 10;
+pub(crate) const TINY_RUN: u64 = 2 << 10;
 /// Short runs must hold one part in this many of the bytes. Otherwise the commits between large batches would cause a second
 /// write of all of them.
 const SHORT_SHARE: u64 = 8;
@@ -30,7 +30,7 @@ pub(crate) enum Priority {
 
 /// The runs of a segment. A run is a stretch of one ledger's entries that one read returns, with gaps of at most half their size.
 #[derive(Debug, Default)]
-pub(super) struct Runs {
+pub(crate) struct Runs {
     /// After sorting, each has one run.
     ledgers: u64,
     count: u64,
@@ -63,7 +63,7 @@ impl Runs {
     }
 
     /// Measures the active segment by the index in memory.
-    pub(super) fn of_active(shared: &Shared, segment: &Segment) -> Self {
+    pub(crate) fn of_active(shared: &Shared, segment: &Segment) -> Self {
         let mut runs = Self::default();
         for ledger in shared.ledgers.of_lane(segment.lane) {
             if let Some(a) = ledger.state.lock().active.as_ref().filter(|a| a.segment == segment.number) {
@@ -99,7 +99,7 @@ impl Runs {
         }
     }
 
-    pub(super) fn priority(&self, segment_bytes: u64) -> Priority {
+    pub(crate) fn priority(&self, segment_bytes: u64) -> Priority {
         if !self.is_worth_sorting(segment_bytes) {
             Priority::None
         } else if self.bytes < TINY_RUN * self.count {

@@ -13,6 +13,7 @@ use super::{
     Purpose, Stop,
     activity::{Activity, SHORT_LIFE, Totals},
     candidates,
+    checkpoint::copy_checkpoint,
     copy::index_error,
     replace,
     runs::{Priority, Runs},
@@ -28,7 +29,7 @@ use crate::{
 
 /// A sort that failed or was abandoned is retried after this long, so that its partial copies stay a small load.
 const RETRY_AFTER: Duration = Duration::from_secs(3600);
-/// The least time between two early seals that release less than an eighth of a segment. It bounds the number of small files.
+/// The least time between two early seals, unless an eighth of a segment was written or is released. It bounds the number of small files.
 const EARLY_SEAL_INTERVAL: Duration = Duration::from_secs(600);
 
 /// What is known about a sealed log segment since the start.
@@ -48,6 +49,8 @@ pub(crate) struct Sorter {
     /// The number and the live bytes of the active segment when it was last found not to be worth sorting.
     active_measured: (u32, u64),
     small_seal_at: Duration,
+    /// [`Totals::written`] at the last early seal.
+    written_at_seal: u64,
 }
 
 /// Sorts at most one segment of at least this priority in each lane. Returns whether there was any.
@@ -77,7 +80,7 @@ pub(crate) fn backlog(shared: &Shared) -> u64 {
     shared.lanes.iter().map(|lane| of_lane(lane)).sum()
 }
 
-fn is_enabled(shared: &Shared) -> bool {
+pub(crate) fn is_enabled(shared: &Shared) -> bool {
     shared.config.sort_segments && shared.config.rewrite_below > 0.0
 }
 
@@ -87,7 +90,8 @@ fn is_sealed_log(segment: &Segment) -> bool {
 
 fn totals(lane: &Lane, at: Duration) -> Totals {
     let live = lane.segments.read().values().map(|s| s.live()).sum();
-    Totals { at, live, deleted: lane.deleted_bytes.load(Ordering::Relaxed) }
+    let packed_away = lane.packed_away_bytes.load(Ordering::Relaxed);
+    Totals { at, live, deleted: lane.deleted_bytes.load(Ordering::Relaxed), packed_away }
 }
 
 /// Whether plain adds would still have room for a whole segment after `bytes` more are taken.
@@ -106,11 +110,13 @@ fn may_start(shared: &Shared, lane: &Lane, source_bytes: u64) -> bool {
 
 impl Sorter {
     pub(crate) fn new(lane: &Lane, now: Duration) -> Self {
+        let start = totals(lane, now);
         Self {
-            activity: Activity::new(totals(lane, now)),
+            activity: Activity::new(start),
             segments: BTreeMap::new(),
             active_measured: (0, 0),
             small_seal_at: Duration::ZERO,
+            written_at_seal: start.written(),
         }
     }
 
@@ -123,6 +129,7 @@ impl Sorter {
     ) -> Result<bool, Poison> {
         let now = shared.config.clock.boottime();
         self.activity.observe(totals(lane, now));
+        lane.is_short_lived.store(self.activity.is_short_lived(), Ordering::Relaxed);
         // In limbo the disk is needed for repairs.
         if !is_enabled(shared) || shared.limbo() || shared.read_only.load(Ordering::Relaxed) {
             return Ok(false);
@@ -131,8 +138,14 @@ impl Sorter {
         lane.needs_no_sort.lock().retain(|number| self.segments.contains_key(number));
         // The newest sealed segment is no candidate yet, but the backlog must not count it if it needs no sort.
         let newest = lane.segments.read().values().rev().find(|s| is_sealed_log(s)).cloned();
-        if let Some(newest) = newest {
-            self.priority(shared, lane, &newest, now, pace);
+        if let Some(newest) = newest
+            && self.priority(shared, lane, &newest, now, pace) == Priority::Urgent
+            // Packing gains too much to wait for the next roll.
+            && shared.packs()
+            && self.is_due(shared, lane, &newest, now, pace)
+            && let Err(Stop::Fatal(poison)) = copy_checkpoint(shared, lane, &newest)
+        {
+            return Err(poison);
         }
         if !self.activity.is_short_lived() {
             self.seal_early(shared, lane, now, pace)?;
@@ -234,7 +247,9 @@ impl Sorter {
         let Some(active) = newest_log(false) else { return Ok(()) };
         let sealed = newest_log(true).filter(|s| self.is_due(shared, lane, s, now, pace));
         let bytes = active.live() + sealed.as_ref().map_or(0, |s| s.live());
-        let is_small = bytes < shared.config.segment_bytes / 8;
+        let written = totals(lane, now).written();
+        let is_small =
+            bytes.max(written.saturating_sub(self.written_at_seal)) < shared.config.segment_bytes / 8;
         if !self.activity.is_quiet(bytes) || (is_small && now < self.small_seal_at) {
             return Ok(());
         }
@@ -242,6 +257,7 @@ impl Sorter {
         if rolls == 0 {
             return Ok(());
         }
+        self.written_at_seal = written;
         if is_small {
             self.small_seal_at = now + EARLY_SEAL_INTERVAL;
         }
