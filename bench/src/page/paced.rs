@@ -82,8 +82,8 @@ struct Run {
     slow_moments: Vec<f64>,
     cores: CoreTime,
     client_cpu: f64,
-    /// The time in which a thread waited for a core.
-    waiting_seconds: Option<f64>,
+    /// The share of the time in which a thread waited for a core.
+    waiting_share: Option<f64>,
     /// The time that a bookie spent in all its syncs, on average.
     sync_seconds: f64,
     /// CPU seconds of everything but the servers and the client.
@@ -109,8 +109,10 @@ impl Run {
         let _profile = profile.and_then(|name| running.sample(&args.profiles(), name));
         let cpu_before = process::cost(&running.servers).cpu_seconds;
         let (cores_before, waiting_before) = (CoreTime::now()?, cores::waiting_seconds());
+        let begin = Instant::now();
         let (done, pause) = with_longest_pause(|| alone::bench(system, &running, &arguments))?;
-        let waiting_seconds = cores::waiting_seconds().zip(waiting_before).map(|(now, before)| now - before);
+        let waited = cores::waiting_seconds().zip(waiting_before).map(|(now, before)| now - before);
+        let waiting_share = waited.map(|seconds| seconds / begin.elapsed().as_secs_f64());
         let cores = CoreTime::now()?.since(cores_before);
         let cpu = process::cost(&running.servers).cpu_seconds - cpu_before;
         let metrics = system.metrics("bookie-")?;
@@ -129,7 +131,7 @@ impl Run {
             slow_moments: slow_slots.map(|(_, index)| as_f64(index) * printed.slot_seconds).collect(),
             cores,
             client_cpu: done.cpu_seconds,
-            waiting_seconds,
+            waiting_share,
             sync_seconds: (syncing(&metrics)? - syncing(&metrics_before)?) / BOOKIES,
             other_cpu: (cores.busy - cpu - done.cpu_seconds).max(0.0),
             pause_ms: pause.as_secs_f64() * 1e3,
@@ -149,7 +151,7 @@ impl Run {
             ("all cores, % taken by the host", self.cores.percent(self.cores.stolen)),
             ("a bookie syncs, % of the time", self.sync_seconds / self.seconds * 100.0),
         ];
-        let waiting = self.waiting_seconds.map(|seconds| seconds / self.seconds * 100.0);
+        let waiting = self.waiting_share.map(|share| share * 100.0);
         figures.extend(waiting.map(|percent| ("a thread waits for a core, % of the time", percent)));
         figures
     }
