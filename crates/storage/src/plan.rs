@@ -1,4 +1,4 @@
-//! Finds consecutive entries of a ledger without reading them. The ledger is locked once for each segment, not for each entry.
+//! Finds consecutive entries of a ledger without reading them. The ledger is locked once for many entries, not for each.
 
 use std::{ops::Range, sync::Arc};
 
@@ -18,6 +18,8 @@ use crate::{
 const MAX_READ: u64 = 1 << 20;
 /// The most entries of a plan.
 const MAX_ENTRIES: usize = 16_384;
+/// The most rows of the active segment that are planned at once. Adds wait for the same lock, and a read may have a lower priority.
+const ROWS_PER_LOCK: usize = 256;
 /// The most stretches of a plan, because each may cost a request to the disk.
 const MAX_STRETCHES: usize = 1_024;
 
@@ -114,7 +116,7 @@ impl Plan {
             let rows = &active.rows[active.rows.partition_point(|row| row.entry < self.next)..];
             if rows.first().is_some_and(|row| row.entry == self.next) {
                 let segment = lane.segment(active.segment)?;
-                for row in rows {
+                for row in rows.iter().take(ROWS_PER_LOCK) {
                     let is_added = row.entry == self.next
                         && match &row.bytes {
                             Some(bytes) => self.add_memory(bytes),

@@ -161,10 +161,13 @@ impl Core {
         SegmentHeader { lane: self.lane.uuid, uuid, number, rewritten: false, first_group }
     }
 
-    /// An unused number between the log segment `after` and the active one, for a copy of the checkpoint.
+    /// An unused number between the log segment `after` and the active one, for a copy of its checkpoint. There is none once
+    /// another log segment lies between them, because the copy would then pass for a newer checkpoint than that one's (R21).
     pub(crate) fn take_skipped_number(&mut self, after: u32) -> Option<u32> {
         let active = self.active.as_ref().filter(|_| !self.stopped)?.segment.number;
-        self.skipped_number.take_if(|number| after < *number && *number < active)
+        let is_outdated =
+            self.lane.segments.read().values().any(|s| !s.rewritten && after < s.number && s.number < active);
+        self.skipped_number.take_if(|number| !is_outdated && after < *number && *number < active)
     }
 
     /// Marks the active segment as sealed and lists its prepared successor with one change of the control file.

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test: a failure is a panic")]
 
-use std::ops::Range;
+use std::{cell::Cell, ops::Range};
 
 use crate::{
     common::*,
@@ -79,4 +79,28 @@ fn the_rest_of_every_burst_is_sorted_when_it_ends() {
         settle(&bench.clock, &engine);
         assert_eq!(engine.stats().sorted_segments, before + 1);
     }
+}
+
+#[test]
+fn a_roll_during_a_sort_keeps_the_newer_checkpoint() {
+    let (bench, engine) = boot(true);
+    let next = Cell::new(0);
+    let write_until_sealed = |segments| {
+        while engine.stats().sealed_segments < segments {
+            let first = next.replace(next.get() + 10);
+            write(&engine, 1..=4, first..first + 10, LEN);
+        }
+    };
+    write_until_sealed(1);
+    // The sorter has chosen the first segment, and waits for its rate limit.
+    let roll_meanwhile = |_| {
+        if engine.stats().sealed_segments == 1 {
+            fence(&engine, 7);
+            write_until_sealed(2);
+        }
+        true
+    };
+    while engine.sort_urgent(&roll_meanwhile).unwrap() {}
+    assert_eq!(engine.stats().sorted_segments, 2);
+    assert!(restart(&bench, engine).ledger(LedgerId(7)).is_some_and(|ledger| ledger.fenced));
 }
