@@ -8,7 +8,7 @@ pub(super) enum Layer {
     /// 1: what everything stands on.
     Base,
     /// 1b: the table of a topic's settings.
-    TopicSettings,
+    OnBase,
     /// 2: pure engines and state machines, without a network.
     Engines,
     /// 3: clients of one service each.
@@ -37,7 +37,7 @@ impl Layer {
         match self {
             Self::Words => "0",
             Self::Base => "1",
-            Self::TopicSettings => "1b",
+            Self::OnBase => "1b",
             Self::Engines => "2",
             Self::Clients => "3",
             Self::PartitionLog => "4",
@@ -61,7 +61,6 @@ impl Layer {
             "tidemill-runtime"
             | "tidemill-proto"
             | "tidemill-record"
-            | "tidemill-pack"
             | "tidemill-placement"
             | "tidemill-transaction"
             | "tidemill-queue"
@@ -77,7 +76,7 @@ impl Layer {
             | "tidemill-memory"
             | "tidemill-chart"
             | "tidemill-commit" => Self::Base,
-            "tidemill-topic-config" => Self::TopicSettings,
+            "tidemill-topic-config" | "tidemill-pack" => Self::OnBase,
             "tidemill-storage" | "tidemill-metadata" | "tidemill-crd" => Self::Engines,
             "tidemill-ledger" | "tidemill-offload" | "tidemill-meta-client" | "tidemill-kafka-client" => {
                 Self::Clients
