@@ -146,6 +146,8 @@ def segment(path, uuid):
             content = data[at + 8 : at + 8 + size]
             for ledger, number, *rest in [entry(content)] if kind in (1, 2) else block(content) if kind == 6 else []:
                 found[ledger, number] = rest
+            if kind == 5:
+                found = {key: rest for key, rest in found.items() if key[0] != unpack(">Q", content)[0]}
             at += 8 + size
         at = (end + 4095) // 4096 * 4096
     footer = data[-4096:]

@@ -20,7 +20,7 @@ pub fn run(lanes: &[PathBuf], check: bool, form: Output) -> Result<(), CliError>
         places if places > 0 => {
             let why = format!("damage in {places} place{}, listed above", if places == 1 { "" } else { "s" });
             Err(CliError::new(format!("inspect bookie {}", found.boot.bookie), why, ErrorCode::Corrupt)
-                .help("restart the bookie; it restores the damaged entries from the other replicas"))
+                .help("start the bookie; it restores damaged entries from the other replicas once a read or its scrub finds them"))
         }
         _ => Ok(()),
     }
@@ -49,8 +49,16 @@ fn damage(i: &Inspection) -> Vec<String> {
     for s in &i.segments {
         let path = s.path.display();
         out.extend(s.damage.iter().map(|part| format!("{path}: its {part} is damaged")));
-        let bad = s.damaged.iter();
-        out.extend(bad.map(|(l, e)| format!("{path}: entry {e} of ledger {l} fails its checksum")));
+        // One flipped bit damages all entries of a packed block.
+        for neighbours in s.damaged.chunk_by(|a, b| (a.0, a.1.next()) == *b) {
+            out.push(match neighbours {
+                [(l, e)] => format!("{path}: entry {e} of ledger {l} fails its checksum"),
+                [(l, first), .., (_, last)] => {
+                    format!("{path}: entries {first} to {last} of ledger {l} fail their checksums")
+                }
+                [] => continue,
+            });
+        }
     }
     out
 }
