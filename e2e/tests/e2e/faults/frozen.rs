@@ -68,7 +68,16 @@ async fn a_frozen_broker_wakes_up_as_nobody() -> Result<()> {
         refused(&format!("a fetch at the end of {}", p.partition), p.error.as_ref())?;
         ensure!(p.batches.is_empty() && p.records.is_empty(), "{p:?}");
     }
+    let mut is_owner_again = false;
     for (partition, answer) in mine.iter().zip(written) {
+        // On a busy machine, it may have a new session and the partition back before it gets to a write.
+        if let Ok(stored) = answer.as_ref().map(tonic::Response::get_ref)
+            && stored.epoch > before.topics[0].partitions[*partition as usize].epoch + 1
+            && ends.iter().any(|(p, end)| p == partition && stored.base_offset >= *end)
+        {
+            is_owner_again = true;
+            continue;
+        }
         let code = answer.as_ref().err().and_then(code_of).map(|(code, _)| code);
         // The last two: it was taken before the broker knew more, and went to a fenced ledger, or waited for one.
         let refused = matches!(
@@ -78,6 +87,10 @@ async fn a_frozen_broker_wakes_up_as_nobody() -> Result<()> {
             )
         );
         ensure!(refused, "a write to {partition}: {answer:?}");
+    }
+    if is_owner_again {
+        // The load's history does not know that record.
+        return scene.load.finish().await.map(drop);
     }
     scene.end().await.map(drop)
 }
