@@ -144,8 +144,10 @@ async fn submit_one(
         None => call.broker.writes().submit_in_group(&call.ctx, group, write, flow(call)).await.map(Some),
         Some(records) => Box::pin(submit_unacknowledged(call, group, write, records)).await,
     };
-    if let Some(batch) = batch.filter(|_| follows_refused || submitted.is_err()) {
-        call.refused_writes.insert(place, &batch);
+    match batch {
+        Some(batch) if follows_refused || submitted.is_err() => call.refused_writes.insert(place, &batch),
+        Some(batch) => call.refused_writes.remove(place, &batch),
+        None => {}
     }
     submitted
         .map(|pending| Write { pending, unreported, follows_refused })
