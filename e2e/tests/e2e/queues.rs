@@ -278,7 +278,8 @@ fn ctrl_c_lets_a_job_finish_and_a_second_signal_releases_it() -> Result<()> {
     assert_eq!(interrupt_worker(&cluster, false)?, Some(0));
     assert_eq!(json(&cluster, "describe jobs")?["acknowledged"], 1);
     assert_eq!(interrupt_worker(&cluster, true)?, Some(130));
-    let again = json(&cluster, "receive jobs")?;
+    // A failed job is released with a short delay. The wait is far shorter than the lease.
+    let again = json(&cluster, "receive jobs --wait 30s")?;
     assert_eq!((&again["body"], &again["deliveries"]), (&"b".into(), &2.into()));
     cluster.stop()
 }

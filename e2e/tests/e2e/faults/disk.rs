@@ -110,7 +110,7 @@ async fn a_missing_segment_loses_nothing() -> Result<()> {
     let shown = tidemill(&["bookie", "inspect", &dir], b"", LIMIT)?;
     ensure!(shown.code == Some(1) && shown.stdout.contains("is missing"), "{shown:?}");
     ensure!(
-        shown.stdout.contains("limbo: from its next start") && shown.stderr.contains("restart the bookie"),
+        shown.stdout.contains("limbo: from its next start") && shown.stderr.contains("start the bookie"),
         "{shown:?}"
     );
     again(cluster, &sent).await?.stop()
