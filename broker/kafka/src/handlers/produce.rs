@@ -41,8 +41,8 @@ pub(crate) struct Write {
     pending: Option<PendingWrite>,
     /// The number of its records, if the client is not told that they are lost.
     unreported: Option<u64>,
-    /// The connection has refused the producer's batch before this one.
-    follows_refused: bool,
+    /// The partition refuses an unknown producer only if an earlier batch may be missing.
+    awaits_earlier: bool,
 }
 
 /// The writes of a request, by topic and partition.
@@ -150,7 +150,7 @@ async fn submit_one(
         None => {}
     }
     submitted
-        .map(|pending| Write { pending, unreported, follows_refused })
+        .map(|pending| Write { pending, unreported, awaits_earlier: follows_refused || !has_own_epoch })
         .map_err(|e| Rejected(call.abridge(refusal(&e)), violating_record(&e)))
 }
 
@@ -212,14 +212,14 @@ pub(crate) async fn finish_unacknowledged(call: &Call, submitted: Submitted) -> 
 }
 
 async fn outcome(call: &Call, write: Write) -> Result<api::Produced, Refusal> {
-    let Write { pending, follows_refused, .. } = write;
+    let Write { pending, awaits_earlier, .. } = write;
     let pending =
         pending.ok_or_else(|| refusal(&RequestError::internal("produce", "the write was dropped")))?;
     call.broker.writes().finish_produce(pending).await.map_err(|e| match e.code() {
         // Every client retries this code, and sends the earlier batch first.
-        ErrorCode::UnknownProducer if follows_refused => Refusal(
+        ErrorCode::UnknownProducer if awaits_earlier => Refusal(
             Code::NOT_ENOUGH_REPLICAS,
-            "the producer's previous batch was refused, and must be written first".to_owned(),
+            "the producer's previous batch may have been refused, and must be written first".to_owned(),
         ),
         _ => refusal(&e),
     })

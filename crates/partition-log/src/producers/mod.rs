@@ -12,6 +12,7 @@
 mod codec;
 #[cfg(test)]
 mod model;
+mod overtaking;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -26,6 +27,7 @@ use tidemill_runtime::defaults::PRODUCER_BATCHES;
 use tidemill_types::Offset;
 
 pub use codec::{MAX_PIECE_BYTES, MAX_PIECES, SnapshotError, SnapshotReader};
+pub(crate) use overtaking::Overtaking;
 pub use transactions::{ProducerSummary, producer_of};
 pub(crate) use transactions::{decode_marker, encode_marker};
 
@@ -46,7 +48,8 @@ pub enum ExpiredProducer {
     /// As [`Self::Resume`], and a producer of which the partition has nothing may continue with any sequence.
     ///
     /// Its batch can then overtake one that was refused, whose retry is a [`Verdict::OldDuplicate`] although it was never
-    /// written. The caller must not report that verdict as a success.
+    /// written. The caller must not report that verdict as a success. Soon after the partition has moved, the producer is
+    /// refused as unknown until it retries.
     Adopt,
 }
 

@@ -52,6 +52,8 @@ pub(super) struct Appender {
     has_changed: AtomicBool,
     /// This owner has closed a ledger that has an entry.
     has_own_entry: AtomicBool,
+    /// When the takeover began, unless this is the partition's first owner.
+    moved: Option<std::time::Duration>,
 }
 
 /// What the other parts may know about the open ledger.
@@ -74,6 +76,7 @@ impl Appender {
         config: Arc<TopicConfig>,
     ) -> Arc<Self> {
         let appender = Arc::new(Self {
+            moved: (owner.epoch.0 > 1).then(|| owner.ctx.clock.boottime()),
             owner,
             chain,
             tail,

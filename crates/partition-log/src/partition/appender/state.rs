@@ -83,6 +83,8 @@ pub(super) struct State {
     pub(super) readable: bool,
     pub(super) config: Arc<TopicConfig>,
     pub(super) takeover: Option<Box<Takeover>>,
+    /// It exists once an unknown producer has continued after a move.
+    pub(super) overtaking: Option<Box<crate::producers::Overtaking>>,
     /// The position after everything that has offsets.
     pub(super) sequenced: LogPosition,
     /// The position after everything that was submitted to the open ledger.
@@ -133,6 +135,7 @@ impl State {
             readable: false,
             config,
             takeover: Some(Box::new(Takeover { view: Some(view), deferred: Vec::new() })),
+            overtaking: None,
             sequenced: start,
             submitted: start,
             producers: Producers::default(),

@@ -217,6 +217,19 @@ impl Appender {
         if sum > max { Err(ProduceError::TooLarge { bytes: sum, max }) } else { Ok(()) }
     }
 
+    /// Evaluates a batch of a producer that may continue with any sequence.
+    fn adopt(&self, state: &mut State, batch: &Sequenced, hwm: Offset) -> Verdict {
+        let now = self.owner.ctx.clock.boottime();
+        match (state.producers.judge_expired(batch, hwm), self.moved) {
+            (Verdict::UnknownProducer, Some(moved))
+                if !state.overtaking.get_or_insert_default().admits(batch, moved, now) =>
+            {
+                Verdict::UnknownProducer
+            }
+            _ => state.producers.judge_forgotten(batch, hwm),
+        }
+    }
+
     fn admit_each(
         &self,
         state: &mut State,
@@ -235,9 +248,7 @@ impl Appender {
                     (Verdict::UnknownProducer, ExpiredProducer::Resume) => {
                         state.producers.judge_expired(s, hwm)
                     }
-                    (Verdict::UnknownProducer, ExpiredProducer::Adopt) => {
-                        state.producers.judge_forgotten(s, hwm)
-                    }
+                    (Verdict::UnknownProducer, ExpiredProducer::Adopt) => self.adopt(state, s, hwm),
                     (verdict, _) => verdict,
                 },
                 None => Verdict::Append,
