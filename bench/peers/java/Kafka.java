@@ -16,12 +16,16 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.TopicExistsException;
+import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 import org.apache.kafka.common.serialization.ByteBufferDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /** Kafka through its own client: acks=all and idempotence, as its defaults are. */
 final class Kafka implements Peer {
     private static final int MADE_IN_WARM_UP = 8;
+    /** Fewer partitions cannot be spread evenly. */
+    private static final int SPREAD_FROM = 30;
+    private static final long SPREAD_NANOS = 15_000_000_000L;
 
     private String address, topic;
     private Settings settings;
@@ -61,6 +65,7 @@ final class Kafka implements Peer {
             // Leaders and followers then sync each append before it counts.
             Map<String, String> configs = settings.size("syncs", 0) == 0 ? Map.of() : Map.of("flush.messages", "1");
             admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 3).configs(configs))).all().get();
+            awaitSpread(admin, partitions);
         } catch (java.util.concurrent.ExecutionException e) {
             if (!(e.getCause() instanceof TopicExistsException)) throw e;
         }
@@ -70,6 +75,23 @@ final class Kafka implements Peer {
         List<java.util.concurrent.Future<?>> sent = new java.util.ArrayList<>();
         for (int i = 0; i < partitions; i++) sent.add(producer.send(new ProducerRecord<>(topic, i, null, new byte[100])));
         for (var each : sent) each.get();
+    }
+
+    /** Brokers that have just started get their partitions a little later. A load should not measure those moves. */
+    private void awaitSpread(Admin admin, int partitions) throws Exception {
+        if (partitions < SPREAD_FROM) return;
+        int brokers = admin.describeCluster().nodes().get().size();
+        for (long begin = System.nanoTime(); System.nanoTime() - begin < SPREAD_NANOS; Thread.sleep(100)) {
+            try {
+                var leaders = admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().stream()
+                        .filter(partition -> partition.leader() != null && !partition.leader().isEmpty())
+                        .collect(Collectors.groupingBy(partition -> partition.leader().id(), Collectors.counting()));
+                if (leaders.size() == brokers && leaders.values().stream().allMatch(n -> n >= partitions / brokers - 1)) return;
+            } catch (java.util.concurrent.ExecutionException e) {
+                if (!(e.getCause() instanceof UnknownTopicOrPartitionException)) throw e;
+            }
+        }
+        System.err.println("the partitions of " + topic + " are not spread evenly");
     }
 
     @Override
