@@ -97,6 +97,7 @@ pub struct LogContext {
     pub(crate) in_flight: Pool,
     /// Produce calls since the start: a compaction rests while there are any.
     pub(crate) calls: AtomicU64,
+    pub(crate) overtaking: Mutex<crate::producers::Overtaking>,
     /// Since when appends find the bookies' disks full: ms of the boot clock and one, 0 = they are not.
     pub(crate) full_since: AtomicU64,
     pub(crate) catch_up: Pool,
@@ -164,6 +165,7 @@ impl LogContext {
             failures: Failures::default(),
             schedule: Mutex::default(),
             calls: AtomicU64::new(0),
+            overtaking: Mutex::default(),
             full_since: AtomicU64::new(0),
             catch_up,
             takeovers,

@@ -3,29 +3,40 @@
 //! The previous owner refuses a batch, and the producer may send its next one to the new owner before it learns of that. If the
 //! new owner adopted this one, the first could never be written. Producers retry in order, so it adopts only a retry.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
+
+use tidemill_types::PartitionId;
 
 use super::{Sequenced, ahead};
 
 /// How long an earlier batch may be on its way, after a takeover or a refusal. It is the default timeout of Kafka's requests.
 const WINDOW: Duration = Duration::from_secs(30);
-/// Further producers are not remembered, so they are refused until the window after the takeover ends.
-const MAX_PRODUCERS: usize = 1_024;
+/// Further refusals are not remembered, so their producers wait until the window after the takeover ends.
+const MAX_REFUSALS: usize = 16_384;
 
-/// For each unknown producer that was refused: the first sequence of that batch, and when it was refused.
+/// For each partition of a broker and each unknown producer that it has refused: the first sequence of that batch, and the time.
 #[derive(Debug, Default)]
-pub(crate) struct Overtaking(HashMap<i64, (i32, Duration)>);
+pub(crate) struct Overtaking(BTreeMap<(PartitionId, i64), (i32, Duration)>);
 
 impl Overtaking {
-    /// Whether an unknown producer may begin with `batch`. `moved` is when this owner took the partition over from another.
-    pub(crate) fn admits(&mut self, batch: &Sequenced, moved: Duration, now: Duration) -> bool {
-        self.0.retain(|_, (_, refused)| now < *refused + WINDOW);
-        match self.0.get(&batch.id) {
-            Some((first, _)) => ahead(batch.first, *first) <= 0,
-            None if now >= moved + WINDOW => true,
-            None => {
-                if self.0.len() < MAX_PRODUCERS {
-                    self.0.insert(batch.id, (batch.first, now));
+    /// Whether an unknown producer may begin with `batch`. `moved` is when this broker took the partition over.
+    pub(crate) fn admits(
+        &mut self,
+        id: PartitionId,
+        batch: &Sequenced,
+        moved: Duration,
+        now: Duration,
+    ) -> bool {
+        let is_recent = |since: Duration| now < since + WINDOW;
+        match self.0.get(&(id, batch.id)) {
+            Some(&(first, refused)) if is_recent(refused) => ahead(batch.first, first) <= 0,
+            _ if !is_recent(moved) => true,
+            _ => {
+                if self.0.len() >= MAX_REFUSALS {
+                    self.0.retain(|_, (_, refused)| is_recent(*refused));
+                }
+                if self.0.len() < MAX_REFUSALS {
+                    self.0.insert((id, batch.id), (batch.first, now));
                 }
                 false
             }
@@ -35,11 +46,14 @@ impl Overtaking {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_types::TopicId;
+
     use super::*;
 
     fn admits(overtaking: &mut Overtaking, id: i64, first: i32, second: u64) -> bool {
+        let partition = PartitionId { topic: TopicId(1), index: 0 };
         let batch = Sequenced { id, epoch: 0, first, last: first };
-        overtaking.admits(&batch, Duration::ZERO, Duration::from_secs(second))
+        overtaking.admits(partition, &batch, Duration::ZERO, Duration::from_secs(second))
     }
 
     #[test]

@@ -71,8 +71,8 @@ impl Appender {
             self.chain.shrink();
             self.tail.shrink();
         }
-        if now.saturating_sub(Duration::from_secs(state.expired_at)) >= EXPIRY_INTERVAL {
-            state.expired_at = now.as_secs();
+        if now.saturating_sub(Duration::from_secs(state.expired_at.into())) >= EXPIRY_INTERVAL {
+            state.expired_at = super::state::seconds(now);
             let now_ms = state.sequenced.append_time_ms.max(self.quorum_bound());
             self.expire_producers(&mut state, now_ms);
             if let Some(transactions) = state.producers.transactions() {
@@ -80,7 +80,7 @@ impl Appender {
             }
         }
         if self.charge_producers(&mut state) >= SMALL_BYTES {
-            next = next.min(Duration::from_secs(state.expired_at) + EXPIRY_INTERVAL);
+            next = next.min(Duration::from_secs(state.expired_at.into()) + EXPIRY_INTERVAL);
         }
         self.owner.maintain_at(Deadline::Boot(next));
         self.drive_if_needed(&mut state);

@@ -52,8 +52,6 @@ pub(super) struct Appender {
     has_changed: AtomicBool,
     /// This owner has closed a ledger that has an entry.
     has_own_entry: AtomicBool,
-    /// When the takeover began, unless this is the partition's first owner.
-    moved: Option<std::time::Duration>,
 }
 
 /// What the other parts may know about the open ledger.
@@ -75,12 +73,12 @@ impl Appender {
         view: PartitionView,
         config: Arc<TopicConfig>,
     ) -> Arc<Self> {
+        let now = owner.ctx.clock.boottime();
         let appender = Arc::new(Self {
-            moved: (owner.epoch.0 > 1).then(|| owner.ctx.clock.boottime()),
             owner,
             chain,
             tail,
-            state: Mutex::new(State::new(view, config)),
+            state: Mutex::new(State::new(view, config, now)),
             is_awaited: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
             has_changed: AtomicBool::new(false),

@@ -83,8 +83,6 @@ pub(super) struct State {
     pub(super) readable: bool,
     pub(super) config: Arc<TopicConfig>,
     pub(super) takeover: Option<Box<Takeover>>,
-    /// It exists once an unknown producer has continued after a move.
-    pub(super) overtaking: Option<Box<crate::producers::Overtaking>>,
     /// The position after everything that has offsets.
     pub(super) sequenced: LogPosition,
     /// The position after everything that was submitted to the open ledger.
@@ -109,7 +107,9 @@ pub(super) struct State {
     pub(super) barrier_running: bool,
     pub(super) counters: LogCounters,
     /// Monotonic time of the last scan for expired producers, in seconds.
-    pub(super) expired_at: u64,
+    pub(super) expired_at: u32,
+    /// Monotonic time at which the takeover began, in seconds.
+    pub(super) started_at: u32,
     /// Bytes of the closed ledgers that have records at or after the log start, and whether that may be too high.
     pub(super) closed_bytes: u64,
     pub(super) is_size_stale: bool,
@@ -127,15 +127,19 @@ pub(super) struct Limits {
     pub(super) now: Duration,
 }
 
+/// A monotonic time in the four bytes that an idle partition has for it.
+pub(super) fn seconds(time: Duration) -> u32 {
+    u32::try_from(time.as_secs()).unwrap_or(u32::MAX)
+}
+
 impl State {
-    pub(super) fn new(view: PartitionView, config: Arc<TopicConfig>) -> Self {
+    pub(super) fn new(view: PartitionView, config: Arc<TopicConfig>, now: Duration) -> Self {
         let start = LogPosition::start(Offset(0));
         Self {
             phase: LogState::Recovering,
             readable: false,
             config,
             takeover: Some(Box::new(Takeover { view: Some(view), deferred: Vec::new() })),
-            overtaking: None,
             sequenced: start,
             submitted: start,
             producers: Producers::default(),
@@ -160,6 +164,7 @@ impl State {
             essential_end: Offset(0),
             counters: LogCounters::default(),
             expired_at: 0,
+            started_at: seconds(now),
         }
     }
 

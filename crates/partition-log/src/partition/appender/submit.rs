@@ -218,16 +218,12 @@ impl Appender {
     }
 
     /// Evaluates a batch of a producer that may continue with any sequence.
-    fn adopt(&self, state: &mut State, batch: &Sequenced, hwm: Offset) -> Verdict {
-        let now = self.owner.ctx.clock.boottime();
-        match (state.producers.judge_expired(batch, hwm), self.moved) {
-            (Verdict::UnknownProducer, Some(moved))
-                if !state.overtaking.get_or_insert_default().admits(batch, moved, now) =>
-            {
-                Verdict::UnknownProducer
-            }
-            _ => state.producers.judge_forgotten(batch, hwm),
-        }
+    fn adopt(&self, state: &State, batch: &Sequenced, hwm: Offset) -> Verdict {
+        let (owner, moved) = (&self.owner, std::time::Duration::from_secs(state.started_at.into()));
+        let may_overtake = owner.epoch.0 > 1
+            && state.producers.judge_expired(batch, hwm) == Verdict::UnknownProducer
+            && !owner.ctx.overtaking.lock().admits(owner.id, batch, moved, owner.ctx.clock.boottime());
+        if may_overtake { Verdict::UnknownProducer } else { state.producers.judge_forgotten(batch, hwm) }
     }
 
     fn admit_each(
