@@ -16,7 +16,10 @@ fn without_internal_settings(mut record: GroupRecord) -> GroupRecord {
     if record.config.mode == GroupMode::Stream {
         record.config.settings.set(tidemill_queue::keys::OWNER, None);
     } else {
-        record.config.settings = tidemill_queue::visible_settings(&record.config.settings);
+        // The hold stays visible, so that a manifest which matches the backup is still applied.
+        let mut visible = tidemill_queue::visible_settings(&record.config.settings);
+        visible.copy_hold(&record.config.settings);
+        record.config.settings = visible;
     }
     record
 }

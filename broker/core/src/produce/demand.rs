@@ -34,7 +34,8 @@ impl LengthCheck {
 
 /// The queues that refuse new messages at their limits, each with an empty demand.
 fn refusing(readers: &Readers) -> Vec<(Demand, &Options)> {
-    let queues = readers.queues().filter(|(_, options)| options.on_overflow() == Some(Overflow::Reject));
+    let queues =
+        readers.queues().filter(|(_, options)| options.enforced_overflow() == Some(Overflow::Reject));
     queues.map(|(queue, options)| (Demand::of(&queue.name, options), options)).collect()
 }
 

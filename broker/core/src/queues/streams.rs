@@ -1,6 +1,7 @@
 //! Creates, describes and deletes streams. A stream is only a topic with annotations, and needs the grants of a queue.
 
 mod policies;
+mod restored;
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -119,7 +120,7 @@ impl Streams {
     }
 
     /// Creates a stream that stores `settings`, unless it exists, and returns its state. One that exists does not change, and
-    /// needs only `describe`.
+    /// needs only `describe`. After a restore, the stream takes the settings and is released, if the caller manages it.
     ///
     /// # Errors
     /// `QUEUE_EXISTS` if a queue or another topic has the name, `FEATURE_LEVEL_TOO_LOW`, or as for creating a topic.
@@ -145,10 +146,6 @@ impl Streams {
             if self.catalog.definition(group).is_ok() {
                 return Err(taken("a queue"));
             }
-            if self.catalog.stream(group).is_ok() {
-                return self.stream_state(ctx, name).await;
-            }
-            ctx.require_queue(Permission::Manage, name)?;
             let mut config = retention_config(retention);
             config.insert("max.message.bytes".to_owned(), limits::MAX_MESSAGE_CEILING.to_string());
             config.insert(STREAM_KEY.to_owned(), true.to_string());
@@ -156,6 +153,11 @@ impl Streams {
             config.extend(
                 settings.iter().map(|(key, value)| (format!("{STREAM_SETTING}{key}"), value.to_owned())),
             );
+            self.redeclare_restored(ctx, group, settings, &config).await?;
+            if self.catalog.stream(group).is_ok() {
+                return self.stream_state(ctx, name).await;
+            }
+            ctx.require_queue(Permission::Manage, name)?;
             let is_created = match self.admin.create_topic(ctx, name, 1, &config, false).await {
                 Err(error) if error.code() == ErrorCode::TopicExists => false,
                 result => result.map(|_| true)?,

@@ -56,6 +56,11 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
         [params.string_map("tags")?, params.string_map("Tags")?].concat(),
         &Settings::default(),
     )?;
+    // After a restore, the attributes that the request names are newer than those of the backup. The others stay, as always.
+    let known = call.broker.queues().catalog().known_queue(&call.ctx, &name);
+    if let Some(held) = known.filter(|queue| queue.options.held && queue.fifo == fifo) {
+        call.configure(&held, &changes).await?;
+    }
     let defaults = [(queue_keys::TTL, DEFAULT_RETENTION_MS.to_string())].into_iter().collect();
     let settings = with(with(defaults, &changes), &tags);
     let spec = QueueSpec { name: name.clone(), fifo, settings, ..QueueSpec::default() };

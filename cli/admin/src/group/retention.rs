@@ -4,6 +4,7 @@ use tidemill_cli_common::{connect::lookup_failed, error::CliError, output};
 use tidemill_client::{ErrorCode, Groups, v1};
 use tidemill_types::{
     group::{UNLIMITED_OFFSETS_RETENTION_MS, offsets_retention_limit},
+    hold::RESTORE_HOLD,
     text::escape,
     units::{format_millis, is_unlimited, parse_millis},
 };
@@ -45,7 +46,7 @@ pub(super) async fn alter(groups: &Groups, name: &str, ms: u64) -> Result<(), Cl
         return Err(CliError::usage(format!("alter group {name}"), why)
             .help("`tidemill queue alter` changes the settings of a queue"));
     }
-    if config.offsets_retention_ms == ms {
+    if config.offsets_retention_ms == ms && !config.settings.contains_key(RESTORE_HOLD) {
         return Ok(());
     }
     let config = v1::GroupConfig { offsets_retention_ms: ms, ..config };

@@ -7,6 +7,7 @@ use tidemill_queue::keys;
 use tidemill_types::{
     Assignor, StartAt,
     group::{UNLIMITED_OFFSETS_RETENTION_MS, offsets_retention_limit},
+    hold::RESTORE_HOLD,
 };
 
 use crate::{
@@ -111,11 +112,14 @@ fn wish_of(name: &str, topics: &[String], c: &v1::GroupConfig) -> Option<GroupWi
             .filter(|ms| *ms > 0 && mode == GroupMode::Stream),
         mode,
         // Other keys, such as the tags that SQS clients set, are not the object's. Neither are the two that let a queue delete itself.
+        // The hold of a restore counts as a difference, because declaring the group ends it.
         settings: c
             .settings
             .iter()
             .filter(|(key, _)| {
-                key.starts_with("queue.") && ![keys::AUTO_DELETE, keys::EXPIRES].contains(&key.as_str())
+                key.as_str() == RESTORE_HOLD
+                    || (key.starts_with("queue.")
+                        && ![keys::AUTO_DELETE, keys::EXPIRES].contains(&key.as_str()))
             })
             .map(|(k, v)| (k.clone(), v.clone()))
             .collect(),

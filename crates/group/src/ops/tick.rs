@@ -59,7 +59,9 @@ impl Coordinator {
             } else {
                 self.settings.offsets_retention
             };
-            let keep = keep.map_or(default, Duration::from_millis);
+            // The retention of a held group is from a backup, and may have been raised since.
+            let is_held = g.config.as_ref().is_some_and(|c| c.is_held());
+            let keep = if is_held { Duration::MAX } else { keep.map_or(default, Duration::from_millis) };
             let keep = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
             let topics = &self.topics;
             // A copy may not have changed for long, so its retention starts when its topic is promoted.

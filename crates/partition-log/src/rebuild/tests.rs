@@ -205,6 +205,9 @@ fn changed_retention_is_suspended_and_more_partitions_are_added() {
         let TopicRecord { config, partitions, .. } = case.ready().topics.remove(0);
         assert_eq!((config.is_unknown(), config.retention_bytes.is_none()), (is_unknown, is_unknown));
         assert_eq!((partitions, config.roll_bytes), (2, old.config.roll_bytes));
+        let digest = crate::envelope::cleanup_digest(&TopicConfig { retention_bytes, ..old.config.clone() });
+        let former: Option<u32> = config.settings.parse(tidemill_types::rebuild::FORMER_CLEANUP);
+        assert_eq!(former, is_unknown.then_some(digest));
     }
 }
 

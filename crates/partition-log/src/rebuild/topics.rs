@@ -6,7 +6,7 @@ use tidemill_metadata::State;
 use tidemill_types::{
     TopicConfig, TopicId, TopicName, TopicRecord, Version,
     mirror::MIRROR_STATE,
-    rebuild::{Finding, FindingKind, RESTORE_SETTINGS, SETTINGS_UNKNOWN},
+    rebuild::{FORMER_CLEANUP, Finding, FindingKind, RESTORE_SETTINGS, SETTINGS_UNKNOWN},
 };
 
 use super::{Setup, sources::Sources};
@@ -65,6 +65,10 @@ pub(super) fn collect(
     (topics.into_values().collect(), names)
 }
 
+fn note_cleanup(config: &mut TopicConfig, stamp: &TopicStamp) {
+    config.settings.set(FORMER_CLEANUP, Some(stamp.cleanup_digest.to_string()));
+}
+
 fn update(topic: &mut Topic, stamp: &TopicStamp) {
     let record = &mut topic.record;
     record.version = Version(stamp.version.0 + 1);
@@ -76,6 +80,7 @@ fn update(topic: &mut Topic, stamp: &TopicStamp) {
     }
     let config = &mut record.config;
     tidemill_topic_config::keep_everything(config);
+    note_cleanup(config, stamp);
     config.settings.set(MIRROR_STATE, None);
     config.settings.set(RESTORE_SETTINGS, Some(SETTINGS_UNKNOWN.to_owned()));
     let text = "its retention or compaction changed after the backup, so it keeps all records until it is configured";
@@ -94,7 +99,11 @@ fn found(stamp: &TopicStamp, setup: &Setup) -> Topic {
         .find(|config| cleanup_digest(config) == stamp.cleanup_digest)
         .or_else(|| internal().next());
     let config = known.map_or_else(
-        || TopicConfig::unknown(stamp.replication),
+        || {
+            let mut config = TopicConfig::unknown(stamp.replication);
+            note_cleanup(&mut config, stamp);
+            config
+        },
         |config| TopicConfig { replication: stamp.replication, ..config.clone() },
     );
     let text = "the backup does not have it, so it keeps all records until it is configured";

@@ -49,12 +49,14 @@ impl Queue {
     /// Whether the queue is to be deleted, because its last consumer has left or it has expired. It then takes no consumer.
     #[must_use]
     pub fn is_abandoned(&self, options: &Options) -> bool {
-        self.consumers.roster.abandoned && (options.auto_delete || options.expires_ms.is_some())
+        self.consumers.roster.abandoned
+            && !options.held
+            && (options.auto_delete || options.expires_ms.is_some())
     }
 
     /// Abandons a queue that has been unused for too long, and returns [`Self::is_abandoned`]. The time starts at the first call.
     pub fn expire(&mut self, options: &Options, now: Now) -> bool {
-        if let Some(expires_ms) = options.expires_ms.filter(|_| self.consumer_count() == 0) {
+        if let Some(expires_ms) = options.enforced_expiry_ms().filter(|_| self.consumer_count() == 0) {
             let unused = now.mono.saturating_sub(*self.consumers.used_at.get_or_insert(now.mono));
             if unused >= Duration::from_millis(expires_ms) && !self.consumers.roster.abandoned {
                 self.consumers.record(RosterChange::Abandoned(true));
@@ -92,7 +94,7 @@ impl Queue {
 
     pub(super) fn consumers_left(&mut self, options: &Options, now: Now) {
         self.consumers.used_at = Some(now.mono);
-        if options.auto_delete && self.consumer_count() == 0 {
+        if options.auto_delete && !options.held && self.consumer_count() == 0 {
             self.consumers.record(RosterChange::Abandoned(true));
         }
     }

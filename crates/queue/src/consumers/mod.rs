@@ -176,7 +176,7 @@ impl Consumers {
         if self.roster.abandoned || awaits_credit {
             return Some(Duration::ZERO);
         }
-        let expires_ms = options.expires_ms.filter(|_| self.roster.consumers.is_empty())?;
+        let expires_ms = options.enforced_expiry_ms().filter(|_| self.roster.consumers.is_empty())?;
         Some(self.used_at?.saturating_add(Duration::from_millis(expires_ms)).saturating_sub(now.mono))
     }
 

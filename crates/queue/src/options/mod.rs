@@ -5,7 +5,7 @@ pub mod keys;
 mod parse;
 mod table;
 
-use tidemill_types::{Settings, TopicName};
+use tidemill_types::{Settings, TopicName, hold::RESTORE_HOLD};
 
 pub use self::{
     deletions::{deletions, deletions_under},
@@ -14,10 +14,10 @@ pub use self::{
 };
 use crate::{Filter, Overflow, earlier::EarlierLimits};
 
-/// A queue's stored settings without the internal ones.
+/// A queue's stored settings without the internal ones and the hold of a restore.
 #[must_use]
 pub fn visible_settings(stored: &Settings) -> Settings {
-    stored.iter().filter(|(key, _)| !key.starts_with(keys::INTERNAL_PREFIX)).collect()
+    stored.iter().filter(|(key, _)| !key.starts_with(keys::INTERNAL_PREFIX) && *key != RESTORE_HOLD).collect()
 }
 
 /// The lease duration unless one is configured: that of SQS.
@@ -102,6 +102,8 @@ pub struct Options {
     pub dedup_salt: u64,
     /// What messages from before a change of the settings keep.
     pub earlier: EarlierLimits,
+    /// Whether a restore holds the queue. Its limits may be out of date, so none of them refuses, removes or deletes anything.
+    pub held: bool,
 }
 
 impl Default for Options {
@@ -138,6 +140,7 @@ impl Default for Options {
             id: 0,
             dedup_salt: 0,
             earlier: EarlierLimits::default(),
+            held: false,
         }
     }
 }
@@ -178,7 +181,12 @@ impl Options {
 
     /// The queue's time to live for a message that was appended at `append_ms`. It is never longer for a later message.
     pub(crate) fn ttl_at(&self, append_ms: i64) -> Option<u64> {
-        self.earlier.ttl_ms(append_ms, self.ttl_ms?)
+        self.earlier.ttl_ms(append_ms, self.ttl_ms.filter(|_| !self.held)?)
+    }
+
+    /// How long the queue may be unused now before it is deleted.
+    pub(crate) fn enforced_expiry_ms(&self) -> Option<u64> {
+        self.expires_ms.filter(|_| !self.held)
     }
 
     /// Whether delivery number `delivery` of a message follows a failed one, and is the last that the limit allows.

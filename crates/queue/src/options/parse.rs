@@ -5,6 +5,7 @@ use std::str::FromStr;
 use tidemill_types::{
     Settings, TopicName,
     exchange::{ExchangeName, MAX_KEY_LEN},
+    hold::RESTORE_HOLD,
     setting::Values,
 };
 
@@ -60,6 +61,7 @@ impl Options {
             }
             let _understood = options.set(key, value);
         }
+        options.held = settings.get(RESTORE_HOLD).is_some();
         options.id = settings.parse(keys::ID).unwrap_or(0);
         options.dedup_salt = settings.parse(keys::DEDUP_SALT).unwrap_or(options.id);
         options.earlier = settings.get(keys::EARLIER).map(EarlierLimits::parse).unwrap_or_default();

@@ -105,6 +105,12 @@ impl Options {
         self.has_length_limit().then_some(if has_no_target { Overflow::Reject } else { self.overflow })
     }
 
+    /// [`Self::on_overflow`], or `None` while a restore holds the queue.
+    #[must_use]
+    pub fn enforced_overflow(&self) -> Option<Overflow> {
+        self.on_overflow().filter(|_| !self.held)
+    }
+
     /// Whether a message that a limit removes becomes a dead letter instead of being dropped.
     #[must_use]
     pub fn dead_letters_overflow(&self) -> bool {
@@ -121,7 +127,7 @@ impl Queue {
 
     /// Removes what exceeds the limits.
     pub(crate) fn limit_length(&mut self, options: &Options, now: Now) {
-        let Some(overflow) = options.on_overflow() else { return };
+        let Some(overflow) = options.enforced_overflow() else { return };
         let mut excess = self.length().minus(options.length_limit());
         if self.awaits_credit(excess != Length::default(), options, now) {
             return;

@@ -123,7 +123,7 @@ impl PartitionQueue {
         let count = self.deliveries.get(&offset).map_or(0, |delivery| delivery.count);
         count >= max
             && (options.has_dead_letters()
-                || options.earlier.allow_drop(self.backlog.append_ms(offset), count))
+                || (!options.held && options.earlier.allow_drop(self.backlog.append_ms(offset), count)))
     }
 
     pub(super) fn give_up(

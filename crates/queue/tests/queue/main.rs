@@ -7,6 +7,7 @@ mod consumers;
 mod dead_letter_exchange;
 mod fairness;
 mod format;
+mod hold;
 mod holders;
 mod inspect;
 mod known_bugs;

@@ -23,6 +23,9 @@ pub const MAX_TEXT_LEN: usize = 1_024;
 pub const RESTORE_SETTINGS: &str = "restore.settings";
 /// The only value of [`RESTORE_SETTINGS`].
 pub const SETTINGS_UNKNOWN: &str = "unknown";
+/// The annotation of such a topic that has the cleanup digest of its newest ledger header, in decimal. A declaration recognises the
+/// topic of its queue or stream by it.
+pub const FORMER_CLEANUP: &str = "annotation.restore.cleanup";
 
 impl TopicConfig {
     /// The configuration of a topic whose settings are unknown. It deletes no record.

@@ -16,6 +16,7 @@ mod piped_backup;
 mod quorum;
 mod rebuild;
 mod restore;
+mod restored_queues;
 
 use anyhow::{Context, Result, anyhow};
 

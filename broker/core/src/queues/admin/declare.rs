@@ -7,9 +7,9 @@ use tidemill_auth::credential;
 use tidemill_queue::{Filter, Options, Sharing, keys};
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Settings};
 
-use super::{QueueAdmin, stored::exists};
+use super::{QueueAdmin, restored::declared_over, stored::exists};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize_or_manage, require_caller},
+    access::{Permission, RequestContext, Resource, authorize_or_manage, permits, require_caller},
     api::{DeclaredName, QueueDeclaration, QueueInfo, QueueSpec, QueueState},
     audit,
     error::{RequestError, quoted},
@@ -103,6 +103,8 @@ impl QueueAdmin {
     /// A queue that exists does not change, except that its expiry starts again, and needs only `describe`. If no declaration
     /// has created it, every declaration matches it. If it is a temporary queue on a broker that does not respond, the request
     /// waits until that broker responds or loses its session.
+    ///
+    /// A queue that a restore holds takes the settings of a declaration that differs, and is released, if the caller manages it.
     ///
     /// # Errors
     /// - `QUEUE_EXISTS` if a consumer group has the name, or the declarations differ. In that case the error's field is
@@ -228,6 +230,7 @@ impl QueueAdmin {
         queue: Definition,
         declared: &Declared,
     ) -> Result<QueueState, RequestError> {
+        let queue = self.redeclare_restored(ctx, queue, declared).await?;
         let (queue, inspected) = self.inspect(ctx, queue, true).await?;
         let current = &queue.record.config.settings;
         if current.get(keys::DECLARED_DURABLE).is_some() {
@@ -245,6 +248,53 @@ impl QueueAdmin {
         Ok(queue.state(ctx, &self.catalog, &inspected, false))
     }
 
+    /// Gives a stored queue back what a restore has taken from it, and ends its hold. Returns the queue as it is then.
+    fn redeclare_restored<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: Definition,
+        declared: &'a Declared,
+    ) -> BoxFuture<'a, Result<Definition, RequestError>> {
+        Box::pin(async move {
+            let name = &declared.name;
+            let is_lost = queue.options.topics.is_empty()
+                && self.is_lost_queue_topic(name.as_str(), &HashMap::new())
+                && permits(ctx, Permission::Manage, Resource::Topic(name.as_str()));
+            if !(queue.options.held || is_lost)
+                || queue.is_temporary()
+                || declared.sharing.is_some()
+                || ctx.require_queue(Permission::Manage, name.as_str()).is_err()
+            {
+                return Ok(queue);
+            }
+            // Another broker may have released it already.
+            let queue = self.catalog.current_definition(ctx, name).await?;
+            if is_lost {
+                self.reclaim_topic(ctx, name.as_str(), &self.topic_overrides(declared)).await?;
+            }
+            if queue.options.held {
+                let old = &queue.record.config;
+                let differs = old.settings.get(keys::DECLARED_DURABLE).is_some()
+                    && compare(name, &old.settings, &declared.settings).is_err();
+                if differs {
+                    let is_kept = |key: &str| key.starts_with(keys::OPAQUE_PREFIX);
+                    let settings = declared_over(&old.settings, &declared.settings, &is_kept);
+                    self.confirm_queue(ctx, name, old, settings).await?;
+                } else {
+                    self.catalog.release_hold(ctx, name).await?;
+                }
+            }
+            self.catalog.definition(name)
+        })
+    }
+
+    /// How the topic of a declared queue differs from that of other queues.
+    fn topic_overrides(&self, declared: &Declared) -> HashMap<String, String> {
+        let mut keys = HashMap::from([("max.message.bytes".to_owned(), MAX_MESSAGE_CEILING.to_string())]);
+        keys.extend(self.catalog.replica_config(&declared.name, &declared.settings));
+        keys
+    }
+
     /// Fails with `QUEUE_EXISTS` if the name is taken.
     async fn create_declared(
         &self,
@@ -253,9 +303,7 @@ impl QueueAdmin {
     ) -> Result<Definition, RequestError> {
         let (name, settings) = (&declared.name, declared.settings.clone());
         let Some(sharing) = declared.sharing else {
-            let mut topic_config =
-                HashMap::from([("max.message.bytes".to_owned(), MAX_MESSAGE_CEILING.to_string())]);
-            topic_config.extend(self.catalog.replica_config(name, &settings));
+            let topic_config = self.topic_overrides(declared);
             let spec = QueueSpec { name: name.to_string(), settings, topic_config, ..QueueSpec::default() };
             let (queue, _) = self.create_stored(ctx, spec).await?;
             self.sends.fix_start(ctx, &queue).await?;

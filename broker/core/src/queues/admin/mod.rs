@@ -8,6 +8,7 @@ mod inspect;
 mod mirrored;
 mod pause;
 mod redrive;
+mod restored;
 mod stored;
 mod topic_deletion;
 

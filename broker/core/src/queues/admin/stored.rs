@@ -9,7 +9,7 @@ use tidemill_types::{
     meta::{QUEUE_CHANGES_LEVEL, QueueChange, Rejection},
 };
 
-use super::QueueAdmin;
+use super::{QueueAdmin, restored::declared_over};
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize, authorize_or_manage},
     api::{Existing, QueueAccounts, QueueInfo, QueueSpec, QueueStats},
@@ -32,9 +32,11 @@ use crate::{
 const MAX_MESSAGE_BYTES: u32 = (1 << 20) + (128 << 10);
 /// Small, because space comes back by whole ledgers.
 const ROLL_BYTES: u64 = 64 << 20;
+/// The keys of tags and of redrive tasks. A change of these confirms no setting.
+const NOTE_PREFIXES: [&str; 2] = ["sqs.tag.", "sqs.move."];
 
 /// The configuration of a topic that is created for a queue. Only settling removes its messages.
-fn topic_config(overrides: &HashMap<String, String>) -> HashMap<String, String> {
+pub(super) fn topic_config(overrides: &HashMap<String, String>) -> HashMap<String, String> {
     let defaults = [
         (DELETE_ON_ACK, true.to_string()),
         ("retention.ms", "-1".to_owned()),
@@ -69,7 +71,8 @@ fn accept_changed(name: &GroupName, old: &GroupConfig, spec: &QueueSpec) -> Resu
 
 impl QueueAdmin {
     /// Creates a queue, and its topic unless the settings name existing ones. If a topic with the queue's name exists, the
-    /// queue reads that. Repeating the request completes one that failed halfway.
+    /// queue reads that. Repeating the request completes one that failed halfway. A queue that a restore holds takes the settings of
+    /// the request, and is released.
     ///
     /// # Errors
     /// `QUEUE_EXISTS`, `UNKNOWN_TOPIC`, `FEATURE_LEVEL_TOO_LOW`, an invalid name or setting, or a compacted topic.
@@ -135,8 +138,15 @@ impl QueueAdmin {
             }
             let old = self.metadata.mirror().table().group(&name).cloned();
             let may_exist = spec.if_not_exists || spec.existing.is_some();
+            let same_mode = old.as_deref().map(|old| &old.config).filter(|old| old.mode == mode);
+            if has_own_topic && same_mode.is_some_and(|old| old.settings.get(keys::TOPICS).is_none()) {
+                self.reclaim_topic(ctx, &spec.name, &spec.topic_config).await?;
+            }
+            let held = same_mode.filter(|old| old.is_held());
             match &old {
                 Some(old) if !is_queue(old) => return Err(exists(&name, "a consumer group has this name")),
+                // A request that accepts any settings says nothing about the current ones.
+                Some(_) if held.is_some() && spec.existing != Some(Existing::Keep) => {}
                 Some(old)
                     if old.config.mode != mode
                         || visible_settings(&old.config.settings) != config.settings =>
@@ -163,7 +173,12 @@ impl QueueAdmin {
             }
             self.configs.check_compaction(ctx, &name, old.is_some().then_some(&options), &config).await?;
             let new_dead_letters = options.dead_letter_topic.as_ref().filter(|dead| {
-                spec.create_dead_letter_queue && self.metadata.any_topic(dead.as_str()).is_err()
+                let is_lost = || {
+                    self.is_lost_queue_topic(dead.as_str(), &spec.topic_config)
+                        && self.catalog.queues_of_topic(dead.as_str()).is_empty()
+                };
+                spec.create_dead_letter_queue
+                    && (self.metadata.any_topic(dead.as_str()).is_err() || is_lost())
             });
             // Several commands follow. A tenant's limit must not refuse one of them after the first.
             let is_new_topic = has_own_topic && self.metadata.any_topic(&spec.name).is_err();
@@ -171,7 +186,8 @@ impl QueueAdmin {
             let mut additions =
                 vec![Addition { name: &spec.name, partitions: new_partitions, is_queue: old.is_none() }];
             if let Some(dead) = new_dead_letters {
-                additions.push(Addition { name: dead.as_str(), partitions: 1, is_queue: true });
+                let partitions = self.metadata.any_topic(dead.as_str()).is_err().into();
+                additions.push(Addition { name: dead.as_str(), partitions, is_queue: true });
             }
             self.writes.tenants().check_room(ctx, &format!("create queue {name}"), &additions).await?;
             if let Some(dead) = new_dead_letters {
@@ -197,7 +213,13 @@ impl QueueAdmin {
                     _ => {}
                 }
             }
+            if let Some(held) = held {
+                self.declare_held(ctx, &name, held, &spec).await?;
+            }
             if old.is_none() {
+                if has_own_topic {
+                    self.reclaim_topic(ctx, &spec.name, &spec.topic_config).await?;
+                }
                 match self
                     .configs
                     .configure_group(ctx, name.clone(), Some(Version(0)), Some(config.clone()))
@@ -224,8 +246,29 @@ impl QueueAdmin {
         })
     }
 
+    /// Gives the held queue `name`, which has the configuration `old`, and its own topic what `spec` asks for.
+    fn declare_held<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        old: &'a GroupConfig,
+        spec: &'a QueueSpec,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let topic = self.catalog.unclaimed_topic(&spec.name).filter(|topic| topic.config.is_held());
+            if !spec.topic_config.is_empty() && topic.is_some_and(|t| self.catalog.deletes_on_ack(t.id)) {
+                self.admin.alter_topic(ctx, &spec.name, None, &spec.topic_config).await?;
+            }
+            let is_partial = spec.existing.is_some();
+            let settings =
+                declared_over(&old.settings, &spec.settings, &|key| is_partial || keys::is_opaque(key));
+            self.confirm_queue(ctx, name, old, settings).await
+        })
+    }
+
     /// Sets the given settings of a queue, and removes those whose value is `None`. Messages that were sent before
-    /// keep their filter and delay, and are not removed any sooner.
+    /// keep their filter and delay, and are not removed any sooner. It confirms the other settings, so it ends the hold of a
+    /// restore, unless it changes only tags or redrive tasks.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, an invalid setting, or one that would lose messages.
@@ -260,7 +303,7 @@ impl QueueAdmin {
                 }
                 match self
                     .configs
-                    .configure_group(ctx, name.clone(), Some(old.record.version), Some(config))
+                    .replace_config(ctx, name.clone(), Some(old.record.version), Some(config))
                     .await
                 {
                     Ok(_) => break,
@@ -269,6 +312,10 @@ impl QueueAdmin {
                 }
             }
             self.metadata.refresh_metadata(ctx).await?;
+            let is_note = |key: &str| NOTE_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+            if changes.is_empty() || changes.iter().any(|(key, _)| !is_note(key)) {
+                self.catalog.release_hold(ctx, &name).await?;
+            }
             let destinations = [keys::DEAD_LETTER_TOPIC, keys::DEAD_LETTER_EXCHANGE, keys::DEAD_LETTER_KEY];
             if changes.iter().any(|(key, value)| value.is_some() && destinations.contains(&key.as_str())) {
                 self.configs.take_over(ctx, &name).await?;

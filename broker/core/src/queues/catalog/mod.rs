@@ -14,6 +14,7 @@ mod reach;
 mod read_only;
 pub(super) mod redact;
 pub(super) mod redrive_task;
+pub(super) mod restored;
 pub(super) mod route;
 pub(super) mod route_owner;
 pub(super) mod safeguards;

@@ -102,7 +102,8 @@ impl Catalog {
         // Most clusters have no bookies to spare, and need not match the policies again.
         let bookies =
             Some(self.writable_bookies()).filter(|n| *n > usize::from(Replication::default().copies))?;
-        let queue = self.stored_definition(name).ok()?;
+        // A change of its topic would end the hold of a restore.
+        let queue = self.stored_definition(name).ok().filter(|queue| !queue.options.held)?;
         let definition =
             resolve(&self.virtual_hosts(), name, &queue.record.config.settings).applied().definition;
         let target =

@@ -12,7 +12,8 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_queue::{EarlierLimits, Options, keys};
 use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, QUEUE_ID_LEVEL, StartAt, Version, meta::Rejection,
+    ErrorCode, GroupConfig, GroupMode, GroupName, QUEUE_ID_LEVEL, StartAt, Version, hold::RESTORE_HOLD,
+    meta::Rejection,
 };
 
 use super::GroupConfigs;
@@ -134,7 +135,9 @@ impl GroupConfigs {
     ) -> Result<bool, RequestError> {
         let stored = &queue.record.config;
         // The change makes a deletion that is checking its conditions fail, so the queue stops closing.
-        let is_kept = |key: &str| key.starts_with(keys::INTERNAL_PREFIX) && !key.starts_with(keys::CLOSING);
+        let is_kept = |key: &str| {
+            key == RESTORE_HOLD || (key.starts_with(keys::INTERNAL_PREFIX) && !key.starts_with(keys::CLOSING))
+        };
         for (key, value) in stored.settings.iter().filter(|(key, _)| is_kept(key)) {
             config.settings.set(key, Some(value.to_owned()));
         }

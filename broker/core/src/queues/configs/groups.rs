@@ -3,7 +3,9 @@
 
 use futures::future::BoxFuture;
 use tidemill_group::Declare;
-use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Version};
+use tidemill_types::{
+    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Version, hold::RESTORE_HOLD,
+};
 
 use super::{GroupConfigs, change::ATTEMPTS};
 use crate::{
@@ -15,9 +17,15 @@ use crate::{
     tenants::Addition,
 };
 
+/// Only a restore sets the hold, but a tool may write back what it has read.
+fn without_hold(mut config: GroupConfig) -> GroupConfig {
+    config.settings.set(RESTORE_HOLD, None);
+    config
+}
+
 impl GroupConfigs {
     /// Replaces a group's configuration, or removes it if `config` is `None`. Returns the new version, which is 0 after a
-    /// removal. With `version`, it succeeds only if that is the current one.
+    /// removal. With `version`, it succeeds only if that is the current one. It ends the hold of a restore.
     ///
     /// # Errors
     /// `CONFLICT`, an invalid setting, a change of mode or one that would lose messages, or `UNKNOWN_GROUP` if there is nothing to remove.
@@ -29,8 +37,36 @@ impl GroupConfigs {
         config: Option<GroupConfig>,
     ) -> BoxFuture<'a, Result<Version, RequestError>> {
         Box::pin(async move {
+            let is_removal = config.is_none();
+            let version = self.replace_config(ctx, name.clone(), version, config).await?;
+            if is_removal { Ok(version) } else { self.confirm(ctx, &name, version).await }
+        })
+    }
+
+    /// Ends the hold of a group whose configuration has just got `version`, and returns its version afterwards.
+    async fn confirm(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        version: Version,
+    ) -> Result<Version, RequestError> {
+        if !self.catalog.release_hold(ctx, name).await? {
+            return Ok(version);
+        }
+        Ok(self.metadata.mirror().table().group(name).map_or(version, |group| group.version))
+    }
+
+    /// [`Self::configure_group`], but a queue keeps its hold.
+    pub(in crate::queues) fn replace_config<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: GroupName,
+        version: Option<Version>,
+        config: Option<GroupConfig>,
+    ) -> BoxFuture<'a, Result<Version, RequestError>> {
+        Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
-            let Some(config) = config else {
+            let Some(config) = config.map(without_hold) else {
                 if let Some(record) = self.groups.group_config(ctx, &name).await? {
                     self.check_group_deletion(record)?;
                 }
@@ -83,6 +119,7 @@ impl GroupConfigs {
     ) -> BoxFuture<'a, Result<Version, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
+            let config = &without_hold(config.clone());
             self.check_group_config(ctx, name, config).await?;
             check_not_generated(name)?;
             if self.catalog.host_session(name).is_some() {
@@ -116,6 +153,7 @@ impl GroupConfigs {
     ) -> BoxFuture<'a, Result<(Version, bool), RequestError>> {
         Box::pin(async move {
             let GroupSpec { group, claim, from_uid, topics, config } = spec;
+            let config = without_hold(config);
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
             for topic in &topics {
                 authorize(ctx, Permission::Describe, Resource::Topic(topic.as_str()))?;
@@ -130,6 +168,7 @@ impl GroupConfigs {
             if let Some(config) = merged {
                 let config = self.with_share_owner(ctx, &group, config).await?;
                 version = self.store_config(ctx, &group, version, config).await?;
+                version = self.confirm(ctx, &group, version).await?;
             }
             self.sends.fix_declared_start(ctx, &group, queue_start).await?;
             Ok((version, declared || configured))

@@ -57,7 +57,7 @@ impl Sends {
     ) -> Result<Vec<Result<(), RequestError>>, RequestError> {
         let mut records = std::mem::take(rest);
         let (mut admitted, mut _permit) = (vec![true; records.len()], None);
-        let overflow = queue.options.on_overflow().filter(|overflow| *overflow != Overflow::DropHead);
+        let overflow = queue.options.enforced_overflow().filter(|overflow| *overflow != Overflow::DropHead);
         if overflow.is_some() {
             let size = |record: &Record| record.value.as_ref().map_or(0, |body| body.len() as u64);
             let mut demand = Demand {

@@ -111,7 +111,7 @@ impl Sends {
         let writes_refusals = |sink: &Sink| {
             sink.queue
                 .as_ref()
-                .is_some_and(|queue| queue.options.on_overflow() == Some(Overflow::DeadLetterNew))
+                .is_some_and(|queue| queue.options.enforced_overflow() == Some(Overflow::DeadLetterNew))
         };
         let sink = match self.find_sink(ctx, destination).await {
             Ok(Some(sink)) if !sink.is_temporary() && !writes_refusals(&sink) => sink,

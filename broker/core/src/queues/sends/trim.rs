@@ -136,8 +136,12 @@ fn is_full(sends: &Sends, log: &PartitionLog) -> bool {
         || sends.metadata.topic_name_of(log.id().topic).is_some_and(is_refused)
 }
 
-/// C4: a recovery point that is being saved may have acknowledged messages as not acknowledged.
+/// C4: a recovery point that is being saved may have acknowledged messages as not acknowledged. After a restore, the settings
+/// that decide what is needed may be out of date.
 fn is_held(sends: &Sends, log: &PartitionLog) -> bool {
+    if sends.catalog.is_held_with_readers(log.id().topic) {
+        return true;
+    }
     sends.ownership.logs().tier.holds_history()
         && sends
             .metadata

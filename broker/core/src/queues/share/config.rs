@@ -61,7 +61,8 @@ impl ShareGroups {
         change: impl Fn(&mut ShareConfig) + Sync,
     ) -> Result<(), RequestError> {
         authorize(ctx, Permission::Configure, Resource::Group(group.as_str()))?;
-        self.edit_share_config(ctx, group, &change).await
+        self.edit_share_config(ctx, group, &change).await?;
+        self.catalog.release_hold(ctx, group).await.map(drop)
     }
 
     /// Fails if the name belongs to a consumer group. Call it only if it does not belong to a queue.

@@ -28,7 +28,7 @@ fn replace(settings: &mut Settings, key: &str, current: Option<u64>, policy: Opt
     policy.or(own)
 }
 
-fn with_policy(mut config: TopicConfig, definition: &Settings) -> TopicConfig {
+pub(super) fn with_policy(mut config: TopicConfig, definition: &Settings) -> TopicConfig {
     let age = definition.get("max-age").and_then(max_age_ms).map(|ms| ms.min(MAX_MS));
     let bytes = definition.parse::<u64>("max-length-bytes").map(|bytes| bytes.max(1));
     let current_age = config.retention_ms.map(i64::cast_unsigned);
@@ -50,7 +50,8 @@ impl Streams {
         let current = self.catalog.virtual_hosts();
         let config =
             with_policy(topic.config.clone(), &info(&topic, hosts.unwrap_or(&current)).policies.definition);
-        if self.is_claimed(&topic) || config == topic.config {
+        // A rebuild has lifted the limits of a stream with unknown settings, and its policies may be as old as those.
+        if self.is_claimed(&topic) || topic.config.is_unknown() || config == topic.config {
             return Ok(None);
         }
         self.admin.check_protection(ctx, &topic, &config).await?;

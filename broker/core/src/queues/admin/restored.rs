@@ -1,0 +1,88 @@
+//! Declarations of a queue after a restore. They are newer than the backup, so they replace its settings.
+
+use std::collections::HashMap;
+
+use futures::future::BoxFuture;
+use tidemill_queue::{keys, visible_settings};
+use tidemill_types::{GroupConfig, GroupName, Settings};
+
+use super::{QueueAdmin, stored::topic_config};
+use crate::{access::RequestContext, error::RequestError, queues::catalog::restored::had_cleanup};
+
+/// The settings of a queue that had `old` and is declared with `declared`. It keeps its protection, and the keys that `is_kept`
+/// selects, unless the declaration has them.
+pub(super) fn declared_over(old: &Settings, declared: &Settings, is_kept: &dyn Fn(&str) -> bool) -> Settings {
+    let old = visible_settings(old);
+    let mut new: Settings =
+        old.iter().filter(|(key, _)| *key == keys::DELETION_PROTECTION || is_kept(key)).collect();
+    for (key, value) in declared.iter() {
+        new.set(key, Some(value.to_owned()));
+    }
+    new
+}
+
+impl QueueAdmin {
+    /// Whether a rebuild has lost the settings of the topic `name`, and it was created for a queue, with `overrides` or without any.
+    /// An ordinary topic with a queue's name has another cleanup, so it is left alone.
+    pub(super) fn is_lost_queue_topic(&self, name: &str, overrides: &HashMap<String, String>) -> bool {
+        let Some(topic) = self.catalog.unclaimed_topic(name) else { return false };
+        topic.config.is_unknown()
+            && [topic_config(overrides), topic_config(&HashMap::new())].iter().any(|keys| {
+                self.admin.validate_topic(name, 1, keys).is_ok_and(|(_, config)| had_cleanup(&topic, &config))
+            })
+    }
+
+    /// Gives such a topic the configuration of a new queue's topic. The caller has checked `manage` on it.
+    pub(super) fn reclaim_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        overrides: &'a HashMap<String, String>,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let topic = self.catalog.unclaimed_topic(name);
+            let Some(topic) = topic.filter(|_| self.is_lost_queue_topic(name, overrides)) else {
+                return Ok(());
+            };
+            let changes = topic_config(overrides);
+            self.admin.admit_config(ctx, name, &changes).await?;
+            let config = self.admin.validate_topic_changes(topic.config.clone(), &changes)?;
+            self.catalog.confirm_topic(ctx, &topic, config).await
+        })
+    }
+
+    /// Gives the held queue `name`, which has the configuration `old`, these settings, and ends its hold.
+    pub(super) fn confirm_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        old: &'a GroupConfig,
+        settings: Settings,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            if settings == visible_settings(&old.settings) {
+                return self.catalog.release_hold(ctx, name).await.map(drop);
+            }
+            let config = GroupConfig { settings, ..old.clone() };
+            self.configs.configure_group(ctx, name.clone(), None, Some(config)).await?;
+            self.metadata.refresh_metadata(ctx).await
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::hold::RESTORE_HOLD;
+
+    use super::*;
+
+    #[test]
+    fn a_declaration_replaces_the_limits_of_the_backup_but_not_its_protection() {
+        let kept = [(keys::DELETION_PROTECTION, "true"), ("sqs.tag.team", "shop")];
+        let dropped = [(keys::MAX_LENGTH, "10"), (keys::TTL, "5"), (keys::ID, "7"), (RESTORE_HOLD, "1")];
+        let old: Settings = kept.into_iter().chain(dropped).collect();
+        let declared: Settings = [(keys::TTL, "9")].into_iter().collect();
+        let expected: Settings = kept.into_iter().chain([(keys::TTL, "9")]).collect();
+        assert_eq!(declared_over(&old, &declared, &keys::is_opaque), expected);
+    }
+}

@@ -1,0 +1,101 @@
+//! What a restore leaves of queues: holds, and topics whose settings are unknown.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tidemill_partition_log::envelope::cleanup_digest;
+use tidemill_types::{
+    ErrorCode, GroupName, TopicConfig, TopicId, TopicRecord, hold::RESTORE_HOLD, meta::Command,
+    rebuild::FORMER_CLEANUP, restore::RestoreCommand,
+};
+
+use super::Catalog;
+use crate::{
+    access::{Permission, RequestContext, Resource, permits},
+    error::RequestError,
+};
+
+/// Whether the settings of `topic` are unknown, and its ledgers show that it deleted records exactly as `config` does.
+pub(in crate::queues) fn had_cleanup(topic: &TopicRecord, config: &TopicConfig) -> bool {
+    topic.config.is_unknown() && topic.config.settings.parse(FORMER_CLEANUP) == Some(cleanup_digest(config))
+}
+
+impl Catalog {
+    /// Whether a restore holds the topic, or one of the queues that decide which of its records are needed.
+    pub(in crate::queues) fn is_held_with_readers(&self, id: TopicId) -> bool {
+        let Some(topic) = self.metadata.mirror().table().topic(id).cloned() else { return false };
+        let Some(readers) = self.metadata.readers(topic.name.as_str()) else { return topic.config.is_held() };
+        topic.config.is_held() || readers.queues().any(|(_, options)| options.held)
+    }
+
+    /// The live topic with this name, unless a manifest manages it.
+    pub(in crate::queues) fn unclaimed_topic(&self, name: &str) -> Option<Arc<TopicRecord>> {
+        let id = self.metadata.topic(name).ok()?.id;
+        let table = self.metadata.mirror().table();
+        table.topic(id).filter(|_| table.topic_control(id).is_none_or(|c| c.claim.is_none())).cloned()
+    }
+
+    /// Gives `topic` the configuration that a declaration has confirmed, which ends its hold. The caller has authorized that.
+    pub(in crate::queues) fn confirm_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a TopicRecord,
+        mut config: TopicConfig,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            for key in [FORMER_CLEANUP, RESTORE_HOLD] {
+                config.settings.set(key, None);
+            }
+            let command = Command::AlterTopic {
+                topic: topic.id,
+                version: Some(topic.version),
+                partitions: None,
+                config: Some(config),
+            };
+            let result =
+                self.metadata.propose(ctx, &format!("configure topic {}", topic.name), command).await;
+            self.metadata.refresh_metadata(ctx).await?;
+            let is_confirmed = |now: Arc<TopicRecord>| !now.config.is_unknown() && !now.config.is_held();
+            match result {
+                // The instances of an application declare at the same time.
+                Err(error)
+                    if error.code() == ErrorCode::Conflict
+                        && self.unclaimed_topic(topic.name.as_str()).is_some_and(is_confirmed) =>
+                {
+                    Ok(())
+                }
+                result => result.map(drop),
+            }
+        })
+    }
+
+    /// Ends the hold of the group, queue or stream `name`, whose settings the caller has confirmed. That includes a queue's own
+    /// topic if the caller manages it. Returns whether anything was held.
+    pub(in crate::queues) fn release_hold<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            let is_own = |topic: &Arc<TopicRecord>| match self.stored_definition(name) {
+                Ok(queue) => queue.options.topics.is_empty() && self.deletes_on_ack(topic.id),
+                Err(_) => self.stream(name).is_ok(),
+            };
+            let topic = self
+                .unclaimed_topic(name.as_str())
+                .filter(|topic| topic.config.is_held() && is_own(topic))
+                .filter(|_| permits(ctx, Permission::Manage, Resource::Topic(name.as_str())));
+            let is_held = self.metadata.mirror().table().group(name).is_some_and(|g| g.config.is_held());
+            if !is_held && topic.is_none() {
+                return Ok(false);
+            }
+            let command = Command::Restore(RestoreCommand::ReleaseHolds {
+                topics: topic.iter().map(|topic| topic.id).collect(),
+                groups: is_held.then(|| name.clone()).into_iter().collect(),
+            });
+            self.metadata.propose(ctx, &format!("release the hold of {name}"), command).await?;
+            self.metadata.refresh_metadata(ctx).await?;
+            Ok(true)
+        })
+    }
+}

@@ -1,0 +1,66 @@
+//! Declarations of a stream after a restore. They are newer than the backup, so they replace its settings.
+
+use std::collections::HashMap;
+
+use futures::future::BoxFuture;
+use tidemill_queue::keys::DECLARED_PREFIX;
+use tidemill_types::{
+    GroupName, Settings,
+    policy::{QueueType, Target},
+};
+
+use super::{Streams, info, policies::with_policy};
+use crate::{
+    access::{Permission, RequestContext, Resource, permits},
+    error::RequestError,
+    metadata::streams::{STREAM_SETTING, is_stream},
+    queues::catalog::restored::had_cleanup,
+};
+
+fn declared(settings: &Settings) -> Settings {
+    settings.iter().filter(|(key, _)| key.starts_with(DECLARED_PREFIX)).collect()
+}
+
+impl Streams {
+    /// Releases the held stream `name`, or makes its topic a stream again if a rebuild has lost that. `changes` are the topic keys
+    /// of a new stream with these `settings`. It does nothing for any other topic, or for a caller who does not manage the stream.
+    pub(super) fn redeclare_restored<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        settings: &'a Settings,
+        changes: &'a HashMap<String, String>,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let topic = self.catalog.unclaimed_topic(name.as_str());
+            let Some(topic) = topic.filter(|t| t.config.is_held() || t.config.is_unknown()) else {
+                return Ok(());
+            };
+            if ctx.require_queue(Permission::Manage, name.as_str()).is_err()
+                || !permits(ctx, Permission::Manage, Resource::Topic(name.as_str()))
+            {
+                return Ok(());
+            }
+            let hosts = self.catalog.virtual_hosts();
+            let policy =
+                hosts.resolve(name.as_str(), settings, Target::Queue(QueueType::Stream)).applied().definition;
+            if !is_stream(&topic.config) {
+                let (_, new) = self.admin.validate_topic(name.as_str(), 1, changes)?;
+                let is_same = had_cleanup(&topic, &new) || had_cleanup(&topic, &with_policy(new, &policy));
+                if topic.partitions != 1 || !is_same {
+                    return Ok(());
+                }
+            } else if declared(&info(&topic, &hosts).settings) == declared(settings) {
+                // If the retention has changed since the backup, it stays unknown, because the declaration did not change it.
+                return self.catalog.release_hold(ctx, name).await.map(drop);
+            }
+            self.admin.admit_config(ctx, name.as_str(), changes).await?;
+            let mut config = topic.config.clone();
+            config.settings =
+                topic.config.settings.iter().filter(|(key, _)| !key.starts_with(STREAM_SETTING)).collect();
+            let config = with_policy(self.admin.validate_topic_changes(config, changes)?, &policy);
+            self.admin.check_protection(ctx, &topic, &config).await?;
+            self.catalog.confirm_topic(ctx, &topic, config).await
+        })
+    }
+}
