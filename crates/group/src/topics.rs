@@ -34,6 +34,8 @@ pub struct Topics {
     kept: SharedMap<TopicId, ()>,
     /// The mirror topics that are not promoted, each with whether it follows its source.
     mirrored: SharedMap<TopicId, bool>,
+    /// The topics that a restore holds.
+    held: SharedMap<TopicId, ()>,
     highest: TopicId,
 }
 
@@ -69,6 +71,7 @@ impl Topics {
         self.highest = self.highest.max(id);
         self.kept.remove(&id);
         self.mirrored.remove(&id);
+        self.held.remove(&id);
         if let Some(name) = self.names.remove(&id)
             && self.by_name.get(&name).is_some_and(|entry| entry.id == id)
         {
@@ -83,6 +86,19 @@ impl Topics {
         } else {
             self.mirrored.remove(&id);
         }
+    }
+
+    /// Notes whether a restore holds a topic. Call it after [`Self::keep`].
+    pub fn set_held(&mut self, id: TopicId, is_held: bool) {
+        if is_held {
+            self.held.insert(id, ());
+        } else {
+            self.held.remove(&id);
+        }
+    }
+
+    pub(crate) fn is_held(&self, id: TopicId) -> bool {
+        self.held.get(&id).is_some()
     }
 
     pub(crate) fn is_mirrored(&self, id: TopicId) -> bool {

@@ -22,6 +22,7 @@ fn put(topics: &mut Topics, table: &MetaTable, topic: &TopicRecord) {
     }
     let config = &topic.config;
     topics.set_mirror(topic.id, mirror::is_mirrored(config).then(|| mirror::is_mirroring(config)));
+    topics.set_held(topic.id, config.is_held());
 }
 
 impl View {

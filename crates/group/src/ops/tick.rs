@@ -76,7 +76,9 @@ impl Coordinator {
                 .offsets
                 .iter()
                 .filter(|(p, c)| {
-                    let idle = g.state.empty_since_ms.filter(|_| !c.copied).map(|t| t.max(c.commit_ms));
+                    // A group without a configuration has no hold, but may have got a longer retention after the backup.
+                    let is_kept = c.copied || (g.config.is_none() && topics.is_held(p.topic));
+                    let idle = g.state.empty_since_ms.filter(|_| !is_kept).map(|t| t.max(c.commit_ms));
                     topics.is_gone(p.topic) || idle.is_some_and(|t| t.saturating_add(keep) <= wall_ms)
                 })
                 .map(|(p, _)| *p)

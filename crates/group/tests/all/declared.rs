@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemill_group::{Declare, GroupError, MAX_RESETS, Release, Released, Reset, ResetOutcome};
+use tidemill_group::{Declare, GroupError, MAX_RESETS, Release, Released, Reset, ResetOutcome, Topics};
 use tidemill_types::{Claim, GroupConfig};
 
 use crate::harness::*;
@@ -116,6 +116,31 @@ fn a_configured_retention_applies_to_a_declared_group() {
     w.commit(None, p(0), 40).unwrap();
     assert_eq!([offset_after(&mut w, 29), offset_after(&mut w, 30)], [Some(40), None]);
     assert_eq!(w.c.group(&group()).unwrap().declared.claim, Some(claim("1", "o")));
+}
+
+#[test]
+fn offsets_do_not_expire_while_their_group_is_held() {
+    let mut w = World::new(2);
+    w.commit(None, p(0), 40).unwrap();
+    for (hold, expected) in [(Some("1".to_owned()), Some(40)), (None, None)] {
+        let mut config = GroupConfig { offsets_retention_ms: Some(1), ..GroupConfig::default() };
+        config.settings.set(tidemill_types::hold::RESTORE_HOLD, hold);
+        let effects = w.c.set_config(&group(), Some(Arc::new(config)), w.now);
+        w.wrote(effects);
+        assert_eq!(offset_after(&mut w, 30), expected);
+    }
+}
+
+#[test]
+fn a_group_without_a_configuration_keeps_its_offsets_in_a_held_topic() {
+    let mut w = World::new(2);
+    w.commit(None, p(0), 40).unwrap();
+    for (is_held, expected) in [(true, Some(40)), (false, None)] {
+        let mut topics = Topics::clone(&orders(2));
+        topics.set_held(p(0).topic, is_held);
+        w.fail_over(topics.into());
+        assert_eq!(offset_after(&mut w, 30), expected);
+    }
 }
 
 #[test]
