@@ -25,6 +25,7 @@ mod network;
 mod node;
 #[cfg(feature = "test-util")]
 pub mod recode;
+mod replaced;
 mod runtime;
 mod server;
 mod service;

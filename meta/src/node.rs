@@ -69,6 +69,7 @@ pub(crate) struct Node {
     pub(crate) check: LeaderCheck,
     pub(crate) contact: Arc<Mutex<Contact>>,
     pub(crate) duties: Duties,
+    pub(crate) departures: crate::replaced::Departures,
     pub(crate) counters: Counters,
     pub(crate) proposals: Semaphore,
     pub(crate) proposals_in_raft: Semaphore,

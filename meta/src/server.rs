@@ -18,6 +18,7 @@ use crate::{
     MetaStartError,
     network::{MAX_MESSAGE, RaftService},
     node::Node,
+    replaced::REPLACED,
     service::MetaService,
 };
 
@@ -109,16 +110,24 @@ pub(crate) fn health_key(node: &Node) -> String {
     format!("meta/{}/quorum", node.config.name)
 }
 
-/// Ready while a leader is known.
+/// Ready while a leader is known, unless a restore has replaced the quorum.
 pub(crate) async fn keep_health(node: Arc<Node>, switch: ServingSwitch) {
     let key = health_key(&node);
     let mut metrics = node.raft.server_metrics();
+    let mut was_replaced = false;
     loop {
         let (leader, member) = {
             let m = metrics.borrow_watched();
             (m.current_leader.is_some(), m.membership_config.nodes().next().is_some())
         };
-        if leader {
+        let is_replaced = node.is_replaced();
+        if is_replaced && !was_replaced {
+            tracing::error!("{REPLACED}");
+        }
+        was_replaced = is_replaced;
+        if is_replaced {
+            node.sup.health().waits_for(&key, REPLACED);
+        } else if leader {
             node.sup.health().has(&key);
         } else if member {
             node.sup.health().waits_for(&key, "the metadata quorum has no leader");
@@ -126,9 +135,15 @@ pub(crate) async fn keep_health(node: Arc<Node>, switch: ServingSwitch) {
             let why = "the metadata quorum is not initialised: run `tidemill cluster init` once";
             node.sup.health().waits_for(&key, why);
         }
-        switch.set(leader).await;
-        if metrics.changed().await.is_err() {
-            return;
+        switch.set(leader && !is_replaced).await;
+        tokio::select! {
+            biased;
+            changed = metrics.changed() => if changed.is_err() {
+                return;
+            },
+            () = node.departures.changed.notified() => {}
+            // The reports expire.
+            () = tokio::time::sleep(Duration::from_secs(1)), if is_replaced => {}
         }
     }
 }

@@ -131,6 +131,7 @@ pub fn start_on<'a>(
             check,
             contact: Arc::new(Mutex::new(Contact::new(tokio::time::Instant::now()))),
             duties: Duties::new(config.session_ttl(), Duration::from_millis(config.rebalance_after_ms)),
+            departures: crate::replaced::Departures::default(),
             counters: Counters::default(),
             proposals: Semaphore::new(PROPOSALS),
             proposals_in_raft: Semaphore::new(PROPOSALS_IN_RAFT),

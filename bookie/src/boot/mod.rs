@@ -32,6 +32,7 @@ use crate::{
     records::Records,
     shared::{Core, Serving},
     space,
+    tasks::generation::{report_served, stop_when_superseded},
     touch::{TouchLimits, Touches},
 };
 
@@ -54,13 +55,20 @@ pub(crate) struct Booted {
 /// Steps 2 to 6.
 pub(crate) async fn run(
     core: &Arc<Core>,
-    scanned: Scanned,
+    mut scanned: Scanned,
     client: &MetaClient,
     addr: SocketAddr,
 ) -> Result<Booted, Ended> {
     let quorum = Quorum::new(core, client);
     let report = scanned.report().clone();
-    let cluster = quorum.cluster(report.cluster).await?;
+    let before = scanned.served();
+    let cluster = quorum.cluster(report.cluster, &before).await?;
+    let (served, is_drill) = quorum.join_newest(&before).await?;
+    scanned.set_served(&served);
+    if !is_drill {
+        core.sup.spawn_until_stop("bookie generation", report_served(client.clone(), report.bookie, served));
+    }
+    core.sup.spawn_until_stop("bookie restore", stop_when_superseded(core.clone(), client.clone()));
     let incarnation = draw(report.incarnation);
 
     // No cookie is touched before the earlier process is gone: a healthy bookie that has to wait here would look cut off.

@@ -9,6 +9,7 @@ use tidemill_runtime::retry::Backoff;
 use tidemill_storage::Engine;
 use tidemill_types::{
     BookieId, ClusterId, ErrorCode, Member,
+    generation::{GENERATION_LEVEL, Served},
     meta::{Answer, BookieSpec, MemberSpec, Query, Rejection},
 };
 
@@ -38,9 +39,16 @@ impl<'a> Quorum<'a> {
     }
 
     /// The cluster, once it has been initialised; checked against the cookies.
-    pub(super) async fn cluster(&self, cookies: Option<ClusterId>) -> Result<ClusterId, Ended> {
+    pub(super) async fn cluster(
+        &self,
+        cookies: Option<ClusterId>,
+        served: &Served,
+    ) -> Result<ClusterId, Ended> {
         let client = self.client;
         self.until(|| async move {
+            if let Err(e) = client.raise_lower_restore(served).await {
+                return no_answer(&e);
+            }
             match client.read(&Query::Cluster).await {
                 Ok((Answer::Cluster(info), _)) => match (info.cluster, cookies) {
                     (None, _) => Try::Again("it is not initialised yet; run `tidemill cluster init`".to_owned()),
@@ -62,6 +70,21 @@ impl<'a> Quorum<'a> {
             }
         })
         .await
+    }
+
+    /// Chooses the quorum, which is never older than one that the bookie has `served`. Returns what the cookies must store, and
+    /// whether the quorum is a drill.
+    pub(super) async fn join_newest(&self, served: &Served) -> Result<(Served, bool), Ended> {
+        let client = self.client;
+        let join = move || async move {
+            let (generation, mut served) = (client.join_newest(served).await?, served.clone());
+            if generation == 0 || client.cluster_level().await? < GENERATION_LEVEL {
+                return Ok((served, false));
+            }
+            served.add(generation);
+            Ok::<_, MetaError>((served, client.is_drill().await?))
+        };
+        self.until(|| async move { join().await.map_or_else(|e| no_answer(&e), Try::Done) }).await
     }
 
     /// The bookie as the quorum knows it, once no earlier process of it has a session any more.

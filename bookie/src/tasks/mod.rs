@@ -1,6 +1,7 @@
 //! What a bookie does by itself while it serves.
 
 mod gc;
+pub(crate) mod generation;
 mod limbo;
 mod maintenance;
 mod packing;

@@ -13,6 +13,7 @@ use tidemill_partition_log::{LogContext, PartitionLogConfig};
 use tidemill_runtime::{Clock, Health, Metrics, Supervisor, background::Background};
 use tidemill_types::{
     ClusterId, Endpoint, Incarnation, MemberRole, Revision,
+    generation::Served,
     meta::{Answer, MemberSpec, Query},
 };
 use uuid::Uuid;
@@ -270,6 +271,15 @@ impl Lifecycle {
             }
             tokio::time::sleep(RETRY_DELAY).await;
         };
+        while let Err(error) = client.join_newest(&Served::default()).await {
+            self.waits_for("quorum", &error.to_string());
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        let (joined, tasks) = (client.clone(), self.tasks.clone());
+        self.tasks.spawn_until_stop("restores", async move {
+            joined.superseded().await;
+            tasks.fatal("the metadata quorum was restored; restart this broker to join that quorum");
+        });
         let bucket = self.open_bucket(&client, cluster).await;
         let mirror = client.view();
         mirror.at_least(Revision(0)).await;

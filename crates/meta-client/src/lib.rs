@@ -19,6 +19,8 @@ mod config;
 mod control;
 mod error;
 pub mod forwarding;
+pub mod generation;
+mod hold;
 mod leader;
 mod link;
 mod operate;

@@ -20,6 +20,10 @@ pub(crate) struct Link {
     pub(crate) responded: Option<Instant>,
     /// Whether a probe is running on this generation.
     pub(crate) probing: bool,
+    /// The generation of the member's quorum, as reported on this connection.
+    pub(crate) restore: Option<u64>,
+    /// The same, as last reported on any connection.
+    pub(crate) reported: u64,
     response_time: Duration,
 }
 
@@ -30,6 +34,7 @@ impl Link {
             self.connection = None;
             self.generation += 1;
             self.probing = false;
+            self.restore = None;
         }
     }
 

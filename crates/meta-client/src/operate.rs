@@ -95,7 +95,8 @@ impl MetaClient {
     pub fn status_of<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<MetaStatus, MetaError>> {
         Box::pin(async move {
             let unavailable = |why: String| MetaError::Unavailable { why: format!("{address}: {why}") };
-            let mut stub = self.inner.quorum.stub(address).await.map_err(MetaError::unavailable)?;
+            let mut stub =
+                self.inner.quorum.stub_of_any_quorum(address).await.map_err(MetaError::unavailable)?;
             let answer =
                 tokio::time::timeout(self.inner.config.attempt_timeout, stub.status(StatusRequest {}))
                     .await
@@ -189,7 +190,7 @@ impl MetaClient {
             };
             let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
             loop {
-                let why = match self.inner.quorum.stub(first).await {
+                let why = match self.inner.quorum.stub_of_any_quorum(first).await {
                     Err(why) => why,
                     Ok(mut stub) => {
                         let request = InitializeRequest {

@@ -2,14 +2,18 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures::FutureExt;
+use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemill_proto::meta::{LeaderHint, StatusRequest, meta_client::MetaClient as Stub};
 use tidemill_runtime::net;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    sync::OnceCell,
+    time::{Instant, sleep, timeout},
+};
 use tonic::transport::Channel;
 
 use crate::{
+    generation::Choice,
     link::{Connection, Link, SLOW_FACTOR},
     retry::RetryTurns,
     routes::{Route, Routes},
@@ -27,7 +31,9 @@ const PROBE_PAUSE: Duration = Duration::from_millis(250);
 pub(crate) struct Quorum {
     dialer: net::Dialer,
     /// For connecting, and for a member that shows no sign of life.
-    timeout: Duration,
+    pub(crate) timeout: Duration,
+    /// Set once the members have been asked for their generations.
+    surveyed: Arc<OnceCell<()>>,
     state: Arc<Mutex<State>>,
     pub(crate) retries: Arc<RetryTurns>,
 }
@@ -36,6 +42,7 @@ pub(crate) struct Quorum {
 struct State {
     routes: Routes,
     links: BTreeMap<String, Link>,
+    choice: Choice,
 }
 
 impl State {
@@ -46,8 +53,17 @@ impl State {
 
 impl Quorum {
     pub(crate) fn new(addresses: Vec<String>, timeout: Duration, dialer: net::Dialer) -> Self {
-        let state = State { routes: Routes::new(addresses), links: BTreeMap::new() };
-        Self { dialer, timeout, state: Arc::new(Mutex::new(state)), retries: Arc::new(RetryTurns::new()) }
+        // One address leaves nothing to choose.
+        let surveyed = Arc::new(OnceCell::new_with((addresses.len() < 2).then_some(())));
+        let state =
+            State { routes: Routes::new(addresses), links: BTreeMap::new(), choice: Choice::default() };
+        Self {
+            dialer,
+            timeout,
+            surveyed,
+            state: Arc::new(Mutex::new(state)),
+            retries: Arc::new(RetryTurns::new()),
+        }
     }
 
     /// See [`Routes::route`].
@@ -190,8 +206,47 @@ impl Quorum {
         self.timeout.saturating_mul(SLOW_FACTOR)
     }
 
-    /// A connected stub. After an error, which starts with the address, nothing was sent.
-    pub(crate) async fn stub(&self, address: &str) -> Result<Stub<Channel>, String> {
+    pub(crate) fn choice(&self) -> Choice {
+        self.state.lock().choice
+    }
+
+    pub(crate) fn change_choice(&self, change: &dyn Fn(&mut Choice)) {
+        change(&mut self.state.lock().choice);
+    }
+
+    /// The member has reported the generation of its quorum on this `connection`.
+    pub(crate) fn sighted(&self, address: &str, connection: u64, restore: u64) {
+        let mut state = self.state.lock();
+        state.link(address).reported = restore;
+        let highest = state.links.values().map(|link| link.reported).max().unwrap_or(0);
+        state.choice.set_reported(highest);
+        let link = state.link(address);
+        if link.generation == connection {
+            link.restore = Some(restore);
+        }
+    }
+
+    /// A connected stub for a member of the newest quorum. After an error, which starts with the address, nothing was sent.
+    pub(crate) fn stub<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<Stub<Channel>, String>> {
+        Box::pin(async move {
+            self.surveyed.get_or_init(|| self.survey(None).map(drop)).await;
+            let (choice, known) = {
+                let mut state = self.state.lock();
+                (state.choice, state.link(address).restore)
+            };
+            // A member that was refused is asked again, because it may only have been behind.
+            if choice.is_restored() && !known.is_some_and(|restore| choice.allows(restore)) {
+                let restore = self.sight(address, None).await?.generation;
+                if !self.choice().allows(restore) {
+                    return Err(self.choice().refusal(address, restore));
+                }
+            }
+            self.stub_of_any_quorum(address).await
+        })
+    }
+
+    /// Like [`Self::stub`], for requests about the member itself.
+    pub(crate) async fn stub_of_any_quorum(&self, address: &str) -> Result<Stub<Channel>, String> {
         let connection = {
             let mut state = self.state.lock();
             let link = state.link(address);

@@ -38,6 +38,9 @@ impl MetaClient {
             let rebuilds = level >= REBUILD_LEVEL;
             if rebuilds {
                 state.prepare_rebuild(now_ms, expected_bookies);
+                if level >= tidemill_types::generation::GENERATION_LEVEL {
+                    state.start_generation(uuid::Uuid::new_v4().as_u64_pair().1);
+                }
             } else if state.is_without_backup() {
                 return Ok(Err(Rejection::FeatureLevel { needed: REBUILD_LEVEL, level }));
             } else {

@@ -142,6 +142,18 @@ pub enum RestoreCommand {
     },
     /// A change to a rebuild or to the orphans. Requires feature level 17.
     Rebuild(RebuildCommand),
+    /// Releases the holds of topics and groups. Those that are not held are skipped. Requires feature level 18.
+    ReleaseHolds {
+        /// The topics, deleted ones included.
+        topics: Vec<crate::TopicId>,
+        /// The queues and consumer groups.
+        groups: Vec<GroupName>,
+    },
+    /// Raises the generation of a quorum that is rebuilding above that of an earlier restore. Requires feature level 18.
+    RaiseGeneration {
+        /// The generation that a bookie has served last.
+        served: u64,
+    },
 }
 
 /// What an import takes from a snapshot.
@@ -178,6 +190,8 @@ pub enum RestoreQuery {
     WriterTokens,
     /// Rebuilds and orphans. Requires feature level 17.
     Rebuild(RebuildQuery),
+    /// The holds that remain. Requires feature level 18.
+    Holds,
 }
 
 /// The response to a [`RestoreQuery`].
@@ -195,4 +209,6 @@ pub enum RestoreAnswer {
     WriterTokens(Vec<u64>),
     /// `Rebuild`.
     Rebuild(RebuildAnswer),
+    /// `Holds`.
+    Holds(crate::hold::Holds),
 }

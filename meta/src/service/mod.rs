@@ -18,6 +18,7 @@ use std::{pin::Pin, sync::Arc};
 
 use openraft::async_runtime::WatchReceiver;
 use tidemill_meta_client::forwarding::FORWARDED;
+use tidemill_meta_client::generation::{GENERATION, REBUILDING};
 use tidemill_proto::{
     convert::{self, Details},
     meta::{
@@ -108,6 +109,7 @@ impl Meta for MetaService {
     type ExportStream = export::Pieces;
 
     async fn propose(&self, r: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
+        self.node.check_not_replaced()?;
         if let Some(forward) = Forward::of(&self.node, &r) {
             let effect = Effect::Command { bytes: r.get_ref().request.len() };
             return forward.send(r, effect, |mut leader, r| async move { leader.propose(r).await }).await;
@@ -116,6 +118,7 @@ impl Meta for MetaService {
     }
 
     async fn read(&self, r: Request<ReadRequest>) -> Result<Response<ReadResponse>, Status> {
+        self.node.check_not_replaced()?;
         if let Some(forward) = Forward::of(&self.node, &r) {
             return forward.send(r, Effect::None, |mut leader, r| async move { leader.read(r).await }).await;
         }
@@ -123,10 +126,12 @@ impl Meta for MetaService {
     }
 
     async fn watch(&self, r: Request<WatchRequest>) -> Result<Response<Events>, Status> {
+        self.node.check_not_replaced()?;
         watch::watch(self, r.get_ref()).map(Response::new)
     }
 
     async fn renew(&self, r: Request<RenewRequest>) -> Result<Response<RenewResponse>, Status> {
+        self.node.check_not_replaced()?;
         if let Some(forward) = Forward::of(&self.node, &r) {
             return forward.send(r, Effect::None, |mut leader, r| async move { leader.renew(r).await }).await;
         }
@@ -145,8 +150,20 @@ impl Meta for MetaService {
         attend::attend(self, r.into_inner()).await.map(Response::new)
     }
 
-    async fn status(&self, _: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
-        status::status(&self.node).await.map(Response::new)
+    async fn status(&self, r: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
+        self.node.note_departure(r.metadata());
+        let mut response = Response::new(status::status(&self.node).await?);
+        let (level, generation, is_rebuilding) =
+            self.node.machine.with(|s| (s.feature_level(), s.generation(), s.is_rebuilding()));
+        // Other members may be of a version that reports none.
+        if level < tidemill_types::generation::GENERATION_LEVEL {
+            return Ok(response);
+        }
+        response.metadata_mut().insert(GENERATION, generation.into());
+        if is_rebuilding {
+            response.metadata_mut().insert(REBUILDING, 1_u64.into());
+        }
+        Ok(response)
     }
 
     async fn initialize(

@@ -132,6 +132,7 @@ async fn run(
                 match timeout_at(last_sent + KEEP_ALIVE, wakeups.next(watches)).await {
                     Ok(Ok(())) => {}
                     Ok(Err(_)) => return Err(Over::Ended),
+                    Err(_) if node.is_replaced() => return Err(Over::unavailable(crate::replaced::REPLACED)),
                     Err(_) if node.staleness() > node.config.election_timeout() * STALE_AFTER => {
                         return Err(Over::unavailable("this member has lost contact with the quorum"));
                     }

@@ -33,7 +33,10 @@ async fn attend(client: &Inner, session: &Session) -> (bool, String) {
     };
     let mut stub = match client.quorum.stub(&address).await {
         Ok(stub) => stub,
-        Err(why) => return (false, why),
+        Err(why) => {
+            client.quorum.declined(&address);
+            return (false, why);
+        }
     };
     let first = AttendRequest {
         cluster: session.cluster().0.as_bytes().to_vec(),

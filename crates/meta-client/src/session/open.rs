@@ -29,6 +29,10 @@ impl MetaClient {
         report: ReportSource,
     ) -> BoxFuture<'_, Result<Session, OpenError>> {
         Box::pin(async move {
+            // The earlier session may have ended because a restored quorum has taken over the addresses.
+            if self.session().is_some() {
+                self.inner.quorum.survey(None).await;
+            }
             let mut wait = BACKOFF.start_for(self.inner.config.open_session_wait);
             let opened = loop {
                 match self.try_open(&spec).await {

@@ -42,6 +42,8 @@ impl State {
                 }
             }
             RestoreCommand::AddWriterToken { current, next } => self.add_writer_token(*current, *next)?,
+            RestoreCommand::ReleaseHolds { topics, groups } => self.release_holds(topics, groups, out)?,
+            RestoreCommand::RaiseGeneration { served } => self.raise_generation(*served)?,
             RestoreCommand::Rebuild(change) => self.change_rebuild(change, out)?,
         }
         Ok(Reply::Done)
@@ -112,6 +114,7 @@ impl State {
             return Err(conflict("the stored pieces are not this snapshot; another import may have started"));
         }
         let mut from = Self::decode(&bytes).map_err(|e| invalid("snapshot", e))?;
+        self.hold_imported(&mut from);
         if scope == ImportScope::Rebuild {
             self.import_rebuild(from, out)?;
             self.end_import(id);

@@ -1,5 +1,7 @@
 //! Restores. A client prepares the state of a backup (`prepare`), and sends it to a new quorum in pieces (`import`).
 
+mod generation;
+mod hold;
 mod import;
 mod point;
 mod prepare;
@@ -86,6 +88,7 @@ impl State {
                 RestoreAnswer::LostLedgers(self.restore.lost.iter().map(|(id, ())| *id).collect())
             }
             RestoreQuery::WriterTokens => RestoreAnswer::WriterTokens(self.restore.writer_tokens.clone()),
+            RestoreQuery::Holds => RestoreAnswer::Holds(self.holds()),
             RestoreQuery::Rebuild(query) => RestoreAnswer::Rebuild(self.rebuild_query(query)),
         }
     }

@@ -199,10 +199,14 @@ pub fn needed_level(command: &Command) -> u32 {
         | Command::DeleteRecords { .. } => tidemill_types::protection::PROTECTION_LEVEL,
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,
+        Command::Restore(RestoreCommand::RaiseGeneration { .. }) => {
+            tidemill_types::generation::GENERATION_LEVEL
+        }
         Command::Restore(RestoreCommand::AddWriterToken { .. }) => tidemill_types::recovery::RECOVERY_LEVEL,
         Command::Restore(
             RestoreCommand::Rebuild(_) | RestoreCommand::Finish { scope: ImportScope::Rebuild, .. },
         ) => tidemill_types::rebuild::REBUILD_LEVEL,
+        Command::Restore(RestoreCommand::ReleaseHolds { .. }) => tidemill_types::hold::HOLD_LEVEL,
         Command::Restore(_) => tidemill_types::restore::RESTORE_LEVEL,
         Command::Evict(_) => EVICTION_LEVEL,
         Command::DropChain { .. } => crate::command::drop_chain::DROP_CHAIN_LEVEL,

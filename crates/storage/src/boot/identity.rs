@@ -87,6 +87,7 @@ pub(crate) fn identify(disk: &dyn Disk, config: &EngineConfig) -> Result<Lanes, 
     let lanes: Vec<MemberId> = uuids.into_iter().flatten().collect();
     let bookie = first.as_ref().map_or_else(|| MemberId((config.new_uuid)()), |c| c.bookie);
     let limbo = known.iter().any(|(_, c)| c.limbo);
+    let generations = known.iter().map(|(_, c)| &c.generations).max_by_key(|all| all.last().copied());
     let cookies = lanes
         .iter()
         .zip(&served)
@@ -98,6 +99,7 @@ pub(crate) fn identify(disk: &dyn Disk, config: &EngineConfig) -> Result<Lanes, 
             pending: newest.as_ref().and_then(|c| c.pending),
             limbo,
             lanes: lanes.clone(),
+            generations: generations.cloned().unwrap_or_default(),
         })
         .collect();
     Ok(Lanes { cookies, served, fresh, losses })

@@ -73,6 +73,20 @@ impl Scanned {
         &self.boot.report
     }
 
+    /// The generations that the bookie has served.
+    #[must_use]
+    pub fn served(&self) -> tidemill_types::generation::Served {
+        let generations = self.boot.cookies.first().map(|cookie| cookie.generations.clone());
+        tidemill_types::generation::Served(generations.unwrap_or_default())
+    }
+
+    /// Replaces them. [`Self::write_pending`] makes that durable. Requires feature level 18.
+    pub fn set_served(&mut self, served: &tidemill_types::generation::Served) {
+        for cookie in &mut self.boot.cookies {
+            cookie.generations.clone_from(&served.0);
+        }
+    }
+
     /// R16, first step: the cookie of every lane names this incarnation as pending, durably.
     ///
     /// # Errors

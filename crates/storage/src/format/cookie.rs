@@ -1,6 +1,6 @@
 //! The cookie: whose lane this is (R16). Replaced by a durable rename.
 
-use tidemill_types::{BookieId, ClusterId, Incarnation, MemberId};
+use tidemill_types::{BookieId, ClusterId, Incarnation, MemberId, generation::MAX_SERVED};
 
 use super::codec::{BadFrame, Reader, frame, unframe};
 
@@ -24,6 +24,8 @@ pub(crate) struct Cookie {
     pub(crate) limbo: bool,
     /// All lanes of the bookie, this one included.
     pub(crate) lanes: Vec<MemberId>,
+    /// The generations that the bookie has served, oldest first. Empty below feature level 18.
+    pub(crate) generations: Vec<u64>,
 }
 
 impl Cookie {
@@ -35,10 +37,13 @@ impl Cookie {
         b.extend_from_slice(&self.incarnation.map_or(0, |i| i.0).to_be_bytes());
         b.extend_from_slice(&self.pending.map_or(0, |i| i.0).to_be_bytes());
         b.push(u8::from(self.limbo));
-        b.push(0);
+        b.push(u8::try_from(self.generations.len()).unwrap_or(u8::MAX));
         b.extend_from_slice(&u16::try_from(self.lanes.len()).unwrap_or(u16::MAX).to_be_bytes());
         for lane in &self.lanes {
             b.extend_from_slice(lane.0.as_bytes());
+        }
+        for generation in &self.generations {
+            b.extend_from_slice(&generation.to_be_bytes());
         }
         frame(MAGIC, VERSION, &b)
     }
@@ -56,12 +61,13 @@ impl Cookie {
         let incarnation = some(r.u64()?);
         let pending = some(r.u64()?);
         let flags = r.u8()?;
-        let zero = r.u8()?;
+        let served = usize::from(r.u8()?);
         let count = usize::from(r.u16()?);
-        if flags > 1 || zero != 0 || count > MAX_LANES {
+        if flags > 1 || served > MAX_SERVED || count > MAX_LANES {
             return None;
         }
         let lanes = (0..count).map(|_| r.uuid().map(MemberId)).collect::<Option<Vec<_>>>()?;
+        let generations = (0..served).map(|_| r.u64()).collect::<Option<Vec<_>>>()?;
         r.0.is_empty().then_some(Self {
             cluster,
             bookie,
@@ -70,6 +76,7 @@ impl Cookie {
             pending,
             limbo: flags == 1,
             lanes,
+            generations,
         })
     }
 }
@@ -91,10 +98,13 @@ mod tests {
             pending: None,
             limbo: true,
             lanes: vec![MemberId(id(3)), MemberId(id(4))],
+            generations: Vec::new(),
         };
         let bytes = c.encode();
         assert_eq!(bytes.len(), 12 + 68 + 2 * 16 + 4);
         assert_eq!(&bytes[..4], b"TMCK");
+        let restored = Cookie { generations: vec![5, u64::MAX], ..c.clone() };
         assert_eq!(Cookie::decode(&bytes), Ok(c));
+        assert_eq!(Cookie::decode(&restored.encode()), Ok(restored));
     }
 }

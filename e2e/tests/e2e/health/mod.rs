@@ -9,6 +9,7 @@ mod check;
 mod churn;
 mod disks;
 mod frozen;
+mod generation;
 mod issuer;
 mod members;
 mod mirror;

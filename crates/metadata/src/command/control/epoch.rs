@@ -12,7 +12,7 @@ impl State {
         if !(1..=MAX_NAME_LEN).contains(&holder.len()) {
             return Err(invalid("holder", format_args!("1 to {MAX_NAME_LEN} bytes")));
         }
-        let next = self.operator.epoch.checked_add(1).ok_or_else(|| conflict("no epochs are left"))?;
+        let next = self.last_operator_epoch().checked_add(1).ok_or_else(|| conflict("no epochs are left"))?;
         self.operator = OperatorEpoch { epoch: next, holder: holder.to_owned() };
         Ok(ControlReply::Epoch(self.operator.clone()))
     }
