@@ -21,13 +21,14 @@ use crate::workspace::Workspace;
 const KEPT: &str = "sim/cluster/seeds.txt";
 /// The other scenarios, each with the seeds that every run includes, in the same format. A scenario's name is its flag, and
 /// begins the names of its rare situations.
-const SCENARIOS: [(&str, &str); 6] = [
+const SCENARIOS: [(&str, &str); 7] = [
     ("mixed", "sim/cluster/mixed-seeds.txt"),
     ("mirror", "sim/cluster/mirror-seeds.txt"),
     ("overload", "sim/cluster/overload-seeds.txt"),
     ("rebuild", "sim/cluster/rebuild-seeds.txt"),
     ("deletion", "sim/cluster/deletion-seeds.txt"),
     ("packing", "sim/cluster/packing-seeds.txt"),
+    ("restore", "sim/cluster/restore-seeds.txt"),
 ];
 
 /// How a run tells of a rare situation.
@@ -35,7 +36,7 @@ const SOMETIMES: &str = "sometimes: ";
 /// A run of so many seeds has to reach every rare situation.
 const LONG: usize = 300;
 /// These begin the names of the situations that every run with their scenario's fixed seeds has to reach.
-const REQUIRED: [&str; 3] = ["mixed: progress: ", "deletion: allowed: ", "packing: "];
+const REQUIRED: [&str; 4] = ["mixed: progress: ", "deletion: allowed: ", "packing: ", "restore: "];
 
 /// For each rare situation, how often it occurred and in how many seeds.
 type Seen = BTreeMap<String, (u64, u64)>;
@@ -64,6 +65,9 @@ pub(crate) struct Args {
     /// The same for the packing scenario
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion"])]
     packing: bool,
+    /// The same for the restore scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion", "packing"])]
+    restore: bool,
     /// This seed alone
     #[arg(long)]
     seed: Option<u64>,
@@ -116,7 +120,8 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         .or(args.overload.then_some("overload"))
         .or(args.rebuild.then_some("rebuild"))
         .or(args.deletion.then_some("deletion"))
-        .or(args.packing.then_some("packing"));
+        .or(args.packing.then_some("packing"))
+        .or(args.restore.then_some("restore"));
     if let Some(number) = args.seed {
         let mut command = Command::new(&program.0);
         command.args(Seed { scenario, number }.flags());

@@ -7,7 +7,7 @@ use tidemill_runtime::MirrorRules;
 use tidemill_sim_cluster::{
     deletion, idle, overload,
     plan::Plan,
-    round_trips,
+    restores, round_trips,
     run::{Outcome, run},
     trace::Trace,
     two_clusters,
@@ -50,6 +50,9 @@ pub(crate) struct Args {
     /// Run the packing scenario
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion", "round_trips", "idle"])]
     packing: bool,
+    /// Run the restore scenario
+    #[arg(long, conflicts_with_all = ["mixed", "mirror", "overload", "rebuild", "deletion", "packing", "round_trips", "idle", "sabotage", "calm"])]
+    restore: bool,
     /// Count the round trips to the bookies that a write and a delivery take
     #[arg(long, conflicts_with_all = ["mixed", "mirror", "sabotage", "calm"])]
     round_trips: bool,
@@ -98,6 +101,7 @@ impl Args {
             _ if self.rebuild => ("rebuild ", "cargo xtask sim --rebuild"),
             _ if self.deletion => ("deletion ", "cargo xtask sim --deletion"),
             _ if self.packing => ("packing ", "cargo xtask sim --packing"),
+            _ if self.restore => ("restore ", "cargo xtask sim --restore"),
             _ if self.round_trips => ("round trip ", "sim-cluster --round-trips"),
             _ if self.idle => ("idle ", "sim-cluster --idle"),
             _ => ("", "cargo xtask sim"),
@@ -113,6 +117,9 @@ impl Args {
         }
         if self.deletion {
             return deletion::run(self.seed, !self.calm, trace);
+        }
+        if self.restore {
+            return restores::run(self.seed, trace);
         }
         if self.round_trips {
             return round_trips::run(self.seed, trace);

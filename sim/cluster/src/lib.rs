@@ -18,6 +18,7 @@ pub mod overload;
 pub mod packing;
 pub mod plan;
 pub mod quorum_loss;
+pub mod restores;
 pub mod round_trips;
 pub mod run;
 mod scenes;

@@ -226,7 +226,7 @@ impl Administrator {
 }
 
 /// Retries until the quorum is formed and responds.
-async fn export(quorum: &MetaClient) -> Result<State> {
+pub(crate) async fn export(quorum: &MetaClient) -> Result<State> {
     loop {
         if let Ok(export) = quorum.export().await {
             let state = State::decode(&export.bytes)?;

@@ -182,6 +182,14 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("packing: ledger repaired", "repaired ledger="),
     ("packing: block returned as one batch", "a block is returned as one batch"),
     ("packing: block unpacked by a broker", "a block is unpacked for a reader"),
+    // The restore scenario. The fixed seeds alone must reach these.
+    ("restore: limits lifted after the backup", "restore: limits are lifted"),
+    ("restore: topic deleted after the backup", "restore: a topic is deleted"),
+    ("restore: topic undeleted after the backup", "restore: a topic is undeleted"),
+    ("restore: old limits held", "restore: the old limits have deleted nothing"),
+    ("restore: hold released", "restore: a confirmed retention has removed"),
+    ("restore: second restore of one backup", "restore: restore 2 has generation"),
+    ("restore: old quorum returned", "restore: the old quorum has returned"),
     // The overload scenario.
     ("overload: segment sorted", "sorted a segment by ledger"),
     ("overload: replica replaced", "repaired ledger="),

@@ -13,6 +13,7 @@
 //! | deleted | a deleted key has no value, unless its tombstone is in a gap |
 //! | kept | a ledger that has an acknowledged record of a gap is an orphan |
 
+pub mod aftermath;
 mod loss;
 mod world;
 

@@ -1,7 +1,13 @@
 //! Rebuilding the chains (B3 to B11): each scope is explored whole with every rule on, and each rule that is off is caught.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test")]
 
-use tidemill_sim::{explore::explore, rebuild::Rebuild};
+use tidemill_sim::{
+    explore::explore,
+    rebuild::{
+        Rebuild,
+        aftermath::{Aftermath, Rule},
+    },
+};
 
 const LIMIT: usize = 20_000;
 
@@ -89,4 +95,32 @@ fn b10_a_partition_without_its_newest_header_starts_again() {
 #[test]
 fn b11_records_in_a_gap_would_be_collected() {
     breaks("kept", writes(), |model| model.rules.keeps_orphans = false);
+}
+
+fn aftermath(without: Option<Rule>) -> Aftermath {
+    Aftermath { without, requests: 3, restores: 2 }
+}
+
+#[test]
+fn a_backup_that_is_restored_twice_does_no_harm() {
+    let found = explore(&aftermath(None), LIMIT);
+    println!("{} states, depth {}", found.states, found.depth);
+    assert!(found.violation.is_none() && found.complete, "{found:#?}");
+}
+
+#[test]
+fn h1_to_h6_each_rule_after_a_restore_is_needed() {
+    for (rule, invariant) in [
+        (Rule::RetentionWaits, "settings"),
+        (Rule::PurgeWaits, "purge"),
+        (Rule::GarbageWaits, "bucket"),
+        (Rule::UnknownStaysLocal, "upload"),
+        (Rule::RestoresAreTagged, "identifier"),
+        (Rule::GenerationIsRaised, "generation"),
+        (Rule::FormerQuorumIsRefused, "one cluster"),
+    ] {
+        let found = explore(&aftermath(Some(rule)), LIMIT);
+        let (what, steps) = found.violation.expect("a violation, because a rule is off");
+        assert!(what.starts_with(invariant), "{rule:?}: {what}: {steps:#?}");
+    }
 }

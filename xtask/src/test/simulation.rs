@@ -14,6 +14,7 @@ const SHORT: &[&[&str]] = &[
     // The fixed seeds of these must reach certain situations together, so all of them run.
     &["--deletion", "--seeds", "0"],
     &["--packing", "--seeds", "0"],
+    &["--restore", "--seeds", "0"],
     &["--mirror", "--seed", "1"],
     &["--overload", "--seed", "1"],
     &["--rebuild", "--seed", "1"],
@@ -21,6 +22,7 @@ const SHORT: &[&[&str]] = &[
 
 pub(super) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     if job.args.full {
+        job.xtask(&["sim", "--restore", "--seeds", "20"])?;
         return job.xtask(&["sim", "--seeds", "200"]);
     }
     SHORT.iter().try_for_each(|args| job.xtask(&[&["sim"], *args].concat()))

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// It is long, because this scenario mostly waits.
-const TICK: Duration = Duration::from_millis(10);
+pub(crate) const TICK: Duration = Duration::from_millis(10);
 
 /// Runs one seed. Without `faults`, every clock is right.
 ///
@@ -39,22 +39,7 @@ pub fn run(seed: u64, faults: bool, trace: &Trace) -> Result<Outcome> {
     plan.faults.clone_from(&schedule.faults);
     let (machines, mut hosts) = (Machines::default(), BTreeMap::new());
     let mut sim = simulation(&plan, TICK, &machines);
-    let settings = Settings {
-        meta: plan.metas().iter().map(|name| format!("{name}:{PORT}")).collect(),
-        roll: LONGEST,
-        snapshot_every: plan.snapshot_every,
-        late: false,
-        bucket: None,
-        restore_from: None,
-        amqp: false,
-        idle: false,
-        source_brokers: &[],
-        // Short, because the wait hides a deletion that is early by less.
-        time_settle_ms: 1_500,
-        one_bookie: true,
-        packing: false,
-        network: None,
-    };
+    let settings = settings(&plan);
     for (name, role) in roles(&plan) {
         let seed = seed.wrapping_mul(31).wrapping_add(hosts.len() as u64 + 1);
         let host = Host::new(&name, role, seed, &settings, &machines, trace);
@@ -79,4 +64,24 @@ pub fn run(seed: u64, faults: bool, trace: &Trace) -> Result<Outcome> {
     let took = Faults::new(sim, hosts, Lines::new(false), &plan, trace).drive(&plan, &stage, &done)?;
     let (records, copies) = done.lock().take().ok_or_else(|| anyhow!("the clients did not end"))??;
     Ok(Outcome { took, records, copies })
+}
+
+/// The settings of a small cluster that deletes promptly.
+pub(crate) fn settings(plan: &Plan) -> Settings {
+    Settings {
+        meta: plan.metas().iter().map(|name| format!("{name}:{PORT}")).collect(),
+        roll: LONGEST,
+        snapshot_every: plan.snapshot_every,
+        late: false,
+        bucket: None,
+        restore_from: None,
+        amqp: false,
+        idle: false,
+        source_brokers: &[],
+        // Short, because the wait hides a deletion that is early by less.
+        time_settle_ms: 1_500,
+        one_bookie: true,
+        packing: false,
+        network: None,
+    }
 }

@@ -2,6 +2,7 @@
 //! records must outlive it. They change the settings, list what is left about once a second, and let the oracle decide.
 
 mod queue;
+pub(crate) mod restored;
 mod subject;
 mod topic;
 

@@ -12,7 +12,7 @@ use super::{LIST_PAUSE, Run, queue, topic::Log};
 use crate::oracle::{Account, Setting};
 
 /// Outlasts a run, but not most jumps of a clock.
-const LONG_MS: u64 = 120_000;
+pub(super) const LONG_MS: u64 = 120_000;
 /// The time to live of the queue with delays.
 const HOUR_MS: u64 = 3_600_000;
 /// With few keys, most records are replaced. With many, an early tombstone stays the last record of its key.
@@ -62,6 +62,26 @@ impl Subject {
         ]
     }
 
+    /// Those of the restore scenario: a topic whose retention is extended after the backup, one whose retention stays, one that is
+    /// undeleted, one that is deleted, and a queue whose time to live is extended.
+    pub(super) fn for_restores(short_ms: u64) -> [Self; 5] {
+        let new = |name, kind, setting: (Setting, u64)| Self {
+            name,
+            account: Mutex::new(Account::created_with(&[setting])),
+            kind,
+            settings: vec![setting],
+            other_values: Vec::new(),
+        };
+        let topic = |name, ms| new(name, Kind::Topic(Log::new(name, 0)), (Setting::Retention, ms));
+        [
+            topic("extended", short_ms),
+            topic("expiring", short_ms),
+            topic("undeleted", HOUR_MS),
+            topic("deleted", HOUR_MS),
+            new("offers", Kind::IdleQueue, (Setting::Ttl, short_ms)),
+        ]
+    }
+
     pub(super) fn has_worker(&self) -> bool {
         matches!(self.kind, Kind::DelayQueue)
     }
@@ -104,15 +124,19 @@ impl Subject {
         Box::pin(log.probe(run)).await
     }
 
+    /// Lists what is there, once.
+    pub(super) async fn list(&self, run: &Run) -> Result<()> {
+        match &self.kind {
+            Kind::Topic(log) => Box::pin(log.list(run, &self.account)).await,
+            Kind::IdleQueue | Kind::DelayQueue => queue::list(self, run).await,
+        }
+    }
+
     /// Lists what is there, until the run ends.
     pub(super) async fn watch(self: Arc<Self>, run: Arc<Run>) -> Result<()> {
         loop {
             sleep(LIST_PAUSE).await;
-            let listed = match &self.kind {
-                Kind::Topic(log) => Box::pin(log.list(&run, &self.account)).await,
-                Kind::IdleQueue | Kind::DelayQueue => queue::list(&self, &run).await,
-            };
-            if let Err(error) = listed {
+            if let Err(error) = self.list(&run).await {
                 run.trace.line(format_args!("deletion: cannot list {}: {error:#}", self.name));
             }
         }
@@ -135,7 +159,7 @@ impl Subject {
         Ok(())
     }
 
-    async fn alter(&self, run: &Run, setting: Setting, value: u64) -> Result<(), ClientError> {
+    pub(super) async fn alter(&self, run: &Run, setting: Setting, value: u64) -> Result<(), ClientError> {
         let (began, change) = (crate::now(), [pair(setting, value)]);
         self.account.lock().begin_change(setting, value, began);
         match self.kind {

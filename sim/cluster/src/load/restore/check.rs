@@ -86,6 +86,9 @@ async fn routing(client: &Client, saved: &Confirmed) -> Result<()> {
     let (queues, end, mut added) = (client.queues(), Instant::now() + PATIENCE, 0);
     let consumers = retried(|| queues.count_consumers(JOBS.name)).await?;
     ensure!(consumers == 0, "the restored queue has {consumers} consumers");
+    // The length limit is held until somebody confirms it.
+    let limit = [("queue.max.length".to_owned(), MAX_LENGTH.to_string())];
+    retried(|| queues.alter(LATEST, limit.clone().into())).await?;
     while added <= MAX_LENGTH {
         if publish(client, u32::MAX).await {
             added += 1;
