@@ -98,7 +98,7 @@ fn b11_records_in_a_gap_would_be_collected() {
 }
 
 fn aftermath(without: Option<Rule>) -> Aftermath {
-    Aftermath { without, requests: 3, restores: 2 }
+    Aftermath { without, requests: 4, restores: 2 }
 }
 
 #[test]

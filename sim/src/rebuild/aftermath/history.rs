@@ -69,7 +69,7 @@ struct Truth {
 }
 
 /// A state.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct History {
     quorum: State,
     backup: Option<State>,
