@@ -27,3 +27,20 @@ tests:
               summary: The background task policies keeps failing on a broker.
               runbook_url: docs/ops/alerts.md#tidemillbackgroundtaskfailing
       - {alertname: TidemillBackgroundTaskFailing, eval_time: 12m, exp_alerts: []}
+  - name: A hold alerts once it is a day old, until it is released.
+    interval: 1m
+    input_series:
+      - series: tidemill_broker_restore_hold_age_seconds{tidemill_dev_cluster="a", member="broker-0"}
+        values: 86100+60x15 0x5
+      - series: tidemill_broker_restore_hold_age_seconds{tidemill_dev_cluster="b", member="broker-0"}
+        values: 0+60x20
+    alert_rule_test:
+      - {alertname: TidemillRestoreHoldRemains, eval_time: 5m, exp_alerts: []}
+      - alertname: TidemillRestoreHoldRemains
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {severity: warning, tidemill_dev_cluster: a}
+            exp_annotations:
+              summary: Some topics or queues are still held a day after a restore, so their limits delete nothing.
+              runbook_url: docs/ops/alerts.md#tidemillrestoreholdremains
+      - {alertname: TidemillRestoreHoldRemains, eval_time: 18m, exp_alerts: []}

@@ -77,6 +77,11 @@ fn describe(state: &State, command: &Command) -> Vec<Change> {
         Command::Restore(RestoreCommand::Finish { scope, .. }) => {
             vec![of_cluster("restore metadata").with("scope", format!("{scope:?}").to_lowercase())]
         }
+        Command::Restore(RestoreCommand::ReleaseHolds { topics, groups }) => {
+            let topics = topics.iter().filter_map(|id| state.topic(*id)).map(|t| format!("topic:{}", t.name));
+            let groups = groups.iter().map(|name| format!("group:{name}"));
+            topics.chain(groups).map(|object| Change::new("release hold", object)).collect()
+        }
         Command::Restore(RestoreCommand::Rebuild(step)) => match step {
             RebuildCommand::ContinueWithout(_) => {
                 vec![of_cluster("continue rebuild without missing bookies")]

@@ -74,7 +74,7 @@ const SETTINGS: [(&str, &str); 5] = [
 ];
 
 /// The replication settings, which Kafka clients can read but not lower.
-const READ_ONLY: [&str; 2] = ["ackQuorum", "copies"];
+const READ_ONLY: [&str; 3] = ["ackQuorum", "copies", tidemill_types::hold::RESTORE_HOLD];
 
 /// One key as Kafka clients see it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -254,6 +254,15 @@ groups:
         annotations:
           summary: "The recovery point is not advancing, so a restore would lose more and more."
           runbook_url: docs/ops/alerts.md#tidemillrecoverypointstalled
+      - alert: TidemillRestoreHoldRemains
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_broker_restore_hold_age_seconds) > 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some topics or queues are still held a day after a restore, so their limits delete nothing."
+          runbook_url: docs/ops/alerts.md#tidemillrestoreholdremains
       - alert: TidemillMirrorIsBehind
         expr: >-
           max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lag_seconds)

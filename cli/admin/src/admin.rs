@@ -32,6 +32,9 @@ pub enum AdminCommand {
     /// List, adopt or discard the ledgers that a restore could not assign to a partition.
     #[command(subcommand)]
     Orphan(crate::orphan::OrphanCommand),
+    /// List or release the holds that keep restored settings from deleting anything.
+    #[command(subcommand)]
+    Hold(crate::hold::HoldCommand),
     /// Make the cluster forget a bucket that its brokers no longer use. Fails while records are stored in it.
     ForgetBucket {
         /// Confirmation.
@@ -116,6 +119,7 @@ pub fn run(global: &Global, command: AdminCommand) -> Result<(), CliError> {
         }),
         AdminCommand::Metadata(command) => crate::metadata::run(global, command),
         AdminCommand::Rebuild(command) => crate::rebuild::run(global, command),
+        AdminCommand::Hold(command) => crate::hold::run(global, command),
         AdminCommand::Orphan(command) => crate::orphan::run(global, command),
         AdminCommand::FeatureLevel(command) => feature_level::run(global, command),
         AdminCommand::Ledger(LedgerCommand::ForceClose { id, execute, sure, .. }) => {

@@ -14,6 +14,7 @@ pub mod exchange;
 mod feature_level;
 pub mod group;
 mod health;
+mod hold;
 pub mod ledger;
 pub mod manifest;
 pub mod metadata;

@@ -177,6 +177,7 @@ pub fn copy(
             || MIRROR_KEYS.contains(&key)
             || key == READ_ONLY
             || key == tidemill_types::rebuild::RESTORE_SETTINGS
+            || key == tidemill_types::hold::RESTORE_HOLD
     };
     skipped.extend(settings.iter().filter(|s| s.is_explicit && !is_known(&s.key)).map(|s| s.key.clone()));
     Ok(config)

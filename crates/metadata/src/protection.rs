@@ -73,8 +73,8 @@ impl State {
     ) -> Result<(), Rejection> {
         let stays_protected =
             (old.config.is_protected() && new.is_protected()) || self.has_protected_reader(&old.name);
-        if self.knows_protection() && stays_protected && self.config_to_store(Some(old.id), new) != old.config
-        {
+        let is_same = || self.config_to_store(Some(old.id), new).equals_ignoring_hold(&old.config);
+        if self.knows_protection() && stays_protected && !is_same() {
             return Err(Rejection::VersionMismatch { current: old.version });
         }
         Ok(())

@@ -198,7 +198,7 @@ impl LogContext {
     /// How long a topic keeps its records, or `None` if retention does not apply to it.
     pub(crate) fn retention_ms(&self, topic: &TopicConfig) -> Option<i64> {
         // A mirror keeps what its source keeps.
-        if !topic.cleanup.policy.deletes() || crate::WriteMode::of(topic).is_mirror() {
+        if !topic.cleanup.policy.deletes() || topic.is_held() || crate::WriteMode::of(topic).is_mirror() {
             return None;
         }
         let default_ms = i64::try_from(self.config.retention.as_millis()).unwrap_or(i64::MAX);

@@ -62,8 +62,8 @@ fn set_other(config: &mut TopicConfig, key: &str, value: Option<&str>) -> Result
                 return Err(FieldError::rejected(ErrorCode::InvalidArgument, &field, why, "no value"));
             }
         }
-        // Only a rebuild sets it, and the quorum removes it with any change. A tool may write back what it has read.
-        tidemill_types::rebuild::RESTORE_SETTINGS => {}
+        // Only a restore sets them, and a user's change removes them. A tool may write back what it has read.
+        tidemill_types::rebuild::RESTORE_SETTINGS | tidemill_types::hold::RESTORE_HOLD => {}
         _ if topic_settings::is_annotation(key) => config.settings.set(key, value.map(str::to_owned)),
         _ => {
             let known = TABLE.iter().map(|row| row.setting.key).collect::<Vec<_>>().join(", ");

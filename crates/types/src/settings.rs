@@ -54,8 +54,10 @@ impl Settings {
     /// Whether the settings respect [`Self::MAX_KEYS`] and [`Self::MAX_BYTES`].
     #[must_use]
     pub fn is_within_limits(&self) -> bool {
-        self.0.len() <= Self::MAX_KEYS
-            && self.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() <= Self::MAX_BYTES
+        // A restore adds its hold to settings of any size.
+        let counted = || self.iter().filter(|(key, _)| *key != crate::hold::RESTORE_HOLD);
+        counted().count() <= Self::MAX_KEYS
+            && counted().map(|(key, value)| key.len() + value.len()).sum::<usize>() <= Self::MAX_BYTES
     }
 }
 

@@ -12,6 +12,7 @@ mod exchanges;
 mod faults;
 mod groups;
 mod health;
+mod hold;
 mod identity;
 mod input;
 mod mirror_commands;

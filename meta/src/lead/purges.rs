@@ -38,7 +38,9 @@ impl Purges {
         }
         let mut due = Vec::new();
         for c in state.topic_controls() {
-            if c.tombstone.as_ref().is_none_or(|t| state.wall_ms() < t.purge_at_ms) {
+            if c.tombstone.as_ref().is_none_or(|t| state.wall_ms() < t.purge_at_ms)
+                || state.is_topic_held(c.topic)
+            {
                 continue;
             }
             let first = match old.get(&c.topic) {

@@ -18,6 +18,7 @@ use crate::partition::quorum::PARTITION;
 
 /// Everything is due at once.
 const POLICY: Policy = Policy {
+    always_drops_local: false,
     enabled: true,
     local_time: LocalTime::AfterUpload(0),
     local_bytes: None,

@@ -63,7 +63,10 @@ impl Admin {
                     let existing = self.metadata.current_topic(ctx, &name).await?;
                     let is_same = |t: &TopicRecord| {
                         t.partitions == partitions
-                            && t.config == topic_config::with_annotations_of(config.clone(), &t.config)
+                            && t.config.equals_ignoring_hold(&topic_config::with_annotations_of(
+                                config.clone(),
+                                &t.config,
+                            ))
                     };
                     existing.filter(is_same).ok_or_else(|| {
                         let why =
@@ -167,7 +170,10 @@ impl Admin {
                     );
                     return Err(RequestError::invalid("partitions", n, &allowed));
                 }
-                let config = topic_config::apply(old.config.clone(), changes, self.node.config())?;
+                let mut config = topic_config::apply(old.config.clone(), changes, self.node.config())?;
+                if topic_config::confirms_settings(changes, partitions.is_some()) {
+                    config.settings.set(tidemill_types::hold::RESTORE_HOLD, None);
+                }
                 let count = partitions.unwrap_or(old.partitions);
                 if count > old.partitions {
                     self.metadata

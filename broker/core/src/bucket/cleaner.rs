@@ -71,7 +71,8 @@ pub(crate) async fn run(offload: Arc<Offload>) {
 }
 
 async fn delete_orphans(offload: &Offload, bucket: &Bucket) -> Result<Next, TierError> {
-    if !is_cleaner(offload) {
+    // While anything is held, nobody has confirmed that the restored metadata names all that is needed.
+    if !is_cleaner(offload) || offload.metadata.client().has_holds().await? {
         return Ok(Next::After(FIRST_SCAN));
     }
     check_exclusive(bucket).await?;
@@ -118,7 +119,9 @@ async fn delete_garbage(offload: &Offload, bucket: &Bucket, purged: &mut Purged)
             let is_gone = table.revision() >= garbage.revision && table.topic(topic).is_none();
             let gone_since = earlier.get(&topic).copied().unwrap_or(table.revision());
             let is_purged = is_gone && *purged.entry(topic).or_insert(gone_since) <= catalog.revision;
-            garbage.revision <= catalog.revision
+            let is_held = table.topic(topic).is_some_and(|topic| topic.config.is_held());
+            !is_held
+                && garbage.revision <= catalog.revision
                 && (is_purged || point.is_none_or(|point| is_before(garbage, point)))
         };
         tier.delete_garbage_if(Box::new(is_unused)).await?;

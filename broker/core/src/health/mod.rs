@@ -4,6 +4,7 @@
 mod check;
 mod damage;
 mod finding;
+mod holds;
 mod known_bucket;
 mod local;
 mod mirrors;

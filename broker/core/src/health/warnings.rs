@@ -11,7 +11,7 @@ use crate::{
 
 impl Diagnostics {
     /// The nodes and zones that hold an ack quorum or most of the metadata quorum. While the quorum has no leader, these are the
-    /// last known ones, so that an election does not clear them. A forwarded request gets none.
+    /// last known ones, so that an election does not clear them. The holds of a restore follow. A forwarded request gets none.
     ///
     /// # Errors
     /// The request is not authorized.
@@ -29,7 +29,9 @@ impl Diagnostics {
                 let problem = |(reason, message)| Problem { reason, message, offload: false };
                 *self.warnings.lock() = current.into_iter().map(problem).collect();
             }
-            Ok(self.warnings.lock().clone())
+            let mut warnings = self.warnings.lock().clone();
+            warnings.extend(self.hold_warning());
+            Ok(warnings)
         })
     }
 }

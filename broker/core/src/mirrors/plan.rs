@@ -200,7 +200,7 @@ impl Planner<'_> {
             return step(stop(copy, StopReason::SourceRecreated, detail));
         }
         let partitions = source.partitions.max(topic.partitions);
-        let config = match self
+        let mut config = match self
             .wanted(source, Some(local))
             .and_then(|wanted| self.unless_protected(local, wanted.config))
         {
@@ -208,6 +208,7 @@ impl Planner<'_> {
             Err(_) if partitions > topic.partitions => topic.config.clone(),
             Err(why) => return cannot_copy(&why),
         };
+        config.settings.copy_hold(&topic.config.settings);
         let source_digest = digest_of(source).filter(|digest| Some(digest) != copy.source_digest.as_ref());
         if partitions == topic.partitions && config == topic.config && source_digest.is_none() {
             return self.check_claim(source, local);

@@ -113,7 +113,10 @@ impl LogConfigs {
         let versions = (record.version, control);
         let has_log = |index| ownership.owned.log(PartitionId { topic, index }).is_some();
         let keeps_old = !MirrorRules::current().takeover_reads_state && !(0..record.partitions).any(has_log);
-        if let Some((_, config)) = self.0.get(&topic).filter(|(known, _)| *known == versions || keeps_old) {
+        // A restore of the quorum holds a topic without giving it a new version.
+        if let Some((_, config)) = self.0.get(&topic).filter(|(known, _)| *known == versions || keeps_old)
+            && config.settings.held_since_ms() == record.config.settings.held_since_ms()
+        {
             return config.clone();
         }
         let mut config = record.config.clone();

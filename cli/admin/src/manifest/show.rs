@@ -77,7 +77,10 @@ fn add_settings(spec: &mut Map<String, Value>, t: &v1::TopicState, defaults: &BT
             |format: fn(u64) -> String| json!(value.parse().map_or_else(|_| "Unlimited".to_owned(), format));
         match key.as_str() {
             "retention.ms" => retention.insert("time".to_owned(), spelled(format_millis)),
-            "copies" | "ackQuorum" | tidemill_types::rebuild::RESTORE_SETTINGS => None,
+            "copies"
+            | "ackQuorum"
+            | tidemill_types::rebuild::RESTORE_SETTINGS
+            | tidemill_types::hold::RESTORE_HOLD => None,
             name if tidemill_types::mirror::MIRROR_KEYS.contains(&name) => None,
             _ if defaults.get(key) == Some(value) => None,
             "retention.bytes" => retention.insert("bytes".to_owned(), spelled(format_size)),

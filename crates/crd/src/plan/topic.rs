@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_types::{mirror::MIRROR_STATE, protection::TOPIC_KEY, rebuild::RESTORE_SETTINGS};
+use tidemill_types::{
+    hold::RESTORE_HOLD, mirror::MIRROR_STATE, protection::TOPIC_KEY, rebuild::RESTORE_SETTINGS,
+};
 
 use super::{ClusterGate, difference::differences, is_former};
 use crate::{
@@ -239,6 +241,9 @@ fn of_existing(
 ) -> TopicPlan {
     let name = &wish.name;
     let differences = differences(wish, topic, seen);
+    // A hold is a reason to apply the spec, which releases it, but no reason to refuse an adoption.
+    let hold = format!("config.{RESTORE_HOLD}: ");
+    let conflicts: Vec<&String> = differences.iter().filter(|d| !d.starts_with(&hold)).collect();
     let shrinks = wish.partitions < topic.partitions;
     // Two regions can then share their manifests, whichever of the Topic and the Mirror comes first.
     // A topic that a restore has found on the bookies has no settings of its own that could conflict.
@@ -249,7 +254,7 @@ fn of_existing(
         let same = t.former.as_ref().is_none_or(|f| f.owner == object.owner || f.uid == object.uid);
         let by = t.former.as_ref().map_or_else(String::new, |f| format!(" by {}", f.owner));
         let allowed =
-            same || adoption == Adoption::Take || (adoption == Adoption::IfMatches && differences.is_empty());
+            same || adoption == Adoption::Take || (adoption == Adoption::IfMatches && conflicts.is_empty());
         if !allowed {
             let why = format!(
                 "topic {name} was deleted{by} and is not purged yet; set adoption to Take to restore it"
@@ -287,12 +292,12 @@ fn of_existing(
                 );
                 return TopicPlan::rejected("Exists", why);
             }
-            None if adoption == Adoption::IfMatches && !differences.is_empty() => {
+            None if adoption == Adoption::IfMatches && !conflicts.is_empty() => {
                 let partitions = format!("{} partitions instead of {}", topic.partitions, wish.partitions);
                 let shown = |d: &String| {
                     if d.starts_with("partitions: ") { partitions.clone() } else { d.clone() }
                 };
-                let all: Vec<String> = differences.iter().map(shown).collect();
+                let all: Vec<String> = conflicts.into_iter().map(shown).collect();
                 let why =
                     format!("topic {name} already exists and differs from the spec: {}", all.join(", "));
                 return TopicPlan::rejected("Exists", why);

@@ -184,6 +184,16 @@ fn a_topic_takes_over_a_topic_whose_settings_a_restore_could_not_know() {
 }
 
 #[test]
+fn a_hold_makes_an_unchanged_topic_apply_and_does_not_prevent_its_adoption() {
+    let (spec, held) = (json!({"partitions": 2, "adoption": "IfMatches"}), [("restore.hold", "5")]);
+    let unheld = topic_plan(spec.clone(), &[], false).verdict;
+    assert_eq!(topic_plan(spec.clone(), &held, false).verdict, unheld);
+    let plan = topic_plan(spec, &held, true);
+    assert_eq!(plan.verdict.reason, "Changing");
+    assert!(plan.differences.contains(&"config.restore.hold: 5 -> (none)".to_owned()));
+}
+
+#[test]
 fn a_topic_claims_a_mirror_topic_and_waits_for_its_partitions() {
     let mirrored = [("mirror.state", "mirroring"), ("mirror.source.topic.id", "7")];
     let reason = |partitions: u32, keys: &[(&str, &str)], is_claimed: bool| {

@@ -95,7 +95,7 @@ impl State {
     }
 
     /// Writes a configuration with its next version.
-    pub(super) fn put_group(
+    pub(crate) fn put_group(
         &mut self,
         name: &GroupName,
         config: &GroupConfig,
@@ -107,10 +107,14 @@ impl State {
             self.routing.remove_destination(&Destination::Queue(name.clone()), out);
         }
         let version = Version(self.groups.get(name).map_or(0, |g| g.version.0) + 1);
-        let record = GroupRecord { name: name.clone(), version, config: config.clone() };
+        let mut record = GroupRecord { name: name.clone(), version, config: config.clone() };
+        self.keep_hold(&mut record.config.settings, self.group(name).map(|old| &old.config.settings));
         out.push(Change::Group(record.clone()));
         let old = self.groups.insert(name.clone(), Arc::new(record.clone()));
         self.note_group_protection(old.as_deref(), Some(&record), out);
+        if old.is_some_and(|old| old.config.is_held()) && !record.config.is_held() {
+            self.release_own_topic(&record, out);
+        }
         record
     }
 

@@ -118,10 +118,13 @@ impl State {
         Ok(topic)
     }
 
-    /// A configuration that somebody has set is no longer unknown.
+    /// A configuration that somebody has set is no longer unknown. One that keeps the hold was not set by anybody.
     pub(crate) fn config_to_store(&self, topic: Option<TopicId>, config: &TopicConfig) -> TopicConfig {
         let mut config = self.with_mirror_keys(topic, config);
-        if self.check_rebuild_level().is_ok() {
+        let stored = topic.and_then(|id| self.topic(id)).map(|old| &old.config);
+        self.keep_hold(&mut config.settings, stored.map(|old| &old.settings));
+        let stays_unknown = config.is_held() && stored.is_some_and(TopicConfig::is_unknown);
+        if self.check_rebuild_level().is_ok() && !stays_unknown {
             config.settings.set(tidemill_types::rebuild::RESTORE_SETTINGS, None);
         }
         config

@@ -152,7 +152,10 @@ impl State {
                 self.live_topic(*topic, Some(*version))?;
                 let (topic, copy) = self.own_topic(record, *topic, None)?;
                 check_state(&topic, &copy, copy.state == MirrorState::Mirroring)?;
-                let config: Option<&TopicConfig> = (!self.is_claimed(topic.id)).then_some(config);
+                // Nobody has confirmed the settings that a mirror copies.
+                let mut config: TopicConfig = config.clone();
+                self.retain_hold(&mut config.settings, &topic.config.settings);
+                let config = (!self.is_claimed(topic.id)).then_some(&config);
                 let source_digest = checked_digest(source_digest.as_deref())?;
                 self.changed_topic(&topic, Some(*partitions), config, out)?;
                 if source_digest.is_some() && source_digest != copy.source_digest {

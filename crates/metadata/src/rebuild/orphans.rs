@@ -146,10 +146,11 @@ impl State {
                 pair[0].0, pair[1].0, pair[1].1.base_offset
             )));
         }
-        let config = TopicConfig::unknown(replication);
+        let mut config = TopicConfig::unknown(replication);
+        self.hold(&mut config.settings);
         let created = self.new_topic(name, 1, &config, &mut Vec::new())?;
         let id = PartitionId { topic: created.id, index: 0 };
-        // A new topic never has the mark of unknown settings.
+        // A new topic never has a hold, or the mark of unknown settings.
         self.put_topic(TopicRecord { config, ..created }, out);
 
         let (mut chain, mut next, mut max_timestamp_ms) = (Vec::new(), log_start, -1);

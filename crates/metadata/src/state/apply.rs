@@ -182,6 +182,7 @@ impl State {
                 self.drop_chain(session, *partition, *epoch, *last, out)
             }
             Command::AdvanceLogStart { partition, epoch, to } => {
+                self.check_may_expire(partition.topic)?;
                 self.advance_log_start(session, *partition, *epoch, *to, out)
             }
             Command::DeleteRecords { partition, epoch, to } => {

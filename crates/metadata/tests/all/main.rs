@@ -13,6 +13,7 @@ mod force_close;
 mod golden;
 mod groups;
 mod harness;
+mod hold;
 mod ledgers;
 mod listeners;
 mod members;

@@ -66,6 +66,8 @@ pub enum LocalTime {
 pub struct Policy {
     /// Ledgers are uploaded, and dropped from the bookies.
     pub enabled: bool,
+    /// Uploaded ledgers are dropped from the bookies even if no more are uploaded.
+    pub always_drops_local: bool,
     /// How long bookies keep an offloaded ledger.
     pub local_time: LocalTime,
     /// Bookies keep this many of the partition's newest bytes. `None` is no limit.
@@ -91,6 +93,8 @@ impl Policy {
         let for_retention = local_bytes.map_or(u64::MAX, |bytes| (bytes / 4).max(LEAST_SEAL_BYTES));
         Self {
             enabled: is_enabled(topic),
+            // A full disk needs a remedy while the settings are unknown.
+            always_drops_local: topic.is_unknown() && settings.parse("offload.enabled").unwrap_or(true),
             local_time: match settings.parse::<i64>("local.retention.ms") {
                 None => LocalTime::AfterUpload(millis(config.deletion_lag)),
                 Some(ms) if ms < 0 => LocalTime::Unlimited,
@@ -119,7 +123,8 @@ impl Policy {
 /// False if the topic has opted out of offloading.
 #[must_use]
 pub fn is_enabled(topic: &TopicConfig) -> bool {
-    topic.settings.parse("offload.enabled").unwrap_or(true)
+    // A topic whose settings are unknown may have had `offload.enabled=false`.
+    !topic.is_unknown() && topic.settings.parse("offload.enabled").unwrap_or(true)
 }
 
 pub(crate) fn millis(duration: Duration) -> i64 {

@@ -98,7 +98,7 @@ impl Facts<'_> {
 
     /// O5: unless a disk is filling up, a takeover finds the producer state on the bookies, so it does not need the store.
     fn drop_local(&self, wait: &mut Wait) -> Option<TierSegment> {
-        if !self.policy.enabled {
+        if !self.policy.enabled && !self.policy.always_drops_local {
             return None;
         }
         let ledgers = &self.view.ledgers;
@@ -216,6 +216,7 @@ mod tests {
         };
         let ledgers = tier.segments.iter().map(|s| s.ledger_record(PARTITION, Epoch(1))).collect();
         let policy = Policy {
+            always_drops_local: false,
             enabled: true,
             local_time: LocalTime::Unlimited,
             local_bytes: None,

@@ -39,7 +39,7 @@ fn differences(w: &TopicWish, have: &TopicRecord) -> String {
     if w.partitions != have.partitions {
         all.push(format!("{} partitions instead of the requested {}", have.partitions, w.partitions));
     }
-    if w.config != have.config {
+    if !w.config.equals_ignoring_hold(&have.config) {
         all.push("a different configuration".to_owned());
     }
     all.join(" and ")

@@ -20,6 +20,9 @@ impl State {
                 tombstone.purge_at_ms
             )));
         }
+        if r.due {
+            self.check_not_held(r.topic)?;
+        }
         self.remove_topic(r.topic, out)
     }
 }

@@ -56,6 +56,8 @@ impl State {
         let control = TopicControl { claim: None, tombstone: Some(tombstone), ..control };
         let control = self.put_control(control, out);
         self.routing.remove_destination(&Destination::Topic(topic.name.clone()), out);
+        // This deletion is newer than any restore, so its purge need not wait.
+        self.release_topic_hold(topic.id, out);
         Ok(TopicTombstoned::Tombstone { topic, control, news: true })
     }
 
@@ -79,6 +81,7 @@ impl State {
         let (control, tombstone) = self.find_tombstone(r)?;
         let back = TopicControl { claim: tombstone.former.clone(), tombstone: None, ..control.clone() };
         self.put_control(back, out);
+        self.release_topic_hold(r.topic, out);
         Ok(())
     }
 }

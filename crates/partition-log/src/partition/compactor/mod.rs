@@ -112,13 +112,18 @@ impl<'a> Compactor<'a> {
             .with(|chain| Some((chain.first()?.ledger, chain.last()?.ledger, chain.len(), cleanup, lag)))
     }
 
+    fn may_compact(&self) -> bool {
+        let config = self.appender.config();
+        config.cleanup.policy.compacts() && !config.is_held()
+    }
+
     fn tombstones_due(&self, progress: &Progress) -> bool {
         progress.horizon_ms.zip(self.owner.ctx.meta.confirmed_time_ms()).is_some_and(|(at, now)| at <= now)
     }
 
     /// Returns true if a check is due. The caller must then call [`Self::run`].
     pub(super) fn claim_run(&self, now: Duration) -> bool {
-        if !self.appender.config().cleanup.policy.compacts() {
+        if !self.may_compact() {
             if self.progress.lock().take_if(|progress| !progress.running).is_some() {
                 self.owner.recovered(Activity::Compaction);
             } else if self.progress.lock().is_some() {
@@ -183,7 +188,7 @@ impl<'a> Compactor<'a> {
         self.discard_orphans().await?;
         let view = self.appender.refresh().await?;
         let cleanup = self.appender.config().cleanup;
-        if !cleanup.policy.compacts() {
+        if !self.may_compact() {
             return Ok(Outcome::NotDue);
         }
         // A topic has manifests if it was not always compacted. A swap replaces each of them whole.

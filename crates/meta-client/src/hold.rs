@@ -1,0 +1,36 @@
+//! The holds that a restore has left.
+
+use futures::future::BoxFuture;
+use tidemill_types::{
+    hold::{HOLD_LEVEL, Holds},
+    meta::{Answer, Query},
+    restore::{RestoreAnswer, RestoreQuery},
+};
+
+use crate::{MetaClient, MetaError};
+
+impl MetaClient {
+    /// The holds that remain; a linearizable read. There are none below feature level 18.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`].
+    pub fn holds(&self) -> BoxFuture<'_, Result<Holds, MetaError>> {
+        Box::pin(async move {
+            if self.cluster_level().await? < HOLD_LEVEL {
+                return Ok(Holds::default());
+            }
+            match self.read(&Query::Restore(RestoreQuery::Holds)).await?.0 {
+                Answer::Restore(RestoreAnswer::Holds(holds)) => Ok(holds),
+                other => Err(MetaError::unexpected(&other)),
+            }
+        })
+    }
+
+    /// Whether any topic or group is still held; a linearizable read.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`].
+    pub fn has_holds(&self) -> BoxFuture<'_, Result<bool, MetaError>> {
+        Box::pin(async move { Ok(self.holds().await?.since_ms.is_some()) })
+    }
+}

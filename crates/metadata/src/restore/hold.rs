@@ -1,0 +1,150 @@
+//! Sets, keeps and releases the holds of topics and groups. A hold is a key in their settings.
+
+use std::sync::Arc;
+
+use tidemill_types::hold::{HOLD_LEVEL, Holds, RESTORE_HOLD};
+use tidemill_types::meta::{Change, MAX_BATCH, Rejection};
+use tidemill_types::{GroupName, GroupRecord, Settings, TopicId, TopicName, TopicRecord};
+
+use crate::State;
+use crate::reject::{conflict, invalid};
+
+fn deletes_on_ack(topic: &TopicRecord) -> bool {
+    topic.config.settings.parse(tidemill_types::protection::DELETE_ON_ACK) == Some(true)
+}
+
+impl State {
+    /// The holds that remain. It visits every topic and group.
+    #[must_use]
+    pub fn holds(&self) -> Holds {
+        Holds::count(
+            &mut self.topics().map(|topic| &topic.config.settings),
+            &mut self.groups().map(|group| &group.config.settings),
+        )
+    }
+
+    /// Whether any topic or group is still held after a restore.
+    #[must_use]
+    pub fn has_holds(&self) -> bool {
+        self.holds().since_ms.is_some()
+    }
+
+    /// Whether a topic exists and is held.
+    #[must_use]
+    pub fn is_topic_held(&self, topic: TopicId) -> bool {
+        self.topic(topic).is_some_and(|topic| topic.config.is_held())
+    }
+
+    /// Below the level, members of an earlier version apply the same log, and know no holds.
+    fn knows_holds(&self) -> bool {
+        self.counters.feature_level >= HOLD_LEVEL
+    }
+
+    /// Marks `settings` as held from now on, unless they already are.
+    pub(crate) fn hold(&self, settings: &mut Settings) {
+        if self.knows_holds() && settings.held_since_ms().is_none() {
+            settings.set(RESTORE_HOLD, Some(self.counters.wall_ms.to_string()));
+        }
+    }
+
+    /// Holds everything in a state that is about to be imported. Internal topics have no settings that a user could have changed.
+    ///
+    /// The versions stay, because a rebuild compares them with those in the ledgers' headers.
+    pub(super) fn hold_imported(&self, from: &mut Self) {
+        if !self.knows_holds() {
+            return;
+        }
+        // A new quorum may not have had a tick yet.
+        let now_ms = self.counters.wall_ms.max(from.counters.wall_ms);
+        // The import that ends a rebuild continues the holds that the backup's import began.
+        let since =
+            |own: Option<&Settings>| own.and_then(Settings::held_since_ms).unwrap_or(now_ms).to_string();
+        for mut topic in from.topics().filter(|t| !t.name.is_internal()).cloned().collect::<Vec<_>>() {
+            let own = self.topic(topic.id).map(|own| &own.config.settings);
+            topic.config.settings.set(RESTORE_HOLD, Some(since(own)));
+            from.put_topic(topic, &mut Vec::new());
+        }
+        for mut group in from.groups().filter(|g| !g.is_temporary()).cloned().collect::<Vec<_>>() {
+            let own = self.group(&group.name).map(|own| &own.config.settings);
+            group.config.settings.set(RESTORE_HOLD, Some(since(own)));
+            from.groups.insert(group.name.clone(), Arc::new(group));
+        }
+    }
+
+    /// A new configuration can keep the `stored` hold or release it, but cannot set or change one.
+    pub(crate) fn keep_hold(&self, new: &mut Settings, stored: Option<&Settings>) {
+        if self.knows_holds() && new.get(RESTORE_HOLD).is_some() {
+            new.copy_hold(stored.unwrap_or(&Settings::default()));
+        }
+    }
+
+    /// Keeps the `stored` hold, whether or not the new configuration has it.
+    pub(crate) fn retain_hold(&self, new: &mut Settings, stored: &Settings) {
+        if self.knows_holds() {
+            new.copy_hold(stored);
+        }
+    }
+
+    /// Rejects a deletion that follows from the settings of a held topic.
+    pub(crate) fn check_not_held(&self, topic: TopicId) -> Result<(), Rejection> {
+        match self.topic(topic).filter(|topic| self.knows_holds() && topic.config.is_held()) {
+            Some(topic) => Err(conflict(format_args!("topic {} is held after a restore", topic.name))),
+            None => Ok(()),
+        }
+    }
+
+    /// Rejects an `AdvanceLogStart` of a held topic that only retention can have sent. Mirrors and queues send it too.
+    pub(crate) fn check_may_expire(&self, topic: TopicId) -> Result<(), Rejection> {
+        let has_other_senders =
+            |topic: &TopicRecord| tidemill_types::mirror::is_mirrored(&topic.config) || deletes_on_ack(topic);
+        if self.topic(topic).is_some_and(has_other_senders) { Ok(()) } else { self.check_not_held(topic) }
+    }
+
+    /// Names that are not held are skipped, so the command can be repeated.
+    pub(super) fn release_holds(
+        &mut self,
+        topics: &[TopicId],
+        groups: &[GroupName],
+        out: &mut Vec<Change>,
+    ) -> Result<(), Rejection> {
+        if !self.knows_holds() {
+            return Err(Rejection::FeatureLevel { needed: HOLD_LEVEL, level: self.counters.feature_level });
+        }
+        if topics.len().max(groups.len()) > MAX_BATCH {
+            return Err(invalid("holds", format_args!("at most {MAX_BATCH} topics and groups each")));
+        }
+        for topic in topics {
+            self.release_topic_hold(*topic, out);
+        }
+        for name in groups {
+            if let Some(group) = self.group(name).filter(|group| group.config.is_held()) {
+                let mut config = group.config.clone();
+                config.settings.set(RESTORE_HOLD, None);
+                self.put_group(name, &config, out);
+            }
+        }
+        Ok(())
+    }
+
+    /// Nobody declares the topic that a queue has created for itself, so it is released with the queue.
+    pub(crate) fn release_own_topic(&mut self, queue: &GroupRecord, out: &mut Vec<Change>) {
+        let own = queue.managed_topics().find(|topic| *topic == queue.name.as_str());
+        let id = own.and_then(|name| self.names.get(&TopicName::new(name).ok()?).copied());
+        let is_free = |id: &TopicId| {
+            self.topic(*id).is_some_and(deletes_on_ack)
+                && self.topic_control(*id).is_none_or(|c| c.claim.is_none() && c.tombstone.is_none())
+        };
+        if let Some(id) = id.filter(is_free) {
+            self.release_topic_hold(id, out);
+        }
+    }
+
+    pub(crate) fn release_topic_hold(&mut self, topic: TopicId, out: &mut Vec<Change>) {
+        let held = self.topic(topic).filter(|topic| self.knows_holds() && topic.config.is_held());
+        if let Some(mut topic) = held.cloned() {
+            topic.config.settings.set(RESTORE_HOLD, None);
+            topic.version.0 += 1;
+            self.put_topic(topic, out);
+        }
+    }
+}

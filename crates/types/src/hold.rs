@@ -1,0 +1,73 @@
+//! Holds. The settings of a backup may be out of date, so after a restore they delete nothing until somebody confirms them.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{GroupConfig, Settings, TopicConfig};
+
+/// The feature level from which a restore holds topics and groups.
+pub const HOLD_LEVEL: u32 = 18;
+/// The read-only key of a held topic or group. Its value is the time of the restore, ms since the Unix epoch.
+///
+/// Only a restore sets it. A new configuration that still has the key keeps the hold, and one without it releases the hold.
+pub const RESTORE_HOLD: &str = "restore.hold";
+
+impl Settings {
+    /// When the hold began, ms since the Unix epoch. `None` without a hold.
+    #[must_use]
+    pub fn held_since_ms(&self) -> Option<i64> {
+        self.parse(RESTORE_HOLD)
+    }
+
+    /// Gives these settings the hold of `other`, or none if it has none.
+    pub fn copy_hold(&mut self, other: &Self) {
+        self.set(RESTORE_HOLD, other.get(RESTORE_HOLD).map(str::to_owned));
+    }
+}
+
+impl TopicConfig {
+    /// Whether nobody has confirmed these settings since a restore. They must then delete nothing.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.settings.get(RESTORE_HOLD).is_some()
+    }
+
+    /// Whether the two configurations are equal apart from a hold.
+    #[must_use]
+    pub fn equals_ignoring_hold(&self, other: &Self) -> bool {
+        let mut own = self.clone();
+        own.settings.copy_hold(&other.settings);
+        own == *other
+    }
+}
+
+impl GroupConfig {
+    /// Whether nobody has confirmed these settings since a restore. They must then delete nothing.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        self.settings.get(RESTORE_HOLD).is_some()
+    }
+}
+
+/// The holds that remain.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holds {
+    /// Held topics, including deleted ones that are not purged yet.
+    pub topics: u64,
+    /// Held queues and consumer groups.
+    pub groups: u64,
+    /// When the oldest hold began, ms since the Unix epoch. `None` if nothing is held.
+    pub since_ms: Option<i64>,
+}
+
+impl Holds {
+    /// Counts the holds in the settings of all topics and groups.
+    pub fn count<'a>(
+        topics: &mut dyn Iterator<Item = &'a Settings>,
+        groups: &mut dyn Iterator<Item = &'a Settings>,
+    ) -> Self {
+        let topics: Vec<i64> = topics.filter_map(Settings::held_since_ms).collect();
+        let groups: Vec<i64> = groups.filter_map(Settings::held_since_ms).collect();
+        let since_ms = topics.iter().chain(&groups).copied().min();
+        Self { topics: topics.len() as u64, groups: groups.len() as u64, since_ms }
+    }
+}
