@@ -11,7 +11,10 @@ use tidemill_cli_common::{
 use tidemill_meta_client::MetaClient;
 use tidemill_types::{
     ErrorCode,
-    rebuild::{Finding, MissingBookie, RebuildCommand, RebuildReport, RebuildStatus, describe_bookies},
+    rebuild::{
+        Finding, MissingBookie, NO_BOOKIE_DATA, RebuildCommand, RebuildReport, RebuildStatus, Returned,
+        ReturnedKind, describe_bookies,
+    },
     text::escape,
 };
 
@@ -29,13 +32,15 @@ const LOST_AFTER_BACKUP: &str = "of what was created after it, these are gone: u
     definitions of queues, and topics that were never written";
 const CONTINUING_LOSES: &str = "records that only they hold are lost. The last records of the topics at risk are held back too, \
     even if running bookies have them, because only the missing ones could show that they were acknowledged";
+const ERASURES_UNDONE: &str = "deletions, truncations and purges after the backup may have been undone, because only the lost \
+    quorum recorded them; repeat those that you made";
 const STATUS: &str = "read the state of the rebuild";
 const CONTINUE: &str = "continue the rebuild";
 
 /// Below `tidemill admin rebuild`.
 #[derive(Debug, Subcommand)]
 pub enum RebuildSubcommand {
-    /// Show which bookies the rebuild is waiting for, or what it has found and what is missing.
+    /// Show which bookies the rebuild is waiting for, or what it has found, what is missing, and what may have returned from a deletion.
     Status {
         /// The quorum.
         #[command(flatten)]
@@ -59,8 +64,12 @@ pub(crate) fn run(global: &Global, command: RebuildSubcommand) -> Result<(), Cli
     match command {
         RebuildSubcommand::Status { quorum, output } => quorum.run(global, STATUS, async |quorum| {
             let status = quorum.rebuild_status().await.map_err(failed(STATUS))?;
-            let text: String = describe(&status).iter().map(|line| format!("{}\n", escape(line))).collect();
-            table::object(output.output, state(&status), &text, &json_of(&status))
+            let is_complete = status.record.is_some() && !status.is_rebuilding();
+            let returned =
+                if is_complete { quorum.returned().await.map_err(failed(STATUS))? } else { Vec::new() };
+            let lines = describe(&status, &returned, usize::MAX);
+            let text: String = lines.iter().map(|line| format!("{}\n", escape(line))).collect();
+            table::object(output.output, state(&status), &text, &json_of(&status, &returned))
         }),
         RebuildSubcommand::Continue { quorum, sure } => {
             quorum.run(global, CONTINUE, async |quorum| continue_without(quorum, sure).await)
@@ -70,6 +79,9 @@ pub(crate) fn run(global: &Global, command: RebuildSubcommand) -> Result<(), Cli
 
 async fn continue_without(quorum: &MetaClient, sure: Sure) -> Result<(), CliError> {
     let status = quorum.rebuild_status().await.map_err(failed(CONTINUE))?;
+    if status.finds_no_data() {
+        return Err(CliError::new(CONTINUE, NO_BOOKIE_DATA, ErrorCode::WrongState));
+    }
     let Some((missing, record)) = status.describe_missing().zip(status.record.as_ref()) else {
         return Err(CliError::new(CONTINUE, "no rebuild is waiting for a bookie", ErrorCode::WrongState)
             .help("`tidemill admin rebuild status` shows its state"));
@@ -90,9 +102,9 @@ fn state(status: &RebuildStatus) -> &'static str {
     }
 }
 
-/// The lines of `tidemill admin rebuild status`.
+/// The lines of `tidemill admin rebuild status`. They name at most `max_named` of `returned`.
 #[must_use]
-pub fn describe(status: &RebuildStatus) -> Vec<String> {
+pub fn describe(status: &RebuildStatus, returned: &[Returned], max_named: usize) -> Vec<String> {
     let mut lines = Vec::new();
     match &status.record {
         None => lines.push("the metadata has never been rebuilt".to_owned()),
@@ -100,6 +112,16 @@ pub fn describe(status: &RebuildStatus) -> Vec<String> {
             let progress = &record.progress;
             if let Some(report) = &record.report {
                 lines.extend(describe_report(report));
+                lines.push(ERASURES_UNDONE.to_owned());
+                lines.extend(returned.iter().take(max_named).map(describe_returned));
+                if returned.len() > max_named {
+                    let more = returned.len() - max_named;
+                    lines.push(format!("  and {more} more, which `tidemill admin rebuild status` lists"));
+                }
+            } else if status.finds_no_data() {
+                lines.push(NO_BOOKIE_DATA.to_owned());
+                lines
+                    .extend(status.describe_missing().map(|all| format!("the rebuild is waiting for {all}")));
             } else if let Some(missing) = status.describe_missing() {
                 lines.push(format!(
                     "the rebuild is waiting for {missing}; bookies that have joined: {}",
@@ -150,7 +172,29 @@ fn describe_report(report: &RebuildReport) -> Vec<String> {
     lines
 }
 
-fn json_of(status: &RebuildStatus) -> Value {
+fn describe_returned(returned: &Returned) -> String {
+    let (name, deleted) = (&returned.name, progress::time(returned.deleted_after_ms));
+    let (noun, first, second) = match returned.kind {
+        ReturnedKind::Topic => ("topic", "deleted", "truncated"),
+        ReturnedKind::DeletedTopic => ("deleted topic", "purged", "truncated"),
+        ReturnedKind::Queue => ("queue", "deleted", "purged"),
+    };
+    let records = returned.truncated_after_ms.map(|ms| format!(", or {second} after {}", progress::time(ms)));
+    format!(
+        "  {noun} {name} may have returned, if it was {first} after {deleted}{}",
+        records.unwrap_or_default()
+    )
+}
+
+fn json_of(status: &RebuildStatus, returned: &[Returned]) -> Value {
+    let entry = |r: &Returned| {
+        json!({
+            "kind": r.kind.as_str(),
+            "name": r.name,
+            "deletedAfterMs": r.deleted_after_ms,
+            "truncatedAfterMs": r.truncated_after_ms,
+        })
+    };
     let bookies = |all: &[MissingBookie]| -> Vec<Value> {
         all.iter().map(|bookie| json!({ "id": bookie.id.to_string(), "name": bookie.name })).collect()
     };
@@ -164,6 +208,7 @@ fn json_of(status: &RebuildStatus) -> Value {
             "withoutUnnamedBookies": report.without_unnamed,
             "findings": report.findings.iter().map(finding).collect::<Vec<_>>(),
             "omittedFindings": report.omitted,
+            "mayHaveReturned": returned.iter().map(entry).collect::<Vec<_>>(),
         })
     };
     let record = status.record.as_ref();
@@ -177,6 +222,7 @@ fn json_of(status: &RebuildStatus) -> Value {
         "missingBookies": bookies(&progress.missing),
         "unnamedBookies": progress.unnamed,
         "atRisk": progress.at_risk,
+        "noBookieHasData": status.finds_no_data(),
         "report": record.and_then(|record| record.report.as_ref()).map(report),
         "orphans": status.orphans,
         "orphanBytes": status.orphan_bytes,

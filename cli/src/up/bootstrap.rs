@@ -27,7 +27,7 @@ pub(crate) async fn quorum(
     let statuses = all_statuses(client, &addresses, sup).await?;
     let patient = patient_client(addresses.clone(), sup);
     if let Some(backup) = &bucket.restore_metadata {
-        let cluster = restore::import(&patient, backup, &bucket.store, plan, layout).await?;
+        let cluster = restore::import(&patient, backup, bucket, plan, layout).await?;
         layout.state.initialised = true;
         layout.save()?;
         return Ok(cluster);

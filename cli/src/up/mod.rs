@@ -61,6 +61,7 @@ async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {
     let plan = Plan::new(args, &mut layout)?;
     check::check(&plan)?;
     let is_new = !layout.state.initialised && args.bucket.restore_metadata.is_none();
+    unless_stopped(&sup, restore::check_has_data(&args.bucket, &plan, &layout)).await??;
     unless_stopped(&sup, bucket::check(&plan, is_new)).await??;
     layout.save()?;
     let files = secure_files::Files::of(layout.root());

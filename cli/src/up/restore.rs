@@ -3,13 +3,18 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use tidemill_cli_admin::{metadata, rebuild};
-use tidemill_cli_common::{error::CliError, output, store::StoreArgs};
+use tidemill_cli_common::{error::CliError, output};
 use tidemill_meta_client::MetaClient;
 use tidemill_runtime::{Supervisor, io::RealDisk};
 use tidemill_types::{ClusterId, ErrorCode};
 
 use super::{
-    args::UpArgs, check::folders, layout::Layout, plan::Plan, secure_files::Files, wait::unless_stopped,
+    args::{BucketArgs, UpArgs},
+    check::folders,
+    layout::Layout,
+    plan::Plan,
+    secure_files::Files,
+    wait::unless_stopped,
 };
 
 const WHAT: &str = "restore the metadata";
@@ -17,6 +22,41 @@ const WHAT: &str = "restore the metadata";
 const LOOK: Duration = Duration::from_millis(100);
 /// Missing bookies are named after so many reads, because a broker reports those that start after it as missing for a moment.
 const LOOKS_UNTIL_NAMED: u32 = 20;
+
+/// The topics and queues that are named as possibly returned.
+const MAX_NAMED: usize = 20;
+const OTHER_WAY: &str = "check --data-dir. If the bookies' disks are lost, restore from the bucket instead: use --restore-from URL \
+    (spec.restoreFrom in a manifest) with an empty --data-dir";
+
+fn bookies_with_data(layout: &Layout) -> usize {
+    (0..u8::MAX).filter(|n| not_empty(&layout.member_dir(&format!("bookie-{n}")))).count()
+}
+
+/// Whether all bookies would start empty, and the administrator has not accepted that.
+fn lacks_data(args: &BucketArgs, plan: &Plan, layout: &Layout) -> bool {
+    let has_lanes = plan.bookies.iter().flat_map(folders).any(|dir| not_empty(&dir));
+    !args.restore_accept_gaps && !has_lanes && bookies_with_data(layout) == 0
+}
+
+fn no_data() -> CliError {
+    let why =
+        "no bookie has data, although the backup shows that the cluster had records; nothing was restored";
+    CliError::new(WHAT, why, ErrorCode::BadDirectory)
+        .help(format!("{OTHER_WAY}. To continue with only the offloaded records, add --restore-accept-gaps"))
+}
+
+/// Refuses a backup whose bookies are gone, before any member is created. Standard input can be read only once, so `import`
+/// checks that.
+pub(super) async fn check_has_data(args: &BucketArgs, plan: &Plan, layout: &Layout) -> Result<(), CliError> {
+    match args.restore_metadata.as_deref().filter(|_| lacks_data(args, plan, layout)) {
+        None | Some("-") => Ok(()),
+        Some(metadata::NO_BACKUP) => cluster_of_bookies(plan).map(drop),
+        Some(backup) => {
+            let state = metadata::load(backup, &args.store).await?;
+            if state.has_records() { Err(no_data()) } else { Ok(()) }
+        }
+    }
+}
 
 /// Refuses to bring the records of a secure cluster back without its users and without checking credentials.
 pub(super) fn check_stays_closed(args: &UpArgs, files: &Files) -> Result<(), CliError> {
@@ -35,21 +75,24 @@ pub(super) fn check_stays_closed(args: &UpArgs, files: &Files) -> Result<(), Cli
 pub(super) async fn import(
     quorum: &MetaClient,
     backup: &str,
-    store: &StoreArgs,
+    args: &BucketArgs,
     plan: &Plan,
     layout: &Layout,
 ) -> Result<ClusterId, CliError> {
     let source = if backup == metadata::NO_BACKUP {
         metadata::Source::Bookies(cluster_of_bookies(plan)?)
     } else {
-        let state = metadata::load(backup, store).await?;
+        let state = metadata::load(backup, &args.store).await?;
+        if state.has_records() && lacks_data(args, plan, layout) {
+            return Err(no_data());
+        }
         metadata::warn_of_too_few_bookies(&state, plan.bookies.len());
         metadata::warn_of_revoked_access(&state);
         metadata::Source::Backup(Box::new(state))
     };
     let summary = source.summary();
     // A directory that this run leaves out may have the only replica of a ledger.
-    let with_data = (0..u8::MAX).filter(|n| not_empty(&layout.member_dir(&format!("bookie-{n}")))).count();
+    let with_data = bookies_with_data(layout);
     let bookies = u32::try_from(with_data.max(plan.bookies.len())).ok();
     let restored = metadata::restore(quorum, &plan.meta_addresses(), source, bookies).await.map_err(|e| {
         e.help("--restore-metadata needs empty meta directories; leave it out once the quorum is restored")
@@ -72,7 +115,7 @@ fn cluster_of_bookies(plan: &Plan) -> Result<ClusterId, CliError> {
         }
     }
     Err(CliError::new(WHAT, "there is no backup, and no bookie has data", ErrorCode::BadDirectory)
-        .help("check --data-dir, or leave out --restore-metadata to create a new cluster"))
+        .help(format!("{OTHER_WAY}. To create a new cluster, leave out --restore-metadata")))
 }
 
 /// Waits until a rebuild has ended, also one that an earlier run began, and says what it waits for and what it has found.
@@ -89,7 +132,12 @@ pub(super) async fn await_rebuild(
         let activity = status.record.as_ref().map(|record| record.progress.activity.clone());
         let missing = status.describe_missing().or(activity.filter(|activity| !activity.is_empty()));
         let is_over = !status.is_rebuilding();
-        let lines = rebuild::describe(&status);
+        let mut returned = Vec::new();
+        if is_over && has_begun {
+            let read = unless_stopped(sup, quorum.returned()).await?;
+            returned = read.map_err(|e| CliError::new(WHAT, e.to_string(), e.code()))?;
+        }
+        let lines = rebuild::describe(&status, &returned, MAX_NAMED);
         looks = if missing.is_some() && missing == before { looks.saturating_add(1) } else { 0 };
         if (is_over && has_begun) || looks == LOOKS_UNTIL_NAMED {
             for line in &lines {

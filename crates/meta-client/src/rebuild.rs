@@ -6,7 +6,8 @@ use tidemill_types::{
     BookieId,
     meta::{Answer, Query, Rejection},
     rebuild::{
-        KeptLedgers, Orphan, REBUILD_LEVEL, RebuildAnswer, RebuildCommand, RebuildQuery, RebuildStatus,
+        KeptLedgers, Orphan, REBUILD_LEVEL, RETURNED_LEVEL, RebuildAnswer, RebuildCommand, RebuildQuery,
+        RebuildStatus, Returned,
     },
     restore::{ImportScope, RestoreAnswer, RestoreCommand, RestoreQuery},
 };
@@ -90,6 +91,27 @@ impl MetaClient {
                 match self.read_rebuild(RebuildQuery::Orphans { after }).await? {
                     RebuildAnswer::Orphans(page) if page.is_empty() => return Ok(all),
                     RebuildAnswer::Orphans(page) => all.extend(page),
+                    other => return Err(unexpected(other)),
+                }
+            }
+        })
+    }
+
+    /// Every topic and queue that the last rebuild may have brought back. There are none below feature level 18.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`].
+    pub fn returned(&self) -> BoxFuture<'_, Result<Vec<Returned>, MetaError>> {
+        Box::pin(async move {
+            let mut all = Vec::new();
+            if self.cluster_level().await? < RETURNED_LEVEL {
+                return Ok(all);
+            }
+            loop {
+                let from = u32::try_from(all.len()).map_err(MetaError::malformed)?;
+                match self.read_rebuild(RebuildQuery::Returned { from }).await? {
+                    RebuildAnswer::Returned(page) if page.is_empty() => return Ok(all),
+                    RebuildAnswer::Returned(page) => all.extend(page),
                     other => return Err(unexpected(other)),
                 }
             }

@@ -135,6 +135,7 @@ impl Peers {
         let rebuild = RebuildView {
             is_running: status.is_rebuilding(),
             missing: status.describe_missing(),
+            finds_no_data: status.finds_no_data(),
             orphans: status.describe_orphans(),
         };
         let under = under_replicated::count(&self.meta, &members).await;

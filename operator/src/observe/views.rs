@@ -382,6 +382,8 @@ pub struct RebuildView {
     pub is_running: bool,
     /// The bookies that this waits for, in words.
     pub missing: Option<String>,
+    /// Whether no bookie has data, although the cluster had records.
+    pub finds_no_data: bool,
     /// The number and size of the orphaned ledgers, in words.
     pub orphans: Option<String>,
 }

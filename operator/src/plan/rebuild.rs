@@ -46,6 +46,12 @@ pub(super) fn report(input: &Input<'_>, draft: &mut Draft) {
         !matches!(action, Action::Drain { .. } | Action::Undrain { .. } | Action::Retire { .. })
     });
     let message = match view(input).and_then(|view| view.missing.as_ref()) {
+        _ if view(input).is_some_and(|view| view.finds_no_data) => {
+            "no bookie has data, although the cluster had records, so nothing was rebuilt and the bucket is unchanged: give the \
+             bookies their old volumes. If those are lost, create a new Cluster with spec.restoreFrom instead of \
+             spec.restoreMetadata, which restores from the bucket"
+                .to_owned()
+        }
         Some(missing) => format!(
             "the rebuild is waiting for {missing}: get their pods running with their old volumes, or see what continuing \
              without them may lose with `{} rebuild continue`",

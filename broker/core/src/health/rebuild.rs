@@ -1,6 +1,6 @@
 //! What a restore of the metadata quorum has left to do.
 
-use tidemill_types::rebuild::RebuildStatus;
+use tidemill_types::rebuild::{NO_BOOKIE_DATA, RebuildStatus};
 
 use super::{
     Diagnostics,
@@ -22,7 +22,10 @@ impl Diagnostics {
 /// They name no topic, because the caller may not be allowed to describe it.
 pub(super) fn findings(status: &RebuildStatus) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if let Some(missing) = status.describe_missing() {
+    if status.finds_no_data() {
+        let text = format!("cannot rebuild its metadata: {NO_BOOKIE_DATA}");
+        findings.push(Finding::new("RebuildWaiting", Subject::Cluster, text));
+    } else if let Some(missing) = status.describe_missing() {
         let text = format!(
             "cannot rebuild its metadata without {missing}: start them, or see `tidemill admin rebuild status`"
         );

@@ -1,9 +1,11 @@
 //! Runs the [rebuild](tidemill_partition_log::rebuild) after a restore of the quorum, and surveys the bookies that come later.
 //!
-//! The live broker with the lowest ID does it. Two that do so at once are harmless, because the quorum accepts only one import.
+//! The live broker with the lowest ID begins, and the others try when it fails (`turn`). Two that do so at once are harmless,
+//! because the quorum accepts only one import.
 
 mod late;
 mod run;
+mod turn;
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,9 +14,17 @@ use tidemill_meta_client::{MetaClient, MetaError};
 use tidemill_metadata::State;
 use tidemill_partition_log::{LogContext, rebuild::SurveyFailure};
 use tidemill_runtime::{background::Next, work};
-use tidemill_types::{MemberId, SessionId, meta::Rejection, rebuild::REBUILD_LEVEL};
+use tidemill_types::{
+    MemberId, SessionId,
+    meta::Rejection,
+    rebuild::{NO_BOOKIE_DATA, REBUILD_LEVEL},
+};
+use tokio::time::Instant;
 
-use self::run::Run;
+use self::{
+    run::Run,
+    turn::{NEEDS_BUCKET, Turn},
+};
 use crate::{
     metadata::{Metadata, live_brokers},
     node::Node,
@@ -22,6 +32,9 @@ use crate::{
 
 /// No event tells that the feature level was raised.
 const LEVEL_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How long the other brokers leave a late bookie to the one with the lowest ID.
+const LATE_SURVEY_DELAY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 enum RebuildError {
@@ -34,10 +47,12 @@ enum RebuildError {
     #[error("cannot rebuild the metadata: {0}")]
     State(String),
     #[error(
-        "waiting for the bucket that the cluster has offloaded records to; restart the brokers with --offload {0}, or set \
+        "{NEEDS_BUCKET} that the cluster has offloaded records to; restart the brokers with --offload {0}, or set \
          restore-accept-gaps to continue without those records"
     )]
     NeedsBucket(String),
+    #[error("{NO_BOOKIE_DATA}")]
+    NoData,
 }
 
 /// The members that have a session.
@@ -48,12 +63,14 @@ struct Task {
     metadata: Arc<Metadata>,
     logs: Arc<LogContext>,
     run: Option<Run>,
+    /// When this broker surveys the late bookies, unless another one has.
+    survey_at: Option<Instant>,
 }
 
 /// Ends as soon as it is known that the quorum was never restored, which cannot change while a broker has a session.
 pub(crate) async fn run(node: Arc<Node>, metadata: Arc<Metadata>, logs: Arc<LogContext>) {
     let task = node.background().task("metadata rebuild").on(session_changes(metadata.clone()));
-    let state = Task { node: node.clone(), metadata, logs, run: None };
+    let state = Task { node: node.clone(), metadata, logs, run: None, survey_at: None };
     task.run_with(state, |task| Box::pin(task.round())).await;
 }
 
@@ -87,6 +104,17 @@ async fn blocking<T: Send + 'static>(
 }
 
 impl Task {
+    fn turn(&self) -> Turn {
+        let me = self.node.member();
+        let mut turn = Turn { me: self.node.config().name.clone(), others: Vec::new(), is_first: true };
+        let table = self.metadata.mirror().table();
+        for broker in live_brokers(&table).filter(|broker| broker.id != me) {
+            turn.is_first &= me < broker.id;
+            turn.others.push(broker.name.clone());
+        }
+        turn
+    }
+
     async fn round(&mut self) -> Result<Next, RebuildError> {
         let (client, me) = (self.metadata.client(), self.node.member());
         let sessions = sessions(&self.metadata);
@@ -96,11 +124,7 @@ impl Task {
         if self.run.is_none() && client.restore_record().await?.skipped.is_empty() {
             return Ok(Next::Done);
         }
-        let lowest = live_brokers(&self.metadata.mirror().table()).map(|broker| broker.id).min();
-        if lowest != Some(me) {
-            self.run = None;
-            return Ok(Next::Idle);
-        }
+        let turn = self.turn();
         // The level is read first, because the status of an earlier one is empty.
         if self.run.is_none() && client.cluster_level().await? < REBUILD_LEVEL {
             return Ok(Next::After(LEVEL_INTERVAL));
@@ -108,12 +132,18 @@ impl Task {
         let status = client.rebuild_status().await?;
         if let Some(record) = status.record.filter(|record| record.report.is_none()) {
             let run = self.run.get_or_insert_with(|| Run::new(&self.node, &self.logs));
-            return Box::pin(run.round(client, record, sessions)).await;
+            return Box::pin(run.round(client, &turn, record, sessions)).await;
         }
         self.run = None;
         if status.unsurveyed.iter().any(|bookie| sessions.iter().any(|(member, _)| member == bookie)) {
+            let now = Instant::now();
+            let at = *self.survey_at.get_or_insert(now + LATE_SURVEY_DELAY);
+            if !turn.is_first && now < at {
+                return Ok(Next::After(at - now));
+            }
             Box::pin(late::survey(client, &self.logs)).await?;
         }
+        self.survey_at = None;
         Ok(Next::Idle)
     }
 }

@@ -27,8 +27,8 @@ use crate::client::code_name;
 /// The delay after a failure. It doubles up to a time below [`SILENCE`].
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(50);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
-/// Restoring a Tidemill quorum from a backup adds twice this to each leader epoch. New records can then reuse offsets, and the source
-/// cannot tell which.
+/// Restoring a Tidemill quorum adds twice this to the leader epoch of each partition that may have lost records. The source cannot
+/// tell which. A partition that has lost nothing gets a quarter of it.
 const RESTORE_EPOCHS: i32 = 1 << 15;
 
 /// The request that a partition needs next.

@@ -89,6 +89,14 @@ impl Mirrors {
         }
     }
 
+    /// A topic that waits for a resync in a backup may have been made writable, and written, after it.
+    pub(crate) fn cancel_all_resyncs(&mut self) {
+        let waiting = self.records.iter().flat_map(|(_, record)| &record.resyncing);
+        for topic in waiting.map(|(topic, _)| *topic).collect::<Vec<_>>() {
+            self.cancel_resync(topic);
+        }
+    }
+
     pub(crate) fn remove_topic(&mut self, topic: TopicId) {
         self.forget_cursors(topic);
         self.cancel_resync(topic);

@@ -1,7 +1,7 @@
 //! Requests promotions, begins them and finishes them.
 
 use tidemill_types::{
-    TopicId, TopicRecord, Version,
+    PartitionId, TopicId, TopicRecord, Version,
     meta::{Change, ControlReply, Rejection},
     mirror::{
         self, CUTOVER_LEVEL, MAX_DIGEST_BYTES, MirrorRecord, MirrorState, MirrorTopic, Promoted, PromotedEnd,
@@ -127,11 +127,38 @@ impl State {
         Ok(())
     }
 
-    fn store_promoting(&mut self, mut copy: MirrorTopic, mode: PromotionMode, out: &mut Vec<Change>) {
+    /// Repeats the promotions that a rebuild has found, before it replaces the chains.
+    ///
+    /// Where they ended is lost. The backup's ends are a lower bound, and without a digest no failback or revert relies on them.
+    pub(crate) fn restore_promotions(&mut self, topics: &[TopicId]) -> Result<(), Rejection> {
+        let out = &mut Vec::new();
+        for &id in topics {
+            let Some((topic, copy)) = self.topic(id).cloned().zip(self.mirror_topic(id).cloned()) else {
+                return Err(conflict(format_args!("topic {id} is not a mirror topic")));
+            };
+            let mode = match copy.state {
+                MirrorState::Promoting(mode) => mode,
+                _ => PromotionMode::Forced,
+            };
+            let end = |index| self.closed_end(PartitionId { topic: id, index }).unwrap_or_default();
+            let ends: Vec<PromotedEnd> =
+                (0..topic.partitions).map(|index| PromotedEnd { end: end(index), lag: None }).collect();
+            let copy = self.promoting(copy, mode);
+            self.finish_promotion((&topic, copy), &ends, None, out)?;
+        }
+        Ok(())
+    }
+
+    fn store_promoting(&mut self, copy: MirrorTopic, mode: PromotionMode, out: &mut Vec<Change>) {
+        let copy = self.promoting(copy, mode);
+        self.put_mirror_topic(copy, out);
+    }
+
+    /// Cancels the topic's resync, and returns the record with which its promotion begins.
+    fn promoting(&mut self, mut copy: MirrorTopic, mode: PromotionMode) -> MirrorTopic {
         self.mirrors.cancel_resync(copy.topic);
         copy.backlogs.clear();
-        let state = MirrorState::Promoting(mode);
-        self.put_mirror_topic(MirrorTopic { state, requested: None, flags_offsets: false, ..copy }, out);
+        MirrorTopic { state: MirrorState::Promoting(mode), requested: None, flags_offsets: false, ..copy }
     }
 
     pub(super) fn finish_promotion(

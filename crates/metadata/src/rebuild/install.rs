@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use tidemill_types::meta::{Change, Rejection};
 use tidemill_types::rebuild::{
-    MAX_FINDINGS, RebuildPlan, RebuildProgress, RebuildReport, RebuiltElement, RebuiltPartition,
+    MAX_FINDINGS, RETURNED_LEVEL, RebuildPlan, RebuildProgress, RebuildReport, RebuiltElement,
+    RebuiltPartition,
 };
 use tidemill_types::tier::{TierRecord, TierSegment};
 use tidemill_types::{
@@ -19,6 +20,10 @@ use crate::cow::CowMap;
 use crate::limits::MAX_PARTITIONS;
 use crate::reject::conflict;
 use crate::restore::EPOCH_GAP;
+
+/// Replaces [`EPOCH_GAP`] in a partition that has lost nothing. It is more than the ownership changes after a partition's newest
+/// ledger header, and well below the jump at which mirrors of every version stop.
+const INTACT_EPOCH_GAP: u64 = 1 << 13;
 
 fn within_limits(mut report: RebuildReport) -> RebuildReport {
     report.findings.sort_by_key(|finding| finding.kind);
@@ -48,6 +53,8 @@ impl State {
         for topic in plan.topics {
             self.install_topic(topic)?;
         }
+        self.mirrors.cancel_all_resyncs();
+        self.restore_promotions(&plan.promoted_topics).map_err(|e| e.to_string())?;
         for topic in plan.revived_topics {
             if let Some(control) = self.topic_control(topic).filter(|c| c.tombstone.is_some()).cloned() {
                 self.put_control(TopicControl { tombstone: None, ..control }, &mut Vec::new());
@@ -62,7 +69,8 @@ impl State {
         self.counters.next_ledger = self.counters.next_ledger.max(next_ledger);
         let (has_lost_events, has_hole) = self.gaps_in_queue_state(&plan.partitions);
         for partition in plan.partitions {
-            self.install_partition(partition)?;
+            let is_intact = plan.intact.contains(&partition.id);
+            self.install_partition(partition, is_intact)?;
         }
         if plan.restart_queues || has_hole {
             self.restart_queues();
@@ -79,6 +87,11 @@ impl State {
         for orphan in plan.orphans {
             self.check_orphan(&orphan).map_err(|e| e.to_string())?;
             self.put_orphan(orphan);
+        }
+        if self.counters.feature_level >= RETURNED_LEVEL {
+            for (position, returned) in (0..).zip(plan.returned) {
+                self.restore.rebuild.returned.insert(position, Arc::new(returned));
+            }
         }
         for bookie in plan.surveyed {
             self.restore.rebuild.surveyed.insert(bookie, ());
@@ -112,11 +125,17 @@ impl State {
         Ok(())
     }
 
-    fn install_partition(&mut self, rebuilt: RebuiltPartition) -> Result<(), String> {
+    fn install_partition(&mut self, rebuilt: RebuiltPartition, is_intact: bool) -> Result<(), String> {
         let old = self.find_partition(rebuilt.id).map_err(|e| e.to_string())?;
+        let epoch = if is_intact {
+            // The restore has added the gap, and no broker has owned the partition since.
+            old.epoch.0.saturating_sub(EPOCH_GAP).max(rebuilt.epoch.0).saturating_add(INTACT_EPOCH_GAP)
+        } else {
+            old.epoch.0.max(rebuilt.epoch.0.saturating_add(EPOCH_GAP))
+        };
         let partition = PartitionRecord {
             version: Version(old.version.0 + 1),
-            epoch: old.epoch.max(Epoch(rebuilt.epoch.0.saturating_add(EPOCH_GAP))),
+            epoch: Epoch(epoch),
             log_start: rebuilt.log_start,
             ..old.clone()
         };
@@ -236,6 +255,7 @@ impl State {
         self.mirrors = from.mirrors;
         self.restore.rebuild.surveyed = from.restore.rebuild.surveyed;
         self.restore.rebuild.orphans = from.restore.rebuild.orphans;
+        self.restore.rebuild.returned = from.restore.rebuild.returned;
         Ok(())
     }
 }

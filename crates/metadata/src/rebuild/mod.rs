@@ -10,7 +10,7 @@ use std::{ops::Bound, sync::Arc};
 use tidemill_types::meta::{Change, MAX_BATCH, Rejection};
 use tidemill_types::rebuild::{
     KeptLedgers, MAX_FINDINGS, MAX_TEXT_LEN, Orphan, REBUILD_LEVEL, RebuildAnswer, RebuildCommand,
-    RebuildProgress, RebuildQuery, RebuildRecord, RebuildStatus, Waiver,
+    RebuildProgress, RebuildQuery, RebuildRecord, RebuildStatus, Returned, Waiver,
 };
 use tidemill_types::{BookieId, BookieState, ClusterId, LedgerId, Member, MemberRole};
 
@@ -25,6 +25,8 @@ pub(crate) struct Rebuild {
     /// The bookies whose ledgers were accounted for after the last restore.
     pub(crate) surveyed: CowMap<BookieId, ()>,
     pub(crate) orphans: CowMap<LedgerId, Arc<Orphan>>,
+    /// What the last rebuild may have brought back, by position.
+    pub(crate) returned: CowMap<u32, Arc<Returned>>,
 }
 
 fn check_len(field: &str, len: usize) -> Result<(), Rejection> {
@@ -94,6 +96,12 @@ impl State {
     #[must_use]
     pub fn is_rebuilding(&self) -> bool {
         self.rebuild_record().is_some_and(|record| record.report.is_none())
+    }
+
+    /// Whether some ledger, on the bookies or in the bucket, may hold records.
+    #[must_use]
+    pub fn has_records(&self) -> bool {
+        self.ledgers().any(|ledger| !ledger.is_gap() && ledger.records != Some(0))
     }
 
     /// All orphans in order of ID.
@@ -184,6 +192,10 @@ impl State {
             RebuildQuery::Orphans { after } => {
                 let rest = rebuild.orphans.range(after.as_ref().map_or(Bound::Unbounded, Bound::Excluded));
                 RebuildAnswer::Orphans(rest.take(MAX_BATCH).map(|(_, o)| Orphan::clone(o)).collect())
+            }
+            RebuildQuery::Returned { from } => {
+                let rest = rebuild.returned.range(Bound::Included(from));
+                RebuildAnswer::Returned(rest.take(MAX_BATCH).map(|(_, r)| Returned::clone(r)).collect())
             }
             // Also the orphans of other bookies: a survey may have missed this one's replica.
             RebuildQuery::Kept(bookie) if rebuild.surveyed.contains(bookie) => {

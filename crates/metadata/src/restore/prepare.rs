@@ -118,6 +118,7 @@ impl State {
         self.forget_incarnations();
         self.restore.rebuild.record = None;
         self.restore.rebuild.surveyed = CowMap::default();
+        self.restore.rebuild.returned = CowMap::default();
         self.disown_partitions(EPOCH_GAP);
         let floor = u64::try_from(now_ms / 1_000 + 1).unwrap_or(0).saturating_mul(IDS_PER_SECOND);
         let jump = |next: u64| next.saturating_add(IDS_PER_SECOND).max(floor);

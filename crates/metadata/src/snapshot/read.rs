@@ -287,6 +287,10 @@ impl State {
                     state.users_at_upgrade.records =
                         p.records(n, |u: tidemill_types::user::UserRecord| (u.name.clone(), Arc::new(u)))?;
                 }
+                (super::RETURNED, n) => {
+                    type Stored = (u32, tidemill_types::rebuild::Returned);
+                    state.restore.rebuild.returned = p.records(n, |(at, r): Stored| (at, Arc::new(r)))?;
+                }
                 (super::EXCHANGES, n) => {
                     state.routing.exchanges =
                         p.records(n, |e: ExchangeRecord| (e.name.clone(), Arc::new(e)))?;

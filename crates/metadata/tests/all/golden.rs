@@ -730,6 +730,7 @@ fn rebuilds(s: &mut Samples) {
         ("Restore/rebuild-orphans", RebuildQuery::Orphans { after: Some(LedgerId(1)) }),
         ("Restore/rebuild-kept-orphans", RebuildQuery::Kept(member(1))),
         ("Restore/rebuild-kept-all", RebuildQuery::Kept(member(4))),
+        ("Restore/rebuild-returned", RebuildQuery::Returned { from: 0 }),
     ] {
         let query = Query::Restore(RestoreQuery::Rebuild(query));
         s.add("query", name, &query, encode_query, decode_query);

@@ -17,6 +17,8 @@ pub fn live_bookies<'a>(members: impl Iterator<Item = &'a Member>) -> impl Itera
 pub(super) struct Attendance {
     /// In order of ID.
     pub(super) live: Vec<BookieId>,
+    /// The live bookies that did not join with empty disks.
+    pub(super) former: BTreeSet<BookieId>,
     /// The live bookies that may have lost entries.
     pub(super) in_limbo: BTreeSet<BookieId>,
     /// The most bookies that may hold ledgers and are not live.
@@ -63,6 +65,7 @@ impl Attendance {
         Self {
             in_limbo: live.iter().filter(|m| m.state == BookieState::Limbo).map(|m| m.id).collect(),
             live: live.iter().map(|m| m.id).collect(),
+            former: former.iter().map(|m| m.id).collect(),
             absent: short.map_or(missing.len(), |short| booted.max(short as usize)),
             missing: (missing, unnamed),
             away: away.into_iter().filter(|id| state.member(*id).is_some()).collect(),

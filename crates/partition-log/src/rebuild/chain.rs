@@ -33,6 +33,15 @@ pub(super) struct Gap {
     pub(super) is_open: bool,
 }
 
+/// What ledgers of an unknown partition mean for the end of a chain that they may continue.
+#[derive(Default)]
+struct StrayContinuation {
+    /// Where they end. The offsets before it are not used again. `None` if none of them can continue the chain.
+    end: Option<Offset>,
+    /// Whether one may begin before the last entry of the chain's last ledger. That ledger is then cut at its LAC (B4).
+    may_overlap_last: bool,
+}
+
 /// A partition's new chain.
 pub(super) struct Chain<'a> {
     context: &'a Context<'a>,
@@ -78,7 +87,7 @@ impl<'a> Chain<'a> {
         if !self.is_sure(last.map_or(&[][..], std::slice::from_ref)) {
             doubt = Some(TOO_FEW_BOOKIES);
         }
-        let (stray_end, may_end_earlier) = self.stray_after(last);
+        let stray = self.stray_after(last);
 
         let mut all = pieces::outputs(self.ledgers, lookup, rules);
         all.extend(
@@ -92,7 +101,7 @@ impl<'a> Chain<'a> {
                 _ if !source.is_linked() => None,
                 Some(end) => Piece::closed(source, end, lookup),
                 // B4
-                None if (is_last && doubt.is_none() && !may_end_earlier) || !rules.cuts_at_lac => {
+                None if (is_last && doubt.is_none() && !stray.may_overlap_last) || !rules.cuts_at_lac => {
                     Piece::up_to(source, EntryId(i64::MAX), lookup)
                 }
                 None => Piece::up_to(source, replicas::lac(source.replicas), lookup),
@@ -109,7 +118,7 @@ impl<'a> Chain<'a> {
         let sees_objects = context.sees_bucket || self.topic.name.is_internal();
         self.sees_all = doubt.is_none() && self.is_sure(self.ledgers) && sees_objects;
         self.close_holes();
-        let mut end = known_end.max(stray_end.unwrap_or_default());
+        let mut end = known_end.max(stray.end.unwrap_or_default());
         if doubt.is_some() && rules.skips_offsets {
             // B6. It grows with time, so a second rebuild also skips what was written after the first.
             let age_ms = context.state.wall_ms().saturating_sub(self.topic.created_ms).max(0);
@@ -156,12 +165,11 @@ impl<'a> Chain<'a> {
         (held < replicas::lac(last.replicas)).then_some(LAST_LEDGER_GONE)
     }
 
-    /// Where ledgers of an unknown partition end if they may continue this one, and whether they may begin before the last
-    /// entry of `last`.
-    fn stray_after(&self, last: Option<&'a Source<'a>>) -> (Option<Offset>, bool) {
+    /// How ledgers of an unknown partition may continue this one after `last`.
+    fn stray_after(&self, last: Option<&'a Source<'a>>) -> StrayContinuation {
         let (strays, lookup) = (&self.context.sources.strays, self.context.lookup);
         if strays.headerless.is_none() && strays.damaged.is_none() {
-            return (None, false);
+            return StrayContinuation::default();
         }
         let is_newer = |id: LedgerId| last.is_none_or(|last| last.id < id);
         let end_at = |entry| Some(Piece::up_to(last?, entry, lookup)?.end);
@@ -176,7 +184,10 @@ impl<'a> Chain<'a> {
         let headerless = strays.headerless.filter(|(id, _)| start.is_some() || (is_gone && is_newer(*id)));
         let damaged = strays.damaged.filter(|(id, end)| is_newer(*id) && *end > earliest);
         let end = headerless.into_iter().chain(damaged).map(|(_, end)| end.max(latest)).max();
-        (end, start.is_some_and(|start| start < latest) || damaged.is_some())
+        StrayContinuation {
+            end,
+            may_overlap_last: start.is_some_and(|start| start < latest) || damaged.is_some(),
+        }
     }
 
     /// The offset that the partition is known to have reached.
@@ -221,6 +232,11 @@ impl<'a> Chain<'a> {
             }
             at = piece.end;
         }
+    }
+
+    /// B14: whether it has every record that a consumer can have read, and that was not deleted.
+    pub(super) fn is_intact(&self) -> bool {
+        self.sees_all && self.gaps.is_empty()
     }
 
     /// The IDs of its ledgers.

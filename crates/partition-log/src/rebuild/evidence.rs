@@ -60,6 +60,8 @@ pub struct FoundObject {
     pub epoch: Epoch,
     /// The first entry of a ledger.
     pub first: Option<Head>,
+    /// The last entry with records in a ledger of a mirror topic.
+    pub last_records: Option<Head>,
 }
 
 /// The cluster's own prefix in the bucket.

@@ -1,4 +1,4 @@
-//! Rebuilds the chains of all partitions after the metadata quorum was restored. The rules are B1 to B12 of
+//! Rebuilds the chains of all partitions after the metadata quorum was restored. The rules are B1 to B15 of
 //! `docs/protocol/rebuild.md`.
 //!
 //! [`plan`] is pure. It returns a plan for the restored state, or the [`Needs`] that it must have first. A [`Survey`] does the I/O,
@@ -13,7 +13,9 @@ mod objects;
 mod orphans;
 mod pieces;
 mod planner;
+mod promotion;
 mod replicas;
+mod returned;
 mod sources;
 mod survey;
 #[cfg(test)]

@@ -10,7 +10,7 @@ use tidemill_types::{
     tier::{TierKey, TierObject, TierSegment},
 };
 
-use super::{FoundObject, Head, Objects};
+use super::{FoundObject, Head, Objects, promotion::shows_writer};
 use crate::tier::{Bucket, manifest, tier_key};
 
 /// Objects that are read at once.
@@ -59,7 +59,8 @@ pub(super) async fn read(
         .into_iter()
         .filter_map(|object| Some((tier_key(object.key).ledger.filter(is_wanted)?, object)))
         .collect();
-    let reads = stream::iter(ledgers.into_values()).map(|object| read_ledger(bucket, object)).buffered(READS);
+    let reads =
+        stream::iter(ledgers.into_values()).map(|object| read_ledger(bucket, state, object)).buffered(READS);
     let ledgers: Vec<_> = reads.try_collect().await?;
     found.extend(ledgers.into_iter().flatten());
     Ok(Some(Objects { listed, found }))
@@ -89,12 +90,16 @@ async fn read_manifest(
         let members = manifest::decode(&body).map_err(|error| damaged(&object, &error))?;
         let (_, segment) = manifest::encode(&members, id).map_err(|error| damaged(&object, &error))?;
         let segment = TierSegment { offloaded_ms: object.modified_ms, ..segment };
-        Ok((FoundObject { partition, segment, epoch: Epoch(0), first: None }, members))
+        Ok((FoundObject { partition, segment, epoch: Epoch(0), first: None, last_records: None }, members))
     });
     unless_damaged(&object, read)
 }
 
-async fn read_ledger(bucket: &Bucket, object: Listed) -> Result<Option<FoundObject>, StoreError> {
+async fn read_ledger(
+    bucket: &Bucket,
+    state: &State,
+    object: Listed,
+) -> Result<Option<FoundObject>, StoreError> {
     let read = async {
         let (info, reference) = bucket.store.inspect(object.key, object.size).await?;
         let reader = bucket.cache.open(&bucket.store, object.key, reference);
@@ -110,6 +115,13 @@ async fn read_ledger(bucket: &Bucket, object: Listed) -> Result<Option<FoundObje
             return Err(damaged(&object, &"it does not hold the entries of a partition"));
         };
         let ledger = info.ledger;
+        let (mut entry, mut last_records) = (info.last_entry, None);
+        let is_mirror = state.mirror_topic(ledger.partition.topic).is_some();
+        while is_mirror && last_records.is_none() && entry >= EntryId::FIRST {
+            let heads = reader.read_heads(entry, entry).await?;
+            let head = heads.first().and_then(|(header, envelope)| Head::parse(header, envelope));
+            (entry, last_records) = (entry.prev(), head.filter(shows_writer));
+        }
         let segment = TierSegment {
             ledger: ledger.ledger,
             base_offset: ledger.base_offset,
@@ -127,7 +139,13 @@ async fn read_ledger(bucket: &Bucket, object: Listed) -> Result<Option<FoundObje
             },
             manifest: None,
         };
-        Ok(FoundObject { partition: ledger.partition, segment, epoch: ledger.epoch, first: Some(first) })
+        Ok(FoundObject {
+            partition: ledger.partition,
+            segment,
+            epoch: ledger.epoch,
+            first: Some(first),
+            last_records,
+        })
     };
     unless_damaged(&object, read.await)
 }

@@ -112,6 +112,21 @@ fn newest_linked_output(ledgers: &[Source<'_>]) -> LedgerId {
     newest
 }
 
+/// Decides which of the pieces that end at the same offset is in the chain. The greatest wins, and earlier fields count first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Preference {
+    /// The lowest offset from which it can be reached without a hole, so that the most records survive.
+    reaches_back_to: Reverse<Offset>,
+    /// A ledger without records is kept for its header and its producer state.
+    is_empty: bool,
+    /// The output of a newer pass replaces what that pass has read.
+    pass: LedgerId,
+    /// A longer piece, such as a manifest, replaces those that it covers.
+    starts_at: Reverse<Offset>,
+    /// Of pieces with the same offsets, the one that was linked last.
+    position: usize,
+}
+
 /// The pieces that go furthest back without a hole, in order of offset. After a hole, the choice starts again before it.
 pub(super) fn choose(mut pieces: Vec<Piece<'_>>, log_start: Offset, rules: Rules) -> Vec<Piece<'_>> {
     pieces.sort_by_key(|piece| (piece.base, piece.end, piece.source.map(Source::rank)));
@@ -120,10 +135,15 @@ pub(super) fn choose(mut pieces: Vec<Piece<'_>>, log_start: Offset, rules: Rules
     let mut reach: Vec<Offset> = Vec::with_capacity(pieces.len());
     let best = |ending: &[usize], reach: &[Offset], before: usize, pass: LedgerId| {
         let usable = ending.iter().copied().filter(|&i| i < before && pieces[i].may_precede(pass, rules));
-        // A ledger without records is kept for its header and its producer state.
         usable.max_by_key(|&i| {
             let piece = &pieces[i];
-            (Reverse(reach[i]), piece.base == piece.end, piece.pass(), Reverse(piece.base), i)
+            Preference {
+                reaches_back_to: Reverse(reach[i]),
+                is_empty: piece.base == piece.end,
+                pass: piece.pass(),
+                starts_at: Reverse(piece.base),
+                position: i,
+            }
         })
     };
     for (i, piece) in pieces.iter().enumerate() {

@@ -6,7 +6,10 @@ use tidemill_metadata::State;
 use tidemill_types::{
     EntryId, Fragment, LedgerId, PartitionId, TopicConfig, TopicName, TopicRecord,
     meta::{Answer, ControlAnswer, ControlQuery, Query},
-    rebuild::{Finding, FindingKind, RebuildPlan, RebuildProgress, RebuildRecord, RebuiltElement},
+    rebuild::{
+        Finding, FindingKind, NO_BOOKIE_DATA, RETURNED_LEVEL, RebuildPlan, RebuildProgress, RebuildRecord,
+        RebuiltElement, ReturnedKind,
+    },
     tier::KnownBucket,
 };
 
@@ -15,7 +18,7 @@ use super::{
     bookies::Attendance,
     chain::{Chain, Gap},
     evidence::Lookup,
-    orphans, replicas,
+    orphans, promotion, replicas, returned,
     sources::{Source, Sources},
     topics::{self, Topic, finding},
 };
@@ -32,6 +35,8 @@ pub struct Setup {
     pub has_bucket: bool,
     /// Whether the records in a bucket that cannot be found may become gaps.
     pub accepts_gaps: bool,
+    /// Whether there is no plan if no bookie has data (B15).
+    pub needs_data: bool,
     /// The rules.
     pub rules: Rules,
 }
@@ -43,6 +48,8 @@ pub enum Planned {
     Waiting(RebuildProgress),
     /// The cluster has offloaded to a bucket that this broker does not see (B12). The backup may know its URL.
     NeedsBucket(Option<String>),
+    /// The cluster had records, and no bookie has data (B15).
+    NoData,
     /// The plan may be installed.
     Ready(Box<RebuildPlan>),
 }
@@ -56,6 +63,8 @@ pub(super) struct Context<'a> {
     pub(super) rules: Rules,
     /// False if the cluster had a bucket that could not be listed.
     pub(super) sees_bucket: bool,
+    /// Quorum time of the backup, if there is one.
+    pub(super) backup_ms: Option<i64>,
 }
 
 /// Plans the rebuild that `record` describes. The result depends only on the arguments.
@@ -93,6 +102,7 @@ pub fn plan(
         bookies: Attendance::of(state, record, sources.named_bookies()),
         rules: setup.rules,
         sees_bucket: evidence.objects.is_some() || !had_bucket,
+        backup_ms: record.backup_ms,
     };
     let mut draft = Draft { context: &context, plan: RebuildPlan::default(), write_backs: Vec::new() };
     let (topics, names) = topics::collect(state, &sources, setup);
@@ -105,8 +115,17 @@ pub fn plan(
     let Draft { mut plan, write_backs, .. } = draft;
     let bookies = &context.bookies;
     let progress = bookies.progress(record);
+    let has_no_data = setup.needs_data && lacks_data(state, evidence, bookies);
     if progress.is_waiting() {
-        return Ok(Planned::Waiting(RebuildProgress { at_risk: at_risk(&plan, bookies), ..progress }));
+        let mut at_risk = at_risk(&plan, bookies);
+        // Before the first bookie has started, nothing suggests that the disks are lost.
+        if has_no_data && !bookies.live.is_empty() {
+            at_risk.insert(0, NO_BOOKIE_DATA.to_owned());
+        }
+        return Ok(Planned::Waiting(RebuildProgress { at_risk, ..progress }));
+    }
+    if has_no_data {
+        return Ok(Planned::NoData);
     }
     // B12. A prefix that nobody has claimed may be the right one, if nothing was uploaded yet.
     let has_gaps = plan.report.findings.iter().any(|finding| finding.kind == FindingKind::Gap);
@@ -119,10 +138,22 @@ pub fn plan(
     if !setup.rules.keeps_orphans {
         plan.orphans.clear();
     }
+    plan.returned.extend(returned::of_queues(state, record.backup_ms));
+    plan.returned.sort_by(|a, b| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
     plan.surveyed.clone_from(&bookies.live);
     plan.lost_bookies.clone_from(&bookies.away);
     (plan.report.without, plan.report.without_unnamed) = bookies.missing.clone();
     Ok(Planned::Ready(Box::new(plan)))
+}
+
+/// B15. A bookie without entries that the backup's ledgers name has its old disks, so those ledgers were deleted.
+fn lacks_data(state: &State, evidence: &Evidence, bookies: &Attendance) -> bool {
+    let has_entries = evidence.ledgers.values().flatten().any(|replica| !replica.entries.is_empty());
+    let mut named = state.ledgers().flat_map(|ledger| &ledger.fragments).flat_map(|f| &f.ensemble);
+    let has_objects = evidence.objects.as_ref().is_some_and(|objects| !objects.listed.is_empty());
+    !has_entries
+        && (state.has_records() || has_objects)
+        && !named.any(|bookie| bookies.former.contains(bookie))
 }
 
 struct Draft<'a> {
@@ -151,10 +182,27 @@ impl Draft<'_> {
         }
         self.plan.topics.extend(topic.is_changed.then(|| record.clone()));
         self.plan.report.findings.extend(topic.finding.clone());
+        let is_tombstone = context.state.topic_control(record.id).is_some_and(|c| c.tombstone.is_some());
         // A tombstone has no owner that could open a ledger.
-        if topic.was_written && context.state.topic_control(record.id).is_some_and(|c| c.tombstone.is_some())
-        {
+        if topic.was_written && is_tombstone {
             self.plan.revived_topics.push(record.id);
+        }
+        if promotion::was_promoted(context, topic, &chains) {
+            self.plan.promoted_topics.push(record.id);
+            if context.state.feature_level() >= RETURNED_LEVEL {
+                let text =
+                    "it was promoted after the backup, so it is writable and does not follow its source";
+                self.plan.report.findings.push(finding(FindingKind::Promoted, &record.name, text));
+            }
+        }
+        if !record.name.is_internal() {
+            let kind = if is_tombstone && !topic.was_written {
+                ReturnedKind::DeletedTopic
+            } else {
+                ReturnedKind::Topic
+            };
+            let evidence = context.lookup.evidence;
+            self.plan.returned.push(returned::of_topic(record, kind, &chains, context.backup_ms, evidence));
         }
     }
 
@@ -211,6 +259,7 @@ impl Draft<'_> {
         report.findings.extend(chain.gaps.iter().map(describe));
         self.plan.orphans.extend(orphans::of_chain(state, lookup, chain));
         self.write_backs.extend(chain.write_backs());
+        self.plan.intact.extend(chain.is_intact().then_some(partition.id));
         self.plan.partitions.push(partition);
     }
 

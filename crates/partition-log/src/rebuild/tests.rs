@@ -4,13 +4,21 @@ use tidemill_metadata::State;
 use tidemill_types::{
     CleanupPolicy, EntryId, EntryRange, LedgerId, Offset, TopicConfig, TopicId, TopicName, TopicRecord,
     Version,
-    rebuild::{FindingKind, RebuildPlan, RebuildProgress, RebuildRecord, RebuiltElement, Waiver},
+    meta::{Answer, Query},
+    mirror::MIRROR_STATE,
+    rebuild::{
+        FindingKind, NO_BOOKIE_DATA, RebuildAnswer, RebuildPlan, RebuildProgress, RebuildQuery,
+        RebuildRecord, RebuiltElement, Waiver,
+    },
+    restore::{RestoreAnswer, RestoreQuery},
 };
 
-use super::{Evidence, Needs, Objects, Planned, Setup, fixture::*, late_orphans, plan, replicas};
+use super::{
+    Evidence, Needs, Objects, Planned, Setup, fixture::*, late_orphans, plan, promotion::Stamped, replicas,
+};
 use crate::{
     OFFSETS_GIVEN_UP,
-    envelope::{Kind, LedgerEnd, LedgerHeader},
+    envelope::{Kind, LedgerEnd, LedgerHeader, TopicStamp},
 };
 
 const ALL: [u8; 3] = [0, 1, 2];
@@ -362,4 +370,82 @@ fn b12_offloaded_records_are_never_taken_for_deleted_ones() {
 
     (case.setup.accepts_gaps, case.evidence.objects) = (false, Some(Objects::default()));
     assert_eq!(chain(&case.ready()), [(NEW + 1, 4, 5)]);
+}
+
+#[test]
+fn b13_a_header_shows_a_promotion_unless_the_settings_changed_too() {
+    let in_state = |state: Option<&str>, retention_ms| {
+        let mut topic = named(1, "t");
+        topic.config.retention_ms = retention_ms;
+        topic.config.settings.set(MIRROR_STATE, state.map(str::to_owned));
+        topic
+    };
+    let backup = in_state(Some("mirroring"), None).config;
+    let stamped = |topic: TopicRecord| Stamped::of(&backup, &TopicStamp::of(CLUSTER, &topic));
+    assert_eq!(stamped(in_state(None, None)), Stamped::Promoted);
+    assert_eq!(stamped(in_state(Some("stopped"), None)), Stamped::Unchanged);
+    assert_eq!(stamped(in_state(None, Some(1_000))), Stamped::Unknown);
+}
+
+#[test]
+fn b14_only_a_partition_that_lost_nothing_lets_its_mirrors_continue() {
+    let epoch = |live: &[u8]| {
+        let t = named(1, "t");
+        let mut case = Case::new(with_open_ledger(&t), live);
+        case.record.waived.unnamed = 2;
+        case.store(1, Some(&header(&t, 0, live, None)), 0, 3, live);
+        let before = case.state.partition(PARTITION).unwrap().epoch.0;
+        let plan = case.ready();
+        case.state.install_rebuild(plan).unwrap();
+        // The restore had added 65,536 to the backup's epoch.
+        case.state.partition(PARTITION).unwrap().epoch.0 + 65_536 - before
+    };
+    assert_eq!((epoch(&ALL), epoch(&[0, 1]), epoch(&[0])), (8_192, 8_192, 65_536));
+}
+
+#[test]
+fn b15_there_is_no_plan_if_the_cluster_had_records_and_no_bookie_has_data() {
+    let t = named(1, "t");
+    let with = |backup, live: &[u8]| {
+        let mut case = Case::new(backup, live);
+        case.setup.needs_data = true;
+        case
+    };
+    // Bookies that have served since an earlier attempt do not count as empty.
+    assert_eq!(with(with_open_ledger(&t), &[3, 4, 5]).planned(), Planned::NoData);
+    assert_eq!(with(with_open_ledger(&t), &ALL).ready().removed_topics, [TopicId(1)]);
+    assert_eq!(with(backup(&t, 0, Vec::new()), &[3, 4, 5]).ready().removed_topics, []);
+
+    let mut case = with(with_open_ledger(&t), &[3]);
+    case.record.empty_bookies = vec![bookie(3)];
+    let progress = case.waiting();
+    assert_eq!(progress.at_risk[0], NO_BOOKIE_DATA);
+    case.record.waived = progress.waiver();
+    assert_eq!(case.planned(), Planned::NoData);
+}
+
+#[test]
+fn every_topic_that_may_have_returned_is_listed_beyond_the_limit_on_findings() {
+    let mut case = Case::new(backup(&named(1, "empty"), 0, Vec::new()), &ALL);
+    case.record.backup_ms = Some(2_000);
+    case.append(NEW, &named(2, "__internal"), None, 1);
+    // In these tests, an entry's append time is its offset.
+    case.store(NEW + 1, Some(&header(&named(3, "late"), 3_000, &ALL, None)), 3_000, 5, &ALL);
+    for id in 100..1_200 {
+        case.append(id, &named(id, &format!("t{id}")), None, 1);
+    }
+    let plan = case.ready();
+    let times = |at: usize| {
+        let entry = &plan.returned[at];
+        (entry.name.as_str(), entry.deleted_after_ms, entry.truncated_after_ms)
+    };
+    assert_eq!([times(0), times(1)], [("empty", 2_000, None), ("late", 3_004, Some(3_000))]);
+
+    case.state.install_rebuild(plan).unwrap();
+    let state = State::decode(&case.state.snapshot().encode().unwrap()).unwrap();
+    let query = Query::Restore(RestoreQuery::Rebuild(RebuildQuery::Returned { from: 1_100 }));
+    let Answer::Restore(RestoreAnswer::Rebuild(RebuildAnswer::Returned(rest))) = state.query(&query) else {
+        panic!("another response")
+    };
+    assert_eq!(rest.len(), 2);
 }

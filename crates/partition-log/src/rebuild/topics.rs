@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use tidemill_metadata::State;
 use tidemill_types::{
     TopicConfig, TopicId, TopicName, TopicRecord, Version,
-    mirror::MIRROR_STATE,
+    mirror::{MIRROR_STATE, is_mirrored},
     rebuild::{FORMER_CLEANUP, Finding, FindingKind, RESTORE_SETTINGS, SETTINGS_UNKNOWN},
 };
 
-use super::{Setup, sources::Sources};
+use super::{Setup, promotion::Stamped, sources::Sources};
 use crate::envelope::{TopicStamp, cleanup_digest};
 
 /// A topic of the backup or of a header.
@@ -19,6 +19,8 @@ pub(super) struct Topic {
     pub(super) is_changed: bool,
     /// Whether a ledger was opened for it after the backup.
     pub(super) was_written: bool,
+    /// What its newest header says, if the backup has it as a mirror topic.
+    pub(super) stamped: Stamped,
     pub(super) finding: Option<Finding>,
 }
 
@@ -36,6 +38,7 @@ pub(super) fn collect(
         record: record.clone(),
         is_changed: false,
         was_written: false,
+        stamped: Stamped::Unchanged,
         finding: None,
     };
     let mut topics: BTreeMap<TopicId, Topic> =
@@ -75,6 +78,12 @@ fn update(topic: &mut Topic, stamp: &TopicStamp) {
     record.partitions = record.partitions.max(stamp.partitions);
     record.config.replication = stamp.replication;
     topic.is_changed = true;
+    if is_mirrored(&record.config) {
+        topic.stamped = Stamped::of(&record.config, stamp);
+        if topic.stamped != Stamped::Unknown {
+            return;
+        }
+    }
     if cleanup_digest(&record.config) == stamp.cleanup_digest || record.name.is_internal() {
         return;
     }
@@ -120,5 +129,6 @@ fn found(stamp: &TopicStamp, setup: &Setup) -> Topic {
         },
         is_changed: true,
         was_written: true,
+        stamped: Stamped::Unchanged,
     }
 }

@@ -3,6 +3,7 @@
 mod orphan;
 mod plan;
 mod report;
+mod returned;
 mod text;
 
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,8 @@ use serde::{Deserialize, Serialize};
 pub use self::orphan::{Orphan, OrphanRecords};
 pub use self::plan::{RebuildPlan, RebuiltElement, RebuiltPartition};
 pub use self::report::{Finding, FindingKind, RebuildReport};
-pub use self::text::describe_bookies;
+pub use self::returned::{RETURNED_LEVEL, Returned, ReturnedKind};
+pub use self::text::{NO_BOOKIE_DATA, describe_bookies};
 use crate::{BookieId, LedgerId, Replication, TopicConfig, TopicName};
 
 /// The feature level that a rebuild requires.
@@ -192,6 +194,11 @@ pub enum RebuildQuery {
     },
     /// The [`KeptLedgers`] of a bookie.
     Kept(BookieId),
+    /// A page of what the last rebuild may have brought back. Requires feature level 18.
+    Returned {
+        /// The position of its first element, from 0.
+        from: u32,
+    },
 }
 
 /// The response to a [`RebuildQuery`].
@@ -203,4 +210,6 @@ pub enum RebuildAnswer {
     Orphans(Vec<Orphan>),
     /// `Kept`.
     Kept(KeptLedgers),
+    /// `Returned`. An empty page is the last.
+    Returned(Vec<Returned>),
 }

@@ -1,6 +1,8 @@
 //! What a rebuild changes in the restored metadata. A plan is neither stored nor sent.
 
-use super::{Orphan, RebuildReport};
+use std::collections::BTreeSet;
+
+use super::{Orphan, RebuildReport, Returned};
 use crate::{BookieId, Epoch, LedgerRecord, Offset, PartitionId, TopicId, TopicRecord, tier::TierSegment};
 
 /// The difference between the restored metadata and what the bookies and the bucket hold.
@@ -14,6 +16,12 @@ pub struct RebuildPlan {
     pub revived_topics: Vec<TopicId>,
     /// The partitions whose chains are replaced. Others keep the chain of the backup, or start empty.
     pub partitions: Vec<RebuiltPartition>,
+    /// The partitions that have lost no record, so that their mirrors may continue.
+    pub intact: BTreeSet<PartitionId>,
+    /// Mirror topics of the backup that were promoted after it.
+    pub promoted_topics: Vec<TopicId>,
+    /// Every topic and queue that may have returned from a deletion, a truncation or a purge. It is never cut.
+    pub returned: Vec<Returned>,
     /// Whether queues must drop their state and deliver what their topics hold, because offsets may be used again.
     pub restart_queues: bool,
     /// All orphans. They replace those of the backup.

@@ -37,7 +37,7 @@ pub struct Finding {
     pub text: String,
 }
 
-/// The kinds of findings, the most serious first.
+/// The kinds of findings, with the losses first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FindingKind {
     /// Offsets that have no records now, and may have had some.
@@ -50,6 +50,8 @@ pub enum FindingKind {
     SettingsUnknown,
     /// A topic was created after the backup.
     TopicFound,
+    /// A mirror topic was promoted after the backup, and stays promoted. Requires feature level 18.
+    Promoted,
 }
 
 impl FindingKind {
@@ -62,6 +64,7 @@ impl FindingKind {
             Self::TopicDeleted => "topic-deleted",
             Self::SettingsUnknown => "settings-unknown",
             Self::TopicFound => "topic-found",
+            Self::Promoted => "promoted",
         }
     }
 }

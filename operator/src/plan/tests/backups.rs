@@ -129,11 +129,17 @@ fn rule_24_servers_run_during_a_rebuild_and_everything_else_waits() {
     // Without a backup, the quorum has no members yet.
     revive_quorum(&mut w);
     w.quorum().members.clear();
-    w.quorum().rebuild =
-        RebuildView { is_running: true, missing: Some("bookie c-bookie-hot-3".to_owned()), orphans: None };
+    w.quorum().rebuild = RebuildView {
+        is_running: true,
+        missing: Some("bookie c-bookie-hot-3".to_owned()),
+        ..RebuildView::default()
+    };
     let said = w.condition("MetadataRestored");
     assert!(said.starts_with("Rebuilding: the rebuild is waiting for bookie c-bookie-hot-3"), "{said}");
     assert!(said.contains("kubectl exec -n ns c-broker-0 -- tidemill admin rebuild continue"), "{said}");
+    w.quorum().rebuild.finds_no_data = true;
+    assert!(w.condition("MetadataRestored").contains("spec.restoreFrom"));
+    w.quorum().rebuild.finds_no_data = false;
     assert_eq!(w.plan().verdict.reason, "Rebuilding");
     assert_eq!(w.child("StatefulSet", "c-bookie-hot")["spec"]["replicas"], 4);
     assert_eq!(w.child("StatefulSet", "c-broker")["spec"]["replicas"], 1);
