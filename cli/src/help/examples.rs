@@ -138,6 +138,8 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("admin orphan list", ""),
     ("admin orphan adopt", "42 57 --topic recovered"),
     ("admin orphan discard", "42"),
+    ("admin hold list", ""),
+    ("admin hold release", "orders jobs"),
     ("admin bench produce", "--duration 30s --record-bytes 1KiB"),
     ("admin bench consume", "--consumers 4"),
     ("admin bench e2e", "--rate 10000"),

@@ -112,9 +112,6 @@ impl State {
         out.push(Change::Group(record.clone()));
         let old = self.groups.insert(name.clone(), Arc::new(record.clone()));
         self.note_group_protection(old.as_deref(), Some(&record), out);
-        if old.is_some_and(|old| old.config.is_held()) && !record.config.is_held() {
-            self.release_own_topic(&record, out);
-        }
         record
     }
 

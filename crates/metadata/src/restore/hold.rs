@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemill_types::hold::{HOLD_LEVEL, Holds, RESTORE_HOLD};
 use tidemill_types::meta::{Change, MAX_BATCH, Rejection};
-use tidemill_types::{GroupName, GroupRecord, Settings, TopicId, TopicName, TopicRecord};
+use tidemill_types::{GroupName, Settings, TopicId, TopicRecord};
 
 use crate::State;
 use crate::reject::{conflict, invalid};
@@ -124,19 +124,6 @@ impl State {
             }
         }
         Ok(())
-    }
-
-    /// Nobody declares the topic that a queue has created for itself, so it is released with the queue.
-    pub(crate) fn release_own_topic(&mut self, queue: &GroupRecord, out: &mut Vec<Change>) {
-        let own = queue.managed_topics().find(|topic| *topic == queue.name.as_str());
-        let id = own.and_then(|name| self.names.get(&TopicName::new(name).ok()?).copied());
-        let is_free = |id: &TopicId| {
-            self.topic(*id).is_some_and(deletes_on_ack)
-                && self.topic_control(*id).is_none_or(|c| c.claim.is_none() && c.tombstone.is_none())
-        };
-        if let Some(id) = id.filter(is_free) {
-            self.release_topic_hold(id, out);
-        }
     }
 
     pub(crate) fn release_topic_hold(&mut self, topic: TopicId, out: &mut Vec<Change>) {

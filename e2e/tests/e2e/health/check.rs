@@ -40,12 +40,13 @@ pub(crate) trait Cli {
         self.attempt(&format!("produce {topic}"), lines)?.ok().map(drop)
     }
 
-    /// The lines that `cluster health` prints below its verdict.
+    /// The lines that `cluster health` prints below its verdict, except the warning that follows every restore.
     fn problems(&self) -> Result<Vec<String>> {
         let done = self.attempt("cluster health", "")?;
         let mut lines = done.stdout.lines().map(str::trim);
         let verdict = (done.code, lines.next());
-        let problems: Vec<String> = lines.map(str::to_owned).collect();
+        let problems: Vec<String> =
+            lines.filter(|line| !line.starts_with("warning: RestoreHold: ")).map(str::to_owned).collect();
         let expected =
             if problems.is_empty() { (Some(0), Some("healthy")) } else { (Some(1), Some("unhealthy")) };
         ensure!(verdict == expected, "cluster health has no verdict: {done:?}");
