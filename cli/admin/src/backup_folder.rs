@@ -38,6 +38,12 @@ impl FolderArgs {
                 ErrorCode::WrongState,
             )
         })?;
+        // Its backups have the original's cluster ID, and would displace the original's.
+        if state.is_drill() {
+            let why = tidemill_types::restore::DRILL_NOTICE;
+            return Err(CliError::new("back up the metadata", why, ErrorCode::WrongState)
+                .help("`tidemill admin metadata export FILE` writes a single file"));
+        }
         if state.is_rebuilding() {
             let why = "it is still being rebuilt from the bookies";
             return Err(CliError::new("back up the metadata", why, ErrorCode::WrongState)

@@ -72,6 +72,9 @@ pub enum MetadataCommand {
         /// the backup and the ledgers name]
         #[arg(long, env = "TIDEMILL_RESTORE_BOOKIES", value_parser = clap::value_parser!(u32).range(1..=10_000))]
         bookies: Option<u32>,
+        /// Make the restore a drill: the cluster never writes to the bucket, to a backup folder or to a mirror's source.
+        #[arg(long)]
+        drill: bool,
         /// How to reach the bucket.
         #[command(flatten)]
         store: StoreArgs,
@@ -100,11 +103,11 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
                 let (state, bytes) = snapshot(&quorum(meta.addresses(global, EXPORT).await?)).await?;
                 format!("wrote {} to {}\n", summary(&state), folder.add(&state, &bytes)?.display())
             }
-            MetadataCommand::Restore { backup, meta, cluster_id, bookies, store, sure } => {
+            MetadataCommand::Restore { backup, meta, cluster_id, bookies, drill, store, sure } => {
                 let source = Source::open(&backup, cluster_id.map(ClusterId), bookies, &store).await?;
                 let (summary, remark) = (source.summary(), source.remark());
                 sure.ask(&format!("this restores {summary}; all bookies and brokers must be stopped"))?;
-                let restored = restore(&quorum(meta.clone()), &meta, source, bookies).await?;
+                let restored = restore(&quorum(meta.clone()), &meta, source, bookies, drill).await?;
                 let next = "the brokers then take the ledgers back from the bookies; see `tidemill admin rebuild status`\n";
                 let next = if restored.is_rebuilding { next } else { "" };
                 format!("restored {summary}; start the bookies, then the brokers\n{remark}\n{next}")
@@ -193,8 +196,19 @@ async fn load_of(cluster: Option<ClusterId>, backup: &str, store: &StoreArgs) ->
     let path = newest.as_deref().unwrap_or(path);
     let decoded = if backup.contains("://") || path.is_dir() {
         let location: Location = backup.parse().map_err(|e| CliError::usage(RESTORE, format!("{e}")))?;
-        let store = store.open(&location)?;
-        let key = store.latest_catalog().await.map_err(|e| store_failed(&location, &e))?;
+        let mut kept = None;
+        if let Some((prefix, generation)) = location.split_kept() {
+            let store = store.open(&prefix)?;
+            let found = store.kept_point(generation).await.map_err(|e| store_failed(&prefix, &e))?;
+            kept = found.map(|found| (store, Some(found.catalog)));
+        }
+        let (store, key) = if let Some(kept) = kept {
+            kept
+        } else {
+            let store = store.open(&location)?;
+            let key = store.latest_catalog().await.map_err(|e| store_failed(&location, &e))?;
+            (store, key)
+        };
         let key = key.ok_or_else(|| {
             CliError::usage(RESTORE, format!("there is no catalog in {location}, and no backup file"))
         })?;
@@ -280,14 +294,25 @@ pub fn restore<'a>(
     addresses: &'a [String],
     source: Source,
     bookies: Option<u32>,
+    is_drill: bool,
 ) -> BoxFuture<'a, Result<Restored, CliError>> {
     Box::pin(async move {
-        let (backup_ms, state) = match source {
+        let (backup_ms, mut state) = match source {
             Source::Backup(state) => (Some(state.wall_ms()), *state),
             Source::Bookies(cluster) => (None, State::without_backup(cluster)),
         };
         let cluster =
             state.cluster().ok_or_else(|| CliError::usage(RESTORE, "the backup is of an empty quorum"))?;
+        if state.is_drill() && !is_drill {
+            return Err(CliError::usage(
+                RESTORE,
+                "the backup is of a drill, and cannot become a real cluster",
+            )
+            .help("use a backup of the original cluster, or add --drill"));
+        }
+        if is_drill {
+            state.mark_drill();
+        }
         quorum.initialize(cluster, addresses).await.map_err(failed(RESTORE))?;
         let rejection =
             match quorum.restore_quorum(state, now_ms(), bookies).await.map_err(failed(RESTORE))? {
@@ -298,6 +323,7 @@ pub fn restore<'a>(
             let record = quorum.rebuild_status().await.map_err(failed(RESTORE))?.record;
             if record
                 .is_some_and(|record| record.backup_ms == backup_ms && record.expected_bookies == bookies)
+                && quorum.is_drill().await.map_err(failed(RESTORE))? == is_drill
             {
                 return Ok(Restored { cluster, is_rebuilding: true });
             }

@@ -156,6 +156,10 @@ impl Role for Broker {
         ),
         ("restore-accept-gaps", "Restore even if objects are missing or damaged; their records are lost"),
         (
+            "restore-drill",
+            "Make the cluster that restore-from creates a drill, which writes nothing outside its own disks",
+        ),
+        (
             "offload-site",
             "Name of this deployment in the bucket; a copy of its disks with another name never writes there [default: the quorum's addresses]",
         ),

@@ -34,13 +34,14 @@ pub(crate) fn of<R: Role>() -> Vec<Key> {
 
 /// The value in lower case, if the key takes one of a few words.
 pub(crate) fn plain_value(key: &str, value: &str) -> String {
-    const WORDS: [&str; 6] = [
+    const WORDS: [&str; 7] = [
         "auth",
         "console",
         "kafka-auto-create-topics",
         "offload-checksums",
         "offload-credentials",
         "restore-accept-gaps",
+        "restore-drill",
     ];
     if WORDS.contains(&key) || key.ends_with("-optional") {
         value.to_ascii_lowercase()

@@ -158,6 +158,9 @@ pub(crate) struct BucketArgs {
     /// bucket. The value `none` rebuilds it from the bookies alone. [default: no restore]
     #[arg(long, value_name = "FILE|URL", conflicts_with = "restore_from")]
     pub(super) restore_metadata: Option<String>,
+    /// Make the restore a drill: the cluster never writes to the bucket, to a backup folder or to a mirror's source.
+    #[arg(long)]
+    pub(super) drill: bool,
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ impl BucketArgs {
             ("offload-checksums", self.offload_checksums.clone()),
             ("restore-from", self.restore_from.as_ref().map(ToString::to_string)),
             ("restore-accept-gaps", self.restore_accept_gaps.then(|| true.to_string())),
+            ("restore-drill", self.drill.then(|| true.to_string())),
         ];
         keys.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)))
     }
@@ -30,13 +31,16 @@ pub(super) async fn check(plan: &Plan, is_new: bool) -> Result<(), CliError> {
     let Some(broker) = plan.brokers.first() else { return Ok(()) };
     let config = config::<Broker>(broker)?;
     let usage = |e: tidemill_broker::ConfigError| CliError::usage("configuration", e.to_string());
+    if is_new && config.restore_drill && config.restore_from.is_none() {
+        return Err(CliError::usage("start a drill", "--drill needs --restore-from or --restore-metadata"));
+    }
     let store_config = config.store_config();
     if let Some(source) = config.restore_location().map_err(usage)?.filter(|_| is_new) {
         let accept_gaps = config.restore_accept_gaps;
         tidemill_cli_admin::offload::check_restore(&store_config, &source, accept_gaps, plan.bookies.len())
             .await?;
     }
-    if let Some(own) = config.offload_location().map_err(usage)? {
+    if let Some(own) = config.offload_location().map_err(usage)?.filter(|_| !config.restore_drill) {
         let failed = |e| store_failed(&own, &e);
         // Nothing is claimed until the cluster has its ID.
         let store = Store::open(&store_config, tidemill_types::ClusterId(uuid::Uuid::nil()), Some(&own), &[])

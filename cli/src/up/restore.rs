@@ -94,9 +94,12 @@ pub(super) async fn import(
     // A directory that this run leaves out may have the only replica of a ledger.
     let with_data = bookies_with_data(layout);
     let bookies = u32::try_from(with_data.max(plan.bookies.len())).ok();
-    let restored = metadata::restore(quorum, &plan.meta_addresses(), source, bookies).await.map_err(|e| {
-        e.help("--restore-metadata needs empty meta directories; leave it out once the quorum is restored")
-    })?;
+    let restored =
+        metadata::restore(quorum, &plan.meta_addresses(), source, bookies, is_drill).await.map_err(|e| {
+            e.help(
+                "--restore-metadata needs empty meta directories; leave it out once the quorum is restored",
+            )
+        })?;
     output::note(&format!("restored {summary}"));
     Ok(restored.cluster)
 }

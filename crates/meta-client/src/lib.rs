@@ -17,6 +17,7 @@ mod clock;
 mod commands;
 mod config;
 mod control;
+mod drill;
 mod error;
 pub mod forwarding;
 pub mod generation;

@@ -26,7 +26,7 @@ pub struct CatalogKey {
 }
 
 impl CatalogKey {
-    fn parse(path: &str) -> Option<Self> {
+    pub(crate) fn parse(path: &str) -> Option<Self> {
         let name = path.strip_prefix(FOLDER)?.strip_prefix('/')?.strip_suffix(".catalog")?;
         let (created_ms, revision) = name.split_once('-')?;
         let key = Self { created_ms: created_ms.parse().ok()?, revision: Revision(revision.parse().ok()?) };
@@ -69,7 +69,7 @@ impl Store {
                 .await?;
             let cleanup = async {
                 let all = self.catalogs().await?;
-                bucket.delete(all.iter().rev().skip(KEPT).map(ToString::to_string).collect()).await
+                self.prune(all.iter().rev().skip(KEPT).map(ToString::to_string).collect()).await
             };
             if let Err(error) = cleanup.await {
                 tracing::warn!(%error, "cannot delete old catalogs; will retry after the next one");
@@ -102,8 +102,11 @@ impl Store {
         })
     }
 
-    /// Oldest first.
-    async fn catalogs(&self) -> Result<Vec<CatalogKey>, StoreError> {
+    /// The catalogs in the cluster's own prefix, oldest first.
+    ///
+    /// # Errors
+    /// The store's error.
+    pub async fn catalogs(&self) -> Result<Vec<CatalogKey>, StoreError> {
         let Some(bucket) = self.own() else { return Ok(Vec::new()) };
         let (mut items, mut keys) = (bucket.list(FOLDER), Vec::new());
         while let Some(item) = items.try_next().await? {

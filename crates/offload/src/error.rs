@@ -40,6 +40,12 @@ pub enum StoreError {
     /// Another deployment with this cluster's ID uses the prefix. The text says how to continue.
     #[error("{0}")]
     Shared(String),
+    /// The cluster waits until the prefix's former writer has stopped. The text says for how long.
+    #[error("{0}")]
+    Waiting(String),
+    /// The cluster is a drill.
+    #[error("{}", tidemill_types::restore::DRILL_NOTICE)]
+    Drill,
     /// The store was opened for reading only.
     #[error("the cluster has no bucket to write to")]
     ReadOnly,
@@ -60,6 +66,11 @@ pub enum StoreError {
 }
 
 impl StoreError {
+    /// The reason of [`Self::Waiting`].
+    pub const WAITING: &'static str = "WaitingForBucket";
+    /// The reason of [`Self::Drill`].
+    pub const DRILL: &'static str = "Drill";
+
     pub(crate) fn corrupt(key: &str, why: impl Into<String>) -> Self {
         Self::Corrupt { key: key.to_owned(), why: why.into() }
     }
@@ -71,6 +82,8 @@ impl StoreError {
             Self::NoBucket(_) | Self::WrongPrefix(_) => "BucketNotFound",
             Self::Denied(_) => "AccessDenied",
             Self::PrefixInUse { .. } | Self::Diverged(_) | Self::Shared(_) => "PrefixInUse",
+            Self::Waiting(_) => Self::WAITING,
+            Self::Drill => Self::DRILL,
             _ => "Unreachable",
         }
     }
@@ -85,10 +98,10 @@ impl StoreError {
             Self::PrefixInUse { .. } | Self::WrongPrefix(_) | Self::Diverged(_) | Self::Shared(_) => {
                 ErrorCode::WrongCluster
             }
-            Self::ReadOnly => ErrorCode::WrongState,
+            Self::ReadOnly | Self::Drill => ErrorCode::WrongState,
             Self::Corrupt { .. } => ErrorCode::Corrupt,
             Self::Invalid(_) => ErrorCode::Internal,
-            Self::Unavailable(_) => ErrorCode::NotReady,
+            Self::Unavailable(_) | Self::Waiting(_) => ErrorCode::NotReady,
         }
     }
 }

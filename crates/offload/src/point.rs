@@ -29,7 +29,7 @@ pub struct PointKey {
 }
 
 impl PointKey {
-    fn parse(path: &str) -> Option<Self> {
+    pub(crate) fn parse(path: &str) -> Option<Self> {
         let name = path.strip_prefix(FOLDER)?.strip_prefix('/')?.strip_suffix(".point")?;
         let [saved_ms, revision, time_ms] = name.split('-').collect::<Vec<_>>()[..] else { return None };
         let key = Self {
@@ -62,7 +62,7 @@ impl Store {
             let cleanup = async {
                 let all = self.points().await?;
                 let old: Vec<String> = all.iter().rev().skip(KEPT).map(ToString::to_string).collect();
-                bucket.delete(old).await
+                self.prune(old).await
             };
             if let Err(error) = cleanup.await {
                 tracing::warn!(%error, "cannot delete old recovery points; will retry after the next one");

@@ -11,6 +11,8 @@ use crate::{
 const WRITER: &str = "writer";
 const CONFLICT: &str = "conflict";
 const MAGIC: &Magic = b"TMWRITR\x01";
+/// The format with a renewal interval.
+const RENEWED_MAGIC: &Magic = b"TMWRITR\x02";
 
 /// Describes the deployment that last wrote a catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +21,8 @@ pub struct Stamp {
     pub token: u64,
     /// Grows with each restore of the metadata quorum from a backup.
     pub generation: u64,
+    /// The time between two renewals, in milliseconds. `None` if the stamp changes only with each catalog.
+    pub renewal_ms: Option<u64>,
     /// Where the deployment runs, such as the addresses of its quorum. None of them has a line feed.
     pub sites: Vec<String>,
 }
@@ -31,12 +35,15 @@ impl Store {
     pub fn stamp(&self) -> BoxFuture<'_, Result<Option<Stamp>, StoreError>> {
         Box::pin(async move {
             let Some(bytes) = self.get_if_exists(WRITER).await? else { return Ok(None) };
-            let mut body = format::unframe(MAGIC, WRITER, &bytes)?;
-            let (Ok(token), Ok(generation)) = (body.try_get_u64(), body.try_get_u64()) else {
+            let is_renewed = bytes.starts_with(RENEWED_MAGIC);
+            let mut body = format::unframe(if is_renewed { RENEWED_MAGIC } else { MAGIC }, WRITER, &bytes)?;
+            let (Ok(token), Ok(generation), Ok(renewal_ms)) =
+                (body.try_get_u64(), body.try_get_u64(), is_renewed.then(|| body.try_get_u64()).transpose())
+            else {
                 return Err(StoreError::corrupt(WRITER, "it is truncated"));
             };
             let sites = String::from_utf8_lossy(&body).lines().map(str::to_owned).collect();
-            Ok(Some(Stamp { token, generation, sites }))
+            Ok(Some(Stamp { token, generation, renewal_ms, sites }))
         })
     }
 
@@ -49,8 +56,12 @@ impl Store {
             let mut body = Vec::new();
             body.put_u64(stamp.token);
             body.put_u64(stamp.generation);
+            if let Some(renewal_ms) = stamp.renewal_ms {
+                body.put_u64(renewal_ms);
+            }
+            let magic = if stamp.renewal_ms.is_some() { RENEWED_MAGIC } else { MAGIC };
             body.put_slice(stamp.sites.join("\n").as_bytes());
-            self.writable().await?.0.put(WRITER, format::frame(MAGIC, vec![body.into()])).await
+            self.writable().await?.0.put(WRITER, format::frame(magic, vec![body.into()])).await
         })
     }
 
@@ -62,7 +73,7 @@ impl Store {
         Box::pin(async move { Ok(self.get_if_exists(CONFLICT).await?.is_some()) })
     }
 
-    /// Reports that to the deployment that has the stamp. It is the only write to a prefix that the cluster has not claimed.
+    /// Reports that to the deployment that has the stamp. It does not need the claim.
     ///
     /// # Errors
     /// The store's error.

@@ -57,6 +57,8 @@ struct Inner {
     sources: Vec<(Bucket, LedgerId)>,
     /// The latest successful check found this cluster as the owner.
     claimed: AtomicBool,
+    /// See [`Store::suspend`].
+    suspended: AtomicBool,
     guard: OnceLock<Box<dyn Guard>>,
     /// The rate limits of uploads and of verifications.
     pace: Option<(Pace, Pace)>,
@@ -111,7 +113,16 @@ impl Store {
         let rate = config.upload_bytes_per_second;
         let pace = (rate > 0).then(|| (Pace::new(rate), Pace::new(rate.saturating_mul(2))));
         let (claimed, guard) = (AtomicBool::new(false), OnceLock::new());
-        Ok(Self(Arc::new(Inner { own, cluster, sources, claimed, guard, pace, stats })))
+        Ok(Self(Arc::new(Inner {
+            own,
+            cluster,
+            sources,
+            claimed,
+            suspended: AtomicBool::new(false),
+            guard,
+            pace,
+            stats,
+        })))
     }
 
     /// Sets the guard, unless the store has one.
@@ -131,6 +142,7 @@ impl Store {
             cluster: Some(cluster),
             sources: Vec::new(),
             claimed,
+            suspended: AtomicBool::new(false),
             guard,
             pace: None,
             stats,
@@ -200,6 +212,7 @@ impl Store {
             let owner = owner.ok_or_else(|| StoreError::NotFound(OWNER.to_owned()))?;
             self.0.claimed.store(owner == cluster, Relaxed);
             if owner == cluster {
+                self.0.suspended.store(false, Relaxed);
                 return Ok(());
             }
             Err(StoreError::PrefixInUse { location: bucket.location.to_string(), owner: owner.to_string() })
@@ -209,6 +222,18 @@ impl Store {
     /// Stops all writes and deletions until a [probe](Self::probe) succeeds, which asks the [`Guard`] again.
     pub fn revoke_claim(&self) {
         self.0.claimed.store(false, Relaxed);
+    }
+
+    /// Revokes the claim, and tells background work not to attempt any write until a [probe](Self::probe) succeeds.
+    pub fn suspend(&self) {
+        self.revoke_claim();
+        self.0.suspended.store(true, Relaxed);
+    }
+
+    /// Whether writes are [suspended](Self::suspend).
+    #[must_use]
+    pub fn is_suspended(&self) -> bool {
+        self.0.suspended.load(Relaxed)
     }
 
     /// Starts the upload of a ledger. Nothing is sent until a part is full or the writer finishes.

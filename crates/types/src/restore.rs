@@ -9,6 +9,11 @@ use crate::{
 
 /// The feature level that a restore requires.
 pub const RESTORE_LEVEL: u32 = 9;
+/// The feature level that a drill and the wait for the bucket's former writer require.
+pub const DRILL_LEVEL: u32 = 18;
+/// What a drill says about itself.
+pub const DRILL_NOTICE: &str =
+    "this cluster is a drill, so it writes nothing to the bucket, to a backup folder or to a mirror's source";
 /// The largest piece of an imported snapshot, bytes.
 pub const IMPORT_PIECE_LEN: usize = 1 << 20;
 /// What every restore of users must say, because nothing records the revocations after a backup.
@@ -43,6 +48,24 @@ impl RestoreRecord {
     pub fn is_from_backup(&self, ledger: LedgerId) -> bool {
         self.skipped.last().is_some_and(|s| ledger < s.first)
     }
+}
+
+/// What a restored cluster may do outside its own disks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutsideAccess {
+    /// The cluster is a drill, and writes nothing there.
+    pub is_drill: bool,
+    /// `None` until a broker has compared the bucket with the last restore.
+    pub takeover: Option<Takeover>,
+}
+
+/// A restored cluster's progress in taking the bucket from its former writer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Takeover {
+    /// The token of the former writer's stamp, or 0 without a stamp. Another token proves that the writer still runs.
+    pub token: u64,
+    /// The stamp has stayed the same for long enough, so the cluster may write.
+    pub is_complete: bool,
 }
 
 /// A prefix that a cluster was restored from.
@@ -154,6 +177,8 @@ pub enum RestoreCommand {
         /// The generation that a bookie has served last.
         served: u64,
     },
+    /// Records a step of taking over the bucket. Requires feature level 18.
+    RecordTakeover(Takeover),
 }
 
 /// What an import takes from a snapshot.
@@ -192,6 +217,8 @@ pub enum RestoreQuery {
     Rebuild(RebuildQuery),
     /// The holds that remain. Requires feature level 18.
     Holds,
+    /// What the cluster may do outside its own disks. Requires feature level 18.
+    OutsideAccess,
 }
 
 /// The response to a [`RestoreQuery`].
@@ -211,4 +238,11 @@ pub enum RestoreAnswer {
     Rebuild(RebuildAnswer),
     /// `Holds`.
     Holds(crate::hold::Holds),
+    /// `OutsideAccess`.
+    OutsideAccess {
+        /// What the cluster may do.
+        access: OutsideAccess,
+        /// The generation of the last restore, or 0.
+        generation: u64,
+    },
 }

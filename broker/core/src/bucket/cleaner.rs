@@ -99,6 +99,20 @@ async fn check_exclusive(bucket: &Bucket) -> Result<(), StoreError> {
     })
 }
 
+/// O11: while a recovery point from before a restore is kept, it may need any manifest, and any ledger below the returned ID.
+/// The points are released once no hold is left.
+async fn kept_below(offload: &Offload, bucket: &Bucket) -> Result<Option<u64>, TierError> {
+    let kept = bucket.store.kept_points().await?;
+    let Some(newest) = kept.last() else { return Ok(None) };
+    if offload.metadata.client().has_holds().await? {
+        return Ok(Some(newest.generation));
+    }
+    check_exclusive(bucket).await?;
+    bucket.store.release_points(&kept).await?;
+    tracing::info!("no hold is left, so the recovery point from before the restore is no longer kept");
+    Ok(None)
+}
+
 /// C5. Revisions start again after a restore of the quorum, so the time counts too.
 fn is_before(garbage: &Garbage, point: PointKey) -> bool {
     garbage.revision <= point.revision && garbage.since_ms <= point.saved_ms
@@ -108,10 +122,17 @@ async fn delete_garbage(offload: &Offload, bucket: &Bucket, purged: &mut Purged)
     let (tier, metrics) = (&offload.ownership.logs().tier, &offload.node.metrics().tier);
     let leftover = if is_cleaner(offload) { tier.leftover().await? } else { Leftover::default() };
     metrics.note_leftover(leftover);
+    if bucket.store.is_suspended() {
+        return Ok(());
+    }
+    if leftover.objects == 0 && bucket.record.generation() > 0 && is_cleaner(offload) {
+        kept_below(offload, bucket).await?;
+    }
     if leftover.objects > 0
         && let Some(catalog) = bucket.store.latest_catalog().await?
     {
         check_exclusive(bucket).await?;
+        let kept_below = kept_below(offload, bucket).await?;
         let (point, earlier) = (bucket.store.latest_point().await?, std::mem::take(purged));
         let is_unused = |garbage: &Garbage| {
             let (table, topic) = (offload.metadata.mirror().table(), garbage.key.partition.topic);

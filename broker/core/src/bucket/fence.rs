@@ -1,19 +1,23 @@
 //! O9: tells a cluster from a copy of its disks, which has the same ID and the same metadata.
 //!
-//! The bucket has a stamp with the place where the cluster runs, and with a token that changes with every catalog. A token is
+//! The bucket has a stamp with the place where the cluster runs, and with a token that changes with every renewal. A token is
 //! stored in the metadata before it is written, so a cluster knows all of its own and none that a copy writes.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tidemill_meta_client::MetaClient;
 use tidemill_offload::{Stamp, Store, StoreError};
 use tidemill_types::{
     recovery::RECOVERY_LEVEL,
-    restore::{RestoreCommand, RestoreRecord},
+    restore::{OutsideAccess, RestoreCommand, RestoreRecord, Takeover},
 };
 use uuid::Uuid;
 
-use super::catalog::CatalogError;
+use super::{
+    catalog::CatalogError,
+    takeover::{self, RENEWAL_INTERVAL, Silence},
+};
 use crate::{config::BrokerConfig, error::RequestError};
 
 const ACTION: &str = "compare the bucket with the metadata";
@@ -22,6 +26,9 @@ pub(super) struct Fence {
     client: MetaClient,
     sites: Vec<String>,
     generation: u64,
+    /// The time between two renewals by this broker.
+    pub(super) interval: Duration,
+    silence: Mutex<Silence>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +41,8 @@ enum Verdict {
 }
 
 fn compare(stamp: &Stamp, sites: &[String], generation: u64, tokens: &[u64]) -> Verdict {
-    // A quorum that was restored from a backup lacks the newest tokens, and may have new addresses.
+    // A quorum that was restored from a backup lacks the newest tokens, and may have new addresses. O10 has
+    // made it wait.
     if stamp.generation < generation {
         return Verdict::Own;
     }
@@ -49,25 +57,49 @@ fn compare(stamp: &Stamp, sites: &[String], generation: u64, tokens: &[u64]) -> 
 impl Fence {
     pub(super) fn new(config: &BrokerConfig, client: MetaClient, record: &RestoreRecord) -> Arc<Self> {
         let named = config.offload_site.as_ref().filter(|site| !site.is_empty());
-        let sites = named.map_or_else(|| config.meta.clone(), |site| vec![site.escape_debug().to_string()]);
-        Arc::new(Self { client, sites, generation: record.skipped.last().map_or(0, |skipped| skipped.end.0) })
+        Arc::new(Self {
+            client,
+            sites: named.map_or_else(|| config.meta.clone(), |site| vec![site.escape_debug().to_string()]),
+            generation: record.generation(),
+            interval: Duration::from_millis(config.offload_catalog_ms).min(RENEWAL_INTERVAL),
+            silence: Mutex::default(),
+        })
     }
 
-    /// Fails, and stops all writes of `store`, if another deployment has stamped the prefix. Returns the stamp otherwise.
+    /// `None` below feature level 18. The generation may have risen since the broker started.
+    pub(super) async fn access(&self) -> Result<Option<(OutsideAccess, u64)>, RequestError> {
+        self.client.outside_access().await.map_err(|e| RequestError::quorum(ACTION, &e))
+    }
+
+    /// Fails, and stops all writes of `store`, unless this deployment may write to the prefix. Returns the stamp otherwise.
     pub(super) async fn verify(&self, store: &Store) -> Result<Option<Stamp>, CatalogError> {
-        let Some(stamp) = store.stamp().await? else { return Ok(None) };
-        // After the stamp, so that its token is among them.
-        let tokens = if self.is_supported().await? {
+        let stamp = store.stamp().await.inspect_err(|_| *self.silence.lock() = Silence::default())?;
+        // After the stamp, so that they include its token and the takeover that preceded it.
+        let access = self.access().await?;
+        let tokens = if access.is_some() || self.is_supported().await? {
             self.client.writer_tokens().await.map_err(|e| RequestError::quorum(ACTION, &e))?
         } else {
             Vec::new()
         };
-        let verdict = compare(&stamp, &self.sites, self.generation, &tokens);
+        let generation = access.map_or(self.generation, |(_, generation)| generation);
+        if let Some((access, _)) = access.filter(|_| generation > 0) {
+            Box::pin(self.take_over(store, stamp.as_ref(), access.takeover, generation)).await?;
+        }
+        let Some(stamp) = stamp else { return Ok(None) };
+        let verdict = compare(&stamp, &self.sites, generation, &tokens);
         if verdict == Verdict::Own {
             return Ok(Some(stamp));
         }
         store.revoke_claim();
-        let why = if verdict == Verdict::Forked {
+        if access.is_some() && tokens.contains(&stamp.token) && self.was_readdressed(&stamp).await {
+            self.check_silence(store, Some(&stamp)).await?;
+            return Ok(Some(stamp));
+        }
+        let why = if access.is_some() && stamp.generation > generation {
+            // The other cluster may be a rehearsal that ran while this one was down.
+            store.report_conflict().await?;
+            format!("was taken over by a restore of this cluster at {}", stamp.sites.join(", "))
+        } else if verdict == Verdict::Forked {
             store.report_conflict().await?;
             "has been written by another copy of this cluster".to_owned()
         } else {
@@ -76,35 +108,105 @@ impl Fence {
                 stamp.sites.join(", ")
             )
         };
-        Err(shared(
-            store,
-            &format!(
-                "{why}; nothing is written or deleted. If the other one is gone for good, or the cluster has moved, delete the \
-                 object `writer` there"
-            ),
-        ))
+        Err(refused(store, &why))
+    }
+
+    /// O10: fails until the writer from before the restore has stopped, and for good if it was seen to continue.
+    async fn take_over(
+        &self,
+        store: &Store,
+        stamp: Option<&Stamp>,
+        known: Option<Takeover>,
+        generation: u64,
+    ) -> Result<(), CatalogError> {
+        let is_complete = known.is_some_and(|known| known.is_complete);
+        match stamp {
+            Some(stamp) if stamp.generation == generation && (is_complete || known.is_none()) => {
+                return Ok(());
+            }
+            Some(stamp) if stamp.generation > generation && is_complete => return Ok(()),
+            Some(stamp) if stamp.generation > generation || known.is_some_and(|k| k.token != stamp.token) => {
+                store.suspend();
+                let sites = stamp.sites.join(", ");
+                let why = format!("is still written by this cluster at {sites}, so this one is a copy of it");
+                return Err(refused(store, &why));
+            }
+            _ if is_complete => return Ok(()),
+            _ => {}
+        }
+        let token = stamp.map_or(0, |stamp| stamp.token);
+        if stamp.is_some() && known.is_none() {
+            self.propose(RestoreCommand::RecordTakeover(Takeover { token, is_complete: false })).await?;
+        }
+        // A prefix without either has had no writer.
+        if stamp.is_some() || store.latest_catalog().await?.is_some() {
+            self.check_silence(store, stamp).await?;
+            store.keep_point(generation).await?;
+        }
+        Ok(self.propose(RestoreCommand::RecordTakeover(Takeover { token, is_complete: true })).await?)
+    }
+
+    /// Fails until the stamp has stayed the same for several of its writer's intervals.
+    async fn check_silence(&self, store: &Store, stamp: Option<&Stamp>) -> Result<(), StoreError> {
+        let interval = match stamp.map(|stamp| stamp.renewal_ms) {
+            Some(Some(renewal_ms)) => Duration::from_millis(renewal_ms),
+            Some(None) => takeover::interval_of_catalogs(&store.catalogs().await?),
+            None => RENEWAL_INTERVAL,
+        };
+        let required = takeover::required_silence(interval);
+        let left = required.saturating_sub(self.silence.lock().observe(stamp.map(|stamp| stamp.token)));
+        if left.is_zero() {
+            return Ok(());
+        }
+        store.suspend();
+        Err(StoreError::Waiting(format!(
+            "waiting for the bucket's former writer to stop: nothing is uploaded or deleted unless its stamp stays the same \
+             for another {} s",
+            left.as_secs() + 1
+        )))
+    }
+
+    /// Whether the quorum's members have left the stamp's addresses for those that this broker uses.
+    async fn was_readdressed(&self, stamp: &Stamp) -> bool {
+        // A member that does not respond proves nothing, and the next check asks again.
+        self.client.status_of_all().await.iter().filter_map(|(_, status)| status.as_ref().ok()).any(
+            |status| {
+                let is_at =
+                    |sites: &[String]| status.voters.iter().any(|voter| sites.contains(&voter.address));
+                is_at(&self.sites) && !is_at(&stamp.sites)
+            },
+        )
     }
 
     /// Verifies the stamp, and replaces it with a new one.
     pub(super) async fn renew(&self, store: &Store) -> Result<(), CatalogError> {
         let current = self.verify(store).await?;
-        if !self.is_supported().await? {
+        let access = self.access().await?;
+        if access.is_none() && !self.is_supported().await? {
             return Ok(());
         }
         let token = Uuid::new_v4().as_u64_pair().1;
-        let command =
-            RestoreCommand::AddWriterToken { current: current.as_ref().map_or(0, |s| s.token), next: token };
-        let added = self.client.restore(command).await.map_err(|e| RequestError::quorum(ACTION, &e))?;
-        added.map_err(|e| RequestError::rejected(ACTION, &e))?;
-        let stamp = Stamp { token, generation: self.generation, sites: self.sites.clone() };
+        let current_token = current.as_ref().map_or(0, |s| s.token);
+        self.propose(RestoreCommand::AddWriterToken { current: current_token, next: token }).await?;
+        let stamp = Stamp {
+            token,
+            generation: access.map_or(self.generation, |(_, generation)| generation),
+            renewal_ms: access.and(u64::try_from(self.interval.as_millis()).ok()),
+            sites: self.sites.clone(),
+        };
         match store.put_stamp(&stamp).await {
             // The old stamp still protects the prefix, and some stores refuse to overwrite an object.
             Err(error) if current.is_some() => {
-                tracing::warn!(%error, "cannot replace the bucket's writer object; will retry with the next catalog");
+                tracing::warn!(%error, "cannot replace the bucket's writer object; will retry");
                 Ok(())
             }
             written => Ok(written?),
         }
+    }
+
+    async fn propose(&self, command: RestoreCommand) -> Result<(), RequestError> {
+        let applied = self.client.restore(command).await.map_err(|e| RequestError::quorum(ACTION, &e))?;
+        applied.map_err(|e| RequestError::rejected(ACTION, &e))
     }
 
     async fn is_supported(&self) -> Result<bool, RequestError> {
@@ -125,6 +227,16 @@ pub(super) async fn check_no_conflict(store: &Store) -> Result<(), CatalogError>
     ))
 }
 
+fn refused(store: &Store, why: &str) -> CatalogError {
+    shared(
+        store,
+        &format!(
+            "{why}; nothing is written or deleted. If the other one is gone for good, or the cluster has moved, delete the \
+             object `writer` there"
+        ),
+    )
+}
+
 fn shared(store: &Store, what: &str) -> CatalogError {
     let location = store.location().map(ToString::to_string).unwrap_or_default();
     StoreError::Shared(format!("{location} {what}")).into()
@@ -137,7 +249,7 @@ mod tests {
     #[test]
     fn only_the_deployment_with_the_same_place_and_token_owns_the_prefix() {
         let sites = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-        let stamp = Stamp { token: 7, generation: 5, sites: sites(&["meta-0.prod"]) };
+        let stamp = Stamp { token: 7, generation: 5, renewal_ms: None, sites: sites(&["meta-0.prod"]) };
         let (grown, test) = (sites(&["meta-0.prod", "meta-1.prod"]), sites(&["meta-0.test"]));
         assert_eq!(compare(&stamp, &grown, 5, &[6, 7, 8]), Verdict::Own);
         assert_eq!(compare(&stamp, &test, 5, &[6, 7]), Verdict::Elsewhere);

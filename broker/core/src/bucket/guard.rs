@@ -27,6 +27,7 @@ pub(super) struct PrefixGuard {
     client: MetaClient,
     record: RestoreRecord,
     fence: Arc<Fence>,
+    is_drill: bool,
     /// It stays set, because the quorum's revision passes that of the catalog in time.
     diverged: AtomicBool,
 }
@@ -34,6 +35,9 @@ pub(super) struct PrefixGuard {
 impl Guard for PrefixGuard {
     fn check<'a>(&'a self, store: &'a Store, is_claimed: bool) -> BoxFuture<'a, Result<(), StoreError>> {
         async move {
+            if self.is_drill {
+                return Err(StoreError::Drill);
+            }
             if is_rebuilding(&self.client, &self.record).await.map_err(unknown)? {
                 return Err(unknown(Rejection::Rebuilding));
             }
@@ -59,8 +63,8 @@ impl Guard for PrefixGuard {
 }
 
 impl PrefixGuard {
-    pub(super) fn new(client: MetaClient, record: RestoreRecord, fence: Arc<Fence>) -> Self {
-        Self { client, record, fence, diverged: AtomicBool::new(false) }
+    pub(super) fn new(client: MetaClient, record: RestoreRecord, fence: Arc<Fence>, is_drill: bool) -> Self {
+        Self { client, record, fence, is_drill, diverged: AtomicBool::new(false) }
     }
 
     /// Whether the metadata names an object in the cluster's own prefix.

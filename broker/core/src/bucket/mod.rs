@@ -10,6 +10,7 @@ pub(crate) mod open;
 mod progress;
 pub(crate) mod recovery;
 pub(crate) mod restore;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod tiers;

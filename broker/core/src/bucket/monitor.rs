@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use tidemill_offload::StoreError;
 use tidemill_runtime::background::Next;
 use tidemill_types::ErrorCode;
 use tokio::time::Instant;
@@ -44,7 +45,10 @@ pub(crate) async fn run(offload: Arc<Offload>) {
     let monitor =
         Monitor { offload: &offload, bucket, catalog_due: Instant::now(), failures: 0, deferred_since: None };
     let task = offload.node.background().task("bucket check");
-    task.run_with(monitor, |monitor| Box::pin(monitor.round())).await;
+    tokio::join!(
+        task.run_with(monitor, |monitor| Box::pin(monitor.round())),
+        Box::pin(super::takeover::keep_renewing(&offload, bucket))
+    );
 }
 
 struct Monitor<'a> {
@@ -74,7 +78,7 @@ impl Monitor<'_> {
             checked = tokio::time::timeout(CHECK_TIMEOUT, checking) => checked,
             never = Box::pin(report_silence(offload, bucket)) => match never {},
         };
-        let failed = !matches!(checked, Ok(Ok(())));
+        let failed = !matches!(checked, Ok(Ok(()) | Err(CatalogError::Store(StoreError::Drill))));
         if let Ok(Err(CatalogError::Deferred(partition))) = &checked {
             self.deferred_since.get_or_insert_with(|| {
                 tracing::info!(partition, "the catalog waits until compacted ledgers are uploaded");
@@ -101,6 +105,11 @@ impl Monitor<'_> {
         note(offload, bucket, problem);
         Next::After(interval.min(if failed { RETRY_INTERVAL } else { CHECK_INTERVAL }))
     }
+}
+
+/// Whether a reason for not writing to the bucket is a normal part of a restore, and so only a warning.
+pub(crate) fn is_expected(reason: &str) -> bool {
+    [StoreError::WAITING, StoreError::DRILL].contains(&reason)
 }
 
 fn silence() -> Problem {
@@ -154,6 +163,9 @@ fn note(offload: &Offload, bucket: &Bucket, problem: Option<Problem>) {
     let mut health = bucket.health.lock();
     match (&health.problem, &problem) {
         (Some(old), Some(new)) if old.reason == new.reason => {}
+        (_, Some(new)) if is_expected(new.reason) => {
+            tracing::info!(why = new.message, "the bucket is only read")
+        }
         (_, Some(new)) => {
             tracing::warn!(
                 error = new.message,
@@ -163,7 +175,8 @@ fn note(offload: &Offload, bucket: &Bucket, problem: Option<Problem>) {
         (Some(_), None) => tracing::info!("the object store is usable again"),
         (None, None) => {}
     }
-    offload.node.metrics().bucket.note(problem.is_none(), health.catalog.map_or(0, |key| key.created_ms));
+    let is_usable = problem.as_ref().is_none_or(|problem| is_expected(problem.reason));
+    offload.node.metrics().bucket.note(is_usable, health.catalog.map_or(0, |key| key.created_ms));
     health.checked = true;
     health.problem = problem;
 }

@@ -53,6 +53,11 @@ pub(crate) async fn open(
     if let Some(source) = config.restore_location()? {
         restore::run(config, client, &source).await?;
     }
+    let is_drill = client.is_drill().await?;
+    if config.restore_drill && !is_drill {
+        let why = "restore-drill is set, but the cluster was not restored as a drill; only a restore into a new quorum starts one";
+        return Err(OpenError::Fatal(why.to_owned()));
+    }
     let (own, record) = (config.offload_location()?, client.restore_record().await?);
     if own.is_none() && record.sources.is_empty() {
         return Ok(None);
@@ -65,9 +70,13 @@ pub(crate) async fn open(
     let may_have_gaps = !sources.is_empty() && client.cluster_level().await? >= RECOVERY_LEVEL;
     let lost = if may_have_gaps { client.lost_ledgers().await? } else { Vec::new() };
     let fence = Fence::new(config, client.clone(), &record);
-    let guard = PrefixGuard::new(client.clone(), record.clone(), fence.clone());
+    let guard = PrefixGuard::new(client.clone(), record.clone(), fence.clone(), is_drill);
+    let store = Store::open(&config.store_config(), cluster, own.as_ref(), &sources)?.guarded_by(guard);
+    if is_drill {
+        store.suspend();
+    }
     Ok(Some(Bucket {
-        store: Store::open(&config.store_config(), cluster, own.as_ref(), &sources)?.guarded_by(guard),
+        store,
         cache: BlockCache::new(memory.take_bucket_cache(config)),
         record,
         pending_groups: pending.into_iter().map(|g| g.group).collect(),

@@ -26,12 +26,14 @@ pub(super) async fn run(
     source: &Location,
 ) -> Result<(), OpenError> {
     let url = source.to_string();
+    // A restore from a kept point records the prefix that has it.
+    let prefix = source.split_kept().map(|(prefix, _)| prefix.to_string());
     let fatal = |why: &dyn std::fmt::Display| OpenError::Fatal(format!("cannot restore from {url}: {why}"));
     // Topics are counted first: if another broker's import creates them in between, the record shows that.
     let has_topics =
         matches!(client.read(&Query::Cluster).await?.0, Answer::Cluster(info) if info.counts.0 > 0);
     match client.restore_record().await?.sources.last() {
-        Some(last) if last.location == url => return Ok(()),
+        Some(last) if last.location == url || Some(&last.location) == prefix.as_ref() => return Ok(()),
         Some(last) => return Err(fatal(&format_args!("the cluster was restored from {}", last.location))),
         None if has_topics => {
             return Err(fatal(&"the cluster already has topics; only a new cluster can be restored"));
@@ -44,7 +46,7 @@ pub(super) async fn run(
         return Err(OpenError::Retry(why));
     }
     let store_config = config.store_config();
-    let plan = RestorePlan::read(&store_config, source, false).await.map_err(|error| match error {
+    let mut plan = RestorePlan::read(&store_config, source, false).await.map_err(|error| match error {
         PlanError::Store(error) => OpenError::from(error),
         other => fatal(&other),
     })?;
@@ -52,6 +54,9 @@ pub(super) async fn run(
         return Err(fatal(&format_args!(
             "{gaps}; put them back, or set restore-accept-gaps to lose their records"
         )));
+    }
+    if config.restore_drill {
+        plan.state.mark_drill();
     }
     let snapshot = plan.state.snapshot().encode().map_err(|e| fatal(&e))?;
     client.import(&snapshot, ImportScope::Data).await?.map_err(|e| OpenError::Retry(e.to_string()))?;

@@ -174,6 +174,8 @@ pub struct BrokerConfig {
     pub restore_from: Option<String>,
     /// A restore continues if objects are missing or damaged, and consumers get a gap for their records.
     pub restore_accept_gaps: bool,
+    /// The cluster that `restore_from` creates is a drill, which writes nothing outside its own disks.
+    pub restore_drill: bool,
     /// Names this deployment in the bucket, so that a copy of its disks in another place does not write there. Without it, the
     /// addresses of the quorum do.
     pub offload_site: Option<String>,
@@ -264,6 +266,7 @@ impl Default for BrokerConfig {
             offload_collapse_after: tier.collapse_after,
             restore_from: None,
             restore_accept_gaps: false,
+            restore_drill: false,
             offload_site: None,
             mirror_sources: Vec::new(),
             takeover_concurrency: 256,

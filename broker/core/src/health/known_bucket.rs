@@ -122,7 +122,9 @@ impl Diagnostics {
         let (remembered, status) = (self.bucket.lock().clone(), self.bucket_status());
         let own = status.as_ref().and_then(|status| status.url.as_deref());
         let problem = compare(&remembered, own).or_else(|| {
-            let failing = status.as_ref().filter(|status| !status.error.is_empty())?;
+            let failing = status.as_ref().filter(|status| {
+                !status.error.is_empty() && !crate::bucket::monitor::is_expected(status.reason)
+            })?;
             Some((failing.reason, format!("cannot use the bucket: {}", failing.error)))
         });
         let finding = problem.map(|(reason, text)| Finding::new(reason, Subject::ThisBroker, text));

@@ -1,6 +1,8 @@
 //! Risks that make no request fail.
 
 use futures::future::BoxFuture;
+use tidemill_offload::StoreError;
+use tidemill_types::restore::DRILL_NOTICE;
 
 use super::{Diagnostics, check::QUORUM_TIMEOUT};
 use crate::{
@@ -31,6 +33,13 @@ impl Diagnostics {
             }
             let mut warnings = self.warnings.lock().clone();
             warnings.extend(self.hold_warning());
+            let warning =
+                |reason: &str, message| Problem { reason: reason.to_owned(), message, offload: false };
+            if matches!(deadline.bound(self.metadata.client().is_drill()).await, Ok(Ok(true))) {
+                warnings.push(warning(StoreError::DRILL, DRILL_NOTICE.to_owned()));
+            }
+            let waiting = self.bucket_status().filter(|status| status.reason == StoreError::WAITING);
+            warnings.extend(waiting.map(|status| warning(status.reason, status.error)));
             Ok(warnings)
         })
     }

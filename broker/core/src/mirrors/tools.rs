@@ -91,6 +91,11 @@ impl Mirrors {
             if let MirrorTask::Revert(options) = &task
                 && !options.dry_run
             {
+                let is_drill = self.metadata.client().is_drill().await;
+                if is_drill.map_err(|e| RequestError::quorum("start the revert", &e))? {
+                    let why = format!("cannot revert: {}", tidemill_types::restore::DRILL_NOTICE);
+                    return Err(RequestError::new(ErrorCode::WrongState, why));
+                }
                 let change = Change::new("start revert", "mirror", name)
                     .with_some("source", options.source.as_ref())
                     .with_each("topic", topics.iter().map(|topic| &topic.record.name));

@@ -133,8 +133,12 @@ async fn wait_for_recovery_point(client: &Client) -> Result<(), CliError> {
     loop {
         let Err(error) = admin.write_catalog().await else { return Ok(()) };
         // The reason has the number of offsets that are left.
-        let status =
-            admin.offload_status().await.ok().flatten().filter(|s| s.healthy && !s.recovery_point_stalled);
+        let status = admin.offload_status().await.ok().flatten();
+        if status.as_ref().is_some_and(|s| s.reason == tidemill_offload::StoreError::WAITING) {
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            continue;
+        }
+        let status = status.filter(|s| s.healthy && !s.recovery_point_stalled);
         let reason = status.map(|s| s.recovery_point_held_back_by).filter(|why| !why.is_empty());
         let may_pass = error.retryable || error.code == Some(ErrorCode::DeadlineExceeded);
         if !may_pass || reason.is_none() || reason == before {

@@ -44,6 +44,7 @@ impl State {
             RestoreCommand::AddWriterToken { current, next } => self.add_writer_token(*current, *next)?,
             RestoreCommand::ReleaseHolds { topics, groups } => self.release_holds(topics, groups, out)?,
             RestoreCommand::RaiseGeneration { served } => self.raise_generation(*served)?,
+            RestoreCommand::RecordTakeover(takeover) => self.record_takeover(*takeover)?,
             RestoreCommand::Rebuild(change) => self.change_rebuild(change, out)?,
         }
         Ok(Reply::Done)
@@ -122,6 +123,9 @@ impl State {
         }
         if from.rebuild_record().is_some() {
             self.check_rebuild_level()?;
+        }
+        if from.is_drill() {
+            self.check_drill_level()?;
         }
         if !from.routing.is_empty() {
             self.check_routing_level(from.level_of_routing())?;

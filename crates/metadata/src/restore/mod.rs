@@ -1,5 +1,6 @@
 //! Restores. A client prepares the state of a backup (`prepare`), and sends it to a new quorum in pieces (`import`).
 
+mod bucket;
 mod generation;
 mod hold;
 mod import;
@@ -34,6 +35,7 @@ pub(crate) struct Restore {
     pub(crate) lost: CowMap<LedgerId, ()>,
     /// The tokens that the cluster has recently written to its bucket, oldest first.
     pub(crate) writer_tokens: Vec<u64>,
+    pub(crate) access: tidemill_types::restore::OutsideAccess,
     pub(crate) rebuild: crate::rebuild::Rebuild,
 }
 
@@ -86,6 +88,9 @@ impl State {
             }
             RestoreQuery::LostLedgers => {
                 RestoreAnswer::LostLedgers(self.restore.lost.iter().map(|(id, ())| *id).collect())
+            }
+            RestoreQuery::OutsideAccess => {
+                RestoreAnswer::OutsideAccess { access: self.restore.access, generation: self.generation() }
             }
             RestoreQuery::WriterTokens => RestoreAnswer::WriterTokens(self.restore.writer_tokens.clone()),
             RestoreQuery::Holds => RestoreAnswer::Holds(self.holds()),

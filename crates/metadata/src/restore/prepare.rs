@@ -192,6 +192,7 @@ impl State {
         }
         self.restore.pieces = CowMap::default();
         self.restore.record.importing = None;
+        self.restore.access.takeover = None;
     }
 
     fn add_pending_queues(&mut self, records: Vec<SavedQueueRecord>) {

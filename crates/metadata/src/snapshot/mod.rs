@@ -61,6 +61,7 @@ const USERS: u8 = 31;
 const UPGRADE_VERSION: u8 = 32;
 const UPGRADE_USERS: u8 = 33;
 const RETURNED: u8 = 39;
+const OUTSIDE_ACCESS: u8 = 37;
 const EXCHANGES: u8 = 40;
 const BINDINGS: u8 = 41;
 const TENANTS: u8 = 50;

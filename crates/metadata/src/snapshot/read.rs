@@ -269,6 +269,7 @@ impl State {
                     state.restore.lost = p.records(n, |id: tidemill_types::LedgerId| (id, ()))?;
                 }
                 (super::WRITER_TOKENS, 1) => state.restore.writer_tokens = p.record()?,
+                (super::OUTSIDE_ACCESS, 1) => state.restore.access = p.record()?,
                 (super::REBUILD, 1) => state.restore.rebuild.record = Some(p.record()?),
                 (super::SURVEYED, n) => {
                     state.restore.rebuild.surveyed = p.records(n, |id: tidemill_types::BookieId| (id, ()))?;

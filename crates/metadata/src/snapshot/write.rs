@@ -47,6 +47,7 @@ enum At {
     UpgradeVersion,
     UpgradeUsers(Option<tidemill_types::user::UserName>),
     Returned(Option<u32>),
+    OutsideAccess,
     Exchanges(Option<ExchangeName>),
     Bindings(Option<Arc<Binding>>),
     Tenants(Option<String>),
@@ -257,11 +258,18 @@ impl Pieces {
                 walk(buffer, full, super::UPGRADE_USERS, users, after, |_, u, b| record(b, u.as_ref()))?
                     .then_some(At::Returned(None))
             }
-            At::Returned(_) if state.restore.rebuild.returned.len() == 0 => Some(At::Exchanges(None)),
+            At::Returned(_) if state.restore.rebuild.returned.len() == 0 => Some(At::OutsideAccess),
             At::Returned(after) => {
                 let returned = &state.restore.rebuild.returned;
                 walk(buffer, full, super::RETURNED, returned, after, |at, r, b| record(b, &(at, r.as_ref())))?
-                    .then_some(At::Exchanges(None))
+                    .then_some(At::OutsideAccess)
+            }
+            At::OutsideAccess => {
+                if state.restore.access != tidemill_types::restore::OutsideAccess::default() {
+                    section(buffer, super::OUTSIDE_ACCESS, 1);
+                    record(buffer, &state.restore.access)?;
+                }
+                Some(At::Exchanges(None))
             }
             At::Exchanges(_) if state.routing.exchanges.len() == 0 => Some(At::Tenants(None)),
             At::Exchanges(after) => {

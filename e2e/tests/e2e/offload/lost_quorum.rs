@@ -21,7 +21,9 @@ fn lose_quorum(cluster: &mut Cluster) -> Result<()> {
 fn a_quorum_is_rebuilt_from_a_file_and_from_the_bucket() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let (bucket, backup) = (dir.path().join("bucket"), dir.path().join("backup"));
-    let set = ["bookie.gc-pass-ms=200ms", "broker.internal-partitions=2"].map(str::to_owned).to_vec();
+    let set = ["bookie.gc-pass-ms=200ms", "broker.internal-partitions=2", "broker.offload-catalog-ms=500ms"]
+        .map(str::to_owned)
+        .to_vec();
     let mut cluster =
         Cluster::with_args(Options { set, ..Options::default() }, &["--offload", text(&bucket)], &[])?;
     cli(&cluster, "topic create orders --partitions 2")?;

@@ -4,6 +4,7 @@ mod folder;
 mod lost_quorum;
 mod minio;
 mod mirror;
+mod rehearsal;
 mod restore;
 
 use std::{

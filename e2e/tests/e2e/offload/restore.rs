@@ -62,7 +62,7 @@ fn missing_and_damaged_objects_are_gaps_that_a_restore_must_accept() -> Result<(
     Ok(())
 }
 
-fn copy_folder(from: &Path, to: &Path) -> Result<()> {
+pub(super) fn copy_folder(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     for item in fs::read_dir(from)? {
         let item = item?;

@@ -101,6 +101,10 @@ impl Recovery {
         }
         let previous = bucket.store.latest_point().await.map_err(|e| e.to_string())?;
         bucket.health.lock().recovery.point_ms = previous.map(|key| key.time_ms);
+        if bucket.store.is_suspended() {
+            postpone("the cluster only reads the bucket".to_owned());
+            return Ok(false);
+        }
         let peers = self.peers();
         let first = peers.first().ok_or("no broker has a session with the metadata quorum")?;
         if !is_requested && first.target != Target::Local {

@@ -118,6 +118,10 @@ impl<'a> Offloader<'a> {
         let Some(bucket) = self.owner.ctx.tier.writable().filter(|_| self.chain.ends().is_some()) else {
             return false;
         };
+        if bucket.store.is_suspended() {
+            self.owner.maintain_soon();
+            return false;
+        }
         let seen = self.fingerprint(bucket);
         self.seal_if_due(&seen, now);
         let (now_ms, open_bytes) = (self.now_ms(), self.open_bytes());

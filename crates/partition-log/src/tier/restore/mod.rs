@@ -9,7 +9,7 @@ use std::fmt;
 
 use futures::future::BoxFuture;
 use tidemill_metadata::{State, decode_offsets, decode_point};
-use tidemill_offload::{CatalogKey, Location, Source, Store, StoreConfig, StoreError};
+use tidemill_offload::{CatalogKey, KeptPoint, Location, Source, Store, StoreConfig, StoreError};
 use tidemill_types::{ClusterId, Offset, TopicName};
 use uuid::Uuid;
 
@@ -83,8 +83,9 @@ impl RestorePlan {
         blocks: bool,
     ) -> BoxFuture<'a, Result<Self, PlanError>> {
         Box::pin(async move {
-            let mut plan =
-                Self::prepare(&Store::open_read_only(config, source)?, &source.to_string()).await?;
+            let found = source.find_kept(config).await?;
+            let (source, kept) = found.as_ref().map_or((source, None), |(prefix, kept)| (prefix, Some(*kept)));
+            let mut plan = Self::prepare(&Store::open_read_only(config, source)?, &source.to_string(), kept).await?;
             let mut sources = Vec::new();
             for source in &plan.state.restore_record().sources {
                 sources.push(Source { location: source.location.parse()?, next_ledger: source.next_ledger });
@@ -96,16 +97,19 @@ impl RestorePlan {
         })
     }
 
-    async fn prepare(store: &Store, url: &str) -> Result<Self, PlanError> {
+    async fn prepare(store: &Store, url: &str, kept: Option<KeptPoint>) -> Result<Self, PlanError> {
         let unusable = |key: &dyn fmt::Display, why: &dyn fmt::Display| {
             PlanError::Unusable(key.to_string(), why.to_string())
         };
         // First, so that the catalog is at least as new.
-        let point = match store.latest_point().await? {
+        let (point, catalog) = match kept {
+            Some(kept) => (kept.point, kept.catalog),
+            None => (store.latest_point().await?, store.latest_catalog().await?.ok_or(PlanError::NoCatalog)?),
+        };
+        let point = match point {
             Some(key) => Some(decode_point(&store.get_point(key).await?).map_err(|e| unusable(&key, &e))?),
             None => None,
         };
-        let catalog = store.latest_catalog().await?.ok_or(PlanError::NoCatalog)?;
         let content = store.get_catalog(catalog).await?;
         let mut state = State::decode(&content.snapshot).map_err(|e| unusable(&catalog, &e))?;
         let recovery_point_ms = point.as_ref().map(|point| point.time_ms);
