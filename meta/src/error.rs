@@ -38,7 +38,7 @@ pub enum MetaStartError {
     },
     /// Bytes on disk failed their check where no crash can have left them so.
     #[error(
-        "{path} is damaged at byte {offset}: {why}; this member can no longer vote. Move {dir} away, start the member empty and add it to the quorum again"
+        "{path} is damaged at byte {offset}: {why}; this member can no longer vote. Move {dir} away, start the member empty and add it to the quorum again. If no majority is intact, first export an intact member with `tidemill admin metadata export FILE --data-dir DIR`"
     )]
     Corrupt {
         /// The file.

@@ -85,11 +85,8 @@ impl Home {
             _ => MetaStartError::io("locking", lock_path, e),
         })?;
         let path = dir.join("identity");
-        let found = read_all(disk, &path, LEN as u64).map_err(|e| MetaStartError::io("reading", &path, e))?;
-        let identity = match found {
-            Some(bytes) => {
-                Identity::decode(&bytes).map_err(|why| MetaStartError::corrupt(&path, dir, why))?
-            }
+        let identity = match read(disk, dir)? {
+            Some(identity) => identity,
             None => {
                 Self::refuse_leftovers(disk, dir, &path)?;
                 let new = Identity { member: MemberId(Uuid::new_v4()), cluster: None };
@@ -111,6 +108,15 @@ impl Home {
             }
         }
     }
+}
+
+/// The identity in the folder `dir`, if it has one.
+pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Identity>, MetaStartError> {
+    let path = dir.join("identity");
+    let found = read_all(disk, &path, LEN as u64).map_err(|e| MetaStartError::io("reading", &path, e))?;
+    found
+        .map(|bytes| Identity::decode(&bytes).map_err(|why| MetaStartError::corrupt(&path, dir, why)))
+        .transpose()
 }
 
 /// Notes the cluster that this member belongs to from now on.

@@ -30,10 +30,12 @@ mod runtime;
 mod server;
 mod service;
 mod start;
+mod survivor;
 mod ticks;
 mod types;
 
 pub use config::MetaConfig;
 pub use error::MetaStartError;
 pub use start::{MetaHandle, start, start_on};
+pub use survivor::{Survivor, SurvivorError, is_member_directory, read_stopped};
 pub use tidemill_metadata::FEATURE_LEVEL;

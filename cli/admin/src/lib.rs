@@ -33,6 +33,7 @@ pub mod rebuild;
 pub mod schema;
 mod setting;
 pub mod stats;
+mod survivor;
 pub mod tenant;
 pub mod top;
 pub mod topic;

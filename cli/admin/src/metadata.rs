@@ -29,6 +29,7 @@ use crate::{
     quorum::{self, FindQuorum, failed},
     quorum_members::{self, MembersCommand},
     rebuild::LOST_WITHOUT_BACKUP,
+    survivor,
 };
 
 const EXPORT: &str = "export the metadata";
@@ -43,6 +44,12 @@ pub enum MetadataCommand {
     Export {
         /// The file to write, or `-` for standard output. An existing file is replaced only by a complete snapshot.
         file: PathBuf,
+        /// Export what this running member knows, which needs no majority. [default: the leader]
+        #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["meta", "data_dir"])]
+        member: Option<String>,
+        /// Export a stopped member from its data directory, which is only read. [default: the leader]
+        #[arg(long, value_name = "DIR", conflicts_with = "meta")]
+        data_dir: Option<PathBuf>,
         /// The quorum.
         #[command(flatten)]
         meta: FindQuorum,
@@ -58,7 +65,7 @@ pub enum MetadataCommand {
     },
     /// Restore a lost quorum, while all bookies and brokers are stopped. Records come back from the bookies. Other changes after the backup are lost, including revocations of passwords, tokens and grants.
     Restore {
-        /// A file from `admin metadata export`, `-` for standard input, a folder from `admin metadata backup`, or the cluster's
+        /// A file from `admin metadata export`, `-` for standard input, a folder from `admin metadata backup`, a stopped member's data directory, or the cluster's
         /// --offload URL. The newest backup in a folder or bucket is used. With `none`, only the bookies' data is restored.
         #[arg(value_name = "FILE|URL")]
         backup: String,
@@ -93,11 +100,18 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
         let sup = Supervisor::new(Health::new());
         let quorum = |addresses| quorum::client(global, addresses, &sup);
         let text = match command {
-            MetadataCommand::Export { file, meta } => {
+            MetadataCommand::Export { file, member, data_dir, meta } => {
                 if backup_stream::is_stdout(&file) {
                     backup_stream::check_stdout()?;
                 }
-                export(&quorum(meta.addresses(global, EXPORT).await?), &file, global.quiet).await?
+                let (state, bytes) = match (member, data_dir) {
+                    (Some(member), _) => encoded(
+                        survivor::running(&quorum(vec![member.clone()]), &member, global.quiet).await?,
+                    )?,
+                    (None, Some(dir)) => encoded(survivor::stopped(&dir, global.quiet)?)?,
+                    (None, None) => snapshot(&quorum(meta.addresses(global, EXPORT).await?)).await?,
+                };
+                export(&state, &bytes, &file, global.quiet)?
             }
             MetadataCommand::Backup { folder, meta } => {
                 let (state, bytes) = snapshot(&quorum(meta.addresses(global, EXPORT).await?)).await?;
@@ -121,26 +135,33 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
 
 /// The quorum's state and its encoding. Decoding it proves that the backup can be read.
 async fn snapshot(quorum: &MetaClient) -> Result<(State, Vec<u8>), CliError> {
-    let bytes = quorum.export().await.map_err(|e| CliError::new(EXPORT, e.to_string(), e.code()))?.bytes;
+    let bytes = quorum.export().await.map_err(|e| CliError::new(EXPORT, e.to_string(), e.code()).help("without a majority, export one member: `tidemill admin metadata export FILE --member HOST:PORT`"))?.bytes;
     let state =
         State::decode(&bytes).map_err(|e| CliError::new(EXPORT, e.to_string(), ErrorCode::Corrupt))?;
     Ok((state, bytes))
 }
 
+fn encoded(state: State) -> Result<(State, Vec<u8>), CliError> {
+    let mut bytes = Vec::new();
+    for piece in state.snapshot().pieces() {
+        bytes.extend(piece.map_err(|e| CliError::new(EXPORT, e.to_string(), ErrorCode::Internal))?);
+    }
+    Ok((state, bytes))
+}
+
 /// Returns the text for standard output.
-async fn export(quorum: &MetaClient, file: &Path, quiet: bool) -> Result<String, CliError> {
-    let (state, bytes) = snapshot(quorum).await?;
+fn export(state: &State, bytes: &[u8], file: &Path, quiet: bool) -> Result<String, CliError> {
     if backup_stream::is_stdout(file) {
-        backup_stream::write(&bytes)?;
+        backup_stream::write(bytes)?;
         if !quiet {
-            output::note(&format!("wrote {} to standard output", summary(&state)));
+            output::note(&format!("wrote {} to standard output", summary(state)));
         }
         return Ok(String::new());
     }
     // A backup holds the users' SQS secret keys.
-    tidemill_cli_common::files::replace(file, &bytes, tidemill_cli_common::files::PRIVATE)
+    tidemill_cli_common::files::replace(file, bytes, tidemill_cli_common::files::PRIVATE)
         .map_err(|e| CliError::usage(format!("write {}", file.display()), e.to_string()))?;
-    Ok(format!("wrote {} to {}\n", summary(&state), file.display()))
+    Ok(format!("wrote {} to {}\n", summary(state), file.display()))
 }
 
 /// Describes a backup in a few words.
@@ -192,6 +213,9 @@ async fn load_of(cluster: Option<ClusterId>, backup: &str, store: &StoreArgs) ->
         return backup_stream::read().await;
     }
     let path = Path::new(backup);
+    if tidemill_meta::is_member_directory(path) {
+        return survivor::stopped(path, false);
+    }
     let newest = if path.is_dir() { backup_folder::newest(path, cluster)? } else { None };
     let path = newest.as_deref().unwrap_or(path);
     let decoded = if backup.contains("://") || path.is_dir() {
@@ -329,6 +353,6 @@ pub fn restore<'a>(
             }
         }
         Err(CliError::new(RESTORE, rejection.to_string(), ErrorCode::Conflict)
-            .help("stop all bookies and brokers, and start the quorum's members with empty data directories"))
+            .help("stop all bookies and brokers, and start the quorum's members with empty data directories; move a surviving member's directory aside instead of deleting it, and restore from it"))
     })
 }

@@ -154,7 +154,7 @@ pub(crate) struct BucketArgs {
     /// In a restore, continue if objects or their bucket are missing or damaged. Their records are lost, and consumers get a gap.
     #[arg(long)]
     pub(super) restore_accept_gaps: bool,
-    /// Rebuild this cluster's lost metadata quorum from an exported file, `-` for standard input, a folder of backups, or its
+    /// Rebuild this cluster's lost metadata quorum from an exported file, `-` for standard input, a folder of backups, a surviving member's directory, or its
     /// bucket. The value `none` rebuilds it from the bookies alone. [default: no restore]
     #[arg(long, value_name = "FILE|URL", conflicts_with = "restore_from")]
     pub(super) restore_metadata: Option<String>,

@@ -95,9 +95,9 @@ pub(super) async fn import(
     let with_data = bookies_with_data(layout);
     let bookies = u32::try_from(with_data.max(plan.bookies.len())).ok();
     let restored =
-        metadata::restore(quorum, &plan.meta_addresses(), source, bookies, is_drill).await.map_err(|e| {
+        metadata::restore(quorum, &plan.meta_addresses(), source, bookies, args.drill).await.map_err(|e| {
             e.help(
-                "--restore-metadata needs empty meta directories; leave it out once the quorum is restored",
+                "--restore-metadata needs empty meta directories, so move a surviving one out of --data-dir and pass its new path; leave it out once the quorum is restored",
             )
         })?;
     output::note(&format!("restored {summary}"));

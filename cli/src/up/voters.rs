@@ -64,7 +64,7 @@ fn next(here: &[(&str, &MetaStatus)]) -> Result<Option<MemberChange>, CliError> 
                 voters.len()
             );
             return Err(CliError::new("the metadata quorum", why, ErrorCode::Conflict)
-                .help("restore the directories of the other meta members; nothing was changed"));
+                .help("restore the directories of the other meta members, or move the surviving one out of --data-dir, remove the other meta directories and pass its new path to --restore-metadata; nothing was changed"));
         }
         return Ok(Some(MemberChange::Remove(old.node)));
     }

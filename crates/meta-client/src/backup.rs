@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tidemill_proto::meta::ExportRequest;
+use tidemill_proto::meta::{ExportRequest, ExportResponse};
 use tidemill_types::{
     GroupName, LedgerId, RequestId, Revision, SessionId,
     meta::{Answer, Command, Query, Request},
@@ -19,7 +19,7 @@ use crate::{Applied, MetaClient, MetaError, retry::BACKOFF};
 /// The largest snapshot that is exported, bytes.
 const MAX_EXPORT: usize = 2 << 30;
 /// An export is abandoned when no piece arrives for this long. The whole export has no time limit.
-const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A snapshot of the quorum's state.
 #[derive(Clone, Debug, Default)]
@@ -64,11 +64,22 @@ impl MetaClient {
         let failed = |status: tonic::Status| format!("{address}: {}", status.message());
         let request = ExportRequest { cluster: self.inner.cluster_bytes() };
         let stalled = |_| format!("{address}: the export timed out");
-        let mut pieces = timeout(STALL_TIMEOUT, stub.export(request))
+        let pieces = timeout(STALL_TIMEOUT, stub.export(request))
             .await
             .map_err(stalled)?
             .map_err(failed)?
             .into_inner();
+        self.receive_export(address, pieces).await
+    }
+
+    /// `None` if the member names the leader instead.
+    pub(crate) async fn receive_export(
+        &self,
+        address: &str,
+        mut pieces: tonic::Streaming<ExportResponse>,
+    ) -> Result<Option<Export>, String> {
+        let failed = |status: tonic::Status| format!("{address}: {}", status.message());
+        let stalled = |_| format!("{address}: the export timed out");
         let mut export = Export::default();
         while let Some(response) =
             timeout(STALL_TIMEOUT, pieces.message()).await.map_err(stalled)?.map_err(failed)?

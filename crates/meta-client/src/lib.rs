@@ -32,10 +32,12 @@ mod rebuild;
 mod retry;
 mod routes;
 mod session;
+mod survivor;
 mod tables;
 mod view;
 
 pub use backup::Export;
+pub use survivor::{EXPORT_MEMBER, Unconfirmed};
 pub use boot::BookieBoot;
 pub use client::MetaClient;
 pub use commands::Applied;

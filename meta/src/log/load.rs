@@ -15,11 +15,11 @@ use tidemill_runtime::io::{Disk, File, OpenMode, TEMP_SUFFIX};
 use super::{
     files,
     format::{self, HEADER_LEN, Kind, MAX_FILE, Record},
-    payload::Stored,
+    payload::{self, Stored},
 };
 use crate::{
     MetaStartError,
-    types::{LogId, NodeId, log_id},
+    types::{Entry, LogId, NodeId, log_id},
 };
 
 /// A file of the log.
@@ -55,6 +55,15 @@ pub(super) struct Loaded {
     pub(super) committed: Option<LogId>,
     /// Bytes of a torn tail that were dropped.
     pub(super) dropped: u64,
+    /// Whether the files stay as they are, with whatever a crash has left.
+    is_read_only: bool,
+}
+
+/// The log of a stopped member.
+pub(crate) struct StoredLog {
+    pub(crate) entries: Vec<Entry>,
+    pub(crate) purged: Option<LogId>,
+    pub(crate) committed: Option<LogId>,
 }
 
 /// Name of the file whose first entry is `first`.
@@ -66,9 +75,26 @@ pub(super) fn file_name(first: u64) -> String {
 pub(super) fn load(disk: &dyn Disk, dir: &Path, node: NodeId) -> Result<Loaded, MetaStartError> {
     let folder = dir.join("log");
     disk.create_dir(&folder).map_err(|e| MetaStartError::io("creating", &folder, e))?;
+    read(disk, dir, node, false)
+}
+
+/// Reads what [`load`] would, and changes no file.
+pub(crate) fn read_stored(disk: &dyn Disk, dir: &Path, node: NodeId) -> Result<StoredLog, MetaStartError> {
+    let loaded = read(disk, dir, node, true)?;
+    let entries = (loaded.first..)
+        .zip(&loaded.entries)
+        .map(|(index, stored)| payload::load(index, stored))
+        .collect::<Result<_, _>>()
+        .map_err(|why| MetaStartError::corrupt(&dir.join("log"), dir, why))?;
+    Ok(StoredLog { entries, purged: loaded.purged, committed: loaded.committed })
+}
+
+fn read(disk: &dyn Disk, dir: &Path, node: NodeId, is_read_only: bool) -> Result<Loaded, MetaStartError> {
+    let folder = dir.join("log");
     let purged = files::read_purged(disk, dir)?;
-    let names = names(disk, &folder)?;
-    let mut out = Loaded { purged, first: purged.map_or(0, |p| p.index + 1), ..Loaded::default() };
+    let names = names(disk, &folder, is_read_only)?;
+    let mut out =
+        Loaded { purged, first: purged.map_or(0, |p| p.index + 1), is_read_only, ..Loaded::default() };
     let mut found = Vec::new();
     for (i, name) in names.iter().enumerate() {
         let last = i + 1 == names.len();
@@ -85,10 +111,10 @@ pub(super) fn load(disk: &dyn Disk, dir: &Path, node: NodeId) -> Result<Loaded, 
 }
 
 /// Log files in order; leftovers of a crash are removed.
-fn names(disk: &dyn Disk, folder: &Path) -> Result<Vec<String>, MetaStartError> {
+fn names(disk: &dyn Disk, folder: &Path, is_read_only: bool) -> Result<Vec<String>, MetaStartError> {
     let mut names = Vec::new();
     for item in disk.list(folder).map_err(|e| MetaStartError::io("listing", folder, e))? {
-        if item.name.ends_with(TEMP_SUFFIX) {
+        if item.name.ends_with(TEMP_SUFFIX) && !is_read_only {
             let path = folder.join(&item.name);
             disk.remove(&path).map_err(|e| MetaStartError::io("removing", path, e))?;
         } else if item.name.ends_with(".log") {
@@ -120,7 +146,8 @@ fn read_segment(
         why,
         dir: dir.to_path_buf(),
     };
-    let file = disk.open(path, OpenMode::ReadWrite).map_err(io("opening"))?;
+    let mode = if out.is_read_only { OpenMode::Read } else { OpenMode::ReadWrite };
+    let file = disk.open(path, mode).map_err(io("opening"))?;
     let len = file.len().map_err(io("reading"))?;
     if len > MAX_FILE {
         return Err(corrupt(0, format!("{len} bytes, at most {MAX_FILE} expected")));
@@ -131,7 +158,7 @@ fn read_segment(
         Ok(first) => first,
         // The header is synced before the first record is written: without a record after it, it never was.
         Err(_) if last && record_after(&bytes, HEADER_LEN, 0).is_none() => {
-            remove(disk, path)?;
+            remove(disk, path, out)?;
             out.dropped += len;
             return Ok(None);
         }
@@ -161,7 +188,9 @@ fn read_segment(
                     return Err(corrupt(at, why.to_owned()));
                 }
                 out.dropped += len - at as u64;
-                segment.file.set_len(at as u64).map_err(io("cutting"))?;
+                if !out.is_read_only {
+                    segment.file.set_len(at as u64).map_err(io("cutting"))?;
+                }
                 break;
             }
         }
@@ -169,9 +198,11 @@ fn read_segment(
     segment.end = at as u64;
     segment.synced = segment.end;
     // What is read now counts as durable from here on; records that follow will say so.
-    segment.file.sync_data().map_err(io("syncing"))?;
+    if !out.is_read_only {
+        segment.file.sync_data().map_err(io("syncing"))?;
+    }
     if segment.offsets.is_empty() {
-        remove(disk, path)?;
+        remove(disk, path, out)?;
         return Ok(None);
     }
     Ok(Some(Found { segment, entries }))
@@ -212,7 +243,7 @@ fn collect(disk: &dyn Disk, dir: &Path, found: Vec<Found>, out: &mut Loaded) -> 
     for Found { segment, entries } in found {
         if segment.next() <= out.first {
             // Purged, and the process ended before it was removed.
-            remove(disk, &segment.path)?;
+            remove(disk, &segment.path, out)?;
             continue;
         }
         let skip = out.first.saturating_sub(segment.first);
@@ -231,7 +262,10 @@ fn collect(disk: &dyn Disk, dir: &Path, found: Vec<Found>, out: &mut Loaded) -> 
     Ok(())
 }
 
-fn remove(disk: &dyn Disk, path: &Path) -> Result<(), MetaStartError> {
+fn remove(disk: &dyn Disk, path: &Path, loaded: &Loaded) -> Result<(), MetaStartError> {
+    if loaded.is_read_only {
+        return Ok(());
+    }
     disk.remove(path).map_err(|e| MetaStartError::io("removing", path, e))?;
     let dir = path.parent().unwrap_or(path);
     disk.sync_dir(dir).map_err(|e| MetaStartError::io("syncing", dir, e))

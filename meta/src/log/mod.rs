@@ -21,6 +21,7 @@ pub(crate) use self::files::{read_purged, read_vote_file, write_purged, write_vo
 #[cfg(feature = "test-util")]
 pub use self::recode::log_file;
 pub(crate) use self::{
+    load::read_stored,
     payload::{decode_membership, encode_membership},
     store::{LogStore, VoteWrite},
 };

@@ -29,7 +29,7 @@ pub(crate) struct LogReader {
 }
 
 impl LogReader {
-    async fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
+    pub(super) async fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
         let mut last = None;
         for _ in 0..TRIES {
             let found = self.shared.find(range.clone(), max_bytes);

@@ -380,6 +380,13 @@ impl LogStore {
         self.send(Job::Purge { upto, done }).await
     }
 
+    /// The last entry that is known to be committed, and the stored entries from index `first` on.
+    pub(crate) async fn read_from(&self, first: u64) -> io::Result<(Option<LogId>, Vec<Entry>)> {
+        // In this order, because an entry can be replaced until it is committed.
+        let committed = self.shared.committed();
+        Ok((committed, LogReader { shared: self.shared.clone() }.read(first..u64::MAX, usize::MAX).await?))
+    }
+
     /// Reports the writes of votes that start after this call.
     pub(crate) fn vote_writes(&self) -> watch::Receiver<VoteWrite> {
         self.vote_writes.subscribe()

@@ -14,6 +14,6 @@ pub(crate) use self::snapshot::{read_head, write_head};
 pub(crate) use self::{
     ring::Resume,
     shared::Machine,
-    snapshot::{MAX_SNAPSHOT, SnapshotFile, SnapshotFolder},
+    snapshot::{MAX_SNAPSHOT, SnapshotFile, SnapshotFolder, read_newest_snapshot},
     store::MachineStore,
 };

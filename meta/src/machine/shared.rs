@@ -83,7 +83,7 @@ impl Machine {
     }
 
     /// State, applied log id and membership as of one moment.
-    pub(super) fn cut(&self) -> (State, Option<LogId>, StoredMembership) {
+    pub(crate) fn cut(&self) -> (State, Option<LogId>, StoredMembership) {
         let s = self.inner.lock();
         (s.state.clone(), s.applied, s.membership.clone())
     }

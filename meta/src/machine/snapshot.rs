@@ -88,9 +88,7 @@ impl SnapshotFolder {
     }
 
     fn file(&self, path: &Path) -> io::Result<SnapshotFile> {
-        let file = self.disk.open(path, OpenMode::Read)?;
-        let len = file.len()?;
-        Ok(SnapshotFile { path: path.to_path_buf(), file, len })
+        open_file(&*self.disk, path)
     }
 
     /// A new empty temporary file.
@@ -136,8 +134,7 @@ impl SnapshotFolder {
         if found != *meta {
             return Err(io::Error::other("the snapshot file does not match its metadata"));
         }
-        let body = FileReader { file: from.file.clone(), at: head, end: from.len };
-        let state = State::read_from(io::BufReader::with_capacity(BUFFER, body)).map_err(io::Error::other)?;
+        let state = read_state(from, head)?;
         if from.path == self.path_of(applied) {
             return Ok((state, from.clone()));
         }
@@ -181,6 +178,35 @@ impl SnapshotFolder {
         }
         self.file(&path)
     }
+}
+
+/// The state in the newest snapshot of the member's folder `dir`, and its last entry. It changes no file.
+pub(crate) fn read_newest_snapshot(
+    disk: &dyn Disk,
+    dir: &Path,
+) -> Result<(State, Option<LogId>), MetaStartError> {
+    let folder = dir.join("snapshot");
+    let items = disk.list(&folder).map_err(|e| MetaStartError::io("listing", &folder, e))?;
+    let Some(newest) = items.iter().rfind(|item| item.name.ends_with(".snap")) else {
+        return Ok((State::new(), None));
+    };
+    let path = folder.join(&newest.name);
+    let snapshot = open_file(disk, &path).map_err(|e| MetaStartError::io("opening", &path, e))?;
+    read_head(&snapshot)
+        .and_then(|(meta, head)| Ok((read_state(&snapshot, head)?, meta.last_log_id)))
+        .map_err(|e| MetaStartError::corrupt(&path, dir, e))
+}
+
+fn open_file(disk: &dyn Disk, path: &Path) -> io::Result<SnapshotFile> {
+    let file = disk.open(path, OpenMode::Read)?;
+    let len = file.len()?;
+    Ok(SnapshotFile { path: path.to_path_buf(), file, len })
+}
+
+/// The state that begins at offset `head`.
+fn read_state(from: &SnapshotFile, head: u64) -> io::Result<State> {
+    let body = FileReader { file: from.file.clone(), at: head, end: from.len };
+    State::read_from(io::BufReader::with_capacity(BUFFER, body)).map_err(io::Error::other)
 }
 
 /// Writes the head of a snapshot's file; where the state begins.

@@ -192,6 +192,9 @@ impl Meta for MetaService {
     }
 
     async fn export(&self, r: Request<ExportRequest>) -> Result<Response<export::Pieces>, Status> {
+        if r.metadata().contains_key(tidemill_meta_client::EXPORT_MEMBER) {
+            return export::export_member(self, r.into_inner()).await;
+        }
         export::export(self, r.into_inner()).await.map(Response::new)
     }
 }
