@@ -72,7 +72,7 @@ pub(crate) async fn run(offload: Arc<Offload>) {
 
 async fn delete_orphans(offload: &Offload, bucket: &Bucket) -> Result<Next, TierError> {
     // While anything is held, nobody has confirmed that the restored metadata names all that is needed.
-    if !is_cleaner(offload) || offload.metadata.client().has_holds().await? {
+    if !is_cleaner(offload) || bucket.store.is_suspended() || offload.metadata.client().has_holds().await? {
         return Ok(Next::After(FIRST_SCAN));
     }
     check_exclusive(bucket).await?;
@@ -141,7 +141,9 @@ async fn delete_garbage(offload: &Offload, bucket: &Bucket, purged: &mut Purged)
             let gone_since = earlier.get(&topic).copied().unwrap_or(table.revision());
             let is_purged = is_gone && *purged.entry(topic).or_insert(gone_since) <= catalog.revision;
             let is_held = table.topic(topic).is_some_and(|topic| topic.config.is_held());
+            let is_kept = kept_below.is_some_and(|first| garbage.key.ledger.is_none_or(|id| id.0 < first));
             !is_held
+                && !is_kept
                 && garbage.revision <= catalog.revision
                 && (is_purged || point.is_none_or(|point| is_before(garbage, point)))
         };

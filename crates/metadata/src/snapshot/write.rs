@@ -252,16 +252,10 @@ impl Pieces {
                 }
                 Some(At::UpgradeUsers(None))
             }
-            At::UpgradeUsers(_) if state.users_at_upgrade.records.len() == 0 => Some(At::Returned(None)),
+            At::UpgradeUsers(_) if state.users_at_upgrade.records.len() == 0 => Some(At::OutsideAccess),
             At::UpgradeUsers(after) => {
                 let users = &state.users_at_upgrade.records;
                 walk(buffer, full, super::UPGRADE_USERS, users, after, |_, u, b| record(b, u.as_ref()))?
-                    .then_some(At::Returned(None))
-            }
-            At::Returned(_) if state.restore.rebuild.returned.len() == 0 => Some(At::OutsideAccess),
-            At::Returned(after) => {
-                let returned = &state.restore.rebuild.returned;
-                walk(buffer, full, super::RETURNED, returned, after, |at, r, b| record(b, &(at, r.as_ref())))?
                     .then_some(At::OutsideAccess)
             }
             At::OutsideAccess => {
@@ -269,7 +263,13 @@ impl Pieces {
                     section(buffer, super::OUTSIDE_ACCESS, 1);
                     record(buffer, &state.restore.access)?;
                 }
-                Some(At::Exchanges(None))
+                Some(At::Returned(None))
+            }
+            At::Returned(_) if state.restore.rebuild.returned.len() == 0 => Some(At::Exchanges(None)),
+            At::Returned(after) => {
+                let returned = &state.restore.rebuild.returned;
+                walk(buffer, full, super::RETURNED, returned, after, |at, r, b| record(b, &(at, r.as_ref())))?
+                    .then_some(At::Exchanges(None))
             }
             At::Exchanges(_) if state.routing.exchanges.len() == 0 => Some(At::Tenants(None)),
             At::Exchanges(after) => {

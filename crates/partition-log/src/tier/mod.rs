@@ -1,5 +1,5 @@
 //! Tiered storage: what all partitions of a broker share. The protocol is in `docs/protocol/offload.md`, whose rules are named
-//! O1 to O9 here. The part that runs for each partition is `partition::offloader`.
+//! O1 to O11 here. The part that runs for each partition is `partition::offloader`.
 
 mod cleaner;
 mod config;

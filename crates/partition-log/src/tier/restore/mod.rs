@@ -84,8 +84,10 @@ impl RestorePlan {
     ) -> BoxFuture<'a, Result<Self, PlanError>> {
         Box::pin(async move {
             let found = source.find_kept(config).await?;
-            let (source, kept) = found.as_ref().map_or((source, None), |(prefix, kept)| (prefix, Some(*kept)));
-            let mut plan = Self::prepare(&Store::open_read_only(config, source)?, &source.to_string(), kept).await?;
+            let (source, kept) =
+                found.as_ref().map_or((source, None), |(prefix, kept)| (prefix, Some(*kept)));
+            let mut plan =
+                Self::prepare(&Store::open_read_only(config, source)?, &source.to_string(), kept).await?;
             let mut sources = Vec::new();
             for source in &plan.state.restore_record().sources {
                 sources.push(Source { location: source.location.parse()?, next_ledger: source.next_ledger });
