@@ -37,7 +37,6 @@ mod tables;
 mod view;
 
 pub use backup::Export;
-pub use survivor::{EXPORT_MEMBER, Unconfirmed};
 pub use boot::BookieBoot;
 pub use client::MetaClient;
 pub use commands::Applied;
@@ -47,5 +46,6 @@ pub use error::{MetaError, OpenError};
 pub use operate::{MemberChange, MetaStatus, VoterInfo};
 pub use read::Progress;
 pub use session::{ConfirmedTime, Lost, QuorumTime, RenewalReport, ReportSource, Session};
+pub use survivor::{EXPORT_MEMBER, Unconfirmed};
 pub use tidemill_proto::meta::RepairStatus;
 pub use view::{Changed, MetaEvents, MetaMirror, MetaTable, TopicsEvent, TopicsWatch, ViewEvent};

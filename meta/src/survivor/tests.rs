@@ -41,7 +41,8 @@ fn only_committed_entries_change_the_time_and_the_tables() {
         control(ControlAction::SetBucket(Some("s3://bucket/prefix".to_owned()))),
         Command::Tick { wall_ms: 2_000, jump: false },
     ]);
-    let upto = |committed, log| replay(State::new(), None, Some(log_id(1, committed)), log).unwrap();
+    let upto =
+        |committed, log: &[Entry]| replay(State::new(), None, Some(log_id(1, committed)), log).unwrap();
     let lagging = upto(2, &log);
     assert_eq!(lagging.state.wall_ms(), 1_000);
     assert_eq!(lagging.unconfirmed, Unconfirmed { included: 0, omitted: 1 });
