@@ -7,6 +7,7 @@ use tidemill_runtime::io::RealDisk;
 use tidemill_types::{
     ClusterId, ErrorCode, RequestId, SessionId,
     meta::{Command, ControlAction, ControlCommand, Request},
+    user::{Quotas, Secret, UserCredentials, UserName, UserRecord},
 };
 use uuid::Uuid;
 
@@ -85,4 +86,30 @@ fn a_directory_without_a_stopped_member_is_refused() {
     assert!(torn.exists());
     std::fs::write(dir.path().join("identity"), b"other").unwrap();
     refused(ErrorCode::Corrupt, "identity is damaged");
+}
+
+#[test]
+fn unconfirmed_changes_of_users_are_included_unless_the_quorum_would_reject_them() {
+    let put = |name| {
+        control(ControlAction::PutUser(Box::new(UserRecord {
+            name: UserName::new(name).unwrap(),
+            version: 0,
+            identities: Vec::new(),
+            grants: Vec::new(),
+            quotas: Quotas::default(),
+            credential: UserCredentials::None,
+            signing_key: Secret([7; 32]),
+            claim: None,
+        })))
+    };
+    let delete = |name, version| ControlAction::DeleteUser { name: UserName::new(name).unwrap(), version };
+    let log = log(vec![
+        put("revoked"),
+        put("kept"),
+        control(delete("revoked", 1)),
+        Command::Control(ControlCommand { epoch: Some(9), action: delete("kept", 2) }),
+    ]);
+    let survivor = replay(State::new(), None, Some(log_id(1, 4)), &log).unwrap();
+    assert_eq!(survivor.state.user_count(), 1);
+    assert_eq!(survivor.unconfirmed, Unconfirmed { included: 1, omitted: 0 });
 }
