@@ -135,7 +135,9 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
 
 /// The quorum's state and its encoding. Decoding it proves that the backup can be read.
 async fn snapshot(quorum: &MetaClient) -> Result<(State, Vec<u8>), CliError> {
-    let bytes = quorum.export().await.map_err(|e| CliError::new(EXPORT, e.to_string(), e.code()).help("without a majority, export one member: `tidemill admin metadata export FILE --member HOST:PORT`"))?.bytes;
+    let help = "without a majority, use `tidemill admin metadata export FILE --member HOST:PORT`";
+    let export = quorum.export().await;
+    let bytes = export.map_err(|e| CliError::new(EXPORT, e.to_string(), e.code()).help(help))?.bytes;
     let state =
         State::decode(&bytes).map_err(|e| CliError::new(EXPORT, e.to_string(), ErrorCode::Corrupt))?;
     Ok((state, bytes))
