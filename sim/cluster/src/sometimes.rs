@@ -187,6 +187,7 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("restore: topic deleted after the backup", "restore: a topic is deleted"),
     ("restore: topic undeleted after the backup", "restore: a topic is undeleted"),
     ("restore: old limits held", "restore: the old limits have deleted nothing"),
+    ("restore: bucket taken over", "restore: the bucket is taken"),
     ("restore: hold released", "restore: a confirmed retention has removed"),
     ("restore: second restore of one backup", "restore: restore 2 has generation"),
     ("restore: old quorum returned", "restore: the old quorum has returned"),

@@ -120,6 +120,7 @@ impl Scenario {
 
     async fn back_up_and_change(&mut self, quorum: &MetaClient) -> Result<State> {
         let run = self.connect().await?;
+        write_recovery_point(&run).await?;
         let [extended, _, undeleted, deleted, queue] = self.subjects.clone();
         for subject in &self.subjects {
             Box::pin(subject.create(&run.client)).await?;
@@ -186,6 +187,8 @@ impl Scenario {
         run.stop.cancel();
         sender.await??;
         sleep(HELD_FOR).await;
+        write_recovery_point(&run).await?;
+        self.trace.line(format_args!("restore: the bucket is taken"));
         ensure!(quorum.has_holds().await?, "nothing is held, although no setting was confirmed");
         undelete(quorum, undeleted.name).await?;
         self.list(&run).await?;
@@ -246,6 +249,16 @@ impl Scenario {
     fn totals(&self) -> Result<Totals> {
         Totals::of(&self.subjects, TOLERANCE, &self.trace)
     }
+}
+
+/// After a restore, it waits until the former writer's stamp has been still for long enough.
+async fn write_recovery_point(run: &Run) -> Result<()> {
+    let (admin, end) = (run.client.admin(), crate::now() + PATIENCE);
+    while let Err(error) = admin.write_catalog().await {
+        ensure!(crate::now() < end, "the cluster does not take the bucket: {error}");
+        sleep(LIST_PAUSE).await;
+    }
+    Ok(())
 }
 
 fn id_of(state: &State, name: &str) -> Result<TopicId> {
