@@ -88,7 +88,7 @@ struct Hold {
 impl Hold {
     fn of_topic(topic: &TopicRecord, tombstone: Option<&Tombstone>) -> Option<Self> {
         let since_ms = topic.config.settings.held_since_ms()?;
-        let (kind, deletions) = if let Some(tombstone) = tombstone {
+        let (kind, deletions) = if let Some(tombstone) = tombstone.filter(|t| t.deleted_ms <= since_ms) {
             let at = progress::time(tombstone.purge_at_ms);
             let reason = format!("permanently deletes the whole topic from {at} on");
             ("deleted-topic", vec![Deletion { key: "purge", reason }])

@@ -39,7 +39,7 @@ impl Purges {
         let mut due = Vec::new();
         for c in state.topic_controls() {
             if c.tombstone.as_ref().is_none_or(|t| state.wall_ms() < t.purge_at_ms)
-                || state.is_topic_held(c.topic)
+                || state.is_purge_held(c.topic)
             {
                 continue;
             }

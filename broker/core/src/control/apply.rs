@@ -100,10 +100,15 @@ impl Control {
         self.admin.admit_config(ctx, &spec.name, &spec.config).await?;
         let old = self.metadata.mirror().table().topic_by_name(&name).cloned();
         // A manifest has no annotations, and they must not keep it from matching the topic that it adopts.
-        let config = match &old {
+        let mut config = match &old {
             Some(old) => topic_config::with_annotations_of(config, &old.config),
             None => config,
         };
+        // A spec with the hold repeats the stored settings, as an undeletion does, and so confirms nothing.
+        let hold = tidemill_types::hold::RESTORE_HOLD;
+        if let Some(old) = old.as_ref().filter(|_| spec.config.get(hold).is_some_and(|v| !v.is_empty())) {
+            config.settings.copy_hold(&old.config.settings);
+        }
         let protected = old.as_ref().filter(|old| self.metadata.topic_protector(ctx, old).is_some());
         // After a rebuild, a topic with unknown settings keeps everything only until its manifest is applied again.
         if let Some(old) = protected.filter(|old| !old.config.is_unknown()) {

@@ -35,6 +35,20 @@ impl State {
         self.topic(topic).is_some_and(|topic| topic.config.is_held())
     }
 
+    /// Whether a topic's purge waits for a release. That of a deletion after the restore does not.
+    #[must_use]
+    pub fn is_purge_held(&self, topic: TopicId) -> bool {
+        let since_ms = self.topic(topic).and_then(|topic| topic.config.settings.held_since_ms());
+        let tombstone = self.topic_control(topic).and_then(|control| control.tombstone.as_ref());
+        tombstone.zip(since_ms).is_some_and(|(tombstone, since_ms)| tombstone.deleted_ms <= since_ms)
+    }
+
+    /// The time of a new deletion. It is after the start of a hold, even if the quorum has not had a tick since.
+    pub(crate) fn deletion_time_ms(&self, topic: &TopicRecord) -> i64 {
+        let since_ms = topic.config.settings.held_since_ms().filter(|_| self.knows_holds());
+        self.counters.wall_ms.max(since_ms.map_or(0, |ms| ms.saturating_add(1)))
+    }
+
     /// Below the level, members of an earlier version apply the same log, and know no holds.
     fn knows_holds(&self) -> bool {
         self.counters.feature_level >= HOLD_LEVEL
@@ -54,8 +68,9 @@ impl State {
         if !self.knows_holds() {
             return;
         }
-        // A new quorum may not have had a tick yet.
-        let now_ms = self.counters.wall_ms.max(from.counters.wall_ms);
+        // A new quorum may not have had a tick yet, and every imported deletion must count as older than the hold.
+        let deletions = from.topic_controls().filter_map(|c| Some(c.tombstone.as_ref()?.deleted_ms));
+        let now_ms = deletions.fold(self.counters.wall_ms.max(from.counters.wall_ms), i64::max);
         // The import that ends a rebuild continues the holds that the backup's import began.
         let since =
             |own: Option<&Settings>| own.and_then(Settings::held_since_ms).unwrap_or(now_ms).to_string();
@@ -126,7 +141,7 @@ impl State {
         Ok(())
     }
 
-    pub(crate) fn release_topic_hold(&mut self, topic: TopicId, out: &mut Vec<Change>) {
+    fn release_topic_hold(&mut self, topic: TopicId, out: &mut Vec<Change>) {
         let held = self.topic(topic).filter(|topic| self.knows_holds() && topic.config.is_held());
         if let Some(mut topic) = held.cloned() {
             topic.config.settings.set(RESTORE_HOLD, None);

@@ -111,10 +111,13 @@ fn the_quorum_refuses_retention_and_due_purges_until_the_release() {
 }
 
 #[test]
-fn an_undeletion_and_a_new_deletion_release_the_hold() {
+fn neither_an_undeletion_nor_a_new_deletion_confirms_the_settings_but_the_new_purge_is_due() {
     let mut c = held();
     c.control(ControlAction::RestoreTopics(tombstone(&c)));
-    let deletion = TopicDeletion { name: name("t"), uid: None, purge_after_ms: 0 };
+    assert!(c.state.is_topic_held(DELETED));
+    let deletion = TopicDeletion { name: name("gone"), uid: None, purge_after_ms: 0 };
     c.control(ControlAction::TombstoneTopics(vec![deletion]));
-    assert_eq!(c.state.holds().topics, 0);
+    assert!(c.state.is_topic_held(DELETED) && !c.state.is_purge_held(DELETED));
+    c.control(ControlAction::PurgeTopics(tombstone(&c)));
+    assert!(c.state.topic(DELETED).is_none());
 }

@@ -20,7 +20,7 @@ impl State {
                 tombstone.purge_at_ms
             )));
         }
-        if r.due {
+        if r.due && self.is_purge_held(r.topic) {
             self.check_not_held(r.topic)?;
         }
         self.remove_topic(r.topic, out)

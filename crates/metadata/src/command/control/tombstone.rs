@@ -49,15 +49,13 @@ impl State {
             return Err(conflict("quorum time is not known yet"));
         }
         let tombstone = Tombstone {
-            deleted_ms: now,
+            deleted_ms: self.deletion_time_ms(&topic),
             purge_at_ms: now.saturating_add(d.purge_after_ms),
             former: control.claim.clone(),
         };
         let control = TopicControl { claim: None, tombstone: Some(tombstone), ..control };
         let control = self.put_control(control, out);
         self.routing.remove_destination(&Destination::Topic(topic.name.clone()), out);
-        // This deletion is newer than any restore, so its purge need not wait.
-        self.release_topic_hold(topic.id, out);
         Ok(TopicTombstoned::Tombstone { topic, control, news: true })
     }
 
@@ -81,7 +79,6 @@ impl State {
         let (control, tombstone) = self.find_tombstone(r)?;
         let back = TopicControl { claim: tombstone.former.clone(), tombstone: None, ..control.clone() };
         self.put_control(back, out);
-        self.release_topic_hold(r.topic, out);
         Ok(())
     }
 }
