@@ -82,7 +82,8 @@ pub(super) async fn plan<'a>(run: &'a Run<'a>, topic: &'a JobTopic) -> Result<Op
     };
     let is_short = promoted.ends.iter().zip(&bounds).any(|(promoted, bounds)| bounds.end < promoted.end);
     if is_short || (promoted.digest.is_none() && topic.copy.source_topic.is_some()) {
-        run.error("Diverged", name, "a restore has lost records from before the promotion").await;
+        let why = "a restore has lost records from before the promotion, or the offsets at which it ended";
+        run.error("Diverged", name, why).await;
     }
     if let Some(owner) = topic.owner.as_ref().filter(|_| !is_read_only) {
         run.error("TopicClaimed", name, format!("{owner} manages it; set spec.readOnly there first")).await;
