@@ -75,6 +75,17 @@ impl State {
         }
     }
 
+    /// Keeps the IDs of two new clusters apart that are restored from one catalog. They share nothing but the time.
+    pub(super) fn skip_ids_by_time(&self, from: &mut Self) {
+        if self.counters.feature_level < GENERATION_LEVEL {
+            return;
+        }
+        let now_ms = self.counters.wall_ms;
+        let floor = (now_ms / 1_000).saturating_mul(TAGS.cast_signed());
+        from.counters.next_producer = from.counters.next_producer.max(floor);
+        from.schemas.skip_all_lost_ids(now_ms);
+    }
+
     /// Operator epochs continue after this one, because the lost quorum may have issued those after the backup's.
     pub(crate) fn last_operator_epoch(&self) -> u64 {
         let floor = if self.counters.feature_level < GENERATION_LEVEL { 0 } else { self.generation() };
@@ -117,6 +128,17 @@ mod tests {
             second.raise_generation(first.generation()).unwrap();
             assert_eq!(second.generation(), raised);
         }
+    }
+
+    #[test]
+    fn a_later_restore_from_one_catalog_has_higher_ids() {
+        let [first, second] = [NOW_MS, NOW_MS + 60_000].map(|now_ms| {
+            let (mut new, mut catalog) = (State::new(), State::new());
+            (new.counters.feature_level, new.counters.wall_ms) = (GENERATION_LEVEL, now_ms);
+            new.skip_ids_by_time(&mut catalog);
+            (catalog.schemas.last_id.0, catalog.counters.next_producer)
+        });
+        assert!(second.0 > first.0 && second.1 > first.1, "{first:?} {second:?}");
     }
 
     #[test]

@@ -152,6 +152,7 @@ impl State {
         }
         let users_at_upgrade = self.users_at_upgrade_with(&from);
         if scope == ImportScope::Data {
+            self.skip_ids_by_time(&mut from);
             self.import_data(from)?;
         } else {
             self.import_quorum(from)?;
