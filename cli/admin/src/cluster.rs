@@ -126,7 +126,9 @@ fn offload_text(o: &v1::OffloadStatus) -> String {
         );
     }
     if !o.error.is_empty() {
-        text += &format!("  the object store is not usable: {}\n", escape(&o.error));
+        let is_expected = tidemill_offload::StoreError::is_expected(&o.reason);
+        let state = if is_expected { "only read" } else { "not usable" };
+        text += &format!("  the object store is {state}: {}\n", escape(&o.error));
     }
     text
 }

@@ -135,8 +135,9 @@ fn problems(
     }
     let reported = reported.unwrap_or_default();
     let is_reported = reported.iter().any(|problem| problem.offload);
-    if let Some(offload) = status.offload.as_ref().filter(|offload| !offload.error.is_empty() && !is_reported)
-    {
+    let failing =
+        status.offload.as_ref().filter(|offload| !tidemill_offload::StoreError::is_expected(&offload.reason));
+    if let Some(offload) = failing.filter(|offload| !offload.error.is_empty() && !is_reported) {
         let message = format!("the bucket is failing: {}", offload.error.replace('\n', " "));
         problems.push(problem(&offload.reason, message));
     }

@@ -71,6 +71,12 @@ impl StoreError {
     /// The reason of [`Self::Drill`].
     pub const DRILL: &'static str = "Drill";
 
+    /// Whether a [reason](Self::reason) for not writing is a normal part of a restore, and so only a warning.
+    #[must_use]
+    pub fn is_expected(reason: &str) -> bool {
+        [Self::WAITING, Self::DRILL].contains(&reason)
+    }
+
     pub(crate) fn corrupt(key: &str, why: impl Into<String>) -> Self {
         Self::Corrupt { key: key.to_owned(), why: why.into() }
     }

@@ -107,11 +107,6 @@ impl Monitor<'_> {
     }
 }
 
-/// Whether a reason for not writing to the bucket is a normal part of a restore, and so only a warning.
-pub(crate) fn is_expected(reason: &str) -> bool {
-    [StoreError::WAITING, StoreError::DRILL].contains(&reason)
-}
-
 fn silence() -> Problem {
     Problem { reason: "Unreachable", message: "the object store does not respond".to_owned() }
 }
@@ -163,7 +158,7 @@ fn note(offload: &Offload, bucket: &Bucket, problem: Option<Problem>) {
     let mut health = bucket.health.lock();
     match (&health.problem, &problem) {
         (Some(old), Some(new)) if old.reason == new.reason => {}
-        (_, Some(new)) if is_expected(new.reason) => {
+        (_, Some(new)) if StoreError::is_expected(new.reason) => {
             tracing::info!(why = new.message, "the bucket is only read")
         }
         (_, Some(new)) => {
@@ -175,7 +170,7 @@ fn note(offload: &Offload, bucket: &Bucket, problem: Option<Problem>) {
         (Some(_), None) => tracing::info!("the object store is usable again"),
         (None, None) => {}
     }
-    let is_usable = problem.as_ref().is_none_or(|problem| is_expected(problem.reason));
+    let is_usable = problem.as_ref().is_none_or(|problem| StoreError::is_expected(problem.reason));
     offload.node.metrics().bucket.note(is_usable, health.catalog.map_or(0, |key| key.created_ms));
     health.checked = true;
     health.problem = problem;

@@ -123,7 +123,7 @@ impl Diagnostics {
         let own = status.as_ref().and_then(|status| status.url.as_deref());
         let problem = compare(&remembered, own).or_else(|| {
             let failing = status.as_ref().filter(|status| {
-                !status.error.is_empty() && !crate::bucket::monitor::is_expected(status.reason)
+                !status.error.is_empty() && !tidemill_offload::StoreError::is_expected(status.reason)
             })?;
             Some((failing.reason, format!("cannot use the bucket: {}", failing.error)))
         });

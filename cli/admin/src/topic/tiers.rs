@@ -18,6 +18,7 @@ use tidemill_cli_common::{
     table::{self, Output},
 };
 use tidemill_client::{Client, ClientError, v1};
+use tidemill_offload::StoreError;
 use tidemill_types::ErrorCode;
 
 /// Partitions that are asked at once.
@@ -134,8 +135,8 @@ async fn wait_for_recovery_point(client: &Client) -> Result<(), CliError> {
         let Err(error) = admin.write_catalog().await else { return Ok(()) };
         // The reason has the number of offsets that are left.
         let status = admin.offload_status().await.ok().flatten();
-        if status.as_ref().is_some_and(|s| s.reason == tidemill_offload::StoreError::WAITING) {
-            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        if status.as_ref().is_some_and(|s| s.reason == StoreError::WAITING) {
+            tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
         let status = status.filter(|s| s.healthy && !s.recovery_point_stalled);
@@ -180,7 +181,22 @@ async fn wait_for_uploads(
         let errors: Vec<Option<String>> = polls.buffered(CONCURRENCY).try_collect().await?;
         let uploaded = total.saturating_sub(left(tiers));
         let advanced = done.swap(uploaded, Relaxed) < uploaded;
-        match errors.into_iter().flatten().next() {
+        let mut error = errors.into_iter().flatten().next();
+        // Partitions attempt no upload while the cluster only reads the bucket, and so report no error.
+        if !advanced && let Ok(Some(status)) = admin.offload_status().await {
+            match status.reason.as_str() {
+                StoreError::WAITING => error = None,
+                StoreError::DRILL => {
+                    return Err(CliError::new(
+                        format!("offload {name}"),
+                        status.error,
+                        ErrorCode::WrongState,
+                    ));
+                }
+                _ => error = error.or(Some(status.error).filter(|error| !error.is_empty())),
+            }
+        }
+        match error {
             Some(error) if !advanced && last_good.elapsed() > global.timeout => {
                 return Err(CliError::new(format!("offload {name}"), error, ErrorCode::NotReady)
                     .help("the records stay on the bookies, and the brokers keep retrying; see `tidemill cluster status`"));

@@ -685,17 +685,23 @@ fn recoveries(s: &mut Samples) {
         "/writer-token",
         Command::Restore(RestoreCommand::AddWriterToken { current: 1, next: 1 << 40 }),
     );
+    let takeover = tidemill_types::restore::Takeover { token: 1 << 40, is_complete: true };
+    s.command("/takeover", Command::Restore(RestoreCommand::RecordTakeover(takeover)));
+    let mut drill = recovery::state_with_lost_ledger();
+    drill.mark_drill();
     let (queues, gaps) = (recovery::state_with_queue_records(), recovery::state_with_lost_ledger());
     for (name, state, query) in [
         ("Restore/queue-record", &queues, RestoreQuery::QueueRecord { queue: group_name("q"), index: 1 }),
         ("Restore/writer-tokens", &queues, RestoreQuery::WriterTokens),
         ("Restore/lost-ledgers", &gaps, RestoreQuery::LostLedgers),
+        ("Restore/outside-access", &drill, RestoreQuery::OutsideAccess),
     ] {
         let query = Query::Restore(query);
         s.add("query", name, &query, encode_query, decode_query);
         s.add("answer", name, &state.query(&query), encode_answer, decode_answer);
     }
-    for (name, state) in [("snapshot/recovered", queues), ("snapshot/gaps", gaps)] {
+    for (name, state) in [("snapshot/recovered", queues), ("snapshot/gaps", gaps), ("snapshot/drill", drill)]
+    {
         let snapshot = state.snapshot().encode().unwrap();
         assert_eq!(State::decode(&snapshot).unwrap().snapshot().encode().unwrap(), snapshot);
         s.lines.insert(name.into(), snapshot);
