@@ -45,7 +45,7 @@ pub(crate) fn restore(namespace: &Namespace, backup: &str) -> Result<()> {
 }
 
 /// Checks the numbers up to `last`, and that the topic takes another one.
-fn has_records(ns: &str, last: u32) -> Result<()> {
+pub(crate) fn has_records(ns: &str, last: u32) -> Result<()> {
     produce_numbers(ns, CLUSTER, "orders", last + 1..=last + 1, LIMIT)?;
     let found = consume_numbers(ns, CLUSTER, "orders", LIMIT)?;
     ensure!(found == (1..=last + 1).collect(), "{} of {} records", found.len(), last + 1);

@@ -39,6 +39,7 @@ mod platforms;
 mod programs;
 mod quorum;
 mod refusals;
+mod rehearsal;
 mod roles;
 mod rolling;
 mod rules;

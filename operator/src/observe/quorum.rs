@@ -138,6 +138,7 @@ impl Peers {
             finds_no_data: status.finds_no_data(),
             orphans: status.describe_orphans(),
         };
+        let is_drill = self.meta.is_drill().await.map_err(shown)?;
         let under = under_replicated::count(&self.meta, &members).await;
         let members = members
             .into_iter()
@@ -150,7 +151,7 @@ impl Peers {
                 restarting: m.restarting,
             })
             .collect();
-        Ok(QuorumView { cluster, members, under, rebuild })
+        Ok(QuorumView { is_drill, cluster, members, under, rebuild })
     }
 }
 

@@ -365,6 +365,8 @@ pub struct BookieView {
 /// What the quorum says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumView {
+    /// It was restored as a drill.
+    pub is_drill: bool,
     /// The cluster's id.
     pub cluster: Option<String>,
     /// Bookies and brokers.

@@ -4,7 +4,7 @@ use serde_json::Value;
 use tidemill_crd::{ClusterSpec, ConditionChange, cluster::BackupStatus};
 
 use super::{
-    Draft, Input, first_backup, jobs,
+    Draft, Input, drill, first_backup, jobs,
     optional::{live, old_condition},
     overdue,
 };
@@ -31,7 +31,8 @@ pub(super) fn plan(
     draft: &mut Draft,
 ) -> Result<Vec<Value>, RenderError> {
     record(&input.observed.exits, &mut draft.backups);
-    let Some(backups) = &input.cluster.spec.backups else {
+    // A drill has the ID of the original, so its backups would displace the original's.
+    let Some(backups) = input.cluster.spec.backups.as_ref().filter(|_| !drill::is_drill(input)) else {
         if live(input, CRON_JOB).next().is_none() {
             draft.conditions.push(ConditionChange::absent(CONDITION));
         }

@@ -131,7 +131,10 @@ fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str,
         let pod = Names::pod(&set, ordinal);
         match observed.metas.get(&pod) {
             Some(Ok(_)) => {}
-            Some(Err(why)) => return waiting("WaitingForMeta", format!("{pod}: {why}")),
+            Some(Err(why)) => {
+                let advice = super::survivor::advice(input).unwrap_or_default();
+                return waiting("WaitingForMeta", format!("{pod}: {why}{advice}"));
+            }
             None => return waiting("WaitingForMeta", format!("{pod} does not exist yet")),
         }
     }
@@ -199,7 +202,10 @@ impl Quorum {
             Self::Running { voters, .. } => {
                 let change = change(input, voters);
                 match (change, &input.observed.quorum) {
-                    (_, Some(Err(why))) => draft.say("QuorumReady", false, "NoQuorum", why.clone()),
+                    (_, Some(Err(why))) => {
+                        let advice = super::survivor::advice(input).unwrap_or_default();
+                        draft.say("QuorumReady", false, "NoQuorum", format!("{why}{advice}"));
+                    }
                     (Change::Do(action, why), _) => {
                         let target = match &action {
                             Action::AddVoter { address } | Action::RemoveVoter { address, .. } => {

@@ -2,7 +2,6 @@
 //! few of these failures, and may be the remedy for others.
 
 use tidemill_crd::{ConditionChange, find};
-use tidemill_runtime::defaults::CLOCK_SKEW_REASON;
 
 use super::Input;
 use crate::observe::{HealthView, ProblemView};
@@ -39,10 +38,15 @@ pub(super) fn condition(input: &Input<'_>) -> ConditionChange {
     }
 }
 
+/// Brokers also warn of their clocks, and of holds, drills and the bucket after a restore.
+fn is_about_spread(reason: &str) -> bool {
+    reason.starts_with("NodeHolds") || reason.starts_with("ZoneHolds")
+}
+
 /// Warns if one node or zone holds a quorum. The condition is never true, because earlier versions report no warnings either.
 pub(super) fn spread(input: &Input<'_>) -> Option<ConditionChange> {
     let warnings = input.observed.warnings.as_ref()?;
-    let warnings: Vec<_> = warnings.iter().filter(|warning| warning.reason != CLOCK_SKEW_REASON).collect();
+    let warnings: Vec<_> = warnings.iter().filter(|warning| is_about_spread(&warning.reason)).collect();
     let messages: Vec<&str> = warnings.iter().map(|warning| warning.message.as_str()).collect();
     Some(match warnings.first() {
         Some(first) => ConditionChange::new("Spread", false, &first.reason, messages.join("; ")),

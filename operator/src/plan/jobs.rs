@@ -50,6 +50,10 @@ impl<'a> Job<'a> {
         input.observed.stuck_jobs.get(self.name).cloned().or(refusal)
     }
 
+    pub(super) fn has_succeeded(self) -> bool {
+        self.condition("Complete").is_some()
+    }
+
     pub(super) fn is_finished(self) -> bool {
         self.condition("Complete").or_else(|| self.condition("Failed")).is_some()
     }

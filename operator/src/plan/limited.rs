@@ -73,7 +73,8 @@ fn remove_invalid(input: &Input<'_>, spec: &mut ClusterSpec) -> bool {
         spec.meta.replicas = set.replicas;
     }
     let is_bucket_invalid = offload::check(spec).and_then(|()| offload::check_unchanged(input)).is_err();
-    if is_bucket_invalid && spec.restore_metadata.as_ref().is_none_or(|request| request.backup != FROM_BUCKET)
+    if is_bucket_invalid
+        && spec.restore_metadata.as_ref().is_none_or(|request| request.backup.as_deref() != Some(FROM_BUCKET))
     {
         spec.offload = None;
     }

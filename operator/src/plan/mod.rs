@@ -13,6 +13,7 @@ mod bootstrap;
 mod claim_metadata;
 mod consent;
 mod delete;
+mod drill;
 mod first_backup;
 mod growth;
 mod health;
@@ -37,6 +38,7 @@ mod routes;
 mod security;
 mod sizes;
 mod status;
+mod survivor;
 #[cfg(test)]
 mod tests;
 mod unschedulable;
@@ -139,7 +141,7 @@ struct Draft {
     backups: BackupStatus,
     /// The state of an unfinished restore, which replaces every other verdict.
     restore: Option<Verdict>,
-    /// The same for the rebuild that follows it, for which bookies and brokers run.
+    /// The same for the export of a member before it and the rebuild after it, during which bookies and brokers run.
     rebuild: Option<Verdict>,
     /// The cluster's ID as the bookies report it, if a restore needs it and the status has none.
     cluster_id: Option<String>,
@@ -233,6 +235,7 @@ fn proceed(input: &Input<'_>, is_limited: bool) -> Result<Plan, render::RenderEr
     quorum.add(input, &mut draft);
     ready(input, &wishes, &mut draft);
     draft.conditions.push(zones::condition(input));
+    draft.conditions.push(drill::condition(input));
     draft.conditions.push(health::condition(input));
     draft.conditions.extend(health::spread(input));
     draft.conditions.extend(rebuild::orphans(input));

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use tidemill_crd::{Cluster, ClusterSpec, ConditionChange, Outcome, Verdict};
 
-use super::{Action, Draft, Input, Quorum, Stall, jobs, optional::old_condition, rebuild};
+use super::{Action, Draft, Input, Quorum, Stall, jobs, optional::old_condition, rebuild, survivor};
 use crate::{
     names::{LABEL_ROLE, RESTORE, Role},
     render::{FROM_BUCKET, Jobs, NO_BACKUP, RenderError},
@@ -57,16 +57,24 @@ pub(crate) fn has_lost_metadata(cluster: &Cluster) -> bool {
 /// Returns the first problem, which starts with its field.
 pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
     let Some(request) = &spec.restore_metadata else { return Ok(()) };
-    let (field, is_set) = match request.backup.as_str() {
+    let has_claim = spec.backups.as_ref().is_some_and(|b| b.claim_name.is_some());
+    let backup = match (&request.backup, &request.member) {
+        (Some(backup), None) => backup,
+        (None, Some(_)) if request.drill => {
+            return Err("spec.restoreMetadata.drill: requires backup instead of member".to_owned());
+        }
+        (None, Some(_)) if has_claim => return Ok(()),
+        (None, Some(_)) => {
+            return Err("spec.restoreMetadata.member: requires spec.backups.claimName".to_owned());
+        }
+        _ => return Err("spec.restoreMetadata: set exactly one of backup and member".to_owned()),
+    };
+    let (field, is_set) = match backup.as_str() {
         NO_BACKUP => return Ok(()),
         FROM_BUCKET => ("spec.offload", spec.offload.is_some()),
-        _ => ("spec.backups.claimName", spec.backups.as_ref().is_some_and(|b| b.claim_name.is_some())),
+        _ => ("spec.backups.claimName", has_claim),
     };
-    if is_set {
-        Ok(())
-    } else {
-        Err(format!("spec.restoreMetadata.backup: {:?} requires {field}", request.backup))
-    }
+    if is_set { Ok(()) } else { Err(format!("spec.restoreMetadata.backup: {backup:?} requires {field}")) }
 }
 
 /// Returns the Job, once it may run.
@@ -132,12 +140,16 @@ pub(super) fn plan(
             draft.conditions.push(ConditionChange::new(CONDITION, false, cause.reason(), why));
             return Ok(None);
         }
-        let why = "the restore begins when all quorum members run with empty volumes";
+        if let Some(member) = request.member.as_ref().filter(|_| !matches!(quorum, Quorum::Stalled { .. })) {
+            return survivor::plan(input, request, member, render, draft);
+        }
+        let why = "the restore from a backup begins when all quorum members run with empty volumes; if a member still has its \
+                   data, keep it and set spec.restoreMetadata.member instead";
         draft.conditions.push(ConditionChange::new(CONDITION, false, "QuorumNotLost", why));
         return Ok(None);
     }
     let has_id = input.cluster.status.as_ref().is_some_and(|status| status.cluster_id.is_some());
-    if request.backup == NO_BACKUP && is_lost && !has_id {
+    if request.backup.as_deref() == Some(NO_BACKUP) && is_lost && !has_id {
         learn_cluster_id(input, draft);
         return Ok(None);
     }
@@ -148,11 +160,9 @@ pub(super) fn plan(
     // The condition is stored first, so that the servers stay stopped whatever the Job does.
     let may_start = has_begun && are_stopped && runs.is_empty() && (is_lost || has_members == Some(false));
     if let Some(failure) = run.and_then(|run| run.failure(input)) {
-        report(
-            draft,
-            Unfinished::Failed,
-            format!("{}; change spec.restoreMetadata to try again", failure.message),
-        );
+        let retry = survivor::retry_advice(request);
+        let message = format!("{}; change spec.restoreMetadata to try again{retry}", failure.message);
+        report(draft, Unfinished::Failed, message);
     } else {
         let message = match run {
             Some(run) => run.obstacle(input).unwrap_or_else(|| format!("waiting for Job {}", run.name)),

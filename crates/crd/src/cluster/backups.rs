@@ -40,11 +40,20 @@ pub struct RestoreMetadata {
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 64)))]
     pub id: String,
     /// The name of a file on the claim of `spec.backups`, `latest` for its newest file, `bucket` for the newest catalog in `spec.offload`, or `none`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "kube",
         schemars(regex(pattern = "^[A-Za-z0-9][A-Za-z0-9._-]*$"), length(min = 1, max = 128))
     )]
-    pub backup: String,
+    pub backup: Option<String>,
+    /// Instead of `backup`, the pod of a quorum member that still has its data, such as `orders-meta-0`. Once a majority has empty
+    /// volumes, its metadata is exported to the claim of `spec.backups`, and then its volume is replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[a-z0-9-]+-meta-[0-4]$"), length(max = 63)))]
+    pub member: Option<String>,
+    /// Restores as a drill, which writes nothing outside its own volumes and runs no backups. A drill cannot be ended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drill: bool,
 }
 
 /// The last successful backup, verification and restore.

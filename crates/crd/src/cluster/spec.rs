@@ -61,6 +61,8 @@ crate::object::kind!(
     .message("version and image are mutually exclusive: image is a full reference, and version sets only the tag of the default image")))]
 #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("has(self.restoreFrom) == has(oldSelf.restoreFrom) && (!has(self.restoreFrom) || self.restoreFrom == oldSelf.restoreFrom)")
     .message("restoreFrom is immutable and cannot be added or removed: create a new Cluster instead")))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("(has(self.restoreDrill) && self.restoreDrill) == (has(oldSelf.restoreDrill) && oldSelf.restoreDrill)")
+    .message("restoreDrill is immutable: create a new Cluster instead")))]
 pub struct ClusterSpec {
     /// Tidemill version, such as 0.2.0. Defaults to the operator's version when the Cluster is created, and then stays pinned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -112,10 +114,13 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(regex(pattern = "^(s3|gs|az)://[^/]"), length(max = 512)))]
     pub restore_from: Option<String>,
+    /// Makes `restoreFrom` a drill, which writes nothing outside its own volumes and runs no backups. Immutable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restore_drill: bool,
     /// Scheduled backups of the metadata. With `offload`, each run also verifies that the bucket can be restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<Backups>,
-    /// Rebuilds the metadata quorum from a backup and the bookies' data, if all its volumes are empty. Bookies and brokers are
+    /// Rebuilds the metadata quorum from the bookies' data and a backup or a surviving member, if it is lost. Bookies and brokers are
     /// restarted. Records come back, but other changes after the backup are lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_metadata: Option<RestoreMetadata>,

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    RenderError, Wishes, offload, pod, pod_parts, scheduling,
+    CLAIM, RenderError, Wishes, claim_of, offload, pod, pod_parts, scheduling,
     security::{Additions, child, push},
 };
 use crate::{
@@ -27,6 +27,18 @@ const STORE_FLAGS: [&str; 4] =
 
 /// The name and the arguments of a container.
 type Command = (&'static str, Vec<String>);
+
+/// From where a member of the quorum is exported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExportSource {
+    /// Its running process.
+    Process,
+    /// The volume of a stopped member.
+    Volume {
+        /// Its pod has a node, to which the volume is attached.
+        is_attached: bool,
+    },
+}
 
 /// Renders the Jobs of one Cluster.
 #[derive(Clone, Copy, Debug)]
@@ -110,22 +122,83 @@ impl Jobs<'_> {
         let mut args = self.metadata_command(&["restore", "--yes"]);
         let id = self.cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
         args.extend(id.map(|id| format!("--cluster-id={id}")));
-        match request.backup.as_str() {
+        args.extend(request.drill.then(|| "--drill".to_owned()));
+        let export = request.member.as_ref().map(|member| Self::export_file(request, member));
+        let backup = export.as_deref().or(request.backup.as_deref()).unwrap_or_default();
+        match backup {
             FROM_BUCKET => args.extend(bucket_args(spec).unwrap_or_default()),
             NO_BACKUP => args.push(NO_BACKUP.to_owned()),
             "latest" => args.push(self.folder()),
             file => args.push(format!("{}/{file}", self.folder())),
         }
         let claim = spec.backups.as_ref().and_then(|backups| backups.claim_name.as_deref());
-        let is_file = ![FROM_BUCKET, NO_BACKUP].contains(&request.backup.as_str());
+        let is_file = ![FROM_BUCKET, NO_BACKUP].contains(&backup);
         let mut job = self.job_spec(RESTORE, vec![(RESTORE, args)], claim.filter(|_| is_file))?;
         // The image may be of an earlier version, which ignores the variable but would refuse the flag.
         let variable = json!({"name": "TIDEMILL_RESTORE_BOOKIES", "value": bookies.to_string()});
         push(&mut job["template"]["spec"]["containers"][0]["env"], variable);
-        let name = format!("{}-{RESTORE}-{}", self.names.cluster, digest::short(&json!([request.id, job])));
-        Ok(
-            json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": self.metadata(&name, RESTORE), "spec": job}),
-        )
+        if let Some(mount) = backups_mount(&mut job).filter(|_| request.drill) {
+            mount["readOnly"] = json!(true);
+        }
+        Ok(self.restore_job(&request.id, &job))
+    }
+
+    /// The name of the backup to which a request exports `member`. Scheduled backups never delete it.
+    #[must_use]
+    pub fn export_file(request: &RestoreMetadata, member: &str) -> String {
+        format!("{member}-{}.backup", digest::short(&json!(request.id)))
+    }
+
+    /// The Job that exports the pod `member` to [`Self::export_file`]. Its name depends on `claim_uid`, the UID of the member's
+    /// claim, so that its success says nothing about a later volume.
+    ///
+    /// # Errors
+    /// The template is invalid.
+    pub fn export(
+        &self,
+        request: &RestoreMetadata,
+        member: &str,
+        claim_uid: &str,
+        source: ExportSource,
+    ) -> Result<Value, RenderError> {
+        let spec = &self.cluster.spec;
+        let file = format!("{}/{}", self.folder(), Self::export_file(request, member));
+        let from = match source {
+            ExportSource::Process => format!("--member={}", self.names.address(Role::Meta, member)),
+            ExportSource::Volume { .. } => "--data-dir=/data/meta".to_owned(),
+        };
+        let args = ["admin", "metadata", "export", &file, &from].map(str::to_owned).to_vec();
+        let claim = spec.backups.as_ref().and_then(|backups| backups.claim_name.as_deref());
+        let mut job = self.job_spec(RESTORE, vec![(RESTORE, args)], claim)?;
+        if let Some(mount) = backups_mount(&mut job) {
+            // The kubelet creates the folder if no backup has run yet.
+            mount["mountPath"] = json!(self.folder());
+            mount["subPath"] = json!(self.names.cluster);
+        }
+        if let ExportSource::Volume { is_attached } = source {
+            let pod = &mut job["template"]["spec"];
+            let volume = json!({"claimName": claim_of(member), "readOnly": true});
+            push(&mut pod["volumes"], json!({"name": CLAIM, "persistentVolumeClaim": volume}));
+            let mount = json!({"name": CLAIM, "mountPath": "/data", "readOnly": true});
+            push(&mut pod["containers"][0]["volumeMounts"], mount);
+            for toleration in spec.meta.template.iter().flat_map(|template| &template.tolerations) {
+                push(&mut pod["tolerations"], json!(toleration));
+            }
+            if is_attached {
+                let beside = json!({
+                    "labelSelector": {"matchLabels": {"statefulset.kubernetes.io/pod-name": member}},
+                    "topologyKey": "kubernetes.io/hostname",
+                });
+                let affinity = &mut pod["affinity"]["podAffinity"];
+                push(&mut affinity["requiredDuringSchedulingIgnoredDuringExecution"], beside);
+            }
+        }
+        Ok(self.restore_job(claim_uid, &job))
+    }
+
+    fn restore_job(&self, id: &str, job: &Value) -> Value {
+        let name = format!("{}-{RESTORE}-{}", self.names.cluster, digest::short(&json!([id, job])));
+        json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": self.metadata(&name, RESTORE), "spec": job})
     }
 
     /// Several Clusters can share a claim.
@@ -194,6 +267,12 @@ impl Jobs<'_> {
         scheduling::require_architecture(spec, wishes, more, pod);
         Ok(json!({"backoffLimit": 1, "activeDeadlineSeconds": DEADLINE_S, "template": template}))
     }
+}
+
+/// The mount of the claim with the backups in the spec of a Job.
+fn backups_mount(job: &mut Value) -> Option<&mut Value> {
+    let mounts = job.pointer_mut("/template/spec/containers/0/volumeMounts")?.as_array_mut()?;
+    mounts.iter_mut().find(|mount| mount["mountPath"] == FOLDER)
 }
 
 /// The bucket's URL, and the flags that open it.

@@ -50,6 +50,7 @@ pub(super) fn flags(spec: &ClusterSpec) -> Vec<(&'static str, String)> {
         ("offload-kms-key", offload.kms_key.clone()),
         ("offload-checksums", checksums.map(str::to_owned)),
         ("restore-from", spec.restore_from.clone()),
+        ("restore-drill", spec.restore_drill.then(|| "true".to_owned())),
     ]
     .into_iter()
     .filter_map(|(flag, value)| Some((flag, value?)))

@@ -18,7 +18,7 @@ use crate::{
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-pub(crate) const RESERVED: [&str; 40] = [
+pub(crate) const RESERVED: [&str; 41] = [
     "listen",
     "advertise",
     "name",
@@ -36,6 +36,7 @@ pub(crate) const RESERVED: [&str; 40] = [
     "offload-kms-key",
     "offload-checksums",
     "restore-from",
+    "restore-drill",
     "mirror-sources",
     "sqs-listen",
     "amqp-listen",

@@ -211,3 +211,110 @@ fn rule_24_no_server_joins_a_quorum_that_is_half_restored() {
     w.observed.quorum = Some(Err("no response".to_owned()));
     assert!(!starts_servers(&w));
 }
+
+/// Three members, of which the first `lost` run with empty volumes, and a request that names the last.
+fn with_survivor(lost: usize) -> World {
+    let mut w = World::settled(3, 3, 1);
+    w.reconcile();
+    w.observed.claims.get_mut("data-c-meta-2").unwrap().uuid = Some("meta-uuid-2".to_owned());
+    w.observed.metas.extend(World::empty(3, 3, 1).observed.metas.into_iter().take(lost));
+    w.observed.quorum = Some(Err("no response".to_owned()));
+    w.change(&json!({
+        "backups": {"schedule": "@hourly", "claimName": "mine"},
+        "restoreMetadata": {"id": "1", "member": "c-meta-2"},
+    }));
+    w
+}
+
+#[test]
+fn rule_24_a_survivor_is_replaced_only_after_its_export_and_then_restores_the_quorum() {
+    let mut w = with_survivor(2);
+    assert!(w.condition("QuorumReady").contains("c-meta-2 has survived: keep its volume"));
+    let export = w.applied("Job").remove(0);
+    let args = &export["spec"]["template"]["spec"]["containers"][0]["args"];
+    assert!(args[4].as_str().unwrap().starts_with("--member=c-meta-2."), "{args}");
+    w.store(export.clone());
+    assert_eq!((w.reconcile().verdict.reason.as_str(), w.deeds()), ("ExportingMember", vec![]));
+
+    let mut failed = w.clone();
+    finish(&mut failed, export.clone(), 1, &[("restore", false, "no space")]);
+    assert_eq!((failed.stalled().0.as_str(), failed.deeds()), ("ExportFailed", vec![]));
+
+    finish(&mut w, export.clone(), 1, &[("restore", true, "")]);
+    let mut other_volume = w.clone();
+    other_volume.observed.claims.get_mut("data-c-meta-2").unwrap().uid = "another".to_owned();
+    assert!(matches!(other_volume.deeds()[..], [Action::Prune { .. }]));
+    assert!(matches!(&w.deeds()[..], [Action::DeleteClaim { name, .. }] if name == "data-c-meta-2"));
+    assert!(w.replaced().is_empty());
+    w.observed.claims.get_mut("data-c-meta-2").unwrap().deleting = true;
+    assert_eq!(w.replaced(), ["c-meta-2"]);
+    w.observed.pods.remove("c-meta-2");
+    assert!(matches!(w.deeds()[..], [Action::Prune { .. }]));
+
+    w.observed.children.clear();
+    w.set(Role::Meta, None, 3);
+    (w.observed.metas, w.observed.quorum) = (World::empty(3, 3, 1).observed.metas, None);
+    assert_eq!(w.reconcile().verdict.reason, "Restoring");
+    w.observed.sets.values_mut().filter(|set| set.role != Some(Role::Meta)).for_each(|set| set.replicas = 0);
+    w.observed.pods.retain(|_, pod| pod.role == Some(Role::Meta));
+    let restore = w.applied("Job").remove(0).to_string();
+    assert!(restore.contains(r#""restore","--yes""#) && restore.contains(&args[3].to_string()), "{restore}");
+}
+
+#[test]
+fn a_stopped_survivor_is_exported_from_its_volume() {
+    let mut w = with_survivor(2);
+    w.observed.metas.insert("c-meta-2".to_owned(), Err("not responding".to_owned()));
+    w.observed.quorum = None;
+    let job = w.applied("Job").remove(0).to_string();
+    assert!(job.contains("--data-dir=/data/meta") && job.contains("data-c-meta-2"), "{job}");
+    assert_eq!(w.deeds(), []);
+}
+
+#[test]
+fn rule_24_a_member_is_not_exported_while_a_majority_may_have_its_data() {
+    let mut w = with_survivor(1);
+    w.observed.metas.insert("c-meta-1".to_owned(), Err("not responding".to_owned()));
+    assert!(w.condition("MetadataRestored").starts_with("QuorumNotLost"));
+    assert!(w.applied("Job").is_empty() && w.deeds().is_empty());
+
+    // The request is used up once the quorum responds, so it may stay in the manifest.
+    let settled = World::settled(3, 3, 1).observed;
+    (w.observed.metas, w.observed.quorum) = (settled.metas, settled.quorum);
+    w.reconcile();
+    let lost = with_survivor(2).observed;
+    (w.observed.metas, w.observed.quorum) = (lost.metas, lost.quorum);
+    assert!(w.applied("Job").is_empty() && w.deeds().is_empty());
+}
+
+#[test]
+fn a_request_must_name_a_member_with_data() {
+    for (member, why) in [("c-meta-0", "has no data, but c-meta-2 has"), ("d-meta-0", "must be one of")] {
+        let mut w = with_survivor(2);
+        w.change(&json!({"restoreMetadata": {"id": "1", "member": member}}));
+        assert!(w.stalled().1.contains(why));
+        assert!(w.applied("Job").is_empty() && w.deeds().is_empty());
+    }
+}
+
+#[test]
+fn a_drill_runs_no_backups_even_after_its_request_is_removed() {
+    let mut w = scheduled();
+    begin_restore(&mut w);
+    w.observed.children.clear();
+    w.change(&json!({"restoreMetadata": {"id": "1", "backup": "latest", "drill": true}}));
+    let container = w.applied("Job").remove(0)["spec"]["template"]["spec"]["containers"][0].take();
+    assert!(container["args"].as_array().unwrap().contains(&json!("--drill")));
+    assert_eq!(container["volumeMounts"][0]["readOnly"], true);
+    assert!(w.applied("CronJob").is_empty());
+
+    revive_quorum(&mut w);
+    assert!(w.clone().condition("Drill").starts_with("NotADrill"));
+    w.quorum().is_drill = true;
+    w.cluster.spec.restore_metadata = None;
+    for quorum in [w.observed.quorum.clone(), Some(Err("no response".to_owned()))] {
+        w.observed.quorum = quorum;
+        assert!(w.condition("Drill").starts_with("Rehearsing"));
+        assert!(w.applied("CronJob").is_empty() && w.applied("Job").is_empty());
+    }
+}

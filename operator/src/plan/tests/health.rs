@@ -65,3 +65,13 @@ fn a_node_that_holds_a_quorum_is_reported_and_the_cluster_stays_ready() {
     w.observed.warnings = Some(Vec::new());
     assert_eq!(w.condition("Spread"), "");
 }
+
+#[test]
+fn the_warnings_after_a_restore_leave_the_cluster_ready_and_spread() {
+    let mut w = World::settled(1, 3, 1);
+    let warning =
+        |reason: &str| ProblemView { reason: reason.into(), message: String::new(), offload: false };
+    w.observed.warnings = Some(["RestoreHold", "Drill", "WaitingForBucket"].map(warning).to_vec());
+    assert_eq!(w.condition("Spread"), "");
+    assert_eq!(w.plan().verdict.outcome, Outcome::Done);
+}

@@ -24,6 +24,9 @@ fn only_brokers_get_the_bucket_and_its_secret() {
         ["--offload=s3://logs/prod", "--offload-credentials=env", "--offload-endpoint=http://minio:9000"];
     assert_eq!(w.broker_flags("--offload"), flags);
     assert_eq!(w.broker_flags("--restore"), ["--restore-from=s3://logs/old"]);
+    let mut drill = w.clone();
+    drill.cluster.spec.restore_drill = true;
+    assert_eq!(drill.broker_flags("--restore-drill"), ["--restore-drill=true"]);
     assert_eq!(w.broker_container()["envFrom"], json!([{"secretRef": {"name": "keys"}}]));
     for name in ["c-meta", "c-bookie-hot"] {
         assert_eq!(w.child("StatefulSet", name), plain.child("StatefulSet", name));

@@ -48,6 +48,7 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         brokers: Brokers { replicas: brokers, ..Brokers::default() },
         offload: None,
         restore_from: None,
+        restore_drill: false,
         architectures: vec![],
         backups: None,
         restore_metadata: None,
@@ -122,6 +123,7 @@ impl World {
             m.voters.clone_from(&voters);
         }
         let quorum = QuorumView {
+            is_drill: false,
             cluster: Some(ID.to_owned()),
             members: vec![],
             under: Ok(0),

@@ -171,8 +171,32 @@ fn backups(rules: &mut Rules<'_>) {
     rules.across(
         "spec",
         "restoreMetadata.backup",
-        "!has(self.restoreMetadata) || self.restoreMetadata.backup == 'none' || (self.restoreMetadata.backup == 'bucket' ? has(self.offload) : has(self.backups) && has(self.backups.claimName))",
+        "!has(self.restoreMetadata) || !has(self.restoreMetadata.backup) || self.restoreMetadata.backup == 'none' || (self.restoreMetadata.backup == 'bucket' ? has(self.offload) : has(self.backups) && has(self.backups.claimName))",
         "a restore from a file or from latest requires backups.claimName, and one from bucket requires offload",
+    );
+    rules.across(
+        "spec",
+        "restoreMetadata",
+        "!has(self.restoreMetadata) || has(self.restoreMetadata.backup) != has(self.restoreMetadata.member)",
+        "set exactly one of backup and member",
+    );
+    rules.across(
+        "spec",
+        "restoreMetadata.member",
+        "!has(self.restoreMetadata) || !has(self.restoreMetadata.member) || has(self.backups) && has(self.backups.claimName)",
+        "a restore from a member requires backups.claimName, where its export is kept",
+    );
+    rules.across(
+        "spec",
+        "restoreMetadata.drill",
+        "!has(self.restoreMetadata) || !has(self.restoreMetadata.member) || !has(self.restoreMetadata.drill) || !self.restoreMetadata.drill",
+        "a drill requires backup, because a restore from a member replaces that member's volume",
+    );
+    rules.across(
+        "spec",
+        "restoreDrill",
+        "!has(self.restoreDrill) || !self.restoreDrill || has(self.restoreFrom)",
+        "restoreDrill requires restoreFrom; to rehearse restoreMetadata, set restoreMetadata.drill",
     );
 }
 
