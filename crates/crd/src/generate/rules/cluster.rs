@@ -174,10 +174,9 @@ fn backups(rules: &mut Rules<'_>) {
         "!has(self.restoreMetadata) || !has(self.restoreMetadata.backup) || self.restoreMetadata.backup == 'none' || (self.restoreMetadata.backup == 'bucket' ? has(self.offload) : has(self.backups) && has(self.backups.claimName))",
         "a restore from a file or from latest requires backups.claimName, and one from bucket requires offload",
     );
-    rules.across(
-        "spec",
-        "restoreMetadata",
-        "!has(self.restoreMetadata) || has(self.restoreMetadata.backup) != has(self.restoreMetadata.member)",
+    rules.rule(
+        "spec.restoreMetadata",
+        "has(self.backup) != has(self.member)",
         "set exactly one of backup and member",
     );
     rules.across(
@@ -186,10 +185,9 @@ fn backups(rules: &mut Rules<'_>) {
         "!has(self.restoreMetadata) || !has(self.restoreMetadata.member) || has(self.backups) && has(self.backups.claimName)",
         "a restore from a member requires backups.claimName, where its export is kept",
     );
-    rules.across(
-        "spec",
-        "restoreMetadata.drill",
-        "!has(self.restoreMetadata) || !has(self.restoreMetadata.member) || !has(self.restoreMetadata.drill) || !self.restoreMetadata.drill",
+    rules.rule(
+        "spec.restoreMetadata",
+        "!has(self.member) || !has(self.drill) || !self.drill",
         "a drill requires backup, because a restore from a member replaces that member's volume",
     );
     rules.across(

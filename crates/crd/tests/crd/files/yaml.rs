@@ -1,4 +1,5 @@
-//! Writes a definition as YAML. The fields of a pod template are the same for every role, so each is written once, with an anchor.
+//! Writes a definition as YAML. The fields of a pod template and of its resources are the same for every role, so each is written once,
+//! with an anchor.
 
 use serde_json::Value;
 
@@ -20,7 +21,8 @@ fn placeholder(index: usize) -> String {
 }
 
 fn take_template_fields(schema: &mut Value, shared: &mut Vec<(String, Value)>) {
-    if let Some(Value::Object(fields)) = schema.pointer_mut("/template/properties") {
+    for pointer in ["/template/properties", "/resources/properties"] {
+        let Some(Value::Object(fields)) = schema.pointer_mut(pointer) else { continue };
         for (name, field) in fields {
             if shared.iter().all(|(known, _)| known != name) {
                 shared.push((name.clone(), field.clone()));
