@@ -72,12 +72,17 @@ pub(crate) async fn run(offload: Arc<Offload>) {
 
 async fn delete_orphans(offload: &Offload, bucket: &Bucket) -> Result<Next, TierError> {
     // While anything is held, nobody has confirmed that the restored metadata names all that is needed.
-    if !is_cleaner(offload) || bucket.store.is_suspended() || offload.metadata.client().has_holds().await? {
+    if !is_cleaner(offload) || bucket.store.is_suspended() || has_holds(offload).await? {
         return Ok(Next::After(FIRST_SCAN));
     }
     check_exclusive(bucket).await?;
     offload.ownership.logs().tier.delete_orphans(|key| bucket.is_protected(key)).await?;
     Ok(Next::Interval)
+}
+
+async fn has_holds(offload: &Offload) -> Result<bool, StoreError> {
+    let held = offload.metadata.client().has_holds().await;
+    held.map_err(|error| StoreError::Unavailable(format!("cannot tell whether anything is held: {error}")))
 }
 
 fn is_cleaner(offload: &Offload) -> bool {
@@ -104,7 +109,7 @@ async fn check_exclusive(bucket: &Bucket) -> Result<(), StoreError> {
 async fn kept_below(offload: &Offload, bucket: &Bucket) -> Result<Option<u64>, TierError> {
     let kept = bucket.store.kept_points().await?;
     let Some(newest) = kept.last() else { return Ok(None) };
-    if offload.metadata.client().has_holds().await? {
+    if has_holds(offload).await? {
         return Ok(Some(newest.generation));
     }
     check_exclusive(bucket).await?;

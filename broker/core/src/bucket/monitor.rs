@@ -159,7 +159,7 @@ fn note(offload: &Offload, bucket: &Bucket, problem: Option<Problem>) {
     match (&health.problem, &problem) {
         (Some(old), Some(new)) if old.reason == new.reason => {}
         (_, Some(new)) if StoreError::is_expected(new.reason) => {
-            tracing::info!(why = new.message, "the bucket is only read")
+            tracing::info!(why = new.message, "the bucket is only read");
         }
         (_, Some(new)) => {
             tracing::warn!(
