@@ -127,7 +127,9 @@ def test_records_outlive_their_subjects_and_their_cluster(tmp_path):
             (api,) = cluster.registries
             check_readable(cluster)
             assert (api("GET /schemas"), api("GET /config")) == (before, {"compatibilityLevel": "FULL"})
-            assert api.register("later", avro("later"))["id"] == last + 100_001
+            later = api.register("later", avro("later"))["id"]
+            # A new cluster continues at an id that comes from the time, so the two restores share none.
+            assert later == last + 100_001 if data_dir == "old" else later > last + 100_001
 
 
 def test_without_the_quorum_known_ids_are_served_and_nothing_is_called_absent(tmp_path):
