@@ -19,7 +19,7 @@ const REPORT_LIFETIME: Duration = Duration::from_mins(1);
 
 /// What the log, the readiness and the errors of a replaced quorum say.
 pub(crate) const REPLACED: &str = "this metadata quorum was replaced by a restore, and its bookies serve the restored one; stop its \
-    members, and delete their data directories";
+    members";
 
 /// The bookies that have left this quorum.
 #[derive(Debug, Default)]
