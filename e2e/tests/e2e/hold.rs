@@ -16,12 +16,13 @@ fn count(cluster: &Cluster, topic: &str) -> Result<usize> {
 
 #[test]
 fn old_retention_and_compaction_delete_nothing_until_they_are_released() -> Result<()> {
-    let mut cluster = Cluster::start(Options { processes: false, ..Options::default() })?;
+    let set = vec!["broker.time-settle-ms=1s".to_owned(), "meta.tick-ms=1s".to_owned()];
+    let mut cluster = Cluster::start(Options { processes: false, set, ..Options::default() })?;
     let backup = cluster.root().join("backup").display().to_string();
     for topic in ["short", "control"] {
         cluster.ok(&format!("topic create {topic} --config retention.ms=1s,roll.ms=1s"))?;
     }
-    cluster.ok("topic create table --config cleanup.policy=compact,roll.ms=1s")?;
+    cluster.ok("topic create table --config cleanup.policy=compact,retention.ms=-1,roll.ms=1s")?;
     cluster.attempt("apply -f -", MANIFEST)?.ok()?;
     cluster.ok(&format!("admin metadata export {backup}"))?;
     cluster.kill_all()?;
