@@ -100,30 +100,8 @@ spec:
                       CPU and memory of the containers that back up, verify and restore. Defaults to
                       the limits of `spec.meta.resources`.
                     properties:
-                      limits:
-                        additionalProperties:
-                          maxLength: 24
-                          pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
-                          type: string
-                        description: Resource limits, such as `cpu` and `memory`.
-                        maxProperties: 64
-                        type: object
-                        x-kubernetes-validations:
-                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
-                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
-                        - message: "memory must be at least 4Mi: write 512Mi, not 512 or 512m"
-                          rule: "!('memory' in self) || self['memory'] == '0' || !isQuantity('4Mi') || !isQuantity(self['memory']) || quantity('4Mi').compareTo(quantity(self['memory'])) <= 0"
-                      requests:
-                        additionalProperties:
-                          maxLength: 24
-                          pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
-                          type: string
-                        description: Resource requests, such as `cpu` and `memory`.
-                        maxProperties: 64
-                        type: object
-                        x-kubernetes-validations:
-                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
-                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
+                      limits: &template-limits {"additionalProperties":{"maxLength":24,"pattern":"^[0-9]{1,18}(\\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$","type":"string"},"description":"Resource limits, such as `cpu` and `memory`.","maxProperties":64,"type":"object","x-kubernetes-validations":[{"message":"a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME","rule":"self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))"},{"message":"memory must be at least 4Mi: write 512Mi, not 512 or 512m","rule":"!('memory' in self) || self['memory'] == '0' || !isQuantity('4Mi') || !isQuantity(self['memory']) || quantity('4Mi').compareTo(quantity(self['memory'])) <= 0"}]}
+                      requests: &template-requests {"additionalProperties":{"maxLength":24,"pattern":"^[0-9]{1,18}(\\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$","type":"string"},"description":"Resource requests, such as `cpu` and `memory`.","maxProperties":64,"type":"object","x-kubernetes-validations":[{"message":"a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME","rule":"self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))"}]}
                     type: object
                     x-kubernetes-validations:
                     - message: a request must not exceed its limit
@@ -221,30 +199,8 @@ spec:
                     resources:
                       description: CPU and memory of each pod.
                       properties:
-                        limits:
-                          additionalProperties:
-                            maxLength: 24
-                            pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
-                            type: string
-                          description: Resource limits, such as `cpu` and `memory`.
-                          maxProperties: 64
-                          type: object
-                          x-kubernetes-validations:
-                          - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
-                            rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
-                          - message: "memory must be at least 4Mi: write 512Mi, not 512 or 512m"
-                            rule: "!('memory' in self) || self['memory'] == '0' || !isQuantity('4Mi') || !isQuantity(self['memory']) || quantity('4Mi').compareTo(quantity(self['memory'])) <= 0"
-                        requests:
-                          additionalProperties:
-                            maxLength: 24
-                            pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
-                            type: string
-                          description: Resource requests, such as `cpu` and `memory`.
-                          maxProperties: 64
-                          type: object
-                          x-kubernetes-validations:
-                          - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
-                            rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
+                        limits: *template-limits
+                        requests: *template-requests
                       type: object
                       x-kubernetes-validations:
                       - message: a request must not exceed its limit
@@ -346,30 +302,8 @@ spec:
                   resources:
                     description: CPU and memory of each pod.
                     properties:
-                      limits:
-                        additionalProperties:
-                          maxLength: 24
-                          pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
-                          type: string
-                        description: Resource limits, such as `cpu` and `memory`.
-                        maxProperties: 64
-                        type: object
-                        x-kubernetes-validations:
-                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
-                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
-                        - message: "memory must be at least 4Mi: write 512Mi, not 512 or 512m"
-                          rule: "!('memory' in self) || self['memory'] == '0' || !isQuantity('4Mi') || !isQuantity(self['memory']) || quantity('4Mi').compareTo(quantity(self['memory'])) <= 0"
-                      requests:
-                        additionalProperties:
-                          maxLength: 24
-                          pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
-                          type: string
-                        description: Resource requests, such as `cpu` and `memory`.
-                        maxProperties: 64
-                        type: object
-                        x-kubernetes-validations:
-                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
-                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
+                      limits: *template-limits
+                      requests: *template-requests
                     type: object
                     x-kubernetes-validations:
                     - message: a request must not exceed its limit
@@ -463,15 +397,15 @@ spec:
                     broker.roll-bytes
                   rule: self.all(k, k.matches('^(meta|bookie|broker)[.][a-z][a-z0-9-]*$'))
                 - message: this key is managed by the operator and cannot be set
-                  messageExpression: "'%s: this key is managed by the operator and cannot be set'.format([self.filter(k, !(!k.matches('^[a-z]+[.](listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)$')))[0]])"
+                  messageExpression: "'%s: this key is managed by the operator and cannot be set'.format([self.filter(k, !(!k.matches('^[a-z]+[.](listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|restore-drill|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)$')))[0]])"
                   rule: >-
                     self.all(k,
-                    !k.matches('^[a-z]+[.](listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)$'))
+                    !k.matches('^[a-z]+[.](listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|restore-drill|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)$'))
                 - message: "unknown key: `tidemill ROLE --help` lists the keys of a role"
-                  messageExpression: "'%s: unknown key: `tidemill ROLE --help` lists the keys of a role'.format([self.filter(k, !(!k.matches('^(meta|bookie|broker)[.]') || k.matches('^([a-z]+[.](log-format|color|config|metrics-token-file|audit-log-file|server|context|connect-to|timeout|ca-file|token-file|cert-file|key-file|tls-server-name|listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)|meta[.](session-ttl-ms|raft-heartbeat-ms|raft-election-min-ms|raft-election-max-ms|tick-ms|snapshot-every|rebalance-after-ms|lost-after-ms|repair-grace-ms|compare-every-ms|repairs-per-bookie|purge-wait-ms)|bookie[.](segment-bytes|group-bytes|max-entry-bytes|add-queue-bytes|connection-add-bytes|read-in-flight-bytes|control-queue|index-cache-bytes|first-touch-reads|disk-read-only-percent|disk-read-write-percent|disk-reserve-bytes|disk-recovery-stop-percent|recent-bytes|scrub-interval-ms|scrub-bytes-per-second|rewrite-live-percent|rewrite-bytes-per-second|sort-segments|pack-entries|reuse-segments|repair-bytes-per-second|gc-pass-ms)|broker[.](cors-origins|sqs-optional|sqs-public-url|kafka-auto-create-topics|kafka-optional|amqp-optional|amqp-management-optional|schema-registry-optional|auth-admin-token-file|memory-bytes|produce-wait-ms|stream-credit-bytes|partition-credit-bytes|max-message-bytes|max-copies|ensemble-change-delay-ms|ensemble-change-delay-restart-ms|roll-bytes|roll-ms|idle-close-ms|time-settle-ms|internal-partitions|retention-ms|offsets-retention-ms|transaction-max-timeout-ms|group-lag-series|compacted-ledger-bytes|compaction-keys-bytes|compaction-bytes-per-second|offload-bytes-per-second|offload-cache-bytes|offload-catalog-ms|offload-deletion-lag-ms|offload-max-wait-ms|offload-min-free-bytes|restore-accept-gaps|offload-site|takeover-concurrency|console|drain-deadline-ms|connection-renewal-ms))$')))[0]])"
+                  messageExpression: "'%s: unknown key: `tidemill ROLE --help` lists the keys of a role'.format([self.filter(k, !(!k.matches('^(meta|bookie|broker)[.]') || k.matches('^([a-z]+[.](log-format|color|config|metrics-token-file|audit-log-file|server|context|connect-to|timeout|ca-file|token-file|cert-file|key-file|tls-server-name|listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|restore-drill|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)|meta[.](session-ttl-ms|raft-heartbeat-ms|raft-election-min-ms|raft-election-max-ms|tick-ms|snapshot-every|rebalance-after-ms|lost-after-ms|repair-grace-ms|compare-every-ms|repairs-per-bookie|purge-wait-ms)|bookie[.](segment-bytes|group-bytes|max-entry-bytes|add-queue-bytes|connection-add-bytes|read-in-flight-bytes|control-queue|index-cache-bytes|first-touch-reads|disk-read-only-percent|disk-read-write-percent|disk-reserve-bytes|disk-recovery-stop-percent|recent-bytes|scrub-interval-ms|scrub-bytes-per-second|rewrite-live-percent|rewrite-bytes-per-second|sort-segments|pack-entries|reuse-segments|repair-bytes-per-second|gc-pass-ms)|broker[.](cors-origins|sqs-optional|sqs-public-url|kafka-auto-create-topics|kafka-optional|amqp-optional|amqp-management-optional|schema-registry-optional|auth-admin-token-file|memory-bytes|produce-wait-ms|stream-credit-bytes|partition-credit-bytes|max-message-bytes|max-copies|ensemble-change-delay-ms|ensemble-change-delay-restart-ms|roll-bytes|roll-ms|idle-close-ms|time-settle-ms|internal-partitions|retention-ms|offsets-retention-ms|transaction-max-timeout-ms|group-lag-series|compacted-ledger-bytes|compaction-keys-bytes|compaction-bytes-per-second|offload-bytes-per-second|offload-cache-bytes|offload-catalog-ms|offload-deletion-lag-ms|offload-max-wait-ms|offload-min-free-bytes|restore-accept-gaps|offload-site|takeover-concurrency|console|drain-deadline-ms|connection-renewal-ms))$')))[0]])"
                   rule: >-
                     self.all(k, !k.matches('^(meta|bookie|broker)[.]') ||
-                    k.matches('^([a-z]+[.](log-format|color|config|metrics-token-file|audit-log-file|server|context|connect-to|timeout|ca-file|token-file|cert-file|key-file|tls-server-name|listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)|meta[.](session-ttl-ms|raft-heartbeat-ms|raft-election-min-ms|raft-election-max-ms|tick-ms|snapshot-every|rebalance-after-ms|lost-after-ms|repair-grace-ms|compare-every-ms|repairs-per-bookie|purge-wait-ms)|bookie[.](segment-bytes|group-bytes|max-entry-bytes|add-queue-bytes|connection-add-bytes|read-in-flight-bytes|control-queue|index-cache-bytes|first-touch-reads|disk-read-only-percent|disk-read-write-percent|disk-reserve-bytes|disk-recovery-stop-percent|recent-bytes|scrub-interval-ms|scrub-bytes-per-second|rewrite-live-percent|rewrite-bytes-per-second|sort-segments|pack-entries|reuse-segments|repair-bytes-per-second|gc-pass-ms)|broker[.](cors-origins|sqs-optional|sqs-public-url|kafka-auto-create-topics|kafka-optional|amqp-optional|amqp-management-optional|schema-registry-optional|auth-admin-token-file|memory-bytes|produce-wait-ms|stream-credit-bytes|partition-credit-bytes|max-message-bytes|max-copies|ensemble-change-delay-ms|ensemble-change-delay-restart-ms|roll-bytes|roll-ms|idle-close-ms|time-settle-ms|internal-partitions|retention-ms|offsets-retention-ms|transaction-max-timeout-ms|group-lag-series|compacted-ledger-bytes|compaction-keys-bytes|compaction-bytes-per-second|offload-bytes-per-second|offload-cache-bytes|offload-catalog-ms|offload-deletion-lag-ms|offload-max-wait-ms|offload-min-free-bytes|restore-accept-gaps|offload-site|takeover-concurrency|console|drain-deadline-ms|connection-renewal-ms))$'))
+                    k.matches('^([a-z]+[.](log-format|color|config|metrics-token-file|audit-log-file|server|context|connect-to|timeout|ca-file|token-file|cert-file|key-file|tls-server-name|listen|advertise|name|zone|node|meta|data-dir|data-dirs|http|offload|offload-credentials|offload-endpoint|offload-region|offload-ca-file|offload-kms-key|offload-checksums|restore-from|restore-drill|mirror-sources|sqs-listen|amqp-listen|amqp-management-listen|schema-registry-listen|kafka-listen|kafka-advertise|kafka-external-listen|kafka-external-advertise|tls-dir|tls-domain|internal-tls|tls-public-dir|tls-client-ca-file|http-tls|auth|auth-passwords-without-tls|auth-audience|auth-kubernetes-url|auth-kubernetes-dir|auth-oidc-issuers|auth-oidc-audiences|auth-oidc-ca-file)|meta[.](session-ttl-ms|raft-heartbeat-ms|raft-election-min-ms|raft-election-max-ms|tick-ms|snapshot-every|rebalance-after-ms|lost-after-ms|repair-grace-ms|compare-every-ms|repairs-per-bookie|purge-wait-ms)|bookie[.](segment-bytes|group-bytes|max-entry-bytes|add-queue-bytes|connection-add-bytes|read-in-flight-bytes|control-queue|index-cache-bytes|first-touch-reads|disk-read-only-percent|disk-read-write-percent|disk-reserve-bytes|disk-recovery-stop-percent|recent-bytes|scrub-interval-ms|scrub-bytes-per-second|rewrite-live-percent|rewrite-bytes-per-second|sort-segments|pack-entries|reuse-segments|repair-bytes-per-second|gc-pass-ms)|broker[.](cors-origins|sqs-optional|sqs-public-url|kafka-auto-create-topics|kafka-optional|amqp-optional|amqp-management-optional|schema-registry-optional|auth-admin-token-file|memory-bytes|produce-wait-ms|stream-credit-bytes|partition-credit-bytes|max-message-bytes|max-copies|ensemble-change-delay-ms|ensemble-change-delay-restart-ms|roll-bytes|roll-ms|idle-close-ms|time-settle-ms|internal-partitions|retention-ms|offsets-retention-ms|transaction-max-timeout-ms|group-lag-series|compacted-ledger-bytes|compaction-keys-bytes|compaction-bytes-per-second|offload-bytes-per-second|offload-cache-bytes|offload-catalog-ms|offload-deletion-lag-ms|offload-max-wait-ms|offload-min-free-bytes|restore-accept-gaps|offload-site|takeover-concurrency|console|drain-deadline-ms|connection-renewal-ms))$'))
                 - message: >-
                     a key that takes a size, such as 512MiB, or a number of bytes must have one
                     within its range
@@ -812,30 +746,8 @@ spec:
                   resources:
                     description: CPU and memory of each pod.
                     properties:
-                      limits:
-                        additionalProperties:
-                          maxLength: 24
-                          pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
-                          type: string
-                        description: Resource limits, such as `cpu` and `memory`.
-                        maxProperties: 64
-                        type: object
-                        x-kubernetes-validations:
-                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
-                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
-                        - message: "memory must be at least 4Mi: write 512Mi, not 512 or 512m"
-                          rule: "!('memory' in self) || self['memory'] == '0' || !isQuantity('4Mi') || !isQuantity(self['memory']) || quantity('4Mi').compareTo(quantity(self['memory'])) <= 0"
-                      requests:
-                        additionalProperties:
-                          maxLength: 24
-                          pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
-                          type: string
-                        description: Resource requests, such as `cpu` and `memory`.
-                        maxProperties: 64
-                        type: object
-                        x-kubernetes-validations:
-                        - message: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME
-                          rule: self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
+                      limits: *template-limits
+                      requests: *template-requests
                     type: object
                     x-kubernetes-validations:
                     - message: a request must not exceed its limit
@@ -1561,6 +1473,11 @@ spec:
                     - Required
                     type: string
                 type: object
+              restoreDrill:
+                description: >-
+                  Makes `restoreFrom` a drill, which writes nothing outside its own volumes and
+                  runs no backups. Immutable.
+                type: boolean
               restoreFrom:
                 description: |-
                   URL of another cluster's bucket and prefix, such as `s3://bucket/old`, from which this Cluster is restored when it is created. It is
@@ -1570,7 +1487,7 @@ spec:
                 type: string
               restoreMetadata:
                 description: |-
-                  Rebuilds the metadata quorum from a backup and the bookies' data, if all its volumes are empty. Bookies and brokers are
+                  Rebuilds the metadata quorum from the bookies' data and a backup or a surviving member, if it is lost. Bookies and brokers are
                   restarted. Records come back, but other changes after the backup are lost.
                 properties:
                   backup:
@@ -1581,15 +1498,33 @@ spec:
                     minLength: 1
                     pattern: ^[A-Za-z0-9][A-Za-z0-9._-]*$
                     type: string
+                  drill:
+                    description: >-
+                      Restores as a drill, which writes nothing outside its own volumes and runs no
+                      backups. A drill cannot be ended.
+                    type: boolean
                   id:
                     description: Identifies the request, which is used once. Change it to restore again.
                     maxLength: 64
                     minLength: 1
                     type: string
+                  member:
+                    description: |-
+                      Instead of `backup`, the pod of a quorum member that still has its data, such as `orders-meta-0`. Once a majority has empty
+                      volumes, its metadata is exported to the claim of `spec.backups`, and then its volume is replaced.
+                    maxLength: 63
+                    pattern: ^[a-z0-9-]+-meta-[0-4]$
+                    type: string
                 required:
-                - backup
                 - id
                 type: object
+                x-kubernetes-validations:
+                - message: set exactly one of backup and member
+                  rule: has(self.backup) != has(self.member)
+                - message: >-
+                    a drill requires backup, because a restore from a member replaces that member's
+                    volume
+                  rule: "!has(self.member) || !has(self.drill) || !self.drill"
               security:
                 description: |-
                   Authentication of clients. With `security: {}`, clients need TLS and the credentials of a User. Without it, everybody who can reach
@@ -2349,6 +2284,10 @@ spec:
               rule: >-
                 has(self.restoreFrom) == has(oldSelf.restoreFrom) && (!has(self.restoreFrom) ||
                 self.restoreFrom == oldSelf.restoreFrom)
+            - message: "restoreDrill is immutable: create a new Cluster instead"
+              rule: >-
+                (has(self.restoreDrill) && self.restoreDrill) == (has(oldSelf.restoreDrill) &&
+                oldSelf.restoreDrill)
             - fieldPath: .restoreFrom
               message: >-
                 restoreFrom requires offload, which gives the endpoint, the credentials and a
@@ -2370,7 +2309,17 @@ spec:
                 a restore from a file or from latest requires backups.claimName, and one from
                 bucket requires offload
               optionalOldSelf: true
-              rule: "(!has(self.restoreMetadata) || self.restoreMetadata.backup == 'none' || (self.restoreMetadata.backup == 'bucket' ? has(self.offload) : has(self.backups) && has(self.backups.claimName))) || oldSelf.hasValue() && (has(self.backups) ? has(oldSelf.value().backups) && self.backups == oldSelf.value().backups : !has(oldSelf.value().backups)) && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload)) && (has(self.restoreMetadata) ? has(oldSelf.value().restoreMetadata) && self.restoreMetadata == oldSelf.value().restoreMetadata : !has(oldSelf.value().restoreMetadata))"
+              rule: "(!has(self.restoreMetadata) || !has(self.restoreMetadata.backup) || self.restoreMetadata.backup == 'none' || (self.restoreMetadata.backup == 'bucket' ? has(self.offload) : has(self.backups) && has(self.backups.claimName))) || oldSelf.hasValue() && (has(self.backups) ? has(oldSelf.value().backups) && self.backups == oldSelf.value().backups : !has(oldSelf.value().backups)) && (has(self.offload) ? has(oldSelf.value().offload) && self.offload == oldSelf.value().offload : !has(oldSelf.value().offload)) && (has(self.restoreMetadata) ? has(oldSelf.value().restoreMetadata) && self.restoreMetadata == oldSelf.value().restoreMetadata : !has(oldSelf.value().restoreMetadata))"
+            - fieldPath: .restoreMetadata.member
+              message: a restore from a member requires backups.claimName, where its export is kept
+              optionalOldSelf: true
+              rule: "(!has(self.restoreMetadata) || !has(self.restoreMetadata.member) || has(self.backups) && has(self.backups.claimName)) || oldSelf.hasValue() && (has(self.backups) ? has(oldSelf.value().backups) && self.backups == oldSelf.value().backups : !has(oldSelf.value().backups)) && (has(self.restoreMetadata) ? has(oldSelf.value().restoreMetadata) && self.restoreMetadata == oldSelf.value().restoreMetadata : !has(oldSelf.value().restoreMetadata))"
+            - fieldPath: .restoreDrill
+              message: >-
+                restoreDrill requires restoreFrom; to rehearse restoreMetadata, set
+                restoreMetadata.drill
+              optionalOldSelf: true
+              rule: "(!has(self.restoreDrill) || !self.restoreDrill || has(self.restoreFrom)) || oldSelf.hasValue() && (has(self.restoreDrill) ? has(oldSelf.value().restoreDrill) && self.restoreDrill == oldSelf.value().restoreDrill : !has(oldSelf.value().restoreDrill)) && (has(self.restoreFrom) ? has(oldSelf.value().restoreFrom) && self.restoreFrom == oldSelf.value().restoreFrom : !has(oldSelf.value().restoreFrom))"
             - fieldPath: .tls.internal
               message: >-
                 tls.internal cannot be false with security, tls.ca, tls.secretName or
