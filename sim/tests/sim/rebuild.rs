@@ -119,6 +119,7 @@ fn h1_to_h6_each_rule_after_a_restore_is_needed() {
         (Rule::GenerationIsRaised, "generation"),
         (Rule::FormerQuorumIsRefused, "one cluster"),
     ] {
+        println!("without {rule:?}");
         let found = explore(&aftermath(Some(rule)), LIMIT);
         let (what, steps) = found.violation.expect("a violation, because a rule is off");
         assert!(what.starts_with(invariant), "{rule:?}: {what}: {steps:#?}");

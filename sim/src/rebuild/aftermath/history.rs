@@ -134,7 +134,7 @@ impl History {
         add(Event::Write, exists && !is_deleted && self.written.is_none());
         add(Event::Purge, is_deleted);
         add(Event::Backup, self.backup.is_none());
-        let may_restore = self.backup.is_some() && self.written.is_some();
+        let may_restore = self.backup.is_some() && exists;
         add(Event::Restore(0), may_restore && truth.former.len() < model.restores);
         add(Event::Restore(1), may_restore && (1..model.restores).contains(&truth.former.len()));
     }
@@ -191,7 +191,7 @@ impl History {
     }
 
     fn restore(&mut self, model: &Aftermath, now_ms: i64) -> Result<(), String> {
-        let (mut backup, written) = self.backup.clone().zip(self.written.clone()).ok_or("no backup")?;
+        let mut backup = self.backup.clone().ok_or("no backup")?;
         self.truth.former.push(self.quorum.generation());
         backup.prepare_rebuild(now_ms, Some(3));
         if model.has(Rule::RestoresAreTagged) {
@@ -205,7 +205,7 @@ impl History {
             send(&mut self.quorum, Command::Restore(raise))?;
         }
         self.served.add(self.quorum.generation());
-        rebuild(&mut self.quorum, &written)?;
+        rebuild(&mut self.quorum, self.written.as_ref())?;
         self.truth.is_unconfirmed = true;
         // It gets no record, so no later rebuild learns its ID.
         let empty = declare(&mut self.quorum, "empty", TopicConfig::default())?;

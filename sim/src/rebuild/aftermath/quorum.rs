@@ -40,15 +40,17 @@ pub(super) fn import(into: &mut State, from: &State, scope: ImportScope) -> Resu
     send(into, Command::Restore(RestoreCommand::Finish { id, scope })).map(drop)
 }
 
-/// Ends the rebuild. The bookies have one ledger with one record, which was opened for `topic`.
-pub(super) fn rebuild(state: &mut State, topic: &TopicRecord) -> Result<(), String> {
+/// Ends the rebuild. If a topic was `written`, the bookies have one ledger with one record of it.
+pub(super) fn rebuild(state: &mut State, written: Option<&TopicRecord>) -> Result<(), String> {
     (0..3).try_for_each(|n| fixture::join(state, n, &format!("bookie-{n}")))?;
-    let (ledger, header) = (LedgerId(1), fixture::header(topic, 0, &[0, 1, 2], None));
     let mut evidence = Evidence::default();
-    for (n, kind) in [(0, Kind::State), (1, Kind::Data)] {
-        evidence.heads.insert((ledger, EntryId(n)), Some(fixture::head(n, kind, 0, Some(&header))));
+    if let Some(topic) = written {
+        let (ledger, header) = (LedgerId(1), fixture::header(topic, 0, &[0, 1, 2], None));
+        for (n, kind) in [(0, Kind::State), (1, Kind::Data)] {
+            evidence.heads.insert((ledger, EntryId(n)), Some(fixture::head(n, kind, 0, Some(&header))));
+        }
+        evidence.ledgers.entry(ledger).or_default().extend((0..3).map(|n| fixture::replica(n, 0, 1, 0)));
     }
-    evidence.ledgers.entry(ledger).or_default().extend((0..3).map(|n| fixture::replica(n, 0, 1, 0)));
     let record = state.rebuild_record().ok_or("no rebuild is running")?;
     let Planned::Ready(plan) = fixture::run(state, record, &mut evidence, &Setup::default())? else {
         return Err("the rebuild waits, although every bookie is there".to_owned());

@@ -3,17 +3,12 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_metadata::State;
 use tidemill_runtime::{Clock, Health, Supervisor};
-use tidemill_types::{
-    RequestId, SessionId, TopicId, TopicName,
-    meta::{
-        Command, ControlAction, ControlCommand, ControlReply, Reply, Request, TombstoneRef, TopicDeletion,
-    },
-};
+use tidemill_types::TopicId;
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -126,11 +121,11 @@ impl Scenario {
             Box::pin(subject.create(&run.client)).await?;
             subject.extend(&run).await?;
         }
-        delete(quorum, undeleted.name, PURGE_MS).await?;
+        undeleted.delete(&run, PURGE_MS).await?;
         let backup = export(quorum).await?;
-        ensure!(undelete(quorum, undeleted.name).await?, "{} has no tombstone", undeleted.name);
+        undeleted.undelete(&run).await?;
         self.trace.line(format_args!("restore: a topic is undeleted after the backup"));
-        delete(quorum, deleted.name, LATE_PURGE_MS).await?;
+        deleted.delete(&run, LATE_PURGE_MS).await?;
         self.trace.line(format_args!("restore: a topic is deleted after the backup"));
         extended.alter(&run, Setting::Retention, LONG_MS).await?;
         queue.alter(&run, Setting::Ttl, LONG_MS).await?;
@@ -190,13 +185,13 @@ impl Scenario {
         write_recovery_point(&run).await?;
         self.trace.line(format_args!("restore: the bucket is taken"));
         ensure!(quorum.has_holds().await?, "nothing is held, although no setting was confirmed");
-        undelete(quorum, undeleted.name).await?;
+        undeleted.undelete(&run).await?;
         self.list(&run).await?;
         self.trace.line(format_args!("restore: the old limits have deleted nothing"));
 
         // The report tells the administrator to repeat the deletion. It is undone at once, so that the topic can still be listed.
-        delete(quorum, deleted.name, LATE_PURGE_MS).await?;
-        undelete(quorum, deleted.name).await?;
+        deleted.delete(&run, LATE_PURGE_MS).await?;
+        deleted.undelete(&run).await?;
         extended.alter(&run, Setting::Retention, LONG_MS).await?;
         queue.alter(&run, Setting::Ttl, LONG_MS).await?;
         expiring.alter(&run, Setting::Retention, self.short_ms).await?;
@@ -264,32 +259,4 @@ async fn write_recovery_point(run: &Run) -> Result<()> {
 fn id_of(state: &State, name: &str) -> Result<TopicId> {
     let topic = state.topics().find(|topic| topic.name.as_str() == name);
     Ok(topic.with_context(|| format!("the quorum has no topic {name}"))?.id)
-}
-
-async fn delete(quorum: &MetaClient, name: &str, purge_after_ms: i64) -> Result<()> {
-    let deletion = TopicDeletion { name: TopicName::new(name)?, uid: None, purge_after_ms };
-    let reply = control(quorum, ControlAction::TombstoneTopics(vec![deletion])).await?;
-    ensure!(matches!(&reply, ControlReply::Tombstoned(all) if all.iter().all(Result::is_ok)), "{reply:?}");
-    Ok(())
-}
-
-/// Returns whether the topic had a tombstone. It fails if the topic was purged.
-async fn undelete(quorum: &MetaClient, name: &str) -> Result<bool> {
-    let state = export(quorum).await?;
-    let topic = id_of(&state, name)?;
-    let Some(record) = state.topic_control(topic).filter(|c| c.tombstone.is_some()) else { return Ok(false) };
-    let tombstone = TombstoneRef { topic, version: record.version, due: false };
-    let reply = control(quorum, ControlAction::RestoreTopics(vec![tombstone])).await?;
-    ensure!(matches!(&reply, ControlReply::Each(all) if all.iter().all(Result::is_ok)), "{reply:?}");
-    Ok(true)
-}
-
-/// Sends the action as an operator would, without a session.
-async fn control(quorum: &MetaClient, action: ControlAction) -> Result<ControlReply> {
-    let command = Command::Control(ControlCommand { epoch: None, action });
-    let request = Request { session: SessionId::NONE, request: RequestId(0), command };
-    match quorum.propose_request(&request).await?? {
-        Reply::Control(reply) => Ok(reply),
-        other => bail!("unexpected reply: {other:?}"),
-    }
 }

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use parking_lot::Mutex;
 use rand::{RngExt, rngs::StdRng};
 use tidemill_client::{Client, ClientError, v1};
@@ -106,6 +106,35 @@ impl Subject {
             .create(v1::CreateQueueRequest { name, settings, ..Default::default() })
             .await
             .map(drop)
+    }
+
+    /// Deletes a topic. Its records stay until the purge.
+    pub(super) async fn delete(&self, run: &Run, purge_after_ms: i64) -> Result<()> {
+        let topics =
+            vec![v1::TopicDeletion { name: self.name.to_owned(), purge_after_ms, ..Default::default() }];
+        let response =
+            run.client.control().delete_topics(v1::DeleteTopicsRequest { topics, dry_run: false }).await?;
+        let done = response.results.first().map(v1::DeletionResult::done);
+        ensure!(done == Some(v1::DeletionDone::Tombstoned), "{} is not deleted: {response:?}", self.name);
+        Ok(())
+    }
+
+    /// Declares a topic again with its first settings, which undeletes it. It fails if the topic was purged.
+    pub(super) async fn undelete(&self, run: &Run) -> Result<()> {
+        let Kind::Topic(log) = &self.kind else { return Ok(()) };
+        let config =
+            self.settings.iter().map(|(setting, value)| pair(*setting, *value)).chain(log.config()).collect();
+        let topics =
+            vec![v1::TopicWish { name: self.name.to_owned(), partitions: 1, config, ..Default::default() }];
+        let request = v1::ApplyTopicsRequest { topics, ..Default::default() };
+        let response = run.client.control().apply_topics(request).await?;
+        let done = response.results.first().map(v1::TopicResult::done);
+        let is_kept = matches!(
+            done,
+            Some(v1::TopicDone::Undeleted | v1::TopicDone::Changed | v1::TopicDone::Unchanged)
+        );
+        ensure!(is_kept, "{} cannot be undeleted: {response:?}", self.name);
+        Ok(())
     }
 
     pub(super) async fn write(self: Arc<Self>, run: Arc<Run>, rng: StdRng) -> Result<()> {
