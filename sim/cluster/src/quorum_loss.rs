@@ -10,7 +10,10 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_metadata::State;
 use tidemill_runtime::{Clock, Health, Supervisor, io::CrashPlan};
-use tidemill_types::rebuild::{FindingKind, RebuildCommand, RebuildReport};
+use tidemill_types::{
+    rebuild::{FindingKind, RebuildCommand, RebuildReport},
+    restore::RestoreCommand,
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -122,6 +125,9 @@ impl Administrator {
         let is_loss = |kind| matches!(kind, FindingKind::Gap | FindingKind::Unsure);
         let loss = report.findings.iter().find(|finding| is_loss(finding.kind));
         ensure!(loss.is_none(), "the bookies have every record, but the rebuild reports {loss:?}");
+        if self.has_topics() {
+            release_holds(&quorum).await.context("releasing the holds")?;
+        }
         sup.stop().await;
         if !self.has_topics() {
             Box::pin(self.create_again()).await.context("creating the topics and queues again")?;
@@ -223,6 +229,14 @@ impl Administrator {
         }
         Ok(())
     }
+}
+
+/// Confirms the backup's settings. The checks at the end wait for compaction and retention, which a hold stops.
+async fn release_holds(quorum: &MetaClient) -> Result<()> {
+    let state = export(quorum).await?;
+    let topics = state.topics().map(|topic| topic.id).collect();
+    let groups = state.groups().map(|group| group.name.clone()).collect();
+    Ok(quorum.restore(RestoreCommand::ReleaseHolds { topics, groups }).await??)
 }
 
 /// Retries until the quorum is formed and responds.
