@@ -38,7 +38,7 @@ impl MetaClient {
             let level = self.cluster_level().await?;
             let rebuilds = level >= REBUILD_LEVEL;
             if rebuilds {
-                state.prepare_rebuild(now_ms, expected_bookies);
+                state.prepare_rebuild_at(level, now_ms, expected_bookies);
                 if level >= tidemill_types::generation::GENERATION_LEVEL {
                     state.start_generation(uuid::Uuid::new_v4().as_u64_pair().1);
                 }

@@ -1,6 +1,6 @@
 //! Applies the plan of a rebuild to a copy of the state, and makes that copy the state of the quorum.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use tidemill_types::meta::{Change, Rejection};
 use tidemill_types::rebuild::{
@@ -13,17 +13,13 @@ use tidemill_types::{
     PartitionRecord, QUEUE_STATE_TOPIC, TopicControl, TopicId, TopicRecord, Version,
 };
 
-use super::shorten;
+use super::{first_epoch_gap, shorten};
 use crate::State;
 use crate::command::topic::check_config;
 use crate::cow::CowMap;
 use crate::limits::MAX_PARTITIONS;
 use crate::reject::conflict;
 use crate::restore::EPOCH_GAP;
-
-/// Replaces [`EPOCH_GAP`] in a partition that has lost nothing. It is more than the ownership changes after a partition's newest
-/// ledger header, and well below the jump at which mirrors of every version stop.
-const INTACT_EPOCH_GAP: u64 = 1 << 13;
 
 fn within_limits(mut report: RebuildReport) -> RebuildReport {
     report.findings.sort_by_key(|finding| finding.kind);
@@ -68,6 +64,7 @@ impl State {
         let next_ledger = highest.map_or(0, |LedgerId(id)| id.saturating_add(1));
         self.counters.next_ledger = self.counters.next_ledger.max(next_ledger);
         let (has_lost_events, has_hole) = self.gaps_in_queue_state(&plan.partitions);
+        self.raise_unlisted_epochs(&plan.partitions);
         for partition in plan.partitions {
             let is_intact = plan.intact.contains(&partition.id);
             self.install_partition(partition, is_intact)?;
@@ -117,22 +114,36 @@ impl State {
         self.counters.next_topic = self.counters.next_topic.max(id.0.saturating_add(1));
         self.put_topic(topic, &mut Vec::new());
         self.add_partitions(id, added.clone(), &mut Vec::new());
+        let epoch = Epoch(first_epoch_gap(self.counters.feature_level));
         for index in added {
             if let Some(partition) = self.partitions.get_mut(&PartitionId { topic: id, index }) {
-                Arc::make_mut(partition).epoch = Epoch(EPOCH_GAP);
+                Arc::make_mut(partition).epoch = epoch;
             }
         }
         Ok(())
     }
 
+    /// Nothing shows that a partition without a rebuilt chain is intact, so it gets the rest of the gap.
+    fn raise_unlisted_epochs(&mut self, listed: &[RebuiltPartition]) {
+        let rest = EPOCH_GAP - first_epoch_gap(self.counters.feature_level);
+        if rest == 0 {
+            return;
+        }
+        let listed: BTreeSet<PartitionId> = listed.iter().map(|p| p.id).collect();
+        let unlisted: Vec<PartitionRecord> =
+            self.partitions().filter(|p| !listed.contains(&p.id)).cloned().collect();
+        for p in unlisted {
+            let (version, epoch) = (Version(p.version.0 + 1), Epoch(p.epoch.0.saturating_add(rest)));
+            self.partitions.insert(p.id, Arc::new(PartitionRecord { version, epoch, ..p }));
+        }
+    }
+
     fn install_partition(&mut self, rebuilt: RebuiltPartition, is_intact: bool) -> Result<(), String> {
         let old = self.find_partition(rebuilt.id).map_err(|e| e.to_string())?;
-        let epoch = if is_intact {
-            // The restore has added the gap, and no broker has owned the partition since.
-            old.epoch.0.saturating_sub(EPOCH_GAP).max(rebuilt.epoch.0).saturating_add(INTACT_EPOCH_GAP)
-        } else {
-            old.epoch.0.max(rebuilt.epoch.0.saturating_add(EPOCH_GAP))
-        };
+        let first = first_epoch_gap(self.counters.feature_level);
+        let rest = if is_intact { 0 } else { EPOCH_GAP - first };
+        // The restore has added the first part of the gap to the backup's epoch.
+        let epoch = old.epoch.0.max(rebuilt.epoch.0.saturating_add(first)).saturating_add(rest);
         let partition = PartitionRecord {
             version: Version(old.version.0 + 1),
             epoch: Epoch(epoch),

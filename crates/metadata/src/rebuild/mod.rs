@@ -7,6 +7,7 @@ mod orphans;
 
 use std::{ops::Bound, sync::Arc};
 
+use tidemill_types::generation::GENERATION_LEVEL;
 use tidemill_types::meta::{Change, MAX_BATCH, Rejection};
 use tidemill_types::rebuild::{
     KeptLedgers, MAX_FINDINGS, MAX_TEXT_LEN, Orphan, REBUILD_LEVEL, RebuildAnswer, RebuildCommand,
@@ -16,7 +17,18 @@ use tidemill_types::{BookieId, BookieState, ClusterId, LedgerId, Member, MemberR
 
 use crate::cow::CowMap;
 use crate::reject::{conflict, invalid, not_found};
+use crate::restore::EPOCH_GAP;
 use crate::{FEATURE_LEVEL, State};
+
+/// Replaces [`EPOCH_GAP`] in a partition that has lost nothing. It is more than the ownership changes after a partition's newest
+/// ledger header, and well below the jump at which mirrors of every version stop.
+const INTACT_EPOCH_GAP: u64 = 1 << 13;
+
+/// B14: the part of [`EPOCH_GAP`] that the restore adds in a quorum of this level. The rebuild adds the rest to partitions that
+/// are not intact. It never subtracts, because clients see the epochs meanwhile and ignore lower ones afterwards.
+fn first_epoch_gap(level: u32) -> u64 {
+    if level < GENERATION_LEVEL { EPOCH_GAP } else { INTACT_EPOCH_GAP }
+}
 
 /// The part of the state that rebuilds use. It is empty unless the quorum was restored.
 #[derive(Clone, Debug, Default)]
@@ -65,6 +77,13 @@ impl State {
 
     /// Like [`Self::prepare_quorum_restore`], for a quorum that then waits for a rebuild. Queues keep their state.
     pub fn prepare_rebuild(&mut self, now_ms: i64, expected_bookies: Option<u32>) {
+        self.prepare_rebuild_at(self.counters.feature_level, now_ms, expected_bookies);
+    }
+
+    /// Like [`Self::prepare_rebuild`], for a quorum whose feature level may differ from the backup's.
+    pub fn prepare_rebuild_at(&mut self, level: u32, now_ms: i64, expected_bookies: Option<u32>) {
+        // The backup's own rebuild may have ended later, and added the rest of its gap.
+        let epoch_gap = if self.is_rebuilding() { EPOCH_GAP } else { first_epoch_gap(level) };
         let (backup_ms, first_unknown) = match self.rebuild_record().filter(|_| self.is_rebuilding()) {
             // A backup that was taken during a rebuild knows no more than the one before it.
             Some(unfinished) => (unfinished.backup_ms, unfinished.first_unknown),
@@ -76,7 +95,7 @@ impl State {
         if backup_ms.is_none() {
             self.schemas.skip_all_lost_ids(now_ms);
         }
-        self.continue_after_loss(now_ms);
+        self.continue_after_loss(now_ms, epoch_gap);
         self.restore.rebuild.record = Some(RebuildRecord {
             started_ms: now_ms,
             backup_ms,

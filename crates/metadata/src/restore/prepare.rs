@@ -105,12 +105,12 @@ impl State {
     /// Prepares a backup for a new quorum of the same cluster, whose bookies still have their data.
     pub fn prepare_quorum_restore(&mut self, now_ms: i64) {
         self.restart_queues();
-        self.continue_after_loss(now_ms);
+        self.continue_after_loss(now_ms, EPOCH_GAP);
     }
 
     /// The lost quorum went on allocating IDs after the backup. Each counter therefore jumps to a value that is derived from the
     /// current time, which also keeps two restores of one backup apart.
-    pub(crate) fn continue_after_loss(&mut self, now_ms: i64) {
+    pub(crate) fn continue_after_loss(&mut self, now_ms: i64, epoch_gap: u64) {
         let sessions: Vec<SessionId> = self.sessions().map(|(session, _)| session).collect();
         for session in sessions {
             self.end_session(session, &mut Vec::new());
@@ -119,7 +119,7 @@ impl State {
         self.restore.rebuild.record = None;
         self.restore.rebuild.surveyed = CowMap::default();
         self.restore.rebuild.returned = CowMap::default();
-        self.disown_partitions(EPOCH_GAP);
+        self.disown_partitions(epoch_gap);
         let floor = u64::try_from(now_ms / 1_000 + 1).unwrap_or(0).saturating_mul(IDS_PER_SECOND);
         let jump = |next: u64| next.saturating_add(IDS_PER_SECOND).max(floor);
         let counters = &mut self.counters;

@@ -308,6 +308,44 @@ fn a_backup_of_an_unfinished_rebuild_knows_no_more_than_the_first_one() {
     assert!(again.state.is_rebuilding() && kept(&again, 1).contains(LedgerId(2)));
 }
 
+/// A quorum of this level that has imported `state` and waits for the rebuild.
+fn restore_at(level: u32, mut state: State) -> Cluster {
+    let mut c = Cluster::empty();
+    c.lead(Command::Init { cluster: CLUSTER });
+    c.control(ControlAction::RaiseFeatureLevel { level });
+    state.prepare_rebuild_at(level, NOW_MS, Some(4));
+    import(&mut c, &state, ImportScope::Quorum).unwrap();
+    c
+}
+
+#[test]
+fn no_epoch_falls_and_only_an_intact_partition_gets_the_small_gap() {
+    let before = backup().partition(0).epoch;
+    let listed = |is_intact: bool| RebuildPlan {
+        partitions: vec![RebuiltPartition { epoch: before, ..chain(p(0), vec![ledger(1, p(0), 0..10)]) }],
+        intact: is_intact.then_some(p(0)).into_iter().collect(),
+        ..RebuildPlan::default()
+    };
+    let mut newer = backup();
+    newer.control(ControlAction::RaiseFeatureLevel { level: FEATURE_LEVEL });
+    let unfinished = restore_at(FEATURE_LEVEL, backup().state);
+    // The rises after the restore, and after a rebuild in which the partition is intact, not intact and not listed.
+    for (level, state, expected) in [
+        (FEATURE_LEVEL, newer.state.clone(), [8_192, 8_192, 65_536, 65_536]),
+        (FEATURE_LEVEL, backup().state, [8_192, 8_192, 65_536, 65_536]),
+        (REBUILD_LEVEL, backup().state, [65_536; 4]),
+        (REBUILD_LEVEL, newer.state, [65_536; 4]),
+        (FEATURE_LEVEL, unfinished.state, [73_728, 73_728, 131_072, 131_072]),
+    ] {
+        let c = restore_at(level, state);
+        let rise = |state: &State| state.partition(p(0)).unwrap().epoch.0 - before.0;
+        let after = |plan: RebuildPlan| rise(&installed(&c, plan));
+        let rises =
+            [rise(&c.state), after(listed(true)), after(listed(false)), after(RebuildPlan::default())];
+        assert_eq!(rises, expected, "level {level}");
+    }
+}
+
 #[test]
 fn queues_keep_their_state_unless_it_cannot_be_trusted() {
     let mut old = backup();

@@ -397,8 +397,8 @@ fn b14_only_a_partition_that_lost_nothing_lets_its_mirrors_continue() {
         let before = case.state.partition(PARTITION).unwrap().epoch.0;
         let plan = case.ready();
         case.state.install_rebuild(plan).unwrap();
-        // The restore had added 65,536 to the backup's epoch.
-        case.state.partition(PARTITION).unwrap().epoch.0 + 65_536 - before
+        // The restore had added 8,192 to the backup's epoch.
+        case.state.partition(PARTITION).unwrap().epoch.0 + 8_192 - before
     };
     assert_eq!((epoch(&ALL), epoch(&[0, 1]), epoch(&[0])), (8_192, 8_192, 65_536));
 }
