@@ -26,20 +26,22 @@ fn pods(input: &Input<'_>) -> Vec<String> {
     (0..input.cluster.spec.meta.replicas).map(|ordinal| Names::pod(&set, ordinal)).collect()
 }
 
-/// The pods that vote. The spec comes last, because it also lists the empty members of a quorum that is growing.
+/// All voters, each by its pod's name, or by its address if it has no pod. The spec comes last, because it lists the empty members
+/// of a quorum that is growing, and lacks voters of one that is shrinking.
 fn voters(input: &Input<'_>) -> Vec<String> {
     let members = input.observed.metas.values().flatten().filter(|member| !member.voters.is_empty());
-    let mut all = pods(input);
     if let Some(newest) = members.max_by_key(|member| member.applied) {
-        all.retain(|pod| newest.voters.iter().any(|v| v.address == input.names.address(Role::Meta, pod)));
-        return all;
+        let pod_at = |address: &str| {
+            input.observed.metas.keys().find(|pod| input.names.address(Role::Meta, pod) == address)
+        };
+        return newest.voters.iter().map(|v| pod_at(&v.address).unwrap_or(&v.address).clone()).collect();
     }
     let recorded = input.cluster.status.iter().flat_map(|status| &status.members);
     let recorded: Vec<String> = recorded
         .filter(|member| member.role == Role::Meta.name())
         .map(|member| member.name.clone())
         .collect();
-    if recorded.is_empty() { all } else { recorded }
+    if recorded.is_empty() { pods(input) } else { recorded }
 }
 
 /// Whether so many voters run with empty volumes that the rest can never be a majority. A silent member may still have its data.
@@ -161,8 +163,16 @@ fn replace(
     let job = render.export(request, member, &claim.uid, source)?;
     let run = run_of(&job);
     if let Some(failure) = run.and_then(|run| run.failure(input)) {
+        let if_damaged = if request.member.as_deref() == Some(member) {
+            String::new()
+        } else {
+            format!(
+                "; if that volume is damaged, delete the claim {} and the pod {member}, because the restore does not need them",
+                claim.name
+            )
+        };
         let why = format!(
-            "{}; the volume of {member} is unchanged: change spec.restoreMetadata.id to try again",
+            "{}; the volume of {member} is unchanged: change spec.restoreMetadata.id to try again{if_damaged}",
             failure.message
         );
         report(draft, Outcome::Rejected, "ExportFailed", why);

@@ -287,6 +287,43 @@ fn rule_24_a_member_is_not_exported_while_a_majority_may_have_its_data() {
     assert!(w.applied("Job").is_empty() && w.deeds().is_empty());
 }
 
+/// Five members, of which the first `lost` run with empty volumes, and a request that names `member`.
+fn five_with_survivor(lost: usize, member: &str) -> World {
+    let mut w = World::settled(5, 3, 1);
+    w.reconcile();
+    w.observed.metas.extend(World::empty(5, 3, 1).observed.metas.into_iter().take(lost));
+    w.observed.quorum = Some(Err("no response".to_owned()));
+    w.change(&json!({
+        "backups": {"schedule": "@hourly", "claimName": "mine"},
+        "restoreMetadata": {"id": "1", "member": member},
+    }));
+    w
+}
+
+#[test]
+fn rule_24_voters_that_the_spec_no_longer_lists_count_for_the_majority() {
+    let mut w = five_with_survivor(2, "c-meta-2");
+    w.cluster.spec.meta.replicas = 3;
+    assert!(w.condition("MetadataRestored").starts_with("QuorumNotLost"));
+    assert!(w.applied("Job").is_empty());
+
+    // A voter without a pod may still have its data.
+    w.observed.metas.remove("c-meta-4");
+    assert!(w.condition("MetadataRestored").starts_with("QuorumNotLost"));
+}
+
+#[test]
+fn only_a_survivor_that_is_not_named_may_be_deleted_after_a_failed_export() {
+    for (mut w, is_named) in [(five_with_survivor(3, "c-meta-4"), false), (with_survivor(2), true)] {
+        let export = w.applied("Job").remove(0);
+        finish(&mut w, export, 1, &[("restore", false, "damaged")]);
+        let (reason, message) = w.stalled();
+        assert_eq!(reason, "ExportFailed");
+        assert_eq!(message.contains("delete the claim"), !is_named, "{message}");
+        assert_eq!(message.contains("data-c-meta-3"), !is_named, "{message}");
+    }
+}
+
 #[test]
 fn a_request_must_name_a_member_with_data() {
     for (member, why) in [("c-meta-0", "has no data, but c-meta-2 has"), ("d-meta-0", "must be one of")] {
