@@ -120,7 +120,7 @@ impl Streams {
     }
 
     /// Creates a stream that stores `settings`, unless it exists, and returns its state. One that exists does not change, and
-    /// needs only `describe`. After a restore, the stream takes the settings and is released, if the caller manages it.
+    /// needs only `describe`. After a restore, the stream takes the settings and may be released, if the caller manages it.
     ///
     /// # Errors
     /// `QUEUE_EXISTS` if a queue or another topic has the name, `FEATURE_LEVEL_TOO_LOW`, or as for creating a topic.

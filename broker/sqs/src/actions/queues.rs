@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 use tidemill_broker_core::{
-    api::{QueueInfo, QueueSpec, queue_keys},
+    api::{Existing, QueueInfo, QueueSpec, queue_keys},
     quoted,
 };
 use tidemill_types::{ErrorCode, Settings};
@@ -56,14 +56,22 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
         [params.string_map("tags")?, params.string_map("Tags")?].concat(),
         &Settings::default(),
     )?;
+    let defaults = [(queue_keys::TTL, DEFAULT_RETENTION_MS.to_string())].into_iter().collect();
+    let settings = with(with(defaults, &changes), &tags);
+    let mut spec = QueueSpec { name: name.clone(), fifo, settings, ..QueueSpec::default() };
     // After a restore, the attributes that the request names are newer than those of the backup. The others stay, as always.
     let known = call.broker.queues().catalog().known_queue(&call.ctx, &name);
     if let Some(held) = known.filter(|queue| queue.options.held && queue.fifo == fifo) {
-        call.configure(&held, &changes).await?;
+        let queues = call.broker.queues();
+        let changed =
+            queues.admin().change_settings(&call.ctx, &name, &changes, Some(&spec.settings)).await?;
+        queues.catalog().log_warnings(&changed, Some(&held));
+        if changed.options.held {
+            // The creation below must only repair the queue's topic, and neither replace nor confirm the other settings.
+            spec.settings = changed.settings;
+            spec.existing = Some(Existing::Keep);
+        }
     }
-    let defaults = [(queue_keys::TTL, DEFAULT_RETENTION_MS.to_string())].into_iter().collect();
-    let settings = with(with(defaults, &changes), &tags);
-    let spec = QueueSpec { name: name.clone(), fifo, settings, ..QueueSpec::default() };
     match call.broker.queues().admin().create_queue(&call.ctx, spec).await {
         Ok(queue) => call.broker.queues().catalog().log_warnings(&queue, None),
         Err(error) if error.code() == ErrorCode::QueueExists => {

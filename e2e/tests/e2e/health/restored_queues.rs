@@ -1,10 +1,16 @@
 //! Queues after a restore of the quorum from a backup that is older than their settings, or than the queues themselves.
 
-use std::fs;
+use std::{
+    fs,
+    io::{Read, Write},
+    net::{SocketAddr, TcpStream},
+    time::Duration,
+};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use serde_json::Value;
-use tidemill_e2e::{Cluster, Options};
+use tidemill_client::{Client, ClientConfig, v1};
+use tidemill_e2e::{Cluster, Options, free};
 
 use super::Cli;
 
@@ -63,5 +69,81 @@ fn old_limits_remove_nothing_and_a_queue_that_is_declared_again_is_the_queue_tha
     }
     assert_eq!(config(&cluster, "orders")?["restore.settings"], "unknown");
     assert_eq!(cluster.ok("consume orders --until-end")?, "x\n");
+    Ok(())
+}
+
+/// Sends SQS's `CreateQueue`. `query` is the queue's name, and may continue with further parameters.
+fn create_through_sqs(address: SocketAddr, query: &str) -> Result<()> {
+    let body = format!("Version=2012-11-05&Action=CreateQueue&QueueName={query}");
+    let headers = "connection: close\r\ncontent-type: application/x-www-form-urlencoded";
+    let request = format!(
+        "POST / HTTP/1.1\r\nhost: {address}\r\n{headers}\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    let (mut stream, mut response) = (TcpStream::connect(address)?, String::new());
+    stream.set_read_timeout(Some(Duration::from_secs(180)))?;
+    stream.write_all(request.as_bytes())?;
+    stream.read_to_string(&mut response)?;
+    ensure!(response.starts_with("HTTP/1.1 200"), "{query}: {response}");
+    Ok(())
+}
+
+/// Creates a queue without settings, as a program does at every start.
+fn create_if_missing(cluster: &Cluster, name: &str, if_exists: v1::IfExists) -> Result<()> {
+    let request =
+        v1::CreateQueueRequest { name: name.into(), if_exists: if_exists.into(), ..Default::default() };
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let queues = Client::connect(ClientConfig::new([cluster.server()])).await?.queues();
+        queues.create(request).await?;
+        anyhow::Ok(())
+    })
+}
+
+/// The held topics and groups, each name once.
+fn held(cluster: &Cluster) -> Result<Vec<String>> {
+    let mut names: Vec<String> = cluster.ok("admin hold list -o name")?.lines().map(str::to_owned).collect();
+    names.sort();
+    names.dedup();
+    Ok(names)
+}
+
+#[test]
+fn a_declaration_confirms_no_limit_that_it_does_not_name() -> Result<()> {
+    const BRIEF: &str = "brief&Attribute.1.Name=MessageRetentionPeriod&Attribute.1.Value=60";
+    let sqs = free()?;
+    let listener = format!("--sqs={sqs}");
+    let set = vec!["broker.internal-partitions=1".to_owned()];
+    let mut cluster =
+        Cluster::with_args(Options { processes: false, set, ..Options::default() }, &[&listener], &[])?;
+    let backup = cluster.root().join("backup").display().to_string();
+    for query in [BRIEF, "usual"] {
+        create_through_sqs(sqs, query)?;
+    }
+    for line in [
+        "queue create limited --max-length 10",
+        "queue create plain",
+        "queue create capped",
+        "policy set cap ^capped max-length=5",
+        &format!("admin metadata export {backup}"),
+    ] {
+        cluster.ok(line)?;
+    }
+    cluster.kill_all()?;
+    fs::remove_dir_all(cluster.data().join("meta-0"))?;
+    cluster.set_args(&[&listener, "--restore-metadata", &backup]);
+    cluster.up()?;
+
+    for query in ["brief", "usual"] {
+        create_through_sqs(sqs, query)?;
+    }
+    create_if_missing(&cluster, "limited", v1::IfExists::MatchNamed)?;
+    create_if_missing(&cluster, "plain", v1::IfExists::Keep)?;
+    cluster.ok("queue create capped")?;
+    assert_eq!(held(&cluster)?, ["brief", "capped", "limited", "plain"]);
+
+    create_through_sqs(sqs, BRIEF)?;
+    create_if_missing(&cluster, "plain", v1::IfExists::MatchNamed)?;
+    cluster.ok("queue create limited --max-length 10")?;
+    assert_eq!(held(&cluster)?, ["capped"]);
     Ok(())
 }

@@ -104,7 +104,8 @@ impl QueueAdmin {
     /// has created it, every declaration matches it. If it is a temporary queue on a broker that does not respond, the request
     /// waits until that broker responds or loses its session.
     ///
-    /// A queue that a restore holds takes the settings of a declaration that differs, and is released, if the caller manages it.
+    /// A queue that a restore holds takes the settings of a declaration that differs, if the caller manages it. It is released
+    /// unless a limit or policy that the declaration does not name would then remove messages.
     ///
     /// # Errors
     /// - `QUEUE_EXISTS` if a consumer group has the name, or the declarations differ. In that case the error's field is
@@ -248,7 +249,7 @@ impl QueueAdmin {
         Ok(queue.state(ctx, &self.catalog, &inspected, false))
     }
 
-    /// Gives a stored queue back what a restore has taken from it, and ends its hold. Returns the queue as it is then.
+    /// Gives a stored queue back what a restore has taken from it, and may end its hold. Returns the queue as it is then.
     fn redeclare_restored<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -279,10 +280,9 @@ impl QueueAdmin {
                 if differs {
                     let is_kept = |key: &str| key.starts_with(keys::OPAQUE_PREFIX);
                     let settings = declared_over(&old.settings, &declared.settings, &is_kept);
-                    self.confirm_queue(ctx, name, old, settings).await?;
-                } else {
-                    self.catalog.release_hold(ctx, name).await?;
+                    self.replace_held_settings(ctx, name, old, settings).await?;
                 }
+                self.release_declared(ctx, name, &declared.settings, &HashMap::new()).await?;
             }
             self.catalog.definition(name)
         })

@@ -3,11 +3,15 @@
 use std::collections::HashMap;
 
 use futures::future::BoxFuture;
-use tidemill_queue::{keys, visible_settings};
+use tidemill_queue::{Options, deletions, keys, visible_settings};
 use tidemill_types::{GroupConfig, GroupName, Settings};
 
 use super::{QueueAdmin, stored::topic_config};
-use crate::{access::RequestContext, error::RequestError, queues::catalog::restored::had_cleanup};
+use crate::{
+    access::RequestContext,
+    error::RequestError,
+    queues::catalog::{policy::with_policies, restored::had_cleanup},
+};
 
 /// The settings of a queue that had `old` and is declared with `declared`. It keeps its protection, and the keys that `is_kept`
 /// selects, unless the declaration has them.
@@ -47,12 +51,12 @@ impl QueueAdmin {
             let changes = topic_config(overrides);
             self.admin.admit_config(ctx, name, &changes).await?;
             let config = self.admin.validate_topic_changes(topic.config.clone(), &changes)?;
-            self.catalog.confirm_topic(ctx, &topic, config).await
+            self.catalog.confirm_topic(ctx, &topic, config, false).await
         })
     }
 
-    /// Gives the held queue `name`, which has the configuration `old`, these settings, and ends its hold.
-    pub(super) fn confirm_queue<'a>(
+    /// Gives the held queue `name`, which has the configuration `old`, these settings. It keeps its hold.
+    pub(super) fn replace_held_settings<'a>(
         &'a self,
         ctx: &'a RequestContext,
         name: &'a GroupName,
@@ -61,11 +65,37 @@ impl QueueAdmin {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             if settings == visible_settings(&old.settings) {
-                return self.catalog.release_hold(ctx, name).await.map(drop);
+                return Ok(());
             }
             let config = GroupConfig { settings, ..old.clone() };
-            self.configs.configure_group(ctx, name.clone(), None, Some(config)).await?;
+            self.configs.replace_config(ctx, name.clone(), None, Some(config)).await?;
             self.metadata.refresh_metadata(ctx).await
+        })
+    }
+
+    /// Ends the hold of the queue `name`, unless it would then remove messages that a new queue with the `declared` settings and
+    /// these `overrides` of its topic would keep. Applications declare without anybody watching, so a declaration confirms no
+    /// limit or policy of the backup that it does not name.
+    pub(super) fn release_declared<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        declared: &'a Settings,
+        overrides: &'a HashMap<String, String>,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let queue = self.catalog.stored_definition(name)?;
+            let actual = with_policies(&self.catalog.virtual_hosts(), name, &queue.record.config.settings);
+            if !deletions(name.as_str(), &Options::stored(declared), &Options::stored(&actual)).is_empty() {
+                return Ok(());
+            }
+            if let Some(topic) = self.catalog.held_own_topic(name) {
+                let (_, new) = self.admin.validate_topic(name.as_str(), 1, &topic_config(overrides))?;
+                if self.catalog.deletes_more(&new, &topic.config) {
+                    return Ok(());
+                }
+            }
+            self.catalog.release_hold(ctx, name).await.map(drop)
         })
     }
 }

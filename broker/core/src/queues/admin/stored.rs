@@ -72,7 +72,7 @@ fn accept_changed(name: &GroupName, old: &GroupConfig, spec: &QueueSpec) -> Resu
 impl QueueAdmin {
     /// Creates a queue, and its topic unless the settings name existing ones. If a topic with the queue's name exists, the
     /// queue reads that. Repeating the request completes one that failed halfway. A queue that a restore holds takes the settings of
-    /// the request, and is released.
+    /// the request. It is released unless a limit or policy that the request does not name would then remove messages.
     ///
     /// # Errors
     /// `QUEUE_EXISTS`, `UNKNOWN_TOPIC`, `FEATURE_LEVEL_TOO_LOW`, an invalid name or setting, or a compacted topic.
@@ -142,11 +142,11 @@ impl QueueAdmin {
             if has_own_topic && same_mode.is_some_and(|old| old.settings.get(keys::TOPICS).is_none()) {
                 self.reclaim_topic(ctx, &spec.name, &spec.topic_config).await?;
             }
-            let held = same_mode.filter(|old| old.is_held());
+            // A request that accepts any settings says nothing about the current ones.
+            let held = same_mode.filter(|old| old.is_held() && spec.existing != Some(Existing::Keep));
             match &old {
                 Some(old) if !is_queue(old) => return Err(exists(&name, "a consumer group has this name")),
-                // A request that accepts any settings says nothing about the current ones.
-                Some(_) if held.is_some() && spec.existing != Some(Existing::Keep) => {}
+                Some(_) if held.is_some() => {}
                 Some(old)
                     if old.config.mode != mode
                         || visible_settings(&old.config.settings) != config.settings =>
@@ -262,7 +262,8 @@ impl QueueAdmin {
             let is_partial = spec.existing.is_some();
             let settings =
                 declared_over(&old.settings, &spec.settings, &|key| is_partial || keys::is_opaque(key));
-            self.confirm_queue(ctx, name, old, settings).await
+            self.replace_held_settings(ctx, name, old, settings).await?;
+            self.release_declared(ctx, name, &spec.settings, &spec.topic_config).await
         })
     }
 
@@ -277,6 +278,21 @@ impl QueueAdmin {
         ctx: &'a RequestContext,
         name: &'a str,
         changes: &'a [(String, Option<String>)],
+    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        self.change_settings(ctx, name, changes, None)
+    }
+
+    /// [`Self::configure_queue`], on behalf of a declaration if `declared` has the settings of the queue that it would create.
+    /// The hold of a restore then ends only if the queue removes no messages that such a new one would keep.
+    ///
+    /// # Errors
+    /// As [`Self::configure_queue`].
+    pub fn change_settings<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        changes: &'a [(String, Option<String>)],
+        declared: Option<&'a Settings>,
     ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
         Box::pin(async move {
             self.admit_queue_admin(ctx, name).await?;
@@ -313,7 +329,9 @@ impl QueueAdmin {
             }
             self.metadata.refresh_metadata(ctx).await?;
             let is_note = |key: &str| NOTE_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
-            if changes.is_empty() || changes.iter().any(|(key, _)| !is_note(key)) {
+            if let Some(declared) = declared {
+                self.release_declared(ctx, &name, declared, &HashMap::new()).await?;
+            } else if changes.is_empty() || changes.iter().any(|(key, _)| !is_note(key)) {
                 self.catalog.release_hold(ctx, &name).await?;
             }
             let destinations = [keys::DEAD_LETTER_TOPIC, keys::DEAD_LETTER_EXCHANGE, keys::DEAD_LETTER_KEY];

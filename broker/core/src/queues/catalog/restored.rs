@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_partition_log::envelope::cleanup_digest;
+use tidemill_topic_config::{Defaults, deletions};
 use tidemill_types::{
     ErrorCode, GroupName, TopicConfig, TopicId, TopicRecord, hold::RESTORE_HOLD, meta::Command,
     rebuild::FORMER_CLEANUP, restore::RestoreCommand,
@@ -21,6 +22,11 @@ pub(in crate::queues) fn had_cleanup(topic: &TopicRecord, config: &TopicConfig) 
 }
 
 impl Catalog {
+    /// Whether `actual` deletes records that a new topic with the configuration `declared` would keep.
+    pub(in crate::queues) fn deletes_more(&self, declared: &TopicConfig, actual: &TopicConfig) -> bool {
+        !deletions(declared, actual, Defaults::new(self.node.config().retention_ms)).is_empty()
+    }
+
     /// Whether a restore holds the topic, or one of the queues that decide which of its records are needed.
     pub(in crate::queues) fn is_held_with_readers(&self, id: TopicId) -> bool {
         let Some(topic) = self.metadata.mirror().table().topic(id).cloned() else { return false };
@@ -35,16 +41,21 @@ impl Catalog {
         table.topic(id).filter(|_| table.topic_control(id).is_none_or(|c| c.claim.is_none())).cloned()
     }
 
-    /// Gives `topic` the configuration that a declaration has confirmed, which ends its hold. The caller has authorized that.
+    /// Gives `topic` the configuration that a declaration has confirmed, which ends its hold unless `keeps_hold` is set. The
+    /// caller has authorized that.
     pub(in crate::queues) fn confirm_topic<'a>(
         &'a self,
         ctx: &'a RequestContext,
         topic: &'a TopicRecord,
         mut config: TopicConfig,
+        keeps_hold: bool,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             for key in [FORMER_CLEANUP, RESTORE_HOLD] {
                 config.settings.set(key, None);
+            }
+            if keeps_hold {
+                config.settings.copy_hold(&topic.config.settings);
             }
             let command = Command::AlterTopic {
                 topic: topic.id,
@@ -55,7 +66,8 @@ impl Catalog {
             let result =
                 self.metadata.propose(ctx, &format!("configure topic {}", topic.name), command).await;
             self.metadata.refresh_metadata(ctx).await?;
-            let is_confirmed = |now: Arc<TopicRecord>| !now.config.is_unknown() && !now.config.is_held();
+            let is_confirmed =
+                |now: Arc<TopicRecord>| !now.config.is_unknown() && (keeps_hold || !now.config.is_held());
             match result {
                 // The instances of an application declare at the same time.
                 Err(error)
@@ -69,7 +81,14 @@ impl Catalog {
         })
     }
 
-    /// Ends the hold of the group, queue or stream `name`, whose settings the caller has confirmed. That includes a queue's own
+    /// The topic that was created for the queue `name`, if it is held and no manifest manages it.
+    pub(in crate::queues) fn held_own_topic(&self, name: &GroupName) -> Option<Arc<TopicRecord>> {
+        let is_own = self.stored_definition(name).is_ok_and(|queue| queue.options.topics.is_empty());
+        self.unclaimed_topic(name.as_str())
+            .filter(|topic| is_own && topic.config.is_held() && self.deletes_on_ack(topic.id))
+    }
+
+    /// Ends the hold of the group or queue `name`, whose settings the caller has confirmed. That includes a queue's own
     /// topic if the caller manages it. Returns whether anything was held.
     pub(in crate::queues) fn release_hold<'a>(
         &'a self,
@@ -77,25 +96,32 @@ impl Catalog {
         name: &'a GroupName,
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
-            let is_own = |topic: &Arc<TopicRecord>| match self.stored_definition(name) {
-                Ok(queue) => queue.options.topics.is_empty() && self.deletes_on_ack(topic.id),
-                Err(_) => self.stream(name).is_ok(),
-            };
             let topic = self
-                .unclaimed_topic(name.as_str())
-                .filter(|topic| topic.config.is_held() && is_own(topic))
+                .held_own_topic(name)
                 .filter(|_| permits(ctx, Permission::Manage, Resource::Topic(name.as_str())));
             let is_held = self.metadata.mirror().table().group(name).is_some_and(|g| g.config.is_held());
             if !is_held && topic.is_none() {
                 return Ok(false);
             }
+            self.release(ctx, name, topic.map(|topic| topic.id), is_held).await.map(|()| true)
+        })
+    }
+
+    /// Ends the hold of `topic`, and with `with_group` that of the group `name`. The caller has authorized that.
+    pub(in crate::queues) fn release<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        topic: Option<TopicId>,
+        with_group: bool,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
             let command = Command::Restore(RestoreCommand::ReleaseHolds {
-                topics: topic.iter().map(|topic| topic.id).collect(),
-                groups: is_held.then(|| name.clone()).into_iter().collect(),
+                topics: topic.into_iter().collect(),
+                groups: with_group.then(|| name.clone()).into_iter().collect(),
             });
             self.metadata.propose(ctx, &format!("release the hold of {name}"), command).await?;
-            self.metadata.refresh_metadata(ctx).await?;
-            Ok(true)
+            self.metadata.refresh_metadata(ctx).await
         })
     }
 }

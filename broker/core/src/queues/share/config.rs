@@ -158,6 +158,8 @@ impl ShareGroups {
                 self.check_share_limits(ctx, group, &old, &config)?;
             }
             self.catalog.mark_share_owner(ctx, group, &old, &mut config).await?;
+            // A consumer's subscription also comes here, and confirms no setting.
+            config.settings.copy_hold(&old.settings);
             match self.configs.store_config(ctx, group, version, config).await {
                 Err(e) if e.code() == ErrorCode::Conflict => {}
                 Err(e) => return Err(e),

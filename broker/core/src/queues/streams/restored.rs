@@ -24,6 +24,7 @@ fn declared(settings: &Settings) -> Settings {
 impl Streams {
     /// Releases the held stream `name`, or makes its topic a stream again if a rebuild has lost that. `changes` are the topic keys
     /// of a new stream with these `settings`. It does nothing for any other topic, or for a caller who does not manage the stream.
+    /// The hold remains if a limit or policy that the declaration does not name would delete records.
     pub(super) fn redeclare_restored<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -44,15 +45,21 @@ impl Streams {
             let hosts = self.catalog.virtual_hosts();
             let policy =
                 hosts.resolve(name.as_str(), settings, Target::Queue(QueueType::Stream)).applied().definition;
+            let (_, new) = self.admin.validate_topic(name.as_str(), 1, changes)?;
             if !is_stream(&topic.config) {
-                let (_, new) = self.admin.validate_topic(name.as_str(), 1, changes)?;
-                let is_same = had_cleanup(&topic, &new) || had_cleanup(&topic, &with_policy(new, &policy));
+                let is_same =
+                    had_cleanup(&topic, &new) || had_cleanup(&topic, &with_policy(new.clone(), &policy));
                 if topic.partitions != 1 || !is_same {
                     return Ok(());
                 }
             } else if declared(&info(&topic, &hosts).settings) == declared(settings) {
                 // If the retention has changed since the backup, it stays unknown, because the declaration did not change it.
-                return self.catalog.release_hold(ctx, name).await.map(drop);
+                if !topic.config.is_held()
+                    || self.catalog.deletes_more(&new, &with_policy(topic.config.clone(), &policy))
+                {
+                    return Ok(());
+                }
+                return self.catalog.release(ctx, name, Some(topic.id), false).await;
             }
             self.admin.admit_config(ctx, name.as_str(), changes).await?;
             let mut config = topic.config.clone();
@@ -60,7 +67,8 @@ impl Streams {
                 topic.config.settings.iter().filter(|(key, _)| !key.starts_with(STREAM_SETTING)).collect();
             let config = with_policy(self.admin.validate_topic_changes(config, changes)?, &policy);
             self.admin.check_protection(ctx, &topic, &config).await?;
-            self.catalog.confirm_topic(ctx, &topic, config).await
+            let keeps_hold = self.catalog.deletes_more(&new, &config);
+            self.catalog.confirm_topic(ctx, &topic, config, keeps_hold).await
         })
     }
 }
