@@ -150,6 +150,8 @@ pub(super) fn snapshot(types: &Types, bytes: &[u8]) -> anyhow::Result<()> {
             28 => "Orphan",
             30 => "u64",
             31 => "UserRecord",
+            37 => "OutsideAccess",
+            39 => "(u32, Returned)",
             40 => "ExchangeRecord",
             41 => "BindingRecord",
             50 => "Tenant",
