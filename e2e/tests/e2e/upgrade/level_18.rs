@@ -1,5 +1,5 @@
 //! Data in the formats of feature level 18 opens whole: protected topics and queues, truncations, checked changes of topics,
-//! previous credentials, and packed blocks in segments and in the bucket.
+//! previous credentials, packed blocks in segments and in the bucket, and what a restore leaves.
 //!
 //! The fixture has the same objects twice. One set is in the snapshot of the metadata, and the other only in the log after it.
 
@@ -14,6 +14,7 @@ use super::{
     kafka::Kafka,
     level_17::{BUCKET, add_bucket},
     recording::Recording,
+    restored,
     set::Set,
     wait_until,
 };
@@ -39,6 +40,7 @@ fn data_of_feature_level_18_opens_whole() -> Result<()> {
     }
     add_bucket(&mut secure);
     secure.cluster.up()?;
+    restored::check(&secure)?;
     for set in FIXTURE.sets(&secure) {
         for line in [
             "topic delete @kept --yes",
@@ -133,6 +135,7 @@ fn record_feature_level_18() -> Result<()> {
     fs::create_dir(recording.secure.cluster.data().join(BUCKET))?;
     add_bucket(&mut recording.secure);
     recording.secure.cluster.up()?;
+    restored::record(&mut recording.secure)?;
     record(&recording.set())?;
     recording.restart(Cluster::stop)?;
     record(&recording.set())?;

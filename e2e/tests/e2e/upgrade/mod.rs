@@ -22,6 +22,7 @@ mod level_9;
 mod packing;
 mod record;
 mod recording;
+mod restored;
 pub(crate) mod set;
 mod unfinished;
 mod unpacked;
