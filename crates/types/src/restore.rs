@@ -179,6 +179,11 @@ pub enum RestoreCommand {
     },
     /// Records a step of taking over the bucket. Requires feature level 18.
     RecordTakeover(Takeover),
+    /// Holds every topic and group of a readdressed quorum, which may be a copy, as it takes the bucket. Requires feature level 18.
+    RecordMove {
+        /// The token of the stamp that names the former addresses.
+        token: u64,
+    },
 }
 
 /// What an import takes from a snapshot.

@@ -113,6 +113,10 @@ async fn kept_below(offload: &Offload, bucket: &Bucket) -> Result<Option<u64>, T
         return Ok(Some(newest.generation));
     }
     check_exclusive(bucket).await?;
+    // That check may have completed a takeover, which holds everything.
+    if has_holds(offload).await? {
+        return Ok(Some(newest.generation));
+    }
     bucket.store.release_points(&kept).await?;
     tracing::info!("no hold is left, so the recovery point from before the restore is no longer kept");
     Ok(None)

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tidemill_meta_client::MetaClient;
 use tidemill_offload::{Stamp, Store, StoreError};
 use tidemill_types::{
+    meta::{Answer, Query},
     recovery::RECOVERY_LEVEL,
     restore::{OutsideAccess, RestoreCommand, RestoreRecord, Takeover},
 };
@@ -91,8 +92,11 @@ impl Fence {
             return Ok(Some(stamp));
         }
         store.revoke_claim();
-        if access.is_some() && tokens.contains(&stamp.token) && self.was_readdressed(&stamp).await {
-            self.check_silence(store, Some(&stamp)).await?;
+        if let Some((access, _)) = access
+            && tokens.contains(&stamp.token)
+            && self.was_readdressed(&stamp).await
+        {
+            Box::pin(self.take_after_move(store, &stamp, access.takeover)).await?;
             return Ok(Some(stamp));
         }
         let why = if access.is_some() && stamp.generation > generation {
@@ -144,6 +148,25 @@ impl Fence {
             store.keep_point(generation).await?;
         }
         Ok(self.propose(RestoreCommand::RecordTakeover(Takeover { token, is_complete: true })).await?)
+    }
+
+    /// A readdressed quorum may be a copy whose original is only stopped, so it keeps what a restore would (O11).
+    async fn take_after_move(
+        &self,
+        store: &Store,
+        stamp: &Stamp,
+        known: Option<Takeover>,
+    ) -> Result<(), CatalogError> {
+        if known == Some(Takeover { token: stamp.token, is_complete: true }) {
+            return Ok(());
+        }
+        self.check_silence(store, Some(stamp)).await?;
+        let read = self.client.read(&Query::Cluster).await.map_err(|e| RequestError::quorum(ACTION, &e))?;
+        let Answer::Cluster(info) = read.0 else {
+            return Err(StoreError::Unavailable("the quorum did not describe the cluster".to_owned()).into());
+        };
+        store.keep_point(info.next_ledger.0).await?;
+        Ok(self.propose(RestoreCommand::RecordMove { token: stamp.token }).await?)
     }
 
     /// Fails until the stamp has stayed the same for several of its writer's intervals.

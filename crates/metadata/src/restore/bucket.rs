@@ -1,6 +1,6 @@
 //! What a restored cluster may do outside its own disks.
 
-use tidemill_types::meta::Rejection;
+use tidemill_types::meta::{Change, Rejection};
 use tidemill_types::restore::{DRILL_LEVEL, Takeover};
 
 use crate::State;
@@ -31,6 +31,16 @@ impl State {
         let takeover = &mut self.restore.access.takeover;
         if takeover.is_none_or(|known| next.is_complete && !known.is_complete) {
             *takeover = Some(next);
+        }
+        Ok(())
+    }
+
+    /// A repetition for the same stamp holds nothing again, so that it cannot undo a release.
+    pub(super) fn record_move(&mut self, token: u64, out: &mut Vec<Change>) -> Result<(), Rejection> {
+        self.check_drill_level()?;
+        let done = Some(Takeover { token, is_complete: true });
+        if std::mem::replace(&mut self.restore.access.takeover, done) != done {
+            self.hold_all(out);
         }
         Ok(())
     }

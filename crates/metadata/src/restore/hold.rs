@@ -86,6 +86,21 @@ impl State {
         }
     }
 
+    /// Holds the topics and groups of a running cluster, as an import does.
+    pub(super) fn hold_all(&mut self, out: &mut Vec<Change>) {
+        let topics = self.topics().filter(|t| !t.name.is_internal() && !t.config.is_held());
+        for mut topic in topics.cloned().collect::<Vec<_>>() {
+            self.hold(&mut topic.config.settings);
+            topic.version.0 += 1;
+            self.put_topic(topic, out);
+        }
+        let groups = self.groups().filter(|g| !g.is_temporary() && !g.config.is_held());
+        for mut group in groups.cloned().collect::<Vec<_>>() {
+            self.hold(&mut group.config.settings);
+            self.put_group(&group.name, &group.config, out);
+        }
+    }
+
     /// A new configuration can keep the `stored` hold or release it, but cannot set or change one.
     pub(crate) fn keep_hold(&self, new: &mut Settings, stored: Option<&Settings>) {
         if self.knows_holds() && new.get(RESTORE_HOLD).is_some() {

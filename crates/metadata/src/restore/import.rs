@@ -45,6 +45,7 @@ impl State {
             RestoreCommand::ReleaseHolds { topics, groups } => self.release_holds(topics, groups, out)?,
             RestoreCommand::RaiseGeneration { served } => self.raise_generation(*served)?,
             RestoreCommand::RecordTakeover(takeover) => self.record_takeover(*takeover)?,
+            RestoreCommand::RecordMove { token } => self.record_move(*token, out)?,
             RestoreCommand::Rebuild(change) => self.change_rebuild(change, out)?,
         }
         Ok(Reply::Done)

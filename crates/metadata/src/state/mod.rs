@@ -207,7 +207,9 @@ pub fn needed_level(command: &Command) -> u32 {
             RestoreCommand::Rebuild(_) | RestoreCommand::Finish { scope: ImportScope::Rebuild, .. },
         ) => tidemill_types::rebuild::REBUILD_LEVEL,
         Command::Restore(RestoreCommand::ReleaseHolds { .. }) => tidemill_types::hold::HOLD_LEVEL,
-        Command::Restore(RestoreCommand::RecordTakeover(_)) => tidemill_types::restore::DRILL_LEVEL,
+        Command::Restore(RestoreCommand::RecordTakeover(_) | RestoreCommand::RecordMove { .. }) => {
+            tidemill_types::restore::DRILL_LEVEL
+        }
         Command::Restore(_) => tidemill_types::restore::RESTORE_LEVEL,
         Command::Evict(_) => EVICTION_LEVEL,
         Command::DropChain { .. } => crate::command::drop_chain::DROP_CHAIN_LEVEL,

@@ -687,6 +687,7 @@ fn recoveries(s: &mut Samples) {
     );
     let takeover = tidemill_types::restore::Takeover { token: 1 << 40, is_complete: true };
     s.command("/takeover", Command::Restore(RestoreCommand::RecordTakeover(takeover)));
+    s.command("/move", Command::Restore(RestoreCommand::RecordMove { token: 1 << 40 }));
     let mut drill = recovery::state_with_lost_ledger();
     drill.mark_drill();
     let (queues, gaps) = (recovery::state_with_queue_records(), recovery::state_with_lost_ledger());

@@ -84,7 +84,7 @@ pub enum OffloadError {
     #[error("no object storage is configured; start the brokers with --offload")]
     NoBucket,
     /// The topic opted out.
-    #[error("the topic has offload.enabled=false")]
+    #[error("the topic has offload.enabled=false, or its settings are unknown since a restore")]
     Disabled,
     /// The cluster has not finished its upgrade.
     #[error("offloading needs feature level 9; finish upgrading the cluster")]

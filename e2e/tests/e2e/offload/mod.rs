@@ -4,6 +4,7 @@ mod folder;
 mod lost_quorum;
 mod minio;
 mod mirror;
+mod readdressed;
 mod rehearsal;
 mod restore;
 
