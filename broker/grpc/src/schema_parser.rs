@@ -48,6 +48,9 @@ impl SchemaParser for Parser {
                 "validation will reject every value that needs this pattern of a JSON schema"
             );
         }
+        for warning in schema.ambiguous_patterns() {
+            tracing::warn!(?warning, "a pattern of a JSON schema is ambiguous");
+        }
         Ok(forms(&schema))
     }
 

@@ -23,7 +23,7 @@ const MAX_NAME_AUTOMATON_BYTES: usize = 256 << 10;
 pub enum Dialect {
     /// PCRE as RabbitMQ uses it, which reads each byte as a Latin-1 character.
     Pcre,
-    /// ECMA-262, as in JSON Schema. It matches code points.
+    /// ECMA-262, as in JSON Schema. It matches code points. Forms that only Java defines have Java's meaning.
     Ecma,
 }
 
@@ -48,6 +48,7 @@ enum Program {
 pub struct Pattern {
     dialect: Dialect,
     program: Program,
+    ambiguity: Option<&'static str>,
 }
 
 impl Pattern {
@@ -81,7 +82,7 @@ impl Pattern {
         } else {
             Backtracking::new(&translation, text.len()).map(Box::new).map(Program::Backtracking)
         };
-        let pattern = program.map(|program| Self { dialect, program });
+        let pattern = program.map(|program| Self { dialect, program, ambiguity: translation.ambiguity });
         let bytes = match &pattern {
             Ok(pattern) => pattern.memory_bytes(),
             Err(PatternError::TooLarge(limit)) => *limit,
@@ -89,6 +90,12 @@ impl Pattern {
         };
         *memory = memory.saturating_sub(bytes);
         pattern
+    }
+
+    /// Describes the first form in it that Java and ECMA-262 read differently.
+    #[must_use]
+    pub fn ambiguity(&self) -> Option<&'static str> {
+        self.ambiguity
     }
 
     /// An estimate of the memory that it keeps.

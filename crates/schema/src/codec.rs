@@ -96,6 +96,11 @@ impl Schema {
         if let Parsed::Json(parsed) = &self.0 { parsed.unsupported_pattern() } else { None }
     }
 
+    /// A warning for each of the first 16 patterns of a JSON schema that Java and ECMA-262 read differently.
+    pub fn ambiguous_patterns(&self) -> &[String] {
+        if let Parsed::Json(parsed) = &self.0 { &parsed.ambiguous_patterns } else { &[] }
+    }
+
     /// An estimate of the memory that the parsed schema and its references hold, for limiting a cache.
     pub fn memory_bytes(&self) -> usize {
         match &self.0 {

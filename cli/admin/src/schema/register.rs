@@ -38,11 +38,14 @@ pub struct RegisterArgs {
 pub(super) fn run(global: &Global, args: &RegisterArgs) -> Result<(), CliError> {
     let set = args.reading.load(&File::read(&args.file)?, &args.subject)?;
     // The cluster reports the errors of a schema that does not parse.
-    output::warn(set.entries.iter().filter_map(|entry| {
-        let schema = set.parse(entry).ok()?;
-        let pattern = schema.unsupported_pattern()?;
-        Some(format!("{}: validation will reject every value that needs {pattern}", entry.at))
-    }));
+    for entry in &set.entries {
+        let Ok(schema) = set.parse(entry) else { continue };
+        let unsupported = schema
+            .unsupported_pattern()
+            .map(|pattern| format!("validation will reject every value that needs {pattern}"));
+        let warnings = unsupported.iter().chain(schema.ambiguous_patterns());
+        output::warn(warnings.map(|warning| format!("{}: {warning}", entry.at)));
+    }
     connect::run(global, |client| async move {
         let schemas = client.schemas();
         if set.entries.len() > 1 {

@@ -1,6 +1,6 @@
 //! Characters, classes and escapes.
 
-use super::{Checked, Needs, Translator};
+use super::{Checked, Needs, Translator, java};
 use crate::Dialect;
 
 const DIGIT: &str = "0-9";
@@ -58,12 +58,16 @@ impl Translator<'_> {
         let is_empty = self.dialect == Dialect::Ecma && self.rest.starts_with(']');
         self.push(if is_negated == is_empty { "[" } else { "[^" });
         if is_empty {
+            self.check_empty_class();
             self.push(EVERYTHING);
             self.note_large_class();
         }
         // In PCRE, a `]` at the start is a member.
         let mut is_first = !is_empty;
         while std::mem::take(&mut is_first) || !self.eat("]") {
+            if self.java_class_members() {
+                continue;
+            }
             let first = self.class_atom()?;
             self.write(&first);
             if !self.rest.starts_with("-]") && self.eat("-") {
@@ -141,20 +145,23 @@ impl Translator<'_> {
             return Ok(class_of(&members, letter.is_ascii_uppercase()));
         }
         let is_pcre = self.dialect == Dialect::Pcre;
+        if letter == 'v' {
+            self.ambiguous(java::VERTICAL_TAB);
+        }
         let code = match letter {
-            'a' if is_pcre => Some(7),
+            'a' => Some(7),
             'b' => Some(8),
             't' => Some(9),
             'n' => Some(10),
             'v' => Some(11),
             'f' => Some(12),
             'r' => Some(13),
-            'e' if is_pcre => Some(27),
+            'e' => Some(27),
             '0' if !self.rest.starts_with(|c: char| c.is_ascii_digit()) => Some(0),
             'c' if self.rest.starts_with(|c: char| c.is_ascii_alphabetic()) => {
                 self.next().map(|control| u32::from(control) % 32)
             }
-            'x' if is_pcre && self.rest.starts_with('{') => self.unicode().filter(|code| *code <= 0xFF),
+            'x' if self.rest.starts_with('{') => self.unicode().filter(|code| !is_pcre || *code <= 0xFF),
             'x' => self.hex(2),
             'u' if !is_pcre => self.unicode(),
             _ => (!letter.is_ascii_alphanumeric()).then_some(letter.into()),
@@ -171,10 +178,18 @@ impl Translator<'_> {
             ('s', Dialect::Pcre) => PCRE_SPACE,
             ('h', Dialect::Pcre) => r"\t \xA0",
             ('v', Dialect::Pcre) => r"\n-\r\x85",
+            ('h', Dialect::Ecma) => java::HORIZONTAL_SPACE,
+            ('v', Dialect::Ecma) if letter == 'V' => java::VERTICAL_SPACE,
+            ('p', Dialect::Ecma) if self.rest.starts_with(['C', 'L', 'M', 'N', 'P', 'S', 'Z']) => {
+                self.note_large_class();
+                return self.next().map(|category| format!(r"\p{{{category}}}"));
+            }
             ('p', _) => {
                 let name = self.enclosed("{", |c| c.is_ascii_alphanumeric() || "_=".contains(c), "}")?;
                 self.note_large_class();
-                return Some(format!(r"\p{{{name}}}"));
+                return Some(
+                    self.java_property(name).map_or_else(|| format!(r"\p{{{name}}}"), str::to_owned),
+                );
             }
             _ => return None,
         };

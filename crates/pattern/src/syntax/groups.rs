@@ -75,8 +75,10 @@ impl<'a> Translator<'a> {
                 }
                 'm' => self.flags.is_multi_line = is_set,
                 's' => self.flags.dot_matches_all = is_set,
-                'x' if self.dialect == Dialect::Pcre => self.flags.ignores_space = is_set,
-                _ => self.lacks("a flag other than i, m and s"),
+                'x' => self.flags.ignores_space = is_set,
+                // Java needs it to ignore the case of letters beyond ASCII, which `i` does anyway.
+                'u' if self.dialect == Dialect::Ecma && is_set => {}
+                _ => self.lacks("a flag other than i, m, s and x"),
             }
         }
     }
@@ -105,5 +107,5 @@ impl<'a> Translator<'a> {
 }
 
 fn is_flag(c: char) -> bool {
-    "imsuxU-".contains(c)
+    "dimsuxU-".contains(c)
 }

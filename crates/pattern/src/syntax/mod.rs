@@ -5,6 +5,7 @@
 
 mod atoms;
 mod groups;
+mod java;
 mod quantifiers;
 
 use self::groups::Flags;
@@ -34,6 +35,8 @@ pub(crate) enum Needs {
 pub(crate) struct Translation {
     pub(crate) regex: String,
     pub(crate) needs: Needs,
+    /// The first form that Java and ECMA-262 read differently.
+    pub(crate) ambiguity: Option<&'static str>,
     /// The number of terms after counted repetitions are written out.
     terms: usize,
     /// The number of large classes whose case is ignored.
@@ -117,7 +120,7 @@ impl<'a> Translator<'a> {
     }
 
     fn item(&mut self) -> Checked<()> {
-        if (self.dialect == Dialect::Pcre && self.ignored_or_quoted()) || self.quantifier()? {
+        if self.ignored_or_quoted() || self.quantifier()? {
             return Ok(());
         }
         let Some(next) = self.next() else { return Ok(()) };
@@ -140,7 +143,7 @@ impl<'a> Translator<'a> {
             '.' if self.dialect == Dialect::Pcre => self.push(r"[^\n]"),
             '.' => self.push(r"[^\n\r\u2028\u2029]"),
             '[' => self.class()?,
-            '\\' if self.assertion() || self.back_reference() => {}
+            '\\' if self.java_escape() || self.assertion() || self.back_reference() => {}
             _ => {
                 let atom = self.atom(next)?;
                 self.write(&atom);
@@ -156,21 +159,22 @@ impl<'a> Translator<'a> {
         start
     }
 
-    /// Consumes one of PCRE's comments, ignored white space, or the text between `\Q` and `\E`.
+    /// Consumes a comment, ignored white space, or the text between `\Q` and `\E`.
     fn ignored_or_quoted(&mut self) -> bool {
+        let is_pcre = self.dialect == Dialect::Pcre;
         if self.eat(r"\Q") {
             for character in self.until(r"\E").chars() {
                 self.begin_term();
                 self.write(&atoms::Atom::Character(character.into()));
             }
-        } else if self.rest.starts_with("(?#") && self.rest.contains(')') {
+        } else if is_pcre && self.rest.starts_with("(?#") && self.rest.contains(')') {
             self.until(")");
         } else if self.flags.ignores_space && self.eat("#") {
             self.until("\n");
         } else if self.flags.ignores_space && self.rest.starts_with(|c: char| c.is_ascii_whitespace()) {
             self.next();
         } else {
-            return self.eat(r"\E");
+            return is_pcre && self.eat(r"\E");
         }
         true
     }

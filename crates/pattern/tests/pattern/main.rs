@@ -58,6 +58,44 @@ fn backtracking_keeps_the_meaning_of_ecma() {
     }
 }
 
+#[test]
+fn forms_that_only_java_defines_have_its_meaning() {
+    for (pattern, matching, other) in [
+        (r"\A\p{Alnum}+\z", "a1", "é1"),
+        (r"(?m)\Aa\z", "a", "a\na"),
+        (r"a\Z", "a\r\n", "a\n\n"),
+        (r"^\Qa.b\E+$", "a.bb", "axb"),
+        (r"^[\Q^]\E\p{XDigit}]+$", "]^fF", "g"),
+        (r"^\p{Punct}\P{Graph}$", "$é", "¿é"),
+        (r"^\h\R\V$", "\u{a0}\r\na", " \n\n"),
+        (r"^\pL\p{IsLatin}\p{InGreek}\p{javaLowerCase}$", "яéλß", "яλλß"),
+        (r"^\x{1F600}\e\a$", "😀\u{1b}\u{7}", "😀ea"),
+        (r"(?xiu) ^ é \. b # comment", "É.b", "é . b"),
+    ] {
+        for pattern in [pattern.to_owned(), format!("(?=){pattern}")] {
+            assert_eq!(search(&pattern, matching).0, Ok(true), "{pattern} on {matching}");
+            assert_eq!(search(&pattern, other).0, Ok(false), "{pattern} on {other}");
+        }
+    }
+}
+
+#[test]
+fn forms_that_java_reads_differently_keep_their_meaning_and_are_reported() {
+    for (pattern, matching, form) in [
+        (r"^\p{Alpha}$", "é", r"\p{Alpha}"),
+        (r"^[a-z&&b]$", "&", "`&&`"),
+        (r"^[a[0-9]]$", "[]", "nested class"),
+        (r"^[^]a]$", "xa]", "start of a class"),
+        (r"^\v$", "\u{b}", "vertical tab"),
+    ] {
+        assert_eq!(search(pattern, matching).0, Ok(true), "{pattern}");
+        assert!(compile(pattern, Dialect::Ecma).unwrap().ambiguity().unwrap().contains(form), "{pattern}");
+    }
+    for pattern in [r"\A\p{Alnum}\Q[&&\E", r"^[a&\[]&&\p{L}[^]$"] {
+        assert_eq!(compile(pattern, Dialect::Ecma).unwrap().ambiguity(), None, "{pattern}");
+    }
+}
+
 /// An empty look-ahead changes no result, but selects backtracking.
 #[test]
 fn backtracking_agrees_with_the_automaton() {

@@ -25,6 +25,7 @@ pub(crate) struct Parsed {
     pub(super) nodes: Vec<Node>,
     /// Each regular expression, or why it cannot be checked.
     pub(super) patterns: Vec<Result<Pattern, String>>,
+    pub(crate) ambiguous_patterns: Vec<String>,
     pub(super) root: NodeId,
     pub(super) canonical: String,
     pub(super) text: String,
@@ -53,7 +54,8 @@ impl Parsed {
             .patterns
             .iter()
             .map(|pattern| pattern.as_ref().map_or_else(String::len, Pattern::memory_bytes));
-        let texts = self.canonical.capacity() + self.text.capacity();
+        let warnings: usize = self.ambiguous_patterns.iter().map(String::capacity).sum();
+        let texts = self.canonical.capacity() + self.text.capacity() + warnings;
         texts + self.nodes.capacity() * size_of::<Node>() + nodes.chain(patterns).sum::<usize>()
     }
 

@@ -51,6 +51,7 @@ pub(crate) fn parse(definition: &str, references: &[Reference<'_>]) -> Result<Pa
     Ok(Parsed {
         nodes: parser.nodes,
         patterns: parser.patterns.compiled,
+        ambiguous_patterns: parser.patterns.ambiguous,
         root,
         canonical: own.to_string(),
         text: compact(definition),

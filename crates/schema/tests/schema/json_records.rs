@@ -112,6 +112,14 @@ fn what_cannot_be_checked_registers_but_never_passes() {
 }
 
 #[test]
+fn only_patterns_that_java_reads_differently_get_a_warning() {
+    let schema = parse(&json!({"pattern": r"\A\p{Alnum}+\z", "patternProperties": {"[a-z&&[^b]]": {}}}));
+    assert_eq!(schema.unsupported_pattern(), None);
+    assert_eq!(schema.validate(&First, br#""a1""#), Ok(()));
+    assert!(matches!(schema.ambiguous_patterns(), [only] if only.contains("`[a-z&&[^b]]`")));
+}
+
+#[test]
 fn a_pattern_that_cannot_be_checked_is_known_in_advance() {
     assert_eq!(parse(&json!({"patternProperties": {"^(?!x)": {}}})).unsupported_pattern(), None);
     let schema = parse(&json!({"patternProperties": {"(?<!a+)": {}}}));
