@@ -28,7 +28,8 @@ pub struct VirtualHost {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 256)))]
     pub policies: Vec<Policy>,
-    /// Limits that policies and arguments cannot raise. They cannot set exchanges, routing keys, consumer-timeout or max-age.
+    /// Limits that policies and arguments cannot raise. They cannot set exchanges, routing keys, consumer-timeout, max-age,
+    /// dead-letter-strategy or initial-cluster-size.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 256)))]
     pub operator_policies: Vec<Policy>,
@@ -115,6 +116,23 @@ pub struct PolicyDefinition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[0-9]+[YMDhms]$"), length(max = 20)))]
     pub max_age: Option<String>,
+    /// With at-least-once, a dead letter stays in its queue until its exchange routes it. Defaults to at-most-once. A policy with it
+    /// matches only quorum queues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^(at-most-once|at-least-once)$"), length(max = 13))
+    )]
+    pub dead_letter_strategy: Option<String>,
+    /// Above 3, the replication factor of new and existing queues, of which at most 7 take effect. A policy with it matches only
+    /// quorum queues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 255)))]
+    pub target_group_size: Option<i64>,
+    /// Above 3, the replication factor of new streams, of which at most 7 take effect. A policy with it matches only streams.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 255)))]
+    pub initial_cluster_size: Option<i64>,
 }
 
 impl PolicyDefinition {
@@ -132,7 +150,28 @@ impl PolicyDefinition {
             ("delivery-limit", number(self.delivery_limit)),
             ("consumer-timeout", number(self.consumer_timeout)),
             ("max-age", self.max_age.clone()),
+            ("dead-letter-strategy", self.dead_letter_strategy.clone()),
+            ("target-group-size", number(self.target_group_size)),
+            ("initial-cluster-size", number(self.initial_cluster_size)),
         ];
         all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Map, Value, json};
+    use tidemill_types::policy::{PolicyKey, ValueKind};
+
+    use super::*;
+
+    #[test]
+    fn a_manifest_can_set_every_key_that_has_an_effect() {
+        for key in PolicyKey::ALL.iter().filter(|key| key.has_effect) {
+            let value = if matches!(key.value, ValueKind::Integer(_)) { json!(5) } else { json!("5") };
+            let definition = Value::Object(Map::from_iter([(key.name.to_owned(), value)]));
+            let pairs = serde_json::from_value::<PolicyDefinition>(definition).unwrap().pairs();
+            assert_eq!(pairs, HashMap::from([(key.name.to_owned(), "5".to_owned())]));
+        }
     }
 }

@@ -246,6 +246,8 @@ fn virtual_hosts(rules: &mut Rules<'_>) {
         "dead-letter-routing-key",
         "consumer-timeout",
         "max-age",
+        "dead-letter-strategy",
+        "initial-cluster-size",
     ];
     let absent = keys.map(|key| format!("!has(self.{})", key.replace('-', "__dash__")));
     rules.rule(
