@@ -113,7 +113,7 @@ fn check_prerequisites(namespace: &str) -> Result<()> {
     until("kube-root-ca.crt", LIMIT, || get(namespace, "configmap", "kube-root-ca.crt")).map(drop)
 }
 
-fn user(namespace: &str, name: &str, home: &str, spec: &Value) -> Value {
+pub(crate) fn user(namespace: &str, name: &str, home: &str, spec: &Value) -> Value {
     json!({
         "apiVersion": "tidemill.dev/v1alpha1",
         "kind": "User",

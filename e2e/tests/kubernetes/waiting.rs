@@ -118,7 +118,7 @@ fn update_in_a_window(namespace: &Namespace) -> Result<()> {
     seen(format!("{message}; a deleted broker kept its image until the window opened"))
 }
 
-fn window_in(minutes: u64) -> Result<Value> {
+pub(crate) fn window_in(minutes: u64) -> Result<Value> {
     let minute = SystemTime::UNIX_EPOCH.elapsed()?.as_secs() / 60 + minutes;
     let start = format!("{:02}:{:02}", minute / 60 % 24, minute % 60);
     Ok(json!({ "windows": [{ "start": start, "duration": "1h" }] }))
