@@ -54,6 +54,11 @@ fn check_owner(user: &UserRecord, owner: Option<&str>) -> Result<(), RequestErro
     Err(RequestError::new(ErrorCode::UserClaimed, format!("user \"{}\" {why}", user.name)))
 }
 
+/// Whether both claims are those of one object, which may correct its name after it has taken a user over.
+fn is_same_object(user: &UserRecord, uid: Option<&str>) -> bool {
+    user.claim.as_ref().is_some_and(|claim| !claim.uid.is_empty() && Some(claim.uid.as_str()) == uid)
+}
+
 fn is_unchanged(user: &UserRecord, expected: &UserInfo) -> bool {
     let UserInfo { spec, credential_id, .. } = user.clone().into();
     spec == expected.spec && credential_id == expected.credential_id
@@ -126,6 +131,7 @@ impl Users {
                         let why = format!("user \"{}\" already exists", spec.name);
                         return Err(RequestError::new(ErrorCode::UserExists, why));
                     }
+                    (Some(user), _) if is_same_object(user, spec.claim.as_ref().map(|c| c.uid.as_str())) => {}
                     (Some(user), _) => check_owner(user, spec.claim.as_ref().map(|c| c.owner.as_str()))?,
                     (None, _) => {}
                 }

@@ -62,6 +62,7 @@ async fn converge(user: &User, shared: &Shared, report: &mut Report<UserStatus>)
     let trust = trust::converge(&shared.context, user, &mut status.ca_config_map_name).await;
     let (current, refusal) = applied?;
     status.grants.clone_from(&current.grants);
+    let current = Box::pin(stored.record_owner(current)).await?;
     Box::pin(routes::report(user, &stored, status)).await;
     let password = password::converge(&shared.context, user, &stored, &current, &mut status.password).await;
     Box::pin(credential::converge(&shared.context, &cluster, user, &stored, current, report)).await?;

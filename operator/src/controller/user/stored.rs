@@ -81,7 +81,7 @@ impl<'a> StoredUser<'a> {
         }
     }
 
-    /// The claim to store. Brokers never let the owner of a user change, so a handover replaces only the UID.
+    /// The claim to store. Brokers let only the holder change the owner, so a handover first replaces the UID.
     fn claim(
         &self,
         cluster: &Cluster,
@@ -103,6 +103,21 @@ impl<'a> StoredUser<'a> {
                 Err(Verdict::new(Outcome::Rejected, "Conflict", why))
             }
             _ => Ok(own),
+        }
+    }
+
+    /// Completes a handover by making this User the owner of `stored`, because successors are ranked by the owner's namespace.
+    pub(super) async fn record_owner(&self, stored: v1::User) -> Result<v1::User, Verdict> {
+        let Claim { uid, owner } = self.user.own_claim();
+        if stored.claim.as_ref().is_none_or(|held| held.uid != uid || held.owner == owner) {
+            return Ok(stored);
+        }
+        let owned = v1::User { claim: Some(v1::UserClaim { uid, owner }), ..stored.clone() };
+        match self.put(owned.clone(), CredentialAction::Unspecified).await {
+            Ok(_) => Ok(owned),
+            // Older brokers refuse it. The first resync after their upgrade succeeds.
+            Err(refusal) if refusal.reason == "Conflict" => Ok(stored),
+            Err(failure) => Err(failure),
         }
     }
 

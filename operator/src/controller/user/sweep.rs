@@ -38,7 +38,7 @@ async fn sweep(shared: &Shared, cluster: &Cluster) -> Result<(), String> {
         if !is_watched || cached.is_some_and(|user| is_its_user(&user)) {
             continue;
         }
-        // After a handover, the claim still has the name of the first User.
+        // After a handover, the claim may still have the name of the first User.
         let uid = stored.claim.as_ref().map(|claim| claim.uid.as_str()).unwrap_or_default();
         let is_held = shared
             .objects
