@@ -6,10 +6,11 @@
 use serde_json::Value;
 use tidemill_crd::cluster::UpdateStrategy;
 
-use super::{Action, Draft, Input, consent::Consent};
+use super::{Action, Draft, Input, consent::Consent, kept};
 use crate::{
     names::{ANNOTATION_FORM, ANNOTATION_INPUTS, Role},
     observe::{PodView, SetView},
+    render::{self, RenderError, Wishes},
 };
 
 /// Annotation of a StatefulSet: the digest of the last template with which a pod became ready. It tells a template that does not work
@@ -19,7 +20,7 @@ const ANNOTATION_PROVEN: &str = "tidemill.dev/template-proven";
 /// Gives the sets that have to wait their current template, and records their names in the draft.
 pub(super) fn plan(input: &Input<'_>, consent: &Consent, children: &mut [Value], draft: &mut Draft) {
     let updates = &input.cluster.spec.updates;
-    if updates.strategy == UpdateStrategy::Auto && updates.windows.is_empty() {
+    if never_waits(input) {
         return;
     }
     let mut is_earlier_role_busy = false;
@@ -52,6 +53,34 @@ pub(super) fn plan(input: &Input<'_>, consent: &Consent, children: &mut [Value],
             }
         }
     }
+}
+
+/// The names of the sets that have to wait. Other children depend on them, so they are needed before those are rendered.
+pub(super) fn sets(
+    input: &Input<'_>,
+    consent: &Consent,
+    wishes: &Wishes,
+    draft: &Draft,
+) -> Result<Vec<String>, RenderError> {
+    if never_waits(input) {
+        return Ok(Vec::new());
+    }
+    let mut children = render::children(input.cluster, input.names, wishes)?;
+    kept::forms(input, &mut children);
+    let mut trial = Draft { actions: draft.actions.clone(), ..Draft::default() };
+    plan(input, consent, &mut children, &mut trial);
+    Ok(trial.held_sets)
+}
+
+fn never_waits(input: &Input<'_>) -> bool {
+    let updates = &input.cluster.spec.updates;
+    updates.strategy == UpdateStrategy::Auto && updates.windows.is_empty()
+}
+
+/// Whether a pod of the StatefulSet with this name has ever become ready.
+pub(super) fn has_worked(input: &Input<'_>, name: &str) -> bool {
+    let current = input.observed.sets.get(name).and_then(|set| Current::of(input, set));
+    current.is_some_and(|set| set.proven().is_some() || set.pods.iter().any(|pod| pod.was_ready))
 }
 
 /// Whether the pod's StatefulSet keeps an older template than the spec asks for.

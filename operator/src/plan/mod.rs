@@ -8,6 +8,7 @@
 
 mod action;
 mod addresses;
+mod advertised;
 mod backups;
 mod bootstrap;
 mod claim_metadata;
@@ -35,6 +36,7 @@ mod refuse;
 mod restore;
 mod rolling;
 mod routes;
+mod running_image;
 mod security;
 mod sizes;
 mod status;
@@ -60,6 +62,7 @@ use crate::{
 };
 
 pub use action::Action;
+pub use advertised::certified;
 pub use bootstrap::{Quorum, Stall};
 pub use delete::{Deletion, deletion};
 pub use optional::optional_kinds;
@@ -222,7 +225,13 @@ fn proceed(input: &Input<'_>, is_limited: bool) -> Result<Plan, render::RenderEr
         if rebuild::is_running(input) { vec![Role::Bookie] } else { nodes::plan(input, &quorum, &mut draft) };
     unschedulable::relax_spreading(input, &mut draft);
     pools::plan(input, &consent, &mut wishes, &mut draft);
-    let mut children = children(input, &quorum, &wishes, &mut draft)?;
+    let held = held::sets(input, &consent, &wishes, &draft)?;
+    let advertised = advertised::Advertised::of(input, &held);
+    let mut children = render::children(input.cluster, input.names, &wishes)?;
+    running_image::give_to_new_pools(input, &held, &wishes, &mut children)?;
+    advertised.apply(input, &wishes, &mut children)?;
+    let input = &Input { cluster: &advertised.cluster, ..*input };
+    complete(input, &quorum, &running_image::of_jobs(input, &held, &wishes), &mut children, &mut draft)?;
     if is_limited {
         limited::scale(input, &children, &mut draft);
     }
@@ -248,22 +257,23 @@ fn proceed(input: &Input<'_>, is_limited: bool) -> Result<Plan, render::RenderEr
     Ok(finish(input, &wishes, &consent, &quorum, draft))
 }
 
-fn children(
+/// Adds the Jobs, which are rendered from `wishes`, and leaves out what cannot exist yet.
+fn complete(
     input: &Input<'_>,
     quorum: &Quorum,
     wishes: &Wishes,
+    children: &mut Vec<Value>,
     draft: &mut Draft,
-) -> Result<Vec<Value>, render::RenderError> {
-    let mut children = render::children(input.cluster, input.names, wishes)?;
-    routes::plan(input, &mut children, draft);
-    addresses::plan(input, &mut children, draft);
+) -> Result<(), render::RenderError> {
+    routes::plan(input, children, draft);
+    addresses::plan(input, children, draft);
     let jobs = render::Jobs { cluster: input.cluster, names: input.names, wishes };
     children.extend(restore::plan(input, quorum, jobs, draft)?);
     children.extend(backups::plan(input, jobs, draft)?);
     if draft.restore.is_some() {
         children.retain(|child| !restore::starts_servers(child));
     }
-    Ok(children)
+    Ok(())
 }
 
 /// Rule 12: a bookie may be evicted when every fragment has had its copies for a minute. A budget that is open stays so while

@@ -95,11 +95,15 @@ pub fn external_kafka(spec: &ClusterSpec) -> Option<(&Listener, &External)> {
 
 /// The host names that the brokers give to external Kafka clients.
 pub(super) fn advertised_hosts(spec: &ClusterSpec) -> Vec<String> {
-    let Some((_, External { advertised_host: Some(host), type_, .. })) = external_kafka(spec) else {
-        return Vec::new();
-    };
-    let bootstrap = (*type_ == ExternalType::ClusterIp).then_some(None);
-    (0..spec.brokers.replicas.max(1)).map(Some).chain(bootstrap).map(|broker| with_id(host, broker)).collect()
+    let mut hosts = Vec::new();
+    // During an update, the operator adds the listeners that some brokers still have.
+    for listener in spec.listeners.iter().filter(|l| l.protocol() == Protocol::Kafka) {
+        let Some(External { advertised_host: Some(host), type_, .. }) = &listener.external else { continue };
+        let bootstrap = (*type_ == ExternalType::ClusterIp).then_some(None);
+        let brokers = (0..spec.brokers.replicas.max(1)).map(Some).chain(bootstrap);
+        hosts.extend(brokers.map(|broker| with_id(host, broker)));
+    }
+    hosts
 }
 
 /// Fills in a broker's ordinal, or the word for any broker.
@@ -130,17 +134,22 @@ pub(super) fn args(spec: &ClusterSpec, names: &Names) -> Vec<String> {
     if spec.listeners.iter().any(|l| l.auto_create_topics == Some(true)) {
         args.push("--kafka-auto-create-topics=true".to_owned());
     }
-    if let Some((listener, external)) = external_kafka(spec) {
-        let host = external.advertised_host.as_deref().unwrap_or("$(NODE_IP)").replace(ID, "$(POD_INDEX)");
-        let shared = external.advertised_port.unwrap_or(listener.port);
-        let port = match (external.type_, external.node_port) {
-            (ExternalType::NodePort, Some(port)) => format!("{}+id", port + 1),
-            (ExternalType::ClusterIp, _) if !host.contains("$(POD_INDEX)") => format!("{}+id", shared + 1),
-            _ => shared.to_string(),
-        };
-        args.push(format!("--kafka-external-advertise={host}:{port}"));
-    }
+    args.extend(external_kafka(spec).and_then(|(listener, _)| advertise_flag(listener)));
     args
+}
+
+/// The flag with which brokers give their addresses to the clients of a Kafka listener, if that is external.
+#[must_use]
+pub fn advertise_flag(listener: &Listener) -> Option<String> {
+    let external = listener.external.as_ref()?;
+    let host = external.advertised_host.as_deref().unwrap_or("$(NODE_IP)").replace(ID, "$(POD_INDEX)");
+    let shared = external.advertised_port.unwrap_or(listener.port);
+    let port = match (external.type_, external.node_port) {
+        (ExternalType::NodePort, Some(port)) => format!("{}+id", port + 1),
+        (ExternalType::ClusterIp, _) if !host.contains("$(POD_INDEX)") => format!("{}+id", shared + 1),
+        _ => shared.to_string(),
+    };
+    Some(format!("--kafka-external-advertise={host}:{port}"))
 }
 
 /// Adds the ports and variables of the listeners to a broker's container.

@@ -32,7 +32,7 @@ use crate::{
 
 pub use claims::{CLAIM, claim_annotations, claim_name, claim_of};
 pub use jobs::{ExportSource, FROM_BUCKET, Jobs, NO_BACKUP};
-pub use listeners::{ServicePort, external_kafka, listeners, service_name, service_ports};
+pub use listeners::{ServicePort, advertise_flag, external_kafka, listeners, service_name, service_ports};
 pub use metadata::{ANNOTATION_COMMON_METADATA, MetadataPatch, add_to_certificate};
 pub use mirror_sources::{ROLE_ANNOTATION, source_port};
 pub(crate) use pod::RESERVED;

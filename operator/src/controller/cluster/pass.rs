@@ -124,6 +124,7 @@ async fn certify(
         return Ok(());
     }
     let stage = with_input(cluster, context, names, observed, plan::protection).internal;
+    let cluster = &Box::new(with_input(cluster, context, names, observed, plan::certified));
     Upkeep { context, cluster, names }.run(stage, observed).await
 }
 

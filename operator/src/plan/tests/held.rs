@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use tidemill_crd::Quantity;
 
 use super::{super::Action, world::World};
-use crate::names::ANNOTATION_FORM;
+use crate::names::{ANNOTATION_FORM, Role};
 
 const SETS: [&str; 3] = ["c-meta", "c-bookie-hot", "c-broker"];
 const IN_WINDOW: u32 = 130;
@@ -165,6 +165,73 @@ fn a_broker_that_returns_takes_partitions_while_an_update_waits() {
     let mut w = pending(&window(), 3);
     w.broker(2, "draining", true);
     assert!(matches!(&w.deeds()[..], [Action::DrainBroker { undo: true, .. }]));
+}
+
+#[test]
+fn rule_11_new_pools_and_backups_get_the_image_that_runs() {
+    let image = |pod: &Value| pod["spec"]["containers"][0]["image"].clone();
+    let mut w = pending(&approval(), 3);
+    w.cluster.spec.bookie_pools.push(super::world::pool("cold", 1));
+    w.change(&json!({"backups": {"schedule": "@daily", "claimName": "backups"}}));
+    let images = |w: &World| {
+        let (set, backups) = (w.child("StatefulSet", "c-bookie-cold"), w.child("CronJob", "c-backup"));
+        [image(&set["spec"]["template"]), image(&backups["spec"]["jobTemplate"]["spec"]["template"])]
+    };
+    assert_eq!(images(&w), ["tidemill:1", "tidemill:1"]);
+    let created = w.child("StatefulSet", "c-bookie-cold");
+    w.set(Role::Bookie, Some("cold"), 1);
+    w.store(created);
+    let starting = w.pod("c-bookie-cold-0");
+    starting.ready = false;
+    starting.was_ready = false;
+    assert_eq!(images(&w), ["tidemill:1", "tidemill:1"]);
+    approve(&mut w);
+    assert_eq!(images(&w), ["tidemill:2", "tidemill:2"]);
+}
+
+#[test]
+fn rule_11_routes_and_certificates_have_the_names_that_brokers_advertise() {
+    let listeners = |host: &str| {
+        let external = json!({"type": "ClusterIP", "advertisedHost": host, "gateway": {"name": "g"}});
+        json!([{"name": "kafka", "port": 9092, "protocol": "Kafka", "external": external}])
+    };
+    let hosts = |w: &mut World| {
+        w.store(w.child("ConfigMap", "c-client"));
+        w.child("TLSRoute", "c-kafka-0")["spec"]["hostnames"].take()
+    };
+    let certified = |w: &World| {
+        let cluster = crate::plan::certified(&crate::plan::Input {
+            cluster: &w.cluster,
+            names: &w.names,
+            default_image: "",
+            repository: "",
+            observed: &w.observed,
+            fresh_id: "",
+            minute: 0,
+        });
+        let all = crate::render::certificate_hosts(&cluster.spec, &w.names, Role::Broker);
+        ["0.old.test", "0.new.test"].map(|name| all.iter().any(|host| host == name))
+    };
+    let mut w = World::settled(3, 3, 3);
+    w.change(&json!({"tls": {"internal": true}, "listeners": listeners("{id}.old.test")}));
+    apply(&mut w);
+    for set in SETS {
+        restart(&mut w, set);
+    }
+    assert_eq!(hosts(&mut w), json!(["0.old.test"]));
+
+    w.change(&json!({"listeners": listeners("{id}.new.test"), "updates": approval()}));
+    w.cluster.spec.brokers.replicas = 4;
+    assert_eq!(hosts(&mut w), json!(["0.old.test"]));
+    assert_eq!(w.child("TLSRoute", "c-kafka-3")["spec"]["hostnames"], json!(["3.old.test"]));
+    assert_eq!(certified(&w), [true, true]);
+
+    approve(&mut w);
+    apply(&mut w);
+    assert_eq!(hosts(&mut w), json!(["0.new.test", "0.old.test"]));
+    restart(&mut w, "c-broker");
+    assert_eq!(hosts(&mut w), json!(["0.new.test"]));
+    assert_eq!(certified(&w), [false, true]);
 }
 
 proptest! {
