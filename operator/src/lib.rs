@@ -25,6 +25,7 @@ mod memory;
 pub mod metrics;
 pub mod observe;
 pub mod overdue_backups;
+pub mod pending_purges;
 pub mod plan;
 pub mod platform;
 pub mod queue;

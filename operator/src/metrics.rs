@@ -8,7 +8,7 @@ use prometheus_client::{
 };
 use tidemill_runtime::Metrics;
 
-use crate::{overdue_backups::OverdueBackups, queue::Queues};
+use crate::{overdue_backups::OverdueBackups, pending_purges::PendingPurges, queue::Queues};
 
 /// A kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -45,6 +45,8 @@ pub struct OperatorMetrics {
     pub queues: Queues,
     /// Clusters whose backup is overdue.
     pub overdue_backups: OverdueBackups,
+    /// Topics whose object was deleted, until they are purged.
+    pub pending_purges: PendingPurges,
     /// 1 while this process leads.
     pub leader: Gauge<i64, std::sync::atomic::AtomicI64>,
     /// Installed definitions that lack fields.
@@ -75,6 +77,7 @@ impl OperatorMetrics {
             running: Family::default(),
             queues: Queues::default(),
             overdue_backups: OverdueBackups::default(),
+            pending_purges: PendingPurges::default(),
             leader: Gauge::default(),
             old_definitions: Gauge::default(),
             forbidden: Counter::default(),
@@ -94,6 +97,7 @@ impl OperatorMetrics {
             r.register("running_reconciles", "Reconciles in progress", m.running);
             r.register_collector(Box::new(m.queues));
             r.register_collector(Box::new(m.overdue_backups));
+            r.register_collector(Box::new(m.pending_purges));
             r.register("leader", "1 while this process is the leader", m.leader);
             r.register(
                 "old_definitions",

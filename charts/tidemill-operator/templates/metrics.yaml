@@ -145,6 +145,15 @@ spec:
           annotations:
             summary: A scheduled backup of a Cluster's metadata has not succeeded. Its condition BackedUp has the cause.
             runbook_url: {{ $docs }}docs/ops/alerts.md#tidemillbackupoverdue
+        - alert: TidemillTopicWillBePurged
+          expr: >-
+            max by (cluster_namespace, cluster_name, topic)
+            (last_over_time(tidemill_operator_topic_purge_timestamp_seconds[10m])) - time() < 36 * 3600
+          labels:
+            severity: warning
+          annotations:
+            summary: The records of a deleted Topic will be purged. If Git still declares it, fix the sync now.
+            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilltopicwillbepurged
         - alert: TidemillDefinitionsAreOld
           expr: max(tidemill_operator_old_definitions) > 0
           for: 15m

@@ -5,6 +5,7 @@ mod feed;
 mod finalize;
 mod owners;
 mod pass;
+mod purges;
 mod read_only;
 mod restore;
 mod say;
@@ -33,6 +34,7 @@ pub(crate) async fn run(context: Arc<Context>, parents: Parents, supervisor: Sup
     let (shared, controller) = driver::new::<Topic>(context, parents);
     supervisor.spawn_until_stop("topic feeds", feed::run(shared.clone()));
     supervisor.spawn_until_stop("topic claims", sweep::run(shared.clone()));
+    supervisor.spawn_until_stop("topic purges", purges::run(shared.clone()));
     let controller = controller
         .reconcile_on(bindings::of_new_exchanges(shared.clone(), |t: &Topic| &t.spec.bindings[..]))
         .reconcile_on(schemas::of_changed_subjects(shared.clone()));
