@@ -3,6 +3,7 @@
 //! `cargo xtask e2e` runs these; see `e2e/README.md`. They share one cluster and one operator, each in a namespace of its
 //! own, and run side by side but for those in [`alone`]. Those that take long are ignored unless the full run is asked for.
 
+mod ack_quorum;
 mod alone;
 mod auto_grow;
 mod backups;

@@ -1,5 +1,6 @@
 //! The controller of Topics: by the thousand (rule 17).
 
+mod ack_quorum;
 mod batch;
 mod feed;
 mod finalize;
@@ -77,7 +78,10 @@ impl Kind for Topic {
         *old != new
     }
 
-    fn depends_on_cluster(&self, _change: &ClusterChange) -> bool {
+    fn depends_on_cluster(&self, change: &ClusterChange) -> bool {
+        let effective =
+            self.status.as_ref().and_then(|status| status.effective.as_ref()?.0.get(ack_quorum::KEY));
         self.spec.offload.is_some()
+            || effective.is_some_and(|value| ack_quorum::check(&change.cluster, value).is_some())
     }
 }

@@ -12,7 +12,7 @@ use tidemill_crd::{
     wire::{self, topic::Request},
 };
 
-use super::{Shared, read_only, restore, say, schemas};
+use super::{Shared, ack_quorum, read_only, restore, say, schemas};
 use crate::controller::{
     bindings,
     driver::{Kind, Report},
@@ -133,6 +133,12 @@ async fn decide(
     }
     if judged.verdict.outcome == Outcome::Done {
         Box::pin(schemas::confirm(&connection, topic, was_ready, &mut judged)).await;
+    }
+    if matches!(judged.verdict.outcome, Outcome::Done | Outcome::Working)
+        && let Some(effective) = judged.state.as_ref().and_then(|state| state.config.get(ack_quorum::KEY))
+        && let Some(verdict) = ack_quorum::check(cluster, effective)
+    {
+        judged.verdict = verdict;
     }
     judged
 }
