@@ -14,13 +14,16 @@ use tidemill_cli_common::{
 use tidemill_metadata::State;
 use tidemill_types::{ClusterId, ErrorCode};
 
+/// A day of hourly backups.
+pub(crate) const DEFAULT_KEEP: u16 = 24;
+
 /// `tidemill admin metadata backup`.
 #[derive(Debug, Args)]
 pub struct FolderArgs {
     /// The folder. It is created if it does not exist.
     folder: PathBuf,
     /// Number of this cluster's backups to keep. Other files are never deleted.
-    #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_KEEP, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     keep: u16,
     /// Write the name of the new backup to this file. [default: none]
     #[arg(long, value_name = "FILE")]

@@ -188,6 +188,14 @@ pub(crate) const RELATIONS: [Relation; 4] = [
     },
 ];
 
+/// Every key that `spec.config` can have, as `ROLE.KEY`.
+#[must_use]
+pub fn config_keys() -> Vec<String> {
+    let common = |role| COMMON_FLAGS.iter().map(move |(flag, _)| format!("{role}.{flag}"));
+    let own = KEYS.iter().map(|(key, _)| (*key).to_owned());
+    own.chain(["meta", "bookie", "broker"].into_iter().flat_map(common)).collect()
+}
+
 /// Checks the entries that the renderer passes to the servers. It reports malformed and reserved keys itself.
 ///
 /// # Errors

@@ -20,7 +20,7 @@ mod updates;
 mod virtual_host;
 
 pub use backups::{BackupStatus, Backups, RestoreMetadata};
-pub use config::check_config;
+pub use config::{check_config, config_keys};
 pub use defaults::{default_brokers, default_meta};
 pub use listener::{External, ExternalType, GatewayRef, Listener, ListenerTls, Protocol};
 pub use mirror_source::{

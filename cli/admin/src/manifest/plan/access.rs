@@ -2,13 +2,14 @@
 
 use tidemill_crd::{
     Cluster, ClusterSpec,
-    cluster::{Delegation, Security},
+    cluster::{CaRef, Delegation, Security},
     render,
     stage::{Protection, Stage},
 };
 use tidemill_types::user::Grant;
 
 use super::{
+    exposure,
     finding::{Effect, Findings},
     objects::Item,
 };
@@ -38,8 +39,14 @@ pub(super) fn of_cluster(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mu
     if let (Some(before), Some(after)) = (&before.security, &after.security) {
         let id = &new.origin.id;
         let audience = before.audience_of(&id.name, &id.namespace);
-        if audience != after.audience_of(&id.name, &id.namespace) {
+        let next_audience = after.audience_of(&id.name, &id.namespace);
+        if audience != next_audience {
             lost.push(format!("clients with tokens for the audience {audience}"));
+        }
+        for issuer in before.oidc.iter().flat_map(|oidc| &oidc.issuers) {
+            let kept = audiences(after, issuer, &next_audience);
+            let dropped = audiences(before, issuer, &audience).into_iter().filter(|old| !kept.contains(old));
+            lost.extend(dropped.map(|old| format!("clients with tokens of {issuer} for the audience {old}")));
         }
         lost.extend(closed_logins(before, after));
         lost.extend(before.delegations.iter().filter_map(|delegation| narrowed(delegation, after)));
@@ -55,6 +62,13 @@ pub(super) fn of_cluster(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mu
     }
 }
 
+/// The audiences that the tokens of an issuer may name.
+fn audiences<'a>(security: &'a Security, issuer: &str, default: &'a str) -> Vec<&'a str> {
+    let all = security.oidc.iter().flat_map(|oidc| &oidc.audiences);
+    let own: Vec<&str> = all.filter(|own| own.issuer == issuer).map(|own| own.audience.as_str()).collect();
+    if own.is_empty() { vec![default] } else { own }
+}
+
 fn closed_ports(before: &ClusterSpec, after: &ClusterSpec) -> Vec<String> {
     let open = render::service_ports(after);
     let mut lost = Vec::new();
@@ -63,11 +77,7 @@ fn closed_ports(before: &ClusterSpec, after: &ClusterSpec) -> Vec<String> {
             lost.push(format!("clients of the listener {} on port {}", port.name, port.port));
         }
     }
-    for listener in before.listeners.iter().filter(|listener| listener.external.is_some()) {
-        if !after.listeners.iter().any(|kept| kept.name == listener.name && kept.external.is_some()) {
-            lost.push(format!("clients of the listener {} outside Kubernetes", listener.name));
-        }
-    }
+    lost.extend(exposure::lost(before, after));
     lost
 }
 
@@ -78,8 +88,15 @@ fn closed_logins(before: &Security, after: &Security) -> Vec<String> {
             lost.push(format!("clients with tokens of the issuer {issuer}"));
         }
     }
-    if before.client_ca.is_some() && after.client_ca.is_none() {
-        lost.push("clients that log in with a certificate".to_owned());
+    let place = |ca: &CaRef| (ca.name.clone(), ca.key.clone().unwrap_or_else(|| "ca.crt".to_owned()));
+    match (&before.client_ca, &after.client_ca) {
+        (Some(_), None) => lost.push("clients that log in with a certificate".to_owned()),
+        (Some(old), Some(new)) if place(old) != place(new) => {
+            lost.push(
+                "clients that log in with a certificate, unless the new clientCa has their CA".to_owned(),
+            );
+        }
+        _ => {}
     }
     for listener in &before.passwords_without_tls {
         if !after.passwords_without_tls.contains(listener) {
@@ -94,6 +111,12 @@ fn narrowed(before: &Delegation, after: &Security) -> Option<String> {
     let Some(kept) = after.delegations.iter().find(|kept| kept.namespace == before.namespace) else {
         return Some(users);
     };
-    let lost = lost_grants(&before.parsed_grants(), &kept.parsed_grants());
+    let mut lost = lost_grants(&before.parsed_grants(), &kept.parsed_grants());
+    let own_prefix = format!("{}.", before.namespace);
+    let names = before
+        .usernames
+        .iter()
+        .filter(|name| !kept.usernames.contains(name) && !name.starts_with(&own_prefix));
+    lost.extend(names.map(|name| format!("the username {name}")));
     (!lost.is_empty()).then(|| format!("{users}, as far as they rely on {}", lost.join(", ")))
 }

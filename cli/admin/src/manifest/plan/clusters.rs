@@ -3,11 +3,13 @@
 use tidemill_crd::{
     Cluster,
     cluster::WhenDeleted,
+    names::ANNOTATION_ROTATE_CA,
     plan::{ClusterGate, Declares, Need, allows_namespace},
 };
+use tidemill_types::setting::sentence;
 
 use super::{
-    access, fields,
+    access, exposure, fields,
     finding::{Effect, Findings, ObjectId},
     objects::{Change, Item},
     outages, pods, policies, topics,
@@ -105,6 +107,27 @@ fn update(old: &Item<Cluster>, new: &Item<Cluster>, findings: &mut Findings) {
                        retention of its own, including topics that no manifest declares";
         findings.add(&new.origin, Effect::RecordsDeleted, message.to_owned());
     }
+    let deleting = topics::deleted_by_defaults(&old.object, &new.object);
+    if !deleting.is_empty() {
+        let message = format!(
+            "its topicDefaults reach every Topic without a retention of its own, including those in other folders: {}",
+            sentence(&deleting)
+        );
+        findings.add(&new.origin, Effect::RecordsDeleted, message);
+    }
+    for source in &old.object.spec.mirror_sources {
+        if new.object.spec.mirror_sources.iter().all(|kept| kept.name != source.name) {
+            let message = format!("the mirrors of the source {} stop copying", source.name);
+            findings.add(&new.origin, Effect::MirrorStopped, message);
+        }
+    }
+    let rotation =
+        |item: &Item<Cluster>| item.object.metadata.annotations.as_ref()?.get(ANNOTATION_ROTATE_CA).cloned();
+    if rotation(new).is_some() && rotation(new) != rotation(old) {
+        let message = "its CA is replaced, so clients cannot connect unless they load the new one in time";
+        findings.add(&new.origin, Effect::ClientsStop, message.to_owned());
+    }
+    exposure::report_services(&new.origin, &old.object.spec, &new.object.spec, findings);
     if old.object.spec.backups.is_some() && new.object.spec.backups.is_none() {
         findings.add(&new.origin, Effect::Advice, "the scheduled backups of its metadata stop".to_owned());
     }

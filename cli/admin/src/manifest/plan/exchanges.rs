@@ -9,6 +9,7 @@ use tidemill_crd::{
 };
 
 use super::{
+    adoption,
     clusters::Clusters,
     finding::{Effect, Findings},
     objects::{Change, Item},
@@ -34,9 +35,11 @@ fn apply(old: Option<&Item<Exchange>>, new: &Item<Exchange>, clusters: &Clusters
     let before = old.and_then(|old| applied(&old.object));
     let verdict = exchange_blocked(&new.object, &clusters.gate(new, &new.object.needs()))
         .unwrap_or_else(|| plan_exchange(&new.object, &steps::claim(), before.as_ref()).verdict);
-    if !findings.add_if_blocked(&new.origin, &verdict)
-        && let Some(old) = old
-    {
+    if findings.add_if_blocked(&new.origin, &verdict) {
+        return;
+    }
+    adoption::of_other(old, new, "exchange", findings);
+    if let Some(old) = old {
         report_bindings(old, new, Exchange::desired_bindings, findings);
     }
 }

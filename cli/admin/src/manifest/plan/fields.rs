@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{
+    declared,
     finding::{Effect, Findings, shorten},
     objects::Item,
 };
@@ -12,7 +13,7 @@ use super::{
 /// Characters of a value that are shown.
 const MAX_VALUE_CHARS: usize = 80;
 
-/// Reports the fields that change, and how `spec.paused` affects the plan.
+/// Reports the fields that change with their declared effects, and how `spec.paused` affects the plan.
 pub(super) fn report<K>(old: Option<&Item<K>>, new: &Item<K>, findings: &mut Findings) {
     let lines = old.map(|old| differences(&old.spec, &new.spec));
     let is_changed = lines.as_ref().is_none_or(|lines| !lines.is_empty());
@@ -22,6 +23,9 @@ pub(super) fn report<K>(old: Option<&Item<K>>, new: &Item<K>, findings: &mut Fin
     } else if new.spec["paused"] != true && old.is_some_and(|old| old.spec["paused"] == true) {
         let message = "its pause ends, so earlier changes that are not in this plan may take effect too";
         findings.add(&new.origin, Effect::NotChecked, message.to_owned());
+    }
+    if let Some(old) = old.filter(|_| is_changed) {
+        declared::report(&new.origin, &old.spec, &new.spec, findings);
     }
     if let Some(lines) = lines.filter(|_| is_changed) {
         findings.add(&new.origin, Effect::Updated, "its spec changes".to_owned()).detail(lines);
@@ -54,19 +58,23 @@ fn compare(field: &str, old: &Value, new: &Value, lines: &mut Vec<String>) {
     if lines.len() > known {
         return;
     }
-    lines.push(if both.iter().any(|value| value.as_str().is_some_and(|text| text.contains('\n'))) {
+    lines.push(difference(field, old, new));
+}
+
+pub(super) fn difference(field: &str, old: &Value, new: &Value) -> String {
+    if [old, new].iter().any(|value| value.as_str().is_some_and(|text| text.contains('\n'))) {
         format!("{field} changes")
     } else {
         format!("{field}: {} -> {}", shown(old), shown(new))
-    });
+    }
 }
 
 /// Pools, listeners and delegations are matched by name, and not by their position.
-fn name_of(item: &Value) -> Option<&str> {
+pub(super) fn name_of(item: &Value) -> Option<&str> {
     item["name"].as_str().or_else(|| item["namespace"].as_str())
 }
 
-fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
+pub(super) fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
     list.as_array().into_iter().flatten().find(|item| name_of(item) == Some(name)).unwrap_or(&Value::Null)
 }
 

@@ -10,13 +10,15 @@ use tidemill_crd::{
         plan_group,
     },
 };
-use tidemill_queue::{Options, deletions};
+use tidemill_queue::{Options, deletions, keys};
 use tidemill_types::setting::sentence;
 
 use super::{
+    adoption,
     clusters::Clusters,
     exchanges::report_bindings,
     finding::{Effect, Findings},
+    key_patterns,
     objects::{Change, Item},
     protection::{self, Protected},
     readers::topics_of,
@@ -103,6 +105,9 @@ fn apply(
                     report_losses(new, stored, config, protected.of_queue(old, new), findings);
                 }
             }
+            (GroupAction::Declare { wish: config, .. }, None) => {
+                adoption::of_queue(&new.origin, config, findings)
+            }
             (GroupAction::Reset { shown, .. }, Some(_)) => {
                 let message = format!(
                     "the committed offsets of group {name} are replaced: it continues at {shown}, and so skips \
@@ -133,7 +138,13 @@ fn report_losses(
     let name = &after.name;
     let [old_options, new_options] =
         [before, after].map(|group| Options::stored(&group.settings.iter().collect()));
-    let deleting = deletions(name, &old_options, &new_options);
+    let mut deleting = deletions(name, &old_options, &new_options);
+    // Brokers refuse what they take for a deletion in a protected queue, so their result stands there.
+    let [old_keys, new_keys] =
+        [before, after].map(|group| group.settings.get(keys::FILTER_KEY).map_or("#", String::as_str));
+    deleting.retain(|deletion| {
+        deletion.key != keys::FILTER_KEY || protector.is_some() || !key_patterns::covers(new_keys, old_keys)
+    });
     if before.mode != after.mode {
         let message = format!("group {name} has the mode {:?}, which cannot change", before.mode);
         findings.add(&new.origin, Effect::Rejected, message);
@@ -143,7 +154,14 @@ fn report_losses(
     } else if after.offsets_retention_ms.unwrap_or(u64::MAX) < before.offsets_retention_ms.unwrap_or(u64::MAX)
     {
         let message = format!("group {name} loses its offsets sooner while it has no members");
-        findings.add(&new.origin, Effect::Advice, message);
+        findings.add(&new.origin, Effect::OffsetsReset, message);
+    }
+    let assigned: BTreeSet<_> = after.fixed.values().flatten().collect();
+    let keeps_all = !before.fixed.is_empty()
+        && before.fixed.values().flatten().all(|partition| assigned.contains(partition));
+    if !after.fixed.is_empty() && !keeps_all {
+        let message = format!("group {name} no longer reads the partitions that its static assignment omits");
+        findings.add(&new.origin, Effect::ClientsStop, message);
     }
 }
 

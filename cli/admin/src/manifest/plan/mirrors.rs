@@ -3,6 +3,7 @@
 use tidemill_crd::{Mirror, mirror::PromotionMode, plan::mirror_blocked};
 
 use super::{
+    adoption,
     clusters::Clusters,
     finding::{Effect, Findings},
     objects::{Change, Item},
@@ -12,7 +13,10 @@ use super::{
 pub(super) fn plan(change: &Change<Mirror>, clusters: &Clusters, findings: &mut Findings) {
     for step in steps::of(change, "mirror", clusters, findings) {
         match step {
-            Step::Apply { old, new } => apply(old.map(|old| &old.object), new, clusters, findings),
+            Step::Apply { old, new } => {
+                adoption::of_other(old, new, "mirror", findings);
+                apply(old.map(|old| &old.object), new, clusters, findings);
+            }
             Step::Remove(old) => {
                 let message = "copying stops; its topics stay, and are read-only unless they were promoted";
                 findings.add(&old.origin, Effect::MirrorStopped, message.to_owned());

@@ -5,6 +5,7 @@
 //! objects    validates them as the API server does, and gives them their types
 //! steps      pairs the old and new objects that declare the same thing
 //! clusters, topics, groups, ...   run the operator's planners on each pair, and describe the result
+//! declared   states the effect of every field
 //! outages, references   warn about valid manifests that stop clients, or refer to something that is missing
 //! report     prints the findings
 //! ```
@@ -12,11 +13,15 @@
 //! The base stands in for the cluster: it is assumed to be fully applied, and removed objects to be pruned.
 
 mod access;
+mod adoption;
 mod clusters;
+mod declared;
 mod exchanges;
+mod exposure;
 mod fields;
 mod finding;
 mod groups;
+mod key_patterns;
 mod kustomize;
 mod markdown;
 mod mirrors;
@@ -24,7 +29,9 @@ mod objects;
 mod outages;
 mod pods;
 mod policies;
+mod policy_moves;
 mod protection;
+mod ranges;
 mod readers;
 mod references;
 mod report;

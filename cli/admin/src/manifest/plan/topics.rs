@@ -16,6 +16,7 @@ use tidemill_types::{
 };
 
 use super::{
+    adoption,
     clusters::Clusters,
     finding::{Effect, Findings},
     objects::{Change, Item},
@@ -113,10 +114,11 @@ fn apply(
         }
     }
     outages::of_topic(new, before.as_ref(), &after, clusters, findings);
+    adoption::of_topic(old, new, &after, findings);
     let Some(old) = old else { return };
     let Some(before) = before else {
         let message = "it is invalid in the base, so the change may delete records";
-        findings.add(&new.origin, Effect::NotChecked, message.to_owned());
+        findings.add(&new.origin, Effect::UnknownDeletion, message.to_owned()).is_guess = true;
         return;
     };
     let settings = differences(&before.config, &after.config);
@@ -129,17 +131,44 @@ fn apply(
         let message = format!("the Cluster's defaults change topic {}", after.name);
         findings.add(&new.origin, Effect::Updated, message).detail(settings);
     }
-    let is_given = |item: &Item<Topic>, field: &str| !item.spec["retention"][field].is_null();
-    if cluster.is_none() && ["time", "bytes"].iter().any(|field| is_given(old, field) != is_given(new, field))
-    {
-        let message =
-            "its Cluster is not among the manifests, and may have another default retention than Tidemill";
-        findings.add(&new.origin, Effect::NotChecked, message.to_owned());
+    let knows_defaults = [clusters.before(&old.object).is_some(), cluster.is_some()];
+    if deleting.is_empty() && depends_on_unknown_default([old, new], knows_defaults) {
+        let message = "its Cluster is not among the manifests, so the change may lower its retention from or to a \
+                       default that is not known";
+        findings.add(&new.origin, Effect::UnknownDeletion, message.to_owned()).is_guess = true;
     }
     if after.partitions > before.partitions {
         report_moved_keys(new, before.partitions, &after, readers, findings);
     }
     super::exchanges::report_bindings(old, new, Topic::desired_bindings, findings);
+}
+
+/// Whether a limit gives way to a default or replaces one, so that it depends on that default whether records are deleted.
+fn depends_on_unknown_default([old, new]: [&Item<Topic>; 2], [knows_old, knows_new]: [bool; 2]) -> bool {
+    let may_be_lower = |field: &&str| match [old, new].map(|item| item.spec["retention"][*field].as_str()) {
+        [Some(_), None] => !knows_new,
+        [None, Some(limit)] => !knows_old && limit != "Unlimited",
+        [Some(_), Some(_)] | [None, None] => false,
+    };
+    new.spec["cleanupPolicy"] != "Compact" && ["time", "bytes"].iter().any(may_be_lower)
+}
+
+/// What the new `topicDefaults` of a Cluster delete in a topic without limits of its own.
+pub(super) fn deleted_by_defaults(old: &Cluster, new: &Cluster) -> Vec<Deletion> {
+    let [before, after] = [old, new].map(|cluster| {
+        let defaults = cluster.spec.topic_defaults.clone().unwrap_or_default();
+        let time = defaults.retention_time.and_then(|time| time.millis().ok()).map(u128::from);
+        let ms = time.unwrap_or_else(|| default_retention_ms(Some(cluster)));
+        let retention_bytes = defaults.retention_bytes.and_then(|size| size.bytes().ok());
+        (
+            time,
+            TopicConfig { retention_ms: i64::try_from(ms).ok(), retention_bytes, ..TopicConfig::default() },
+        )
+    });
+    let mut deleting = deletions(&before.1, &after.1, Defaults::UNKNOWN);
+    // A change of the brokers' own default has its own finding.
+    deleting.retain(|deletion| deletion.key != "retention.ms" || before.0.or(after.0).is_some());
+    deleting
 }
 
 /// The changes of the settings that delete records. Both topics name their retention, so no default is needed.

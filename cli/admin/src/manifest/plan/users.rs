@@ -120,6 +120,9 @@ fn lost_secrets(old: &User, new: &User) -> Option<String> {
         };
         Some(format!("its current credential, which is replaced by a new one{overlap}"))
     } else {
-        (old.password().is_some() && new.password().is_none()).then(|| "its password".to_owned())
+        let before = old.password()?;
+        let Some(after) = new.password() else { return Some("its password".to_owned()) };
+        (before.secret_name != after.secret_name || before.key() != after.key())
+            .then(|| "its password, unless the new Secret or key has the same one".to_owned())
     }
 }

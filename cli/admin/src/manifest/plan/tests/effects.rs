@@ -112,8 +112,71 @@ fn edits_of_a_policy() {
             (with(json!({"expires": 1000})), none, vec![]),
             (with(json!({"max-age": "7D"})), with(json!({"max-age": "1h"})), vec![RecordsDeleted]),
             (with(json!({"max-age": "7D"})), with(json!({"max-age": "1M"})), vec![]),
+            (with(json!({"max-age": "7D"})), json!({}), vec![UnknownDeletion]),
+            (with(json!({"delivery-limit": 100})), json!({}), vec![RecordsDeleted]),
+            (with(json!({"dead-letter-strategy": "at-least-once"})), json!({}), vec![RecordsDeleted]),
+            (with(json!({"alternate-exchange": "rest"})), json!({}), vec![BindingsRemoved]),
+            (json!({}), with(json!({"target-group-size": 5})), vec![]),
         ],
     );
+}
+
+#[test]
+fn a_policy_is_compared_with_the_one_that_it_replaces() {
+    let policy = |name: &str, pattern: &str, priority: i32, definition: &Value| json!({"name": name, "pattern": pattern, "priority": priority, "definition": definition});
+    let host = |policies: &[&Value]| json!({"virtualHosts": [{"name": "shop", "policies": policies}]});
+    let (week, month) = (json!({"max-age": "7D"}), json!({"max-age": "1M"}));
+    let (all, logs) = (policy("all", ".*", 0, &week), policy("logs", "^logs", 1, &month));
+    let dead = json!({"dead-letter-exchange": "dead"});
+    let jobs = policy("jobs", "^jobs", 0, &dead);
+    let timeout = |pattern: &str| policy("slow", pattern, 5, &json!({"consumer-timeout": 1000}));
+    let ttl = |pattern: &str| policy("ttl", pattern, 0, &json!({"message-ttl": 1000}));
+    check_edits(
+        cluster,
+        vec![
+            (host(&[&all]), host(&[&all, &logs]), vec![]),
+            (host(&[&all]), host(&[&policy("renamed", ".*", 9, &month)]), vec![]),
+            (host(&[&all, &logs]), host(&[&all]), vec![RecordsDeleted]),
+            (host(&[&all, &logs]), host(&[&policy("all", ".*", 2, &week), &logs]), vec![RecordsDeleted]),
+            (host(&[&jobs]), host(&[&jobs, &timeout("^jobs-eu")]), vec![RecordsDeleted]),
+            (host(&[&jobs]), host(&[&jobs, &timeout("^mail")]), vec![]),
+            (host(&[&jobs]), host(&[&jobs, &timeout("^mail|jobs")]), vec![RecordsDeleted]),
+            (host(&[&jobs]), host(&[&policy("jobs", "^jobs-eu", 0, &dead)]), vec![RecordsDeleted]),
+            (host(&[&ttl("^jobs")]), host(&[&ttl("^jobs-eu$")]), vec![]),
+            (host(&[&ttl("^jobs")]), host(&[&ttl("^jobs?")]), vec![RecordsDeleted]),
+        ],
+    );
+}
+
+#[test]
+fn a_filter_deletes_only_if_it_is_narrower() {
+    let keys = |patterns: &[&str]| json!({"mode": "Queue", "filter": {"keys": patterns}});
+    check_edits(
+        |spec| object("ConsumerGroup", "data/g", spec),
+        vec![
+            (keys(&["a.b"]), keys(&["a.*"]), vec![]),
+            (keys(&["a.eu.#"]), keys(&["a.*.#"]), vec![]),
+            (keys(&["a.#"]), keys(&["a", "a.*.#"]), vec![]),
+            (keys(&["a.#"]), keys(&["a.*.#"]), vec![RecordsDeleted]),
+            (keys(&["a.#"]), keys(&["a", "a.*", "a.*.*"]), vec![RecordsDeleted]),
+            (keys(&[]), keys(&["*.#"]), vec![RecordsDeleted]),
+        ],
+    );
+}
+
+#[test]
+fn an_object_that_takes_something_over_is_not_safe() {
+    let take = |time: &str| [topic("data/a", json!({"adoption": "Take", "retention": {"time": time}}))];
+    check(&[], &take("1s"), &[UnknownDeletion, Created]);
+    check(&[], &take("Unlimited"), &[Created]);
+    check(&take("1s"), &take("1s"), &[]);
+    check(&[topic("data/a", json!({"retention": {"time": "1s"}}))], &take("1s"), &[UnknownDeletion]);
+    let renamed = topic("data/b", json!({"topicName": "a", "retention": {"time": "1s"}}));
+    check(&[renamed], &take("1s"), &[HandedOver]);
+
+    let queue = |spec: Value| [object("ConsumerGroup", "data/g", spec)];
+    check(&[], &queue(json!({"mode": "Queue", "delivery": {"ttl": "1s"}})), &[Advice, Created]);
+    check(&[], &queue(json!({"mode": "Queue", "topics": ["t"]})), &[Created]);
 }
 
 #[test]
@@ -127,7 +190,11 @@ fn edits_of_a_topic() {
             (keep("Unlimited"), keep("52w"), vec![RecordsDeleted]),
             (keep("1d"), keep("Unlimited"), vec![]),
             (keep("7d"), keep("168h"), vec![]),
-            (keep("30d"), json!({}), vec![RecordsDeleted, NotChecked]),
+            (keep("30d"), json!({}), vec![RecordsDeleted]),
+            (keep("1d"), json!({}), vec![UnknownDeletion]),
+            (json!({}), keep("30d"), vec![UnknownDeletion]),
+            (json!({}), keep("Unlimited"), vec![]),
+            (json!({"cleanupPolicy": "Compact"}), keep("Unlimited"), vec![]),
             (json!({}), json!({"cleanupPolicy": "Compact"}), vec![RecordsDeleted]),
             (json!({"cleanupPolicy": "Compact"}), json!({}), vec![RecordsDeleted]),
             (json!({}), json!({"deleteOnAck": true}), vec![RecordsDeleted]),
@@ -156,8 +223,9 @@ fn a_clusters_default_reaches_the_topics_without_a_retention() {
         [cluster(json!({"topicDefaults": {"retentionTime": time}})), own, topic("data/plain", json!({}))]
     };
     let findings = plan(&all("30d"), &all("2d"));
-    assert_eq!(effects(&findings), [RecordsDeleted]);
-    let deletion = find(&findings, RecordsDeleted);
+    assert_eq!(effects(&findings), [RecordsDeleted, RecordsDeleted]);
+    assert!(find(&findings, RecordsDeleted).message.contains("other folders"), "{findings:?}");
+    let deletion = &findings.all[1];
     assert_eq!(deletion.object.as_ref().unwrap().name, "plain");
     assert_eq!(deletion.details, ["retention.ms: 30d -> 2d"]);
 }

@@ -1,5 +1,6 @@
 //! Plans of small changes, from the text of the manifests to the findings.
 
+mod declared;
 mod effects;
 mod files;
 mod protection;
