@@ -15,7 +15,7 @@ const RESERVED_LABELS: [&str; 4] = [
     "app.kubernetes.io/component",
 ];
 const RESERVED: &str = "this key is managed by the operator and cannot be set";
-const NAME_RULE: &str = "at most 63 letters, digits, '-', '_' and '.', with a letter or digit at each end";
+pub(crate) const NAME_RULE: &str = "at most 63 letters, digits, '-', '_' and '.', with a letter or digit at each end";
 
 impl CommonMetadata {
     /// Validates the keys, the values and their size.
@@ -75,7 +75,7 @@ fn label_problem(key: &str, value: &str) -> Option<String> {
     })
 }
 
-fn is_key(key: &str) -> bool {
+pub(crate) fn is_key(key: &str) -> bool {
     let is_dns_label =
         |part: &str| is_name(part) && !part.contains(|c: char| c == '_' || c.is_ascii_uppercase());
     match key.split_once('/') {
@@ -84,7 +84,7 @@ fn is_key(key: &str) -> bool {
     }
 }
 
-fn is_name(text: &str) -> bool {
+pub(crate) fn is_name(text: &str) -> bool {
     text.len() <= 63
         && text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.ends_with(|c: char| c.is_ascii_alphanumeric())

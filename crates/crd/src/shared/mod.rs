@@ -3,7 +3,7 @@
 mod condition;
 mod duration;
 mod metadata;
-mod metadata_rules;
+pub(crate) mod metadata_rules;
 mod pod;
 mod quantity;
 mod reason;

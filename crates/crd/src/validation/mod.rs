@@ -3,15 +3,17 @@
 //! It applies the generated definitions, so it refuses what an API server refuses, with the same messages. It then runs the
 //! operator's own parsers, which also find the few mistakes that are too costly for a CEL rule.
 
+mod apply;
 mod cel;
 mod rules;
 
-use std::sync::OnceLock;
+use std::{cell::OnceCell, sync::OnceLock};
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tidemill_proto::v1;
 
+use self::rules::{Mode, Node};
 use crate::{
     Cluster, User, cluster, exchange, group, mirror, plan, schema,
     structure::{self, Problem},
@@ -41,7 +43,7 @@ pub fn validate(manifest: &Value, old: Option<&Value>) -> Vec<Violation> {
     let mut violations: Vec<Violation> = name_violation(&new).into_iter().collect();
     violations.extend(problems.map(|problem| Violation::new(&problem.field, problem.message)));
     if violations.is_empty() {
-        violations = rules::check(schema, &new, old.as_ref());
+        violations = broken_rules(schema, &new, old.as_ref(), Mode::All);
     }
     if violations.is_empty() {
         // The structure covers everything but the metadata.
@@ -50,6 +52,31 @@ pub fn validate(manifest: &Value, old: Option<&Value>) -> Vec<Violation> {
         violations.retain(|violation| !old_violations.iter().flatten().any(|known| known == violation));
     }
     violations
+}
+
+/// As [`validate`], but also reports the mistakes that `old` already has, and those that only an apply finds: in the metadata, and
+/// empty fields under the server-side apply that Flux uses.
+#[must_use]
+pub fn validate_strictly(manifest: &Value, old: Option<&Value>) -> Vec<Violation> {
+    let mut violations = validate(manifest, None);
+    let Ok(schema) = schema_of(manifest) else { return violations };
+    // Most changes break no rule about changes, and need no second validation.
+    if let Some(old) = old.filter(|_| violations.is_empty())
+        && !broken_rules(schema, &stored(manifest), Some(&stored(old)), Mode::Transitions).is_empty()
+    {
+        violations = validate(manifest, Some(old));
+    }
+    violations.extend(apply::violations(schema, manifest));
+    violations
+}
+
+fn broken_rules(schema: &'static Value, new: &Value, old: Option<&Value>, mode: Mode) -> Vec<Violation> {
+    thread_local! {
+        /// Parsing the rules takes far longer than applying them.
+        static PARSED: [OnceCell<Node>; KINDS.len()] = const { [const { OnceCell::new() }; KINDS.len()] };
+    }
+    let kind = KINDS.into_iter().position(|kind| new["kind"] == kind).unwrap_or_default();
+    PARSED.with(|parsed| rules::check(parsed[kind].get_or_init(|| Node::new(schema)), new, old, mode))
 }
 
 /// The object as an API server would store it: its spec has the definition's defaults, and no null fields.
@@ -64,7 +91,8 @@ pub fn stored(manifest: &Value) -> Value {
 
 fn schema_of(manifest: &Value) -> Result<&'static Value, String> {
     static SCHEMAS: [OnceLock<Result<Value, String>>; KINDS.len()] = [const { OnceLock::new() }; KINDS.len()];
-    let found = KINDS.into_iter().zip(&SCHEMAS).find(|(kind, _)| manifest["kind"] == *kind);
+    let given = manifest["kind"].as_str();
+    let found = KINDS.into_iter().zip(&SCHEMAS).find(|(kind, _)| given == Some(*kind));
     let (kind, slot) = found.ok_or_else(|| format!("must be one of {}", KINDS.join(", ")))?;
     let read =
         || structure::schema_of(kind).map(Option::unwrap_or_default).map_err(|error| error.to_string());

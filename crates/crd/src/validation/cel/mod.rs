@@ -7,7 +7,12 @@ mod functions;
 mod parse;
 mod value;
 
-pub(super) use self::{evaluate::Scope, functions::regex, parse::parse, value::Datum};
+pub(super) use self::{
+    evaluate::Scope,
+    functions::regex,
+    parse::{Expr, parse},
+    value::Datum,
+};
 
 /// The error is a description for whoever wrote the rule.
 type Result<T> = std::result::Result<T, String>;
