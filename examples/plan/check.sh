@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: check.sh BASE_COMMIT FOLDER
+# Usage: check.sh BASE_COMMIT FOLDER [FLAGS_OF_PLAN]
 # Writes the plan of the checked-out change to plan.md, and fails unless the change may be merged.
 set -euo pipefail
 trap 'exit 2' ERR
@@ -25,10 +25,16 @@ manifests() {
     fi
 }
 new=$(manifests "$folder" "$work/new.yaml")
-base=$(manifests "$work/base/$prefix" "$work/base.yaml")
+# The change may repair a base that does not build. Its files are then compared as they are.
+is_base_built=true
+base=$(manifests "$work/base/$prefix" "$work/base.yaml") || { base=$work/base/$prefix; is_base_built=false; }
 
 status=0
-tidemill plan -f "$new" --base "$base" -o markdown >plan.md || status=$?
+tidemill plan -f "$new" --base "$base" -o markdown "${@:3}" >plan.md || status=$?
+if [[ $is_base_built == false ]]; then
+    printf '\n**The base does not build, so this plan may miss deletions.**\n' >>plan.md
+    status=$((status == 0 ? 1 : status))
+fi
 # A new folder may be a renamed one, whose deletions the plan cannot see.
 if [[ $status == 0 ]] && grep -q '^\*\*The base is empty' plan.md; then
     status=1

@@ -2,19 +2,40 @@
 
 use serde::de::IgnoredAny;
 use serde_json::Value;
+use serde_saphyr::DuplicateKeyPolicy;
 use tidemill_runtime::config::yaml_reason;
 
 const NOT_AN_OBJECT: &str = "expected an object with apiVersion, kind, metadata and spec";
+/// Maps, lists and scalars of one document.
+const MAX_NODES: usize = 2_000_000;
 
 /// An object or the reason why it cannot be read, with its place in the file.
 pub(super) type Found = (String, Result<Value, String>);
 
 /// Every object of the file. A syntax error ends the file.
 pub(super) fn split(file: &str, text: &str) -> Vec<Found> {
+    split_with(file, text, DuplicateKeyPolicy::Error)
+}
+
+/// As [`split`], but the last of repeated keys counts. That is how `kubectl` has applied such a file.
+pub(super) fn split_like_kubectl(file: &str, text: &str) -> Vec<Found> {
+    split_with(file, text, DuplicateKeyPolicy::LastWins)
+}
+
+fn split_with(file: &str, text: &str, repeated: DuplicateKeyPolicy) -> Vec<Found> {
     let mut found = Vec::new();
     let mut number = 0;
     for part in json_values(text).unwrap_or_else(|| vec![text]) {
-        for document in serde_saphyr::read::<_, Value>(&mut part.as_bytes()) {
+        // One List may have all objects, and all of them may use one anchor. What aliases expand to keeps its own limit.
+        let budget = serde_saphyr::budget! {
+            enforce_alias_anchor_ratio: false,
+            max_aliases: MAX_NODES,
+            max_merge_keys: MAX_NODES,
+            max_nodes: MAX_NODES,
+            max_events: 2 * MAX_NODES,
+        };
+        let options = serde_saphyr::options! { budget: budget, duplicate_keys: repeated };
+        for document in serde_saphyr::read_with_options::<_, Value>(&mut part.as_bytes(), options) {
             number += 1;
             let at = format!("{file} document {number}");
             match document {

@@ -173,7 +173,7 @@ impl Findings {
 }
 
 /// A key without a value counts as absent, as it does for the API server.
-fn drop_nulls(value: &mut Value) {
+pub(super) fn drop_nulls(value: &mut Value) {
     if let Value::Object(map) = value {
         map.retain(|_, field| !field.is_null());
         map.values_mut().for_each(drop_nulls);

@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
+use serde_json::{Map, Value, json};
 use tidemill_cli_common::{error::CliError, output};
 
+use super::{edits::Edits, tree::items, variables};
 use crate::manifest::{documents, folders::KUSTOMIZATIONS, read};
 
 /// The fields that list files and folders.
@@ -31,11 +32,16 @@ const HARMLESS: [&str; 15] = [
 /// What a plan needs of a kustomization.
 #[derive(Debug)]
 pub(super) struct Kustomization {
+    pub(super) at: String,
     /// Its local files and folders.
     pub(super) resources: Vec<PathBuf>,
-    pub(super) namespace: Option<String>,
-    /// A field whose result only kustomize knows.
-    pub(super) transformer: Option<String>,
+    /// The addresses of its other resources, and its Helm charts.
+    pub(super) remote: Vec<String>,
+    /// The ConfigMaps that it generates, which may hold Flux's variables.
+    pub(super) generated: Vec<Value>,
+    pub(super) edits: Edits,
+    /// The fields whose result only kustomize knows.
+    pub(super) transformers: Map<String, Value>,
 }
 
 /// The folder of `path`, if that is a kustomization file.
@@ -61,26 +67,69 @@ impl Kustomization {
             Some((at, parsed)) => parsed.map_err(|why| CliError::usage(at, why))?,
             None => Value::Null,
         };
-        let mut resources = Vec::new();
+        let (mut resources, mut remote) = (Vec::new(), Vec::new());
         for field in LISTS {
             let listed: Option<Vec<String>> = serde_json::from_value(value[field].clone())
                 .map_err(|e| CliError::usage(&name, format!("{field}: expected a list of paths: {e}")))?;
             for resource in listed.unwrap_or_default() {
                 if is_remote(&resource) {
                     output::note(&format!("note: {name}: the remote resource {resource} is not read"));
+                    remote.push(resource);
                 } else {
                     resources.push(folder.join(resource));
                 }
             }
         }
+        let charts = items(&value["helmCharts"]).iter();
+        remote.extend(charts.map(|chart| format!("chart {}", chart["name"].as_str().unwrap_or_default())));
         let is_empty = |value: &Value| value.is_null() || value.as_array().is_some_and(Vec::is_empty);
-        let mut fields = value.as_object().into_iter().flatten();
-        let transformer =
-            fields.find(|(field, value)| !HARMLESS.contains(&field.as_str()) && !is_empty(value));
-        Ok(Some(Self {
-            resources,
-            namespace: value["namespace"].as_str().filter(|name| !name.is_empty()).map(str::to_owned),
-            transformer: transformer.map(|(field, _)| field.clone()),
-        }))
+        let mut transformers = value.as_object().cloned().unwrap_or_default();
+        transformers.retain(|field, value| !HARMLESS.contains(&field.as_str()) && !is_empty(value));
+        let mut edits = Edits::of(&value);
+        edits.patches = patches(folder, &value)?;
+        let generated = config_maps(folder, &value)?;
+        Ok(Some(Self { at: name, resources, remote, generated, edits, transformers }))
     }
+}
+
+fn text_of(folder: &Path, file: &str) -> Result<String, CliError> {
+    let path = folder.join(file);
+    if path.exists() && !path.is_file() {
+        return Err(CliError::usage(path.display().to_string(), "it is not a regular file"));
+    }
+    Ok(read::content(&path)?.1)
+}
+
+/// The patches in all three spellings, each with its text in `patch`.
+fn patches(folder: &Path, kustomization: &Value) -> Result<Vec<Value>, CliError> {
+    let mut all = Vec::new();
+    for field in ["patchesStrategicMerge", "patches", "patchesJson6902"] {
+        for entry in items(&kustomization[field]) {
+            let text = match entry.as_str().or_else(|| entry["path"].as_str()) {
+                Some(inline) if inline.contains('\n') => inline.into(),
+                Some(file) => text_of(folder, file)?.into(),
+                None => entry["patch"].clone(),
+            };
+            all.push(json!({"patch": text, "target": entry["target"]}));
+        }
+    }
+    Ok(all)
+}
+
+fn config_maps(folder: &Path, kustomization: &Value) -> Result<Vec<Value>, CliError> {
+    let mut all = Vec::new();
+    for generator in items(&kustomization["configMapGenerator"]) {
+        let mut lines = Vec::new();
+        for file in items(&generator["envs"]).iter().filter_map(Value::as_str) {
+            // Such a file is often kept out of Git, and its variables then count as unknown.
+            if folder.join(file).is_file() {
+                lines.extend(text_of(folder, file)?.lines().map(str::to_owned));
+            }
+        }
+        lines.extend(items(&generator["literals"]).iter().filter_map(Value::as_str).map(str::to_owned));
+        let data: variables::Variables =
+            lines.iter().filter_map(|line| variables::assignment(line).ok()).collect();
+        all.push(json!({"kind": "ConfigMap", "metadata": {"name": generator["name"]}, "data": data}));
+    }
+    Ok(all)
 }

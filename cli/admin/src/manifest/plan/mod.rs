@@ -2,6 +2,8 @@
 //!
 //! ```text
 //! tree       reads the Tidemill objects of files, folders and streams
+//! follow     reads them as Flux and Argo CD would, with their edits and variables
+//! prune      decides which objects those tools and Kubernetes delete
 //! objects    validates them as the API server does, and gives them their types
 //! steps      pairs the old and new objects that declare the same thing
 //! clusters, topics, groups, ...   run the operator's planners on each pair, and describe the result
@@ -10,16 +12,20 @@
 //! report     prints the findings
 //! ```
 //!
-//! The base stands in for the cluster: it is assumed to be fully applied, and removed objects to be pruned.
+//! The base stands in for the cluster: it is assumed to be fully applied.
 
 mod access;
 mod adoption;
+mod appliers;
 mod clusters;
 mod declared;
+mod edits;
 mod exchanges;
 mod exposure;
 mod fields;
 mod finding;
+mod follow;
+mod glob;
 mod groups;
 mod key_patterns;
 mod kustomize;
@@ -27,10 +33,12 @@ mod markdown;
 mod mirrors;
 mod objects;
 mod outages;
+mod patch;
 mod pods;
 mod policies;
 mod policy_moves;
 mod protection;
+mod prune;
 mod ranges;
 mod readers;
 mod references;
@@ -42,6 +50,8 @@ mod tests;
 mod topics;
 mod tree;
 mod users;
+mod variables;
+mod walk;
 
 use std::path::{Path, PathBuf};
 
@@ -56,7 +66,8 @@ use self::{
     finding::{Findings, Level},
     objects::Objects,
     report::Format,
-    tree::{Storage, Tree},
+    tree::{Side, Tree},
+    variables::VariableArgs,
 };
 
 /// `tidemill plan`.
@@ -74,6 +85,8 @@ pub struct PlanArgs {
     /// Namespace for manifests that do not set one.
     #[arg(short = 'n', long, default_value = "default")]
     namespace: String,
+    #[command(flatten)]
+    variables: VariableArgs,
     /// Output format.
     #[arg(long, short, value_enum, default_value = "text")]
     output: Format,
@@ -112,8 +125,9 @@ fn read_and_compare(args: &PlanArgs) -> Result<Findings, CliError> {
         return Err(CliError::usage("plan", "standard input can be read only once")
             .help("save the other manifests in a file"));
     }
-    let new = Tree::read(&args.files)?;
-    let base = Tree::read(&args.base)?;
+    let (of_new, of_base) = args.variables.read()?;
+    let new = Tree::of(Side { paths: &args.files, other: &args.base, is_base: false, variables: &of_new })?;
+    let base = Tree::of(Side { paths: &args.base, other: &args.files, is_base: true, variables: &of_base })?;
     if new.is_empty() {
         output::note("note: the new manifests contain no Tidemill objects");
     }
@@ -122,14 +136,13 @@ fn read_and_compare(args: &PlanArgs) -> Result<Findings, CliError> {
 
 fn compare(base: Tree, new: Tree, namespace: &str) -> Findings {
     let mut findings = Findings::new(new.documents.len(), new.skipped);
-    let removed_storage: Vec<Storage> = base.storage.difference(&new.storage).cloned().collect();
     let objects = Objects::validate(base, new, namespace, &mut findings);
     let clusters = Clusters(objects.of_kind("Cluster", &mut findings));
     let groups = objects.of_kind("ConsumerGroup", &mut findings);
     let topics = objects.of_kind("Topic", &mut findings);
     let schemas = objects.of_kind("Schema", &mut findings);
     clusters::plan(&clusters, &mut findings);
-    references::to_storage(&clusters, &removed_storage, &mut findings);
+    references::to_storage(&clusters, &objects.pruning.storage, &mut findings);
     references::to_topics(&groups, &topics, &mut findings);
     references::to_subjects(&topics, &schemas, &mut findings);
     let protected = protection::Protected::new(&topics, &groups, &clusters);
@@ -139,6 +152,7 @@ fn compare(base: Tree, new: Tree, namespace: &str) -> Findings {
     mirrors::plan(&objects.of_kind("Mirror", &mut findings), &clusters, &mut findings);
     schemas::plan(&schemas, &clusters, &mut findings);
     users::plan(&objects.of_kind("User", &mut findings), &clusters, &mut findings);
+    objects.pruning.explain(&mut findings);
     findings.finish();
     findings
 }

@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
+use tidemill_cli_common::output;
 use tidemill_crd::{GROUP, VERSION, validation};
 
 use super::{
     finding::{Effect, Findings, ObjectId, Origin},
+    prune::Pruning,
     tree::{Document, Tree},
 };
-use crate::manifest::normalise::normalise;
+use crate::manifest::{kind::Kind, normalise::normalise};
 
 /// An object as the API server would store it.
 #[derive(Debug)]
@@ -33,42 +35,64 @@ pub(super) struct Change<K> {
 pub(super) struct Objects {
     old: BTreeMap<ObjectId, Document>,
     new: BTreeMap<ObjectId, Document>,
+    pub(super) pruning: Pruning,
 }
 
 impl Objects {
-    pub(super) fn validate(base: Tree, tree: Tree, namespace: &str, findings: &mut Findings) -> Self {
-        if base.is_given && base.is_empty() {
+    pub(super) fn validate(mut base: Tree, mut tree: Tree, namespace: &str, findings: &mut Findings) -> Self {
+        // A change of other kinds alone needs no warning.
+        if base.is_given && base.is_empty() && (base.skipped == 0 || !tree.is_empty()) {
             let message =
                 "it has no Tidemill objects, so every object counts as new; check its path and its build";
             findings.add_for_file("--base", Effect::EmptyBase, message.to_owned());
         }
         for (at, why) in &base.unreadable {
-            let message = format!("the base cannot be read here, so its objects count as new: {why}");
-            findings.add_for_file(at, Effect::NotChecked, message);
+            let message = format!(
+                "the base cannot be read here, so the plan cannot tell what the change deletes: {why}"
+            );
+            findings.add_for_file(at, Effect::UnknownDeletion, message);
         }
         for (at, why) in &tree.unreadable {
             findings.add_for_file(at, Effect::Invalid, why.clone());
         }
-        let old = by_id(base.documents, namespace, Effect::NotChecked, findings);
+        for document in base.documents.iter_mut().chain(&mut tree.documents) {
+            document.set_default_namespace(namespace);
+        }
+        let pruning = Pruning::new(&base, &tree, findings);
+        let mut old = by_id(base.documents, Effect::UnknownDeletion, findings);
+        let mut proposed = by_id(tree.documents, Effect::Invalid, findings);
+        remove_unresolved(&mut old, &mut proposed, &pruning, findings);
+        for (id, document) in
+            old.iter().filter(|(id, _)| Kind::of(&id.kind).is_none_or(|kind| kind.name() != id.kind))
+        {
+            let message = "its kind is unknown in the base, so the plan cannot tell what is in the cluster";
+            findings.add(&origin(id, document), Effect::UnknownDeletion, message.to_owned());
+        }
         let mut new = BTreeMap::new();
-        for (id, document) in by_id(tree.documents, namespace, Effect::Invalid, findings) {
+        for (id, document) in proposed {
             let before = old.get(&id);
+            let is_deleted = pruning.deleted.contains_key(&id);
             let problems = problems(&document.value, before.map(|before| &before.value));
-            if problems.is_empty() {
+            if !problems.is_empty() {
+                for problem in problems {
+                    findings.add(&origin(&id, &document), Effect::Invalid, problem);
+                }
+                new.extend(before.filter(|_| !is_deleted).map(|before| (id, before.clone())));
+            } else if !is_deleted {
                 new.insert(id, document);
-                continue;
+            } else if before.is_some_and(|before| before.value["spec"] != document.value["spec"]) {
+                let message =
+                    "its spec changes too, and may be applied before or after the object is deleted";
+                findings.add(&origin(&id, &document), Effect::UnknownDeletion, message.to_owned());
             }
-            let origin = Origin { id: id.clone(), at: document.at };
-            for problem in problems {
-                findings.add(&origin, Effect::Invalid, problem);
-            }
-            new.extend(before.map(|before| (id, before.clone())));
         }
         // An object that is missing may be in the part that cannot be read.
-        for (id, document) in old.iter().filter(|_| !tree.unreadable.is_empty()) {
+        for (id, document) in
+            old.iter().filter(|(id, _)| !tree.unreadable.is_empty() || pruning.kept.contains(id))
+        {
             new.entry(id.clone()).or_insert_with(|| document.clone());
         }
-        Self { old, new }
+        Self { old, new, pruning }
     }
 
     pub(super) fn of_kind<K: DeserializeOwned>(&self, kind: &str, findings: &mut Findings) -> Change<K> {
@@ -79,8 +103,10 @@ impl Objects {
                     change.old.insert(id.clone(), item);
                 }
                 Err((origin, why)) if self.new.contains_key(id) => {
-                    let message = format!("it is invalid in the base, so it counts as new: {why}");
-                    findings.add(&origin, Effect::NotChecked, message);
+                    let message = format!(
+                        "it is invalid in the base, so the plan cannot tell what the change deletes: {why}"
+                    );
+                    findings.add(&origin, Effect::UnknownDeletion, message);
                 }
                 Err((origin, why)) => {
                     let message =
@@ -104,7 +130,7 @@ impl Objects {
 }
 
 fn item<K: DeserializeOwned>(id: &ObjectId, document: &Document) -> Result<Item<K>, (Origin, String)> {
-    let origin = Origin { id: id.clone(), at: document.at.clone() };
+    let origin = origin(id, document);
     let mut stored = validation::stored(&document.value);
     let spec = stored["spec"].clone();
     if let Some(spec) = stored.get_mut("spec").and_then(Value::as_object_mut) {
@@ -116,10 +142,48 @@ fn item<K: DeserializeOwned>(id: &ObjectId, document: &Document) -> Result<Item<
     }
 }
 
-/// Gives each object its namespace. A second definition of an object is reported as `duplicate`.
+fn origin(id: &ObjectId, document: &Document) -> Origin {
+    Origin { id: id.clone(), at: document.at.clone() }
+}
+
+/// Removes the objects that need an unknown variable. One that stays as it is deletes nothing.
+fn remove_unresolved(
+    old: &mut BTreeMap<ObjectId, Document>,
+    new: &mut BTreeMap<ObjectId, Document>,
+    pruning: &Pruning,
+    findings: &mut Findings,
+) {
+    let mut unresolved = BTreeMap::new();
+    for (id, document) in old.iter().chain(new.iter()) {
+        unresolved.extend(
+            document.unresolved.clone().map(|variable| (id.clone(), (origin(id, document), variable))),
+        );
+    }
+    let mut unchanged = 0;
+    for (id, (origin, variable)) in unresolved {
+        let (before, after) = (old.remove(&id), new.remove(&id));
+        let is_same =
+            before.as_ref().map(|document| &document.value) == after.as_ref().map(|document| &document.value);
+        if pruning.kept.contains(&id) || (is_same && !pruning.deleted.contains_key(&id)) {
+            unchanged += 1;
+            continue;
+        }
+        let message = format!(
+            "the value of {variable} is unknown, so the plan cannot tell what the change deletes; give it with `--var` or `--var-file`"
+        );
+        findings.add(&origin, Effect::UnknownDeletion, message);
+        new.extend(after.filter(|after| after.unresolved.is_none()).map(|after| (id, after)));
+    }
+    if unchanged > 0 {
+        output::note(&format!(
+            "note: unchanged objects that are not validated, because a variable has no value: {unchanged}"
+        ));
+    }
+}
+
+/// A second definition of an object is reported as `duplicate`.
 fn by_id(
     documents: Vec<Document>,
-    namespace: &str,
     duplicate: Effect,
     findings: &mut Findings,
 ) -> BTreeMap<ObjectId, Document> {
@@ -128,21 +192,13 @@ fn by_id(
         if let Some(object) = document.value.as_object_mut() {
             object.remove("status");
         }
-        if let Some(metadata) = document.value.get_mut("metadata").and_then(Value::as_object_mut)
-            && metadata.get("namespace").is_none_or(|given| given.is_null() || given == "")
-        {
-            metadata.insert("namespace".to_owned(), namespace.into());
-        }
-        let text =
-            |path: &str| document.value.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let id = ObjectId {
-            kind: text("/kind"),
-            namespace: text("/metadata/namespace"),
-            name: text("/metadata/name"),
-        };
+        let id = document.id();
         match all.entry(id) {
             Entry::Vacant(entry) => {
                 entry.insert(document);
+            }
+            // It does not matter which of two equal objects of the base was applied.
+            Entry::Occupied(first) if duplicate != Effect::Invalid && first.get().value == document.value => {
             }
             Entry::Occupied(first) => {
                 let origin = Origin { id: first.key().clone(), at: document.at };
@@ -161,12 +217,11 @@ fn problems(manifest: &Value, old: Option<&Value>) -> Vec<String> {
     if manifest["apiVersion"] != version.as_str() {
         return vec![format!("apiVersion: expected {version}")];
     }
-    let mut violations = validation::validate(manifest, None);
-    if violations.is_empty() && old.is_some_and(|old| old != manifest) {
-        violations = validation::validate(manifest, old);
-    }
+    let violations = validation::validate_strictly(manifest, old.filter(|old| *old != manifest));
     // `tidemill apply` accepts more spellings than Kubernetes, and knows how to write them for it.
-    let spelling = normalise(&mut manifest.clone());
+    let mut explained =
+        if violations.is_empty() { json!({"metadata": manifest["metadata"]}) } else { manifest.clone() };
+    let spelling = normalise(&mut explained);
     let mut problems = Vec::new();
     for violation in violations {
         let start = format!("{}: ", violation.field);

@@ -8,7 +8,7 @@ use super::{
     clusters::Clusters,
     finding::{Effect, Findings},
     objects::Change,
-    tree::Storage,
+    prune::Storage,
 };
 
 /// The namespace and name of a Cluster.

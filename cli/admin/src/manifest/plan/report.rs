@@ -64,9 +64,16 @@ pub(super) fn heading(finding: &Finding) -> &'static str {
     }
 }
 
+fn is_no_certain_loss(finding: &Finding) -> bool {
+    finding.level != Level::Destructive || finding.effect == Effect::UnknownDeletion
+}
+
 pub(super) fn verdict(findings: &Findings) -> &'static str {
     match findings.worst() {
         Level::Refused => "The change is invalid or would be refused.",
+        Level::Destructive if findings.all.iter().all(is_no_certain_loss) => {
+            "The plan cannot rule out that the change destroys data or access."
+        }
         Level::Destructive => "The change destroys data or access.",
         // `examples/plan/check.sh` looks for the beginning of this sentence.
         Level::Warning if findings.all.iter().any(|finding| finding.effect == Effect::EmptyBase) => {

@@ -1,112 +1,146 @@
-//! Finds the Tidemill objects in files, streams and the folders of a repository.
+//! One side of the comparison: its Tidemill objects, and the other objects that decide whether those are deleted.
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, path::PathBuf};
 
 use serde_json::Value;
-use tidemill_cli_common::error::{CliError, unreadable};
+use tidemill_cli_common::error::CliError;
 
-use super::kustomize::{self, Kustomization};
-use crate::manifest::{
-    documents, folders,
-    kind::Kind,
-    read::{self, MAX_DOCUMENTS},
-};
+use super::{finding::ObjectId, follow, variables::Variables};
+use crate::manifest::{documents, kind::Kind};
 
-/// Files and folders of one side, including those that are skipped.
-const MAX_PATHS: usize = 200_000;
-/// Text of one side, in bytes.
-const MAX_BYTES: usize = 256 << 20;
 /// An `apiVersion` with this in it is ours, or a misspelling that must not be skipped.
 const GROUP_STEM: &str = "tidemil";
+/// The groups and kinds of other projects that can delete Tidemill's objects, or give them values.
+const RELATED: [(&str, &str); 12] = [
+    ("v1", "Namespace"),
+    ("v1", "PersistentVolumeClaim"),
+    ("v1", "ConfigMap"),
+    ("v1", "Secret"),
+    ("apiextensions.k8s.io", "CustomResourceDefinition"),
+    ("kustomize.toolkit.fluxcd.io", "Kustomization"),
+    ("helm.toolkit.fluxcd.io", "HelmRelease"),
+    ("source.toolkit.fluxcd.io", "GitRepository"),
+    ("source.toolkit.fluxcd.io", "OCIRepository"),
+    ("source.toolkit.fluxcd.io", "Bucket"),
+    ("argoproj.io", "Application"),
+    ("argoproj.io", "ApplicationSet"),
+];
+/// A file with one of these may have an object that deletes others.
+const SIGNS_OF_PRUNING: [&str; 4] =
+    ["kind: Namespace", "kustomize.toolkit.fluxcd.io/v", "argoproj.io/v", "s.tidemill.dev"];
 
-/// A Tidemill object as it was written.
-#[derive(Clone, Debug)]
+/// An object as it would be applied.
+#[derive(Clone, Debug, Default)]
 pub(super) struct Document {
     /// The file and the place in it.
     pub(super) at: String,
     pub(super) value: Value,
+    /// The object of Flux or Argo CD that applies it, if that is among the manifests.
+    pub(super) applier: Option<ObjectId>,
+    /// A variable that it needs, and whose value is unknown.
+    pub(super) unresolved: Option<String>,
+    /// Whether a `.sourceignore` file hides it from Flux.
+    pub(super) is_ignored: bool,
 }
 
-/// One side of the comparison.
-#[derive(Debug, Default)]
+impl Document {
+    pub(super) fn id(&self) -> ObjectId {
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let metadata = &self.value["metadata"];
+        let namespace = if self.is_namespaced() { text(&metadata["namespace"]) } else { String::new() };
+        ObjectId { kind: text(&self.value["kind"]), namespace, name: text(&metadata["name"]) }
+    }
+
+    fn is_namespaced(&self) -> bool {
+        !matches!(self.value["kind"].as_str(), Some("Namespace" | "CustomResourceDefinition"))
+    }
+
+    pub(super) fn annotation(&self, key: &str) -> Option<&str> {
+        self.value["metadata"]["annotations"][key].as_str()
+    }
+
+    /// Whether an annotation or a label turns off a feature of Flux, such as `prune`.
+    pub(super) fn disables(&self, feature: &str) -> bool {
+        let key = format!("kustomize.toolkit.fluxcd.io/{feature}");
+        let values = ["annotations", "labels"].map(|field| self.value["metadata"][field][&key].as_str());
+        values.into_iter().flatten().any(|value| value.eq_ignore_ascii_case("disabled"))
+    }
+
+    /// Whether kustomize leaves it out of its output.
+    pub(super) fn is_local_config(&self) -> bool {
+        let value = &self.value["metadata"]["annotations"]["config.kubernetes.io/local-config"];
+        !value.is_null() && *value != "false" && *value != false
+    }
+
+    pub(super) fn set_default_namespace(&mut self, namespace: &str) {
+        if let Some(metadata) = self.value.get_mut("metadata").and_then(Value::as_object_mut)
+            && metadata.get("namespace").is_none_or(|given| given.is_null() || given == "")
+        {
+            metadata.insert("namespace".to_owned(), namespace.into());
+        }
+    }
+}
+
+/// Something whose effect on Tidemill's objects is unknown. That is harmless only while it stays the same.
+#[derive(Clone, Debug)]
+pub(super) struct Opaque {
+    pub(super) at: String,
+    /// What it is, as the subject of a sentence.
+    pub(super) what: String,
+    /// Everything that is known to decide its effect.
+    pub(super) content: Value,
+    /// Whether it can affect Tidemill's objects at all.
+    pub(super) matters: bool,
+    /// Whether it applies objects that the plan has not seen.
+    pub(super) hides_objects: bool,
+    /// Set if it is an object of Flux or Argo CD.
+    pub(super) applier: Option<ObjectId>,
+}
+
+impl Opaque {
+    /// A file or a remote resource that may have any objects.
+    pub(super) fn unread(at: &str, what: String) -> Self {
+        let at = at.to_owned();
+        Self { at, what, content: Value::Null, matters: true, hides_objects: true, applier: None }
+    }
+}
+
+/// What to read for one side.
+#[derive(Clone, Copy)]
+pub(super) struct Side<'a> {
+    pub(super) paths: &'a [PathBuf],
+    /// The paths of the other side.
+    pub(super) other: &'a [PathBuf],
+    /// A mistake in the base does not end the plan, because the change may be its repair.
+    pub(super) is_base: bool,
+    pub(super) variables: &'a Variables,
+}
+
+/// One side of the comparison, or one of its files.
+#[derive(Clone, Debug, Default)]
 pub(super) struct Tree {
     pub(super) documents: Vec<Document>,
     /// The places that may hold Tidemill objects but cannot be parsed, each with the reason.
     pub(super) unreadable: Vec<(String, String)>,
     /// The number of other documents.
     pub(super) skipped: usize,
-    /// Those of the other documents that can hold a Cluster's data.
-    pub(super) storage: BTreeSet<Storage>,
+    /// Those of the other documents whose kind is in [`RELATED`].
+    pub(super) related: Vec<Document>,
+    /// By a key that is the same on both sides.
+    pub(super) opaque: BTreeMap<String, Opaque>,
     /// Whether the user named any path for this side.
     pub(super) is_given: bool,
 }
 
-/// A Kubernetes object whose deletion deletes volumes, with its name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Storage {
-    Namespace(String),
-    Claim(String),
-}
-
-impl Storage {
-    fn of(value: &Value) -> Option<Self> {
-        let name = value["metadata"]["name"].as_str()?.to_owned();
-        match (value["apiVersion"].as_str()?, value["kind"].as_str()?) {
-            ("v1", "Namespace") => Some(Self::Namespace(name)),
-            ("v1", "PersistentVolumeClaim") => Some(Self::Claim(name)),
-            _ => None,
-        }
-    }
-}
-
-/// How the folders above a file change its meaning.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Scope {
-    /// The namespace that a kustomization gives to every object.
-    namespace: Option<String>,
-    /// Set if the objects are incomplete until a tool has built them.
-    unbuilt: Option<Unbuilt>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Unbuilt {
-    folder: String,
-    why: String,
-    command: &'static str,
-}
-
-/// The state of reading one side.
-#[derive(Default)]
-struct Walk {
-    tree: Tree,
-    /// The paths that are still to be read, the next one last.
-    pending: Vec<(PathBuf, Scope)>,
-    /// Links and kustomizations can lead to a path several times, or in a circle.
-    visited: BTreeSet<(PathBuf, Scope)>,
-    paths: usize,
-    bytes: usize,
-}
-
 impl Tree {
+    /// Reads new manifests without variables.
+    #[cfg(test)]
     pub(super) fn read(paths: &[PathBuf]) -> Result<Self, CliError> {
-        let mut walk = Walk::default();
-        for path in paths.iter().flat_map(|list| folders::split(list)) {
-            if let Some(folder) = kustomize::folder_of(&path) {
-                walk.queue(vec![folder], &Scope::default())?;
-            } else if path != Path::new("-") && path.is_dir() {
-                walk.queue(vec![path], &Scope::default())?;
-            } else if !path.is_file() || walk.is_first_visit(&path, &Scope::default())? {
-                walk.file(&path, &Scope::default(), true)?;
-            }
-            while let Some((path, scope)) = walk.pending.pop() {
-                walk.visit(&path, scope)?;
-            }
-        }
-        Ok(Self { is_given: !paths.is_empty(), ..walk.tree })
+        Self::of(Side { paths, other: &[], is_base: false, variables: &Variables::new() })
+    }
+
+    pub(super) fn of(side: Side<'_>) -> Result<Self, CliError> {
+        Ok(Self { is_given: !side.paths.is_empty(), ..follow::read(side)? })
     }
 
     /// Whether it certainly has no Tidemill objects.
@@ -114,19 +148,54 @@ impl Tree {
         self.documents.is_empty() && self.unreadable.is_empty()
     }
 
-    /// Adds the objects of a text. Without `is_strict`, a syntax error counts only if the text mentions Tidemill.
+    /// Adds the objects of a text among the new manifests.
+    #[cfg(test)]
     pub(super) fn add_text(&mut self, file: &str, text: &str, is_strict: bool) {
-        for (at, parsed) in documents::split(file, text) {
+        self.add(documents::split(file, text), text, is_strict);
+    }
+
+    /// Adds the objects that were found in a text. Without `is_strict`, a syntax error counts only if the text mentions Tidemill.
+    pub(super) fn add(&mut self, found: Vec<documents::Found>, text: &str, is_strict: bool) {
+        let is_strict = is_strict || mentions_our_api(text);
+        let may_prune = SIGNS_OF_PRUNING.iter().any(|sign| text.contains(sign));
+        for (at, parsed) in found {
             match parsed {
-                Ok(value) if is_ours(&value) => self.documents.push(Document { at, value }),
-                Err(why) if is_strict || mentions_our_api(text) => self.unreadable.push((at, why)),
-                Ok(value) => {
-                    self.storage.extend(Storage::of(&value));
-                    self.skipped += 1;
+                Ok(value) if is_ours(&value) => {
+                    self.documents.push(Document { at, value, ..Document::default() })
                 }
-                Err(_) => self.skipped += 1,
+                Err(why) if is_strict => self.unreadable.push((at, why)),
+                Ok(value) => {
+                    self.skipped += 1;
+                    if is_related(&value) {
+                        self.related.push(Document { at, value, ..Document::default() });
+                    }
+                }
+                Err(why) => {
+                    self.skipped += 1;
+                    if may_prune && !self.opaque.contains_key(text) {
+                        let what = format!("this file, which cannot be parsed ({why}),");
+                        self.opaque.insert(text.to_owned(), Opaque::unread(&at, what));
+                    }
+                }
             }
         }
+    }
+
+    pub(super) fn append(&mut self, other: Self) {
+        self.documents.extend(other.documents);
+        self.unreadable.extend(other.unreadable);
+        self.skipped += other.skipped;
+        self.related.extend(other.related);
+        self.opaque.extend(other.opaque);
+    }
+
+    pub(super) fn all_mut(&mut self) -> impl Iterator<Item = &mut Document> {
+        self.documents.iter_mut().chain(&mut self.related)
+    }
+
+    pub(super) fn retain(&mut self, keeps: &dyn Fn(&Document) -> bool) {
+        self.documents.retain(keeps);
+        self.related.retain(keeps);
     }
 }
 
@@ -138,112 +207,19 @@ fn is_ours(value: &Value) -> bool {
     }
 }
 
-fn mentions_our_api(text: &str) -> bool {
+fn is_related(value: &Value) -> bool {
+    let group = value["apiVersion"].as_str().and_then(|version| version.split('/').next());
+    let is_foreign_definition = value["kind"] == "CustomResourceDefinition"
+        && !value["metadata"]["name"].as_str().is_some_and(|name| name.ends_with(tidemill_crd::GROUP));
+    !is_foreign_definition
+        && RELATED.iter().any(|(known, kind)| group == Some(*known) && value["kind"] == *kind)
+}
+
+pub(super) fn mentions_our_api(text: &str) -> bool {
     text.contains(&format!("{}/v1", tidemill_crd::GROUP))
 }
 
-fn is_manifest(path: &Path) -> bool {
-    let extension = path.extension().unwrap_or_default();
-    ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known))
-}
-
-fn too_large(limit: &str) -> CliError {
-    CliError::usage("manifests", format!("there are more than {limit}"))
-        .help("name only the folders that have Tidemill's manifests")
-}
-
-impl Walk {
-    fn count(&mut self, paths: usize) -> Result<(), CliError> {
-        self.paths += paths;
-        if self.paths > MAX_PATHS {
-            Err(too_large(&format!("{MAX_PATHS} files and folders")))
-        } else {
-            Ok(())
-        }
-    }
-
-    fn queue(&mut self, paths: Vec<PathBuf>, scope: &Scope) -> Result<(), CliError> {
-        self.count(paths.len())?;
-        self.pending.extend(paths.into_iter().rev().map(|path| (path, scope.clone())));
-        Ok(())
-    }
-
-    fn is_first_visit(&mut self, path: &Path, scope: &Scope) -> Result<bool, CliError> {
-        let real = path.canonicalize().map_err(|e| unreadable(path, &e))?;
-        Ok(self.visited.insert((real, scope.clone())))
-    }
-
-    fn visit(&mut self, path: &Path, scope: Scope) -> Result<(), CliError> {
-        if !self.is_first_visit(path, &scope)? {
-            Ok(())
-        } else if path.is_dir() {
-            self.folder(path, scope)
-        } else if path.is_file() {
-            self.file(path, &scope, false)
-        } else {
-            // Reading a pipe or a device might never end.
-            Err(CliError::usage(path.display().to_string(), "it is not a regular file"))
-        }
-    }
-
-    fn folder(&mut self, path: &Path, mut scope: Scope) -> Result<(), CliError> {
-        let folder = path.display().to_string();
-        if let Some(kustomization) = Kustomization::read(path)? {
-            scope.namespace = scope.namespace.or(kustomization.namespace);
-            if let Some(field) = kustomization.transformer {
-                let why =
-                    format!("its kustomization has the field {field:?}, which can change Tidemill objects");
-                scope.unbuilt.get_or_insert(Unbuilt { folder, why, command: "kubectl kustomize" });
-            }
-            return self.queue(kustomization.resources, &scope);
-        }
-        if path.join("Chart.yaml").is_file() {
-            let why = "it is a Helm chart with Tidemill objects".to_owned();
-            scope.unbuilt.get_or_insert(Unbuilt { folder, why, command: "helm template" });
-        }
-        let mut inner = Vec::new();
-        for entry in fs::read_dir(path).map_err(|e| unreadable(path, &e))? {
-            let entry = entry.map_err(|e| unreadable(path, &e))?;
-            let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
-            let entry = entry.path();
-            // An editor's lock file is a hidden link that leads nowhere.
-            let is_wanted = match (is_hidden, is_manifest(&entry)) {
-                (true, is_manifest) => is_manifest && entry.is_file(),
-                (false, is_manifest) => is_manifest || entry.is_dir(),
-            };
-            if is_wanted {
-                inner.push(entry);
-            } else {
-                self.count(1)?;
-            }
-        }
-        inner.sort();
-        self.queue(inner, &scope)
-    }
-
-    fn file(&mut self, path: &Path, scope: &Scope, is_strict: bool) -> Result<(), CliError> {
-        let (name, text) = read::content(path)?;
-        self.bytes += text.len();
-        if self.bytes > MAX_BYTES {
-            return Err(too_large(&format!("{MAX_BYTES} bytes")));
-        }
-        let known = self.tree.documents.len();
-        let known_unreadable = self.tree.unreadable.len();
-        self.tree.add_text(&name, &text, is_strict);
-        let has_objects = self.tree.documents.len() > known || self.tree.unreadable.len() > known_unreadable;
-        if let Some(Unbuilt { folder, why, command }) = scope.unbuilt.as_ref().filter(|_| has_objects) {
-            return Err(CliError::usage(folder, why)
-                .help(format!("build it first, and plan the result: {command} {folder} > built.yaml")));
-        }
-        for document in &mut self.tree.documents[known..] {
-            let metadata = document.value.get_mut("metadata").and_then(Value::as_object_mut);
-            if let (Some(metadata), Some(namespace)) = (metadata, &scope.namespace) {
-                metadata.insert("namespace".to_owned(), namespace.as_str().into());
-            }
-        }
-        if self.tree.documents.len() + self.tree.unreadable.len() > MAX_DOCUMENTS {
-            return Err(too_large(&format!("{MAX_DOCUMENTS} objects")));
-        }
-        Ok(())
-    }
+/// The items of a value that should be a list.
+pub(super) fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
 }

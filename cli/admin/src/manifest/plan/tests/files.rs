@@ -13,7 +13,7 @@ fn topic(name: &str) -> String {
     )
 }
 
-fn write(root: &Path, path: &str, content: impl AsRef<[u8]>) {
+pub(super) fn write(root: &Path, path: &str, content: impl AsRef<[u8]>) {
     let path = root.join(path);
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, content).unwrap();
@@ -47,12 +47,13 @@ fn a_repository_is_read_as_people_save_it() {
     symlink("a.yaml", root.join("same.yaml")).unwrap();
     symlink("..", root.join("b/circle")).unwrap();
     symlink("nowhere", root.join(".#a.yaml")).unwrap();
+    write(root, ".deploy/f.yaml", topic("f"));
     write(root, "empty.yaml", "");
     write(root, "README.md", topic("readme"));
     write(root, ".git/old.yaml", topic("hidden"));
     write(root, "chart/Chart.yaml", "apiVersion: v2\nname: app\n");
     write(root, "chart/templates/pod.yaml", "{{- if .Values.on }}\nkind: Pod\n{{- end }}\n");
-    assert_eq!(read(root).unwrap(), ["/a", "/b", "/c", "/d", "/e"]);
+    assert_eq!(read(root).unwrap(), ["/f", "/a", "/b", "/c", "/d", "/e"]);
 }
 
 #[test]
@@ -100,5 +101,5 @@ fn a_mistake_is_neither_skipped_nor_taken_for_a_deletion() {
         assert_eq!(effects(&compare(tree(&good), tree(&wrong), "default")), [Effect::Invalid], "{wrong}");
     }
     let repair = compare(tree(&good.replace("{name: c}", "{name: c")), tree(&good), "default");
-    assert_eq!(effects(&repair), [Effect::NotChecked, Effect::Created]);
+    assert_eq!(effects(&repair), [Effect::UnknownDeletion, Effect::Created]);
 }

@@ -4,6 +4,7 @@ mod declared;
 mod effects;
 mod files;
 mod protection;
+mod pruning;
 mod warnings;
 
 use serde_json::{Value, json};
@@ -22,6 +23,7 @@ fn object(kind: &str, id: &str, mut spec: Value) -> Value {
         spec["clusterRef"] = json!({"name": "main", "namespace": "data"});
     }
     let mut object = json!({"apiVersion": "tidemill.dev/v1alpha1", "kind": kind, "metadata": {"name": name, "namespace": namespace}});
+    crate::manifest::normalise::drop_nulls(&mut spec);
     object["spec"] = spec;
     object
 }

@@ -1,0 +1,245 @@
+//! The objects of Flux and Argo CD that apply manifests: what they read, and when they delete what they applied.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::{
+    edits::Edits,
+    glob,
+    tree::{Document, items, mentions_our_api},
+    walk::File,
+};
+use crate::manifest::folders::KUSTOMIZATIONS;
+
+/// The fields of a spec that decide only when and how it is applied.
+const ROUTINE: [&str; 26] = [
+    "decryption",
+    "deletionPolicy",
+    "dependsOn",
+    "driftDetection",
+    "force",
+    "healthCheckExprs",
+    "healthChecks",
+    "ignoreDifferences",
+    "images",
+    "info",
+    "install",
+    "interval",
+    "maxHistory",
+    "project",
+    "prune",
+    "retryInterval",
+    "revisionHistoryLimit",
+    "rollback",
+    "secretRef",
+    "serviceAccountName",
+    "suspend",
+    "syncPolicy",
+    "test",
+    "timeout",
+    "upgrade",
+    "wait",
+];
+/// The fields whose effect on local manifests the plan computes.
+const FOLLOWED: [&str; 11] = [
+    "commonAnnotations",
+    "commonLabels",
+    "commonMetadata",
+    "directory",
+    "namePrefix",
+    "nameSuffix",
+    "namespace",
+    "patches",
+    "path",
+    "postBuild",
+    "targetNamespace",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tool {
+    Flux,
+    /// Flux's Helm controller.
+    Helm,
+    Argo,
+}
+
+/// A Kustomization or HelmRelease of Flux, or an Application or ApplicationSet of Argo CD.
+#[derive(Clone, Copy)]
+pub(super) struct Applier<'a> {
+    pub(super) tool: Tool,
+    value: &'a Value,
+}
+
+/// A place from which an applier reads.
+pub(super) struct Source<'a> {
+    /// From the root of a repository. `None` if it is certainly in no local folder.
+    pub(super) path: Option<&'a str>,
+    /// Whether it may have Tidemill objects if it is not found. A published chart is taken to have none.
+    pub(super) may_hold_objects: bool,
+    /// Whether it has options that only the tool can evaluate.
+    pub(super) needs_build: bool,
+    pub(super) edits: Edits,
+    tool: Tool,
+    directory: &'a Value,
+}
+
+/// A copy of a map without some fields.
+fn without(map: &Value, fields: &[&str]) -> Value {
+    let mut map = map.as_object().cloned().unwrap_or_default();
+    map.retain(|key, value| !fields.contains(&key.as_str()) && !value.is_null());
+    map.into()
+}
+
+fn unfollowed(map: &Value) -> Value {
+    without(&without(map, &ROUTINE), &FOLLOWED)
+}
+
+/// The fields of a spec that decide what is applied.
+pub(super) fn essence(spec: &Value) -> Value {
+    without(spec, &ROUTINE)
+}
+
+/// Whether an object has one of Argo CD's sync options, such as `Prune=false`.
+pub(super) fn has_sync_option(document: &Document, option: &str) -> bool {
+    let options = document.annotation("argocd.argoproj.io/sync-options").unwrap_or_default();
+    options.split(',').any(|given| given.trim() == option)
+}
+
+impl<'a> Applier<'a> {
+    pub(super) fn of(document: &'a Document) -> Option<Self> {
+        let tool = match document.value["kind"].as_str()? {
+            "Kustomization" => Tool::Flux,
+            "HelmRelease" => Tool::Helm,
+            "Application" | "ApplicationSet" => Tool::Argo,
+            _ => return None,
+        };
+        Some(Self { tool, value: &document.value })
+    }
+
+    pub(super) fn spec(self) -> &'a Value {
+        &self.value["spec"]
+    }
+
+    fn is_set(self) -> bool {
+        self.value["kind"] == "ApplicationSet"
+    }
+
+    /// The reference to the repository of a Flux object.
+    pub(super) fn source_ref(self) -> &'a Value {
+        let spec = self.spec();
+        spec.get("sourceRef").unwrap_or(&spec["chart"]["spec"]["sourceRef"])
+    }
+
+    fn argo_sources(self) -> Vec<&'a Value> {
+        let spec = if self.is_set() { &self.spec()["template"]["spec"] } else { self.spec() };
+        items(&spec["sources"]).iter().chain(spec.get("source")).collect()
+    }
+
+    pub(super) fn sources(self) -> Vec<Source<'a>> {
+        let spec = self.spec();
+        let has_inline_objects = mentions_our_api(&spec.to_string());
+        let source = |path, may_hold_objects: bool, needs_build, options: &Value, directory| Source {
+            path,
+            may_hold_objects: may_hold_objects || has_inline_objects,
+            needs_build,
+            edits: Edits::of(options),
+            tool: self.tool,
+            directory,
+        };
+        let none: &'a Value = &Value::Null;
+        match self.tool {
+            Tool::Flux => {
+                let path = spec["path"].as_str().unwrap_or_default();
+                vec![source(Some(path), true, !items(&spec["components"]).is_empty(), spec, none)]
+            }
+            Tool::Helm => {
+                let is_in_git = self.source_ref()["kind"] == "GitRepository";
+                vec![source(
+                    spec["chart"]["spec"]["chart"].as_str().filter(|_| is_in_git),
+                    false,
+                    true,
+                    none,
+                    none,
+                )]
+            }
+            Tool::Argo => {
+                let of_argo = |entry: &'a Value| {
+                    let path = entry["path"].as_str();
+                    let needs_build =
+                        entry.get("plugin").is_some() || unfollowed(&entry["kustomize"]) != json!({});
+                    let local = path.filter(|_| !self.is_set());
+                    source(local, path.is_some(), needs_build, &entry["kustomize"], &entry["directory"])
+                };
+                self.argo_sources().into_iter().map(of_argo).collect()
+            }
+        }
+    }
+
+    /// The fields whose effect on local manifests is unknown.
+    pub(super) fn unfollowed_fields(self) -> Value {
+        let spec = self.spec();
+        let sources =
+            self.argo_sources().into_iter().map(|source| without(&unfollowed(source), &["kustomize"]));
+        let own = without(&unfollowed(spec), &["source", "sources", "destination"]);
+        json!([own, unfollowed(&spec["destination"]), sources.collect::<Vec<_>>()])
+    }
+
+    /// Whether deleting it deletes what it has applied.
+    pub(super) fn cascades(self) -> bool {
+        let spec = self.spec();
+        match self.tool {
+            Tool::Flux | Tool::Helm if spec["suspend"] == true => false,
+            Tool::Flux => match spec["deletionPolicy"].as_str() {
+                None | Some("MirrorPrune") => spec["prune"] != false,
+                Some(policy) => policy != "Orphan",
+            },
+            Tool::Helm => true,
+            Tool::Argo if self.is_set() => spec["syncPolicy"]["preserveResourcesOnDeletion"] != true,
+            Tool::Argo => {
+                let mut finalizers =
+                    items(&self.value["metadata"]["finalizers"]).iter().filter_map(Value::as_str);
+                finalizers.any(|name| name.starts_with("resources-finalizer.argocd.argoproj.io"))
+            }
+        }
+    }
+
+    /// Whether it deletes an object that leaves its manifests. A manual sync of Argo CD can always do so.
+    pub(super) fn prunes(self) -> bool {
+        self.tool != Tool::Flux || self.spec()["prune"] != false
+    }
+}
+
+impl Source<'_> {
+    /// Whether the tool reads a file that was found in the source's folder.
+    pub(super) fn selects(&self, file: &File, folder: &Path) -> bool {
+        let is_built = match self.tool {
+            // Argo CD chooses its tool by the top folder alone.
+            Tool::Argo => {
+                KUSTOMIZATIONS.iter().chain(&["Chart.yaml"]).any(|name| folder.join(name).is_file())
+            }
+            Tool::Flux | Tool::Helm => !file.scope.edits.is_empty() || file.scope.unbuilt.is_some(),
+        };
+        if is_built {
+            return true;
+        }
+        let path = file.path.strip_prefix(folder).unwrap_or(&file.path).to_string_lossy();
+        let is_yaml = path.ends_with(".yaml") || path.ends_with(".yml");
+        if self.tool != Tool::Argo {
+            return is_yaml;
+        }
+        let is_listed = |field: &str| {
+            let patterns = self.directory[field].as_str().filter(|patterns| !patterns.is_empty())?;
+            Some(
+                patterns
+                    .trim_matches(['{', '}'])
+                    .split(',')
+                    .any(|pattern| glob::matches(pattern.trim(), &path)),
+            )
+        };
+        (is_yaml || path.ends_with(".json"))
+            && (self.directory["recurse"] == true || !path.contains('/'))
+            && is_listed("include") != Some(false)
+            && is_listed("exclude") != Some(true)
+    }
+}

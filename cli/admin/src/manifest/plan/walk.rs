@@ -1,0 +1,292 @@
+//! Lists and loads the files in the folders of a repository.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+    rc::Rc,
+};
+
+use serde_json::Value;
+use tidemill_cli_common::error::{CliError, unreadable};
+
+use super::{
+    edits::Edits,
+    glob,
+    kustomize::{self, Kustomization},
+    tree::{Document, Opaque, Side, Tree},
+};
+use crate::manifest::{
+    documents, folders,
+    read::{self, MAX_DOCUMENTS},
+};
+
+/// Files and folders of one side, including those that are skipped.
+const MAX_PATHS: usize = 200_000;
+/// Text of one side, in bytes.
+const MAX_BYTES: usize = 256 << 20;
+/// Flux applies all hidden folders but these.
+const NEVER_APPLIED: [&str; 3] = [".git", ".github", ".circleci"];
+
+/// How the folders above a file change its meaning.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Scope {
+    /// The edits of its kustomizations, the outermost first.
+    pub(super) edits: Vec<Rc<Edits>>,
+    /// Set if the objects are incomplete until a tool has built them.
+    pub(super) unbuilt: Option<Unbuilt>,
+    /// The inputs of that tool, other than the files with the objects.
+    pub(super) recipe: Vec<Rc<Value>>,
+    /// A file is read once for each key.
+    key: (Option<String>, Option<String>, BTreeSet<String>),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Unbuilt {
+    folder: String,
+    why: String,
+    command: &'static str,
+}
+
+impl Unbuilt {
+    pub(super) fn error(&self) -> CliError {
+        let Self { folder, why, command } = self;
+        CliError::usage(folder, why)
+            .help(format!("build it first, and plan the result: {command} {folder} > built.yaml"))
+    }
+}
+
+impl Scope {
+    fn needs_build(&mut self, folder: &Path, why: String, command: &'static str, recipe: Value) {
+        let folder = folder.display().to_string();
+        self.key.1.get_or_insert_with(|| folder.clone());
+        self.unbuilt.get_or_insert(Unbuilt { folder, why, command });
+        self.recipe.push(Rc::new(recipe));
+    }
+}
+
+/// A file that may have manifests.
+pub(super) struct File {
+    pub(super) path: PathBuf,
+    /// Its path without links.
+    pub(super) real: PathBuf,
+    pub(super) scope: Rc<Scope>,
+    /// Whether the user named it, and not only its folder.
+    is_named: bool,
+}
+
+/// The state of reading one side.
+pub(super) struct Walk {
+    is_base: bool,
+    /// The paths of the other side, without links.
+    pub(super) other: Vec<PathBuf>,
+    /// What was found outside the manifests: errors, remote resources and generated ConfigMaps.
+    pub(super) extra: Tree,
+    parsed: BTreeMap<PathBuf, Tree>,
+    /// For each folder, its `.sourceignore` and whether it is the root of a repository.
+    ignore_files: BTreeMap<PathBuf, (String, bool)>,
+    paths: usize,
+    bytes: usize,
+}
+
+fn is_manifest(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default();
+    ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known))
+}
+
+pub(super) fn is_repository(folder: &Path) -> bool {
+    folder.join(".git").exists()
+}
+
+/// Those of the given paths that exist, without links.
+pub(super) fn real_paths(lists: &[PathBuf]) -> Vec<PathBuf> {
+    lists.iter().flat_map(|list| folders::split(list)).filter_map(|path| path.canonicalize().ok()).collect()
+}
+
+pub(super) fn check_size(objects: usize) -> Result<(), CliError> {
+    limit(objects, MAX_DOCUMENTS, "objects")
+}
+
+fn limit(count: usize, most: usize, what: &str) -> Result<(), CliError> {
+    if count <= most {
+        return Ok(());
+    }
+    Err(CliError::usage("manifests", format!("there are more than {most} {what}"))
+        .help("name only the folders that have Tidemill's manifests"))
+}
+
+fn optional_text(path: &Path) -> Result<String, CliError> {
+    if path.is_file() { Ok(read::content(path)?.1) } else { Ok(String::new()) }
+}
+
+impl Walk {
+    pub(super) fn new(side: Side<'_>) -> Self {
+        Self {
+            is_base: side.is_base,
+            other: real_paths(side.other),
+            extra: Tree::default(),
+            parsed: BTreeMap::new(),
+            ignore_files: BTreeMap::new(),
+            paths: 0,
+            bytes: 0,
+        }
+    }
+
+    /// Ends the plan, unless the error is in the base.
+    pub(super) fn fail(&mut self, error: CliError) -> Result<(), CliError> {
+        if !self.is_base {
+            return Err(error);
+        }
+        let help = error.help.map(|help| format!("; {help}")).unwrap_or_default();
+        self.extra.unreadable.push((error.what, format!("{}{help}", error.why)));
+        Ok(())
+    }
+
+    /// The files among `starts`, and those in its folders.
+    pub(super) fn list(&mut self, starts: &[PathBuf]) -> Result<Vec<File>, CliError> {
+        let mut files = Vec::new();
+        // Links and kustomizations can lead to a path several times, or in a circle.
+        let mut visited = BTreeSet::new();
+        for start in starts {
+            let start = kustomize::folder_of(start).unwrap_or_else(|| start.clone());
+            if start == Path::new("-") || !(start.is_file() || start.is_dir()) {
+                files.push(File { real: start.clone(), path: start, scope: Rc::default(), is_named: true });
+                continue;
+            }
+            let mut pending = vec![(start.clone(), Rc::<Scope>::default())];
+            while let Some((path, scope)) = pending.pop() {
+                self.paths += 1;
+                limit(self.paths, MAX_PATHS, "files and folders")?;
+                match path.canonicalize() {
+                    Err(error) => self.fail(unreadable(&path, &error))?,
+                    Ok(real) if !visited.insert((real.clone(), scope.key.clone())) => {}
+                    Ok(real) if real.is_file() => {
+                        files.push(File { is_named: path == start, path, real, scope })
+                    }
+                    Ok(real) if real.is_dir() => match self.folder(&path, Scope::clone(&scope)) {
+                        Ok((inner, scope)) => {
+                            pending.extend(inner.into_iter().rev().map(|path| (path, Rc::clone(&scope))));
+                        }
+                        Err(error) => self.fail(error)?,
+                    },
+                    // Reading a pipe or a device might never end.
+                    Ok(_) => {
+                        self.fail(CliError::usage(path.display().to_string(), "it is not a regular file"))?
+                    }
+                }
+            }
+        }
+        Ok(files)
+    }
+
+    /// The paths that count in a folder, and their scope.
+    fn folder(&mut self, path: &Path, mut scope: Scope) -> Result<(Vec<PathBuf>, Rc<Scope>), CliError> {
+        if let Some(kustomization) = Kustomization::read(path)? {
+            let Kustomization { at, resources, remote, generated, edits, transformers } = kustomization;
+            scope.key.0 = scope.key.0.take().or_else(|| edits.namespace.clone());
+            scope.key.2.extend(edits.annotations_of_tools());
+            if let Some(field) = transformers.keys().next() {
+                let why =
+                    format!("its kustomization has the field {field:?}, which can change Tidemill objects");
+                let patches = edits.patches.clone();
+                let recipe = Value::from(vec![Value::Object(transformers), patches.into()]);
+                scope.needs_build(path, why, "kubectl kustomize", recipe);
+            }
+            scope.edits.push(Rc::new(edits));
+            for resource in remote {
+                let mut opaque =
+                    Opaque::unread(&at, format!("the remote resource {resource}, or its kustomization,"));
+                opaque.content = scope.key.0.clone().into();
+                self.extra.opaque.insert(format!("{resource} in {:?}", scope.key.0), opaque);
+            }
+            let documents =
+                generated.into_iter().map(|value| Document { at: at.clone(), value, ..Document::default() });
+            self.extra.related.extend(documents);
+            return Ok((resources, Rc::new(scope)));
+        }
+        if path.join("Chart.yaml").is_file() {
+            let why = "it is a Helm chart with Tidemill objects".to_owned();
+            scope.needs_build(path, why, "helm template", optional_text(&path.join("values.yaml"))?.into());
+        }
+        let mut inner = Vec::new();
+        for entry in fs::read_dir(path).map_err(|e| unreadable(path, &e))? {
+            let entry = entry.map_err(|e| unreadable(path, &e))?.path();
+            if self.is_wanted(&entry) {
+                inner.push(entry);
+            } else {
+                self.paths += 1;
+            }
+            limit(self.paths + inner.len(), MAX_PATHS, "files and folders")?;
+        }
+        inner.sort();
+        Ok((inner, Rc::new(scope)))
+    }
+
+    fn is_wanted(&self, entry: &Path) -> bool {
+        let name = entry.file_name().unwrap_or_default();
+        if !name.as_encoded_bytes().starts_with(b".") {
+            return is_manifest(entry) || entry.is_dir();
+        }
+        if !entry.is_dir() {
+            // An editor's lock file is a hidden link that leads nowhere.
+            return is_manifest(entry) && entry.is_file();
+        }
+        // Pipelines check the base out into a hidden folder.
+        let holds_other_side =
+            entry.canonicalize().is_ok_and(|real| self.other.iter().any(|other| other.starts_with(&real)));
+        !(NEVER_APPLIED.iter().any(|never| name == *never) || is_repository(entry) || holds_other_side)
+    }
+
+    /// The objects of a file, after the edits of its kustomizations.
+    pub(super) fn load(&mut self, file: &File) -> Result<Tree, CliError> {
+        let mut tree = match self.parse(file) {
+            Ok(tree) => tree,
+            // A path that the user gave must exist.
+            Err(error) if file.is_named && !file.real.is_file() => return Err(error),
+            Err(error) => return self.fail(error).map(|()| Tree::default()),
+        };
+        limit(self.bytes, MAX_BYTES, "bytes")?;
+        // Patches are followed only for the other kinds, and the caller refuses the rest.
+        for edits in file.scope.edits.iter().rev() {
+            if let Err(why) = edits.apply(&mut tree, file.scope.unbuilt.is_none()) {
+                self.fail(CliError::usage(file.path.display().to_string(), why))?;
+            }
+        }
+        if !file.scope.edits.is_empty() {
+            tree.retain(&|document| !document.is_local_config());
+        }
+        Ok(tree)
+    }
+
+    fn parse(&mut self, file: &File) -> Result<Tree, CliError> {
+        if let Some(tree) = self.parsed.get(&file.real) {
+            return Ok(tree.clone());
+        }
+        let (name, text) = read::content(&file.path)?;
+        self.bytes += text.len();
+        let split = if self.is_base { documents::split_like_kubectl } else { documents::split };
+        let mut tree = Tree::default();
+        tree.add(split(&name, &text), &text, file.is_named);
+        if file.real.is_file() && self.is_ignored(&file.real)? {
+            tree.all_mut().for_each(|document| document.is_ignored = true);
+        }
+        self.parsed.insert(file.real.clone(), tree.clone());
+        Ok(tree)
+    }
+
+    /// The innermost `.sourceignore` with a matching line decides.
+    fn is_ignored(&mut self, real: &Path) -> Result<bool, CliError> {
+        for folder in real.ancestors().skip(1) {
+            if !self.ignore_files.contains_key(folder) {
+                let lines = optional_text(&folder.join(".sourceignore"))?;
+                self.ignore_files.insert(folder.to_owned(), (lines, is_repository(folder)));
+            }
+            let (lines, is_root) = &self.ignore_files[folder];
+            let verdict = glob::ignores(lines, &real.strip_prefix(folder).unwrap_or(real).to_string_lossy());
+            if verdict.is_some() || *is_root {
+                return Ok(verdict == Some(true));
+            }
+        }
+        Ok(false)
+    }
+}
