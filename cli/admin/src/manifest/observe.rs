@@ -28,8 +28,8 @@ pub(super) async fn named(client: &Client, names: Vec<String>) -> Result<Observe
     Ok(out)
 }
 
-/// All topics in order of name, tombstones included.
-pub(super) async fn all(client: &Client) -> Result<Vec<v1::TopicState>, CliError> {
+/// All topics, tombstones included.
+pub(super) async fn everything(client: &Client) -> Result<Observed, CliError> {
     let mut out = Observed::default();
     let mut after = 0;
     loop {
@@ -38,10 +38,14 @@ pub(super) async fn all(client: &Client) -> Result<Vec<v1::TopicState>, CliError
         after = page.next_after;
         out.add(page);
         if after == 0 {
-            break;
+            return Ok(out);
         }
     }
-    let mut topics: Vec<_> = out.topics.into_values().collect();
+}
+
+/// All topics in order of name, tombstones included.
+pub(super) async fn all(client: &Client) -> Result<Vec<v1::TopicState>, CliError> {
+    let mut topics: Vec<_> = everything(client).await?.topics.into_values().collect();
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(topics)
 }

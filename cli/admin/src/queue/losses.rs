@@ -1,15 +1,22 @@
 //! Describes what a change of a queue's settings can remove.
 
 use tidemill_client::v1;
-use tidemill_types::{Settings, setting::sentence};
+use tidemill_types::{
+    Settings,
+    setting::{Deletion, sentence},
+};
 
 use super::numbers::total;
 
+/// The changes that remove messages if `after` replaces all settings of a described queue.
+pub(crate) fn deletions(queue: &v1::Queue, after: &Settings) -> Vec<Deletion> {
+    let definition = queue.policies.iter().flat_map(|applied| &applied.definition).collect();
+    tidemill_queue::deletions_under(&definition, &queue.name, &queue.settings.iter().collect(), after)
+}
+
 /// What can be lost if `after` replaces all settings of a described queue. An empty queue counts too, because of its later messages.
 pub(crate) fn of(queue: &v1::Queue, after: &Settings) -> Option<String> {
-    let definition = queue.policies.iter().flat_map(|applied| &applied.definition).collect();
-    let found =
-        tidemill_queue::deletions_under(&definition, &queue.name, &queue.settings.iter().collect(), after);
+    let found = deletions(queue, after);
     let messages = total(&queue.counts.unwrap_or_default());
     (!found.is_empty())
         .then(|| format!("in queue {}, which holds {messages} messages, {}", queue.name, sentence(&found)))

@@ -2,7 +2,7 @@
 
 mod chosen;
 pub(crate) mod losses;
-mod numbers;
+pub(crate) mod numbers;
 mod peek;
 mod receive;
 mod redrive;

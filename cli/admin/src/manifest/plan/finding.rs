@@ -122,6 +122,12 @@ pub(super) struct Finding {
     pub(super) details: Vec<String>,
     /// The pods that restart, or are added or removed.
     pub(super) pods: Vec<String>,
+    /// How many records it deletes, if a cluster was asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) records: Option<u64>,
+    /// It only guesses what the cluster has under the object's name. Comparing the object with a live cluster replaces it.
+    #[serde(skip)]
+    pub(super) is_guess: bool,
 }
 
 impl Finding {
@@ -176,6 +182,8 @@ impl Findings {
             message,
             details: Vec::new(),
             pods: Vec::new(),
+            records: None,
+            is_guess: false,
         });
         &mut self.all[index]
     }

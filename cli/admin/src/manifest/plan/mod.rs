@@ -9,10 +9,11 @@
 //! clusters, topics, groups, ...   run the operator's planners on each pair, and describe the result
 //! declared   states the effect of every field
 //! outages, references   warn about valid manifests that stop clients, or refer to something that is missing
+//! live       compares the objects with a cluster, if there is a connection
 //! report     prints the findings
 //! ```
 //!
-//! The base stands in for the cluster: it is assumed to be fully applied.
+//! Without a connection, the base stands in for the cluster: it is assumed to be fully applied.
 
 mod access;
 mod adoption;
@@ -29,6 +30,7 @@ mod glob;
 mod groups;
 mod key_patterns;
 mod kustomize;
+mod live;
 mod markdown;
 mod mirrors;
 mod objects;
@@ -61,6 +63,7 @@ use tidemill_cli_common::{
     output,
 };
 
+pub use self::live::Connection;
 use self::{
     clusters::Clusters,
     finding::{Findings, Level},
@@ -87,15 +90,17 @@ pub struct PlanArgs {
     namespace: String,
     #[command(flatten)]
     variables: VariableArgs,
+    #[command(flatten)]
+    live: live::LiveArgs,
     /// Output format.
     #[arg(long, short, value_enum, default_value = "text")]
     output: Format,
 }
 
 /// `tidemill plan`.
-pub fn plan(args: &PlanArgs) -> Result<(), CliError> {
+pub fn plan(args: &PlanArgs, connection: Option<&Connection>) -> Result<(), CliError> {
     // A pipeline must not take a failure for a verdict, so every failure has the code of invalid input.
-    let findings = match read_and_compare(args) {
+    let findings = match read_and_compare(args, connection) {
         Ok(findings) => findings,
         Err(error) => {
             // A pipeline publishes these formats, and may not show the standard error.
@@ -120,7 +125,7 @@ fn print(findings: &Findings, format: Format) -> Result<(), CliError> {
     }
 }
 
-fn read_and_compare(args: &PlanArgs) -> Result<Findings, CliError> {
+fn read_and_compare(args: &PlanArgs, connection: Option<&Connection>) -> Result<Findings, CliError> {
     if args.files.iter().chain(&args.base).filter(|path| *path == Path::new("-")).count() > 1 {
         return Err(CliError::usage("plan", "standard input can be read only once")
             .help("save the other manifests in a file"));
@@ -131,10 +136,10 @@ fn read_and_compare(args: &PlanArgs) -> Result<Findings, CliError> {
     if new.is_empty() {
         output::note("note: the new manifests contain no Tidemill objects");
     }
-    Ok(compare(base, new, &args.namespace))
+    Ok(compare(base, new, &args.namespace, connection))
 }
 
-fn compare(base: Tree, new: Tree, namespace: &str) -> Findings {
+fn compare(base: Tree, new: Tree, namespace: &str, connection: Option<&Connection>) -> Findings {
     let mut findings = Findings::new(new.documents.len(), new.skipped);
     let objects = Objects::validate(base, new, namespace, &mut findings);
     let clusters = Clusters(objects.of_kind("Cluster", &mut findings));
@@ -152,6 +157,10 @@ fn compare(base: Tree, new: Tree, namespace: &str) -> Findings {
     mirrors::plan(&objects.of_kind("Mirror", &mut findings), &clusters, &mut findings);
     schemas::plan(&schemas, &clusters, &mut findings);
     users::plan(&objects.of_kind("User", &mut findings), &clusters, &mut findings);
+    if let Some(connection) = connection {
+        let manifests = live::Manifests { clusters: &clusters, topics: &topics, groups: &groups };
+        live::compare(connection, manifests, &mut findings);
+    }
     objects.pruning.explain(&mut findings);
     findings.finish();
     findings

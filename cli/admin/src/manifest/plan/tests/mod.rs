@@ -10,7 +10,6 @@ mod warnings;
 use serde_json::{Value, json};
 
 use super::{
-    compare,
     finding::{Effect, Finding, Findings},
     report,
     tree::Tree,
@@ -43,6 +42,11 @@ fn tree(objects: &[Value]) -> Tree {
     let mut tree = Tree::default();
     tree.add_text("f.json", &json!(objects).to_string(), true);
     tree
+}
+
+/// Plans without a cluster.
+fn compare(base: Tree, new: Tree, namespace: &str) -> Findings {
+    super::compare(base, new, namespace, None)
 }
 
 fn plan(base: &[Value], new: &[Value]) -> Findings {

@@ -1,0 +1,146 @@
+//! Compares the manifests with a live cluster, and adds what only that cluster knows to the findings. It sends only requests
+//! that read, so `describe` grants are enough.
+//!
+//! ```text
+//! connection                 decides whether a cluster is asked, and which
+//! state                      lists its topics and queues
+//! topics, groups, clusters   run the operator's planners against them
+//! counts                     counts the records that each change deletes
+//! observation                merges the result into the findings
+//! ```
+//!
+//! A loss that the manifests alone show is never withdrawn, because a topic that is empty now can have records at the merge.
+
+mod clusters;
+mod connection;
+mod counts;
+mod groups;
+mod observation;
+mod policies;
+mod state;
+mod topics;
+
+use std::collections::BTreeSet;
+
+use tidemill_cli_common::{connect, error::CliError, output};
+use tidemill_crd::{ConsumerGroup, Topic, plan::Declares};
+
+pub use self::connection::Connection;
+pub(super) use self::connection::LiveArgs;
+use self::{observation::Observations, state::State};
+use super::{
+    clusters::Clusters,
+    finding::{Effect, Findings, Level, ObjectId},
+    objects::{Change, Item},
+};
+
+/// What a finding about the comparison itself names in place of a file.
+const SOURCE: &str = "the live cluster";
+
+/// The objects that are compared.
+#[derive(Clone, Copy)]
+pub(super) struct Manifests<'a> {
+    pub(super) clusters: &'a Clusters,
+    pub(super) topics: &'a Change<Topic>,
+    pub(super) groups: &'a Change<ConsumerGroup>,
+}
+
+/// The manifests, and the live cluster that one of their Clusters stands for.
+struct Comparison<'a> {
+    manifests: Manifests<'a>,
+    cluster: ObjectId,
+    state: State,
+    /// These objects stay as they are, whatever the cluster has.
+    refused: BTreeSet<ObjectId>,
+}
+
+impl Comparison<'_> {
+    fn includes(&self, object: &impl Declares) -> bool {
+        object.cluster_key() == (self.cluster.namespace.as_str(), self.cluster.name.as_str())
+    }
+
+    /// Whether the operator applies a new object to this cluster. A pause only delays a change.
+    fn applies<K: Declares>(&self, new: &Item<K>, change: &Change<K>) -> bool {
+        let is_unchanged = || change.old.get(&new.origin.id).is_some_and(|old| old.spec == new.spec);
+        let is_dormant = new.spec["paused"] == true && is_unchanged();
+        self.includes(&new.object) && !is_dormant && !self.refused.contains(&new.origin.id)
+    }
+}
+
+fn cluster_id((namespace, name): (&str, &str)) -> ObjectId {
+    ObjectId { kind: "Cluster".to_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
+}
+
+/// Adds the result of the comparison, or the reason why there is none.
+pub(super) fn compare(connection: &Connection, manifests: Manifests<'_>, findings: &mut Findings) {
+    let result = match choose_cluster(connection, manifests) {
+        Ok(Some(cluster)) => connect::run_without_client(
+            &connection.global,
+            Box::pin(ask(connection, manifests, cluster, findings)),
+        ),
+        Ok(None) => Ok(()),
+        Err(error) => Err(error),
+    };
+    if let Err(error) = result {
+        let effect = if connection.is_required(&error) { Effect::Invalid } else { Effect::NotChecked };
+        let message = format!("the manifests were not compared with it: {}: {}", error.what, error.why);
+        let offline = "--offline plans without a cluster".to_owned();
+        findings.add_for_file(SOURCE, effect, message).detail(error.help.into_iter().chain([offline]));
+    }
+}
+
+/// The Cluster that the connection leads to. `None` if no object can be compared.
+fn choose_cluster(connection: &Connection, manifests: Manifests<'_>) -> Result<Option<ObjectId>, CliError> {
+    let Manifests { clusters, topics, groups } = manifests;
+    let mut keys = BTreeSet::new();
+    keys.extend(topics.old.values().chain(topics.new.values()).map(|item| item.object.cluster_key()));
+    keys.extend(groups.old.values().chain(groups.new.values()).map(|item| item.object.cluster_key()));
+    let declared = clusters.0.old.keys().chain(clusters.0.new.keys());
+    keys.extend(declared.map(|id| (id.namespace.as_str(), id.name.as_str())));
+    let names: Vec<String> = keys.iter().map(|(namespace, name)| format!("{namespace}/{name}")).collect();
+    let index = match &connection.cluster {
+        None if names.len() <= 1 => Some(0),
+        given => names.iter().position(|name| Some(name) == given.as_ref()),
+    };
+    let Some(index) = index else {
+        let why = format!("expected the Cluster that the connection leads to, one of: {}", names.join(", "));
+        return Err(CliError::usage("--cluster", why));
+    };
+    Ok(keys.into_iter().nth(index).map(cluster_id))
+}
+
+async fn ask(
+    connection: &Connection,
+    manifests: Manifests<'_>,
+    cluster: ObjectId,
+    findings: &mut Findings,
+) -> Result<(), CliError> {
+    let client = connection.open().await?;
+    let state = State::read(&client).await?;
+    let refused = findings.all.iter().filter(|finding| finding.level == Level::Refused);
+    let refused = refused.filter_map(|finding| finding.object.clone()).collect();
+    let comparison = Comparison { manifests, cluster, state, refused };
+    let mut seen = Observations::default();
+    topics::compare(&comparison, &mut seen);
+    clusters::compare(&comparison, &mut seen);
+    Box::pin(groups::compare(&client, &comparison, &mut seen)).await?;
+    Box::pin(policies::compare(&client, &comparison, &mut seen)).await?;
+    Box::pin(counts::fill(&client, connection.global.timeout, &mut seen.all)).await;
+    if topics::is_foreign(&comparison) {
+        seen.known.clear();
+        let message = "it has none of the topics that the base declares; check that it is the right one";
+        findings.add_for_file(SOURCE, Effect::NotChecked, message.to_owned());
+    }
+    seen.merge(findings);
+    if !comparison.state.is_complete() {
+        let message = "you may not describe all of its topics and groups, so some were not compared";
+        findings
+            .add_for_file(SOURCE, Effect::NotChecked, message.to_owned())
+            .detail(["The grant describe:cluster is enough.".to_owned()]);
+    }
+    if !connection.global.quiet {
+        let servers = connection.global.server.join(", ");
+        output::note(&format!("note: {} was compared with the cluster at {servers}", comparison.cluster));
+    }
+    Ok(())
+}
