@@ -8,6 +8,7 @@ mod consistency;
 mod cuts;
 mod declared;
 mod declared_groups;
+mod dice;
 mod exchanges;
 mod faults;
 mod groups;

@@ -1,5 +1,10 @@
 //! `tidemill plan`: its exit codes, and whether it predicts what brokers refuse for the sake of queues.
 
+mod commit;
+mod live;
+mod property;
+mod scene;
+
 use std::{fs, time::Duration};
 
 use anyhow::{Result, ensure};

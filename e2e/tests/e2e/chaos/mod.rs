@@ -6,6 +6,7 @@ mod blows;
 
 use std::time::Duration;
 
+use crate::dice::Dice;
 use anyhow::{Context, Result, ensure};
 use tidemill_client::Client;
 use tidemill_e2e::{Load, check, compare_replicas, full, read_all, repaired};
@@ -19,9 +20,6 @@ const MINUTES: u64 = 1;
 const FULL_MINUTES: u64 = 10;
 const TESTS: u32 = 2;
 
-/// splitmix64: what happens follows from the seed.
-struct Dice(u64);
-
 impl Dice {
     /// As `TIDEMILL_CHAOS_SEED` says, or another one each time.
     #[expect(clippy::print_stdout, reason = "shown with --nocapture, and when the test fails")]
@@ -29,14 +27,6 @@ impl Dice {
         let seed = number("TIDEMILL_CHAOS_SEED", u64::from(std::process::id()))?;
         println!("{:?}, again with TIDEMILL_CHAOS_SEED={seed}", time()?);
         Ok(Self(seed))
-    }
-
-    fn roll(&mut self, sides: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        usize::try_from((z ^ (z >> 31)) % sides as u64).unwrap_or(0)
     }
 }
 
