@@ -205,7 +205,7 @@ fn edits_of_a_topic() {
             (json!({"partitions": 4}), json!({"partitions": 6}), vec![KeysMove]),
             (json!({"partitions": 4}), json!({"partitions": 2}), vec![Invalid]),
             (json!({}), json!({"topicName": "b"}), vec![Invalid]),
-            (json!({"partitions": "many"}), json!({}), vec![NotChecked, Created]),
+            (json!({"partitions": "many"}), json!({}), vec![UnknownDeletion, Created]),
         ],
     );
     for config in [json!({"roll.byte": "1"}), json!({"roll.bytes": "1"})] {
