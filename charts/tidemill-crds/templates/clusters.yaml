@@ -2044,9 +2044,9 @@ spec:
                       minLength: 1
                       type: string
                     operatorPolicies:
-                      description: >-
-                        Limits that policies and arguments cannot raise. They cannot set exchanges,
-                        routing keys, consumer-timeout or max-age.
+                      description: |-
+                        Limits that policies and arguments cannot raise. They cannot set exchanges, routing keys, consumer-timeout, max-age,
+                        dead-letter-strategy or initial-cluster-size.
                       items:
                         description: Settings for the queues and exchanges whose names match a pattern.
                         properties:
@@ -2076,6 +2076,13 @@ spec:
                                 description: The routing key of dead letters.
                                 maxLength: 255
                                 type: string
+                              dead-letter-strategy:
+                                description: |-
+                                  With at-least-once, a dead letter stays in its queue until its exchange routes it. Defaults to at-most-once. A policy with it
+                                  matches only quorum queues.
+                                maxLength: 13
+                                pattern: ^(at-most-once|at-least-once)$
+                                type: string
                               delivery-limit:
                                 description: >-
                                   Redeliveries before a message is given up, or -1. A policy with it matches only
@@ -2091,6 +2098,14 @@ spec:
                                 format: int64
                                 maximum: 31622400000
                                 minimum: 1
+                                type: integer
+                              initial-cluster-size:
+                                description: >-
+                                  Above 3, the replication factor of new streams, of which at most 7 take effect.
+                                  A policy with it matches only streams.
+                                format: int64
+                                maximum: 255
+                                minimum: 0
                                 type: integer
                               max-age:
                                 description: >-
@@ -2122,12 +2137,21 @@ spec:
                                 maxLength: 18
                                 pattern: ^(drop-head|reject-publish|reject-publish-dlx)$
                                 type: string
+                              target-group-size:
+                                description: |-
+                                  Above 3, the replication factor of new and existing queues, of which at most 7 take effect. A policy with it matches only
+                                  quorum queues.
+                                format: int64
+                                maximum: 255
+                                minimum: 0
+                                type: integer
                             type: object
                             x-kubernetes-validations:
                             - message: >-
                                 an operator policy cannot set alternate-exchange, dead-letter-exchange,
-                                dead-letter-routing-key, consumer-timeout, max-age
-                              rule: "!has(self.alternate__dash__exchange) && !has(self.dead__dash__letter__dash__exchange) && !has(self.dead__dash__letter__dash__routing__dash__key) && !has(self.consumer__dash__timeout) && !has(self.max__dash__age)"
+                                dead-letter-routing-key, consumer-timeout, max-age, dead-letter-strategy,
+                                initial-cluster-size
+                              rule: "!has(self.alternate__dash__exchange) && !has(self.dead__dash__letter__dash__exchange) && !has(self.dead__dash__letter__dash__routing__dash__key) && !has(self.consumer__dash__timeout) && !has(self.max__dash__age) && !has(self.dead__dash__letter__dash__strategy) && !has(self.initial__dash__cluster__dash__size)"
                           name:
                             description: Its name.
                             maxLength: 255
@@ -2186,6 +2210,13 @@ spec:
                                 description: The routing key of dead letters.
                                 maxLength: 255
                                 type: string
+                              dead-letter-strategy:
+                                description: |-
+                                  With at-least-once, a dead letter stays in its queue until its exchange routes it. Defaults to at-most-once. A policy with it
+                                  matches only quorum queues.
+                                maxLength: 13
+                                pattern: ^(at-most-once|at-least-once)$
+                                type: string
                               delivery-limit:
                                 description: >-
                                   Redeliveries before a message is given up, or -1. A policy with it matches only
@@ -2201,6 +2232,14 @@ spec:
                                 format: int64
                                 maximum: 31622400000
                                 minimum: 1
+                                type: integer
+                              initial-cluster-size:
+                                description: >-
+                                  Above 3, the replication factor of new streams, of which at most 7 take effect.
+                                  A policy with it matches only streams.
+                                format: int64
+                                maximum: 255
+                                minimum: 0
                                 type: integer
                               max-age:
                                 description: >-
@@ -2232,6 +2271,14 @@ spec:
                                 maxLength: 18
                                 pattern: ^(drop-head|reject-publish|reject-publish-dlx)$
                                 type: string
+                              target-group-size:
+                                description: |-
+                                  Above 3, the replication factor of new and existing queues, of which at most 7 take effect. A policy with it matches only
+                                  quorum queues.
+                                format: int64
+                                maximum: 255
+                                minimum: 0
+                                type: integer
                             type: object
                           name:
                             description: Its name.

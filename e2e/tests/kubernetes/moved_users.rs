@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tidemill_e2e::kube::{
-    CLUSTER, Namespace, Size, apply, cluster, condition, delete, get, patch, ready, seen, until,
+    Namespace, Size, apply, cluster, condition, delete, get, patch, ready, seen, until,
 };
 
 use crate::{merge::merged, security::user};

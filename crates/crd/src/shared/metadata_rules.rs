@@ -15,7 +15,8 @@ const RESERVED_LABELS: [&str; 4] = [
     "app.kubernetes.io/component",
 ];
 const RESERVED: &str = "this key is managed by the operator and cannot be set";
-pub(crate) const NAME_RULE: &str = "at most 63 letters, digits, '-', '_' and '.', with a letter or digit at each end";
+pub(crate) const NAME_RULE: &str =
+    "at most 63 letters, digits, '-', '_' and '.', with a letter or digit at each end";
 
 impl CommonMetadata {
     /// Validates the keys, the values and their size.
