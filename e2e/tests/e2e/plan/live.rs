@@ -45,7 +45,7 @@ async fn a_plan_counts_what_it_deletes_and_knows_undeclared_topics() -> Result<(
     check(&scene.plan(&base, &shorter)?, 1, "RecordsDeleted", Some(5), "has 20 records");
     let defaults = [cluster("1d", json!([])), orders.clone()];
     check(&scene.plan(&base, &defaults)?, 1, "RecordsDeleted", Some(5), "Topic team has 20 records");
-    let policy = json!({"name": "short", "pattern": "^jobs$", "definition": {"maxLength": 1}});
+    let policy = json!({"name": "short", "pattern": "^jobs$", "definition": {"max-length": 1}});
     let policies = [cluster("30d", json!([{"name": "/", "policies": [policy]}])), orders.clone()];
     check(&scene.plan(&base, &policies)?, 1, "RecordsDeleted", Some(20), "Queue jobs has 20 messages");
 

@@ -138,24 +138,22 @@ async fn of_topic(
     partitions: u32,
     part: Part,
 ) -> Result<(u64, u64), ClientError> {
-    let first_kept = match part {
-        Part::Beyond { age_ms: Some(ms), .. } => At::Timestamp(now_ms().saturating_sub(ms).max(0)),
-        Part::All | Part::Unknown => At::Latest,
-        Part::Nothing | Part::Beyond { .. } => At::Earliest,
-    };
     let topic: Arc<str> = name.into();
-    let queries: Vec<OffsetQuery> = (0..partitions)
-        .flat_map(|partition| {
-            [At::Earliest, first_kept, At::Latest].map(|at| OffsetQuery {
-                topic: topic.clone(),
-                partition,
-                at,
-            })
-        })
-        .collect();
-    let offsets = client.list_offsets(&queries).await?;
+    // One request can ask only once about each partition.
+    let list = async |at: At| {
+        let query = |partition| OffsetQuery { topic: topic.clone(), partition, at };
+        client.list_offsets(&(0..partitions).map(query).collect::<Vec<_>>()).await
+    };
+    let starts = list(At::Earliest).await?;
+    let cuts = match part {
+        Part::Beyond { age_ms: Some(ms), .. } => {
+            list(At::Timestamp(now_ms().saturating_sub(ms).max(0))).await?
+        }
+        _ => starts.clone(),
+    };
+    let ends = list(At::Latest).await?;
     let (mut held, mut lost) = (0, 0);
-    for [start, kept, end] in offsets.as_chunks::<3>().0 {
+    for ((start, kept), end) in starts.iter().zip(&cuts).zip(&ends) {
         let (first, last) = (start.offset.unwrap_or(0), end.offset.unwrap_or(0));
         let records = u64::try_from(last - first).unwrap_or(0);
         let mut deleted = match part {
