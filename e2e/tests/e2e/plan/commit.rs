@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::scene::object;
+use super::scene::{RECORDS, object};
 use crate::dice::Dice;
 
 /// The retention whose deletions a test can wait for.
@@ -84,10 +84,11 @@ impl Commit {
                 3 => (ORDERS, "cleanupPolicy", json!(dice.pick(&POLICIES))),
                 4 => (ORDERS, "partitions", json!(2)),
                 5 => (BILLING, "reset", json!({"id": "again", "to": "earliest"})),
+                // Brokers refuse a limit that the waiting messages exceed, so this one drops only later messages.
                 6 => (
                     QUEUE,
                     "delivery",
-                    json!({"maxLength": 5, "overflow": dice.pick(&["DropHead", "RejectPublish"])}),
+                    json!({"maxLength": RECORDS, "overflow": dice.pick(&["DropHead", "RejectPublish"])}),
                 ),
                 7 => (USER, "grants", grants(dice)),
                 8 | 9 => {
