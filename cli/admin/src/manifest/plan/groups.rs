@@ -106,7 +106,7 @@ fn apply(
                 }
             }
             (GroupAction::Declare { wish: config, .. }, None) => {
-                adoption::of_queue(&new.origin, config, findings)
+                adoption::of_queue(&new.origin, config, findings);
             }
             (GroupAction::Reset { shown, .. }, Some(_)) => {
                 let message = format!(

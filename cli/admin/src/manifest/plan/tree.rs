@@ -161,7 +161,7 @@ impl Tree {
         for (at, parsed) in found {
             match parsed {
                 Ok(value) if is_ours(&value) => {
-                    self.documents.push(Document { at, value, ..Document::default() })
+                    self.documents.push(Document { at, value, ..Document::default() });
                 }
                 Err(why) if is_strict => self.unreadable.push((at, why)),
                 Ok(value) => {

@@ -161,7 +161,7 @@ impl Walk {
                     Err(error) => self.fail(unreadable(&path, &error))?,
                     Ok(real) if !visited.insert((real.clone(), scope.key.clone())) => {}
                     Ok(real) if real.is_file() => {
-                        files.push(File { is_named: path == start, path, real, scope })
+                        files.push(File { is_named: path == start, path, real, scope });
                     }
                     Ok(real) if real.is_dir() => match self.folder(&path, Scope::clone(&scope)) {
                         Ok((inner, scope)) => {
@@ -171,7 +171,7 @@ impl Walk {
                     },
                     // Reading a pipe or a device might never end.
                     Ok(_) => {
-                        self.fail(CliError::usage(path.display().to_string(), "it is not a regular file"))?
+                        self.fail(CliError::usage(path.display().to_string(), "it is not a regular file"))?;
                     }
                 }
             }

@@ -101,7 +101,7 @@ impl Walk<'_> {
         }
         match of(self.kind, path) {
             Some(Declared::When(holds, effect, message)) if holds(&edit) => {
-                self.add(effect, message, field, edit)
+                self.add(effect, message, field, edit);
             }
             Some(_) => {}
             None if new.is_object() || (new.is_null() && old.is_object()) => {

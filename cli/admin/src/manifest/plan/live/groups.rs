@@ -76,7 +76,7 @@ pub(super) async fn compare(
         let name = new.object.group_name();
         match (groups.get(name), owners.get(name)) {
             (Some(Some(live)), Some(owners)) => {
-                apply(new, live, comparison.state.queues.get(name), owners, seen)
+                apply(new, live, comparison.state.queues.get(name), owners, seen);
             }
             (Some(None), _) => {
                 seen.known.insert(new.origin.id.clone());

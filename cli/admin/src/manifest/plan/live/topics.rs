@@ -160,6 +160,10 @@ fn apply(
             }
         }
     }
+    if earlier.is_empty() && new.spec["adoption"] == "Take" && is_held_by(live, &new.origin.id) {
+        let message = "the cluster already has this change, so it cannot show what the takeover has deleted";
+        seen.add(&new.origin, Effect::NotChecked, Role::Separate(message.to_owned()));
+    }
     if cluster.is_some() || (knows_limits && settings.contains_key("retention.ms")) {
         seen.known.insert(new.origin.id.clone());
     }

@@ -63,9 +63,12 @@ fn a_field_without_a_declaration_does_not_pass() {
     assert_eq!(findings.all[0].details, ["spec.retention.count: (none) -> 5"]);
 }
 
-/// The spec with `value` at `path`. A list stands for its first item.
+/// The spec with `value` at `path`. A list stands for its first item, and null for a field that `spec` lacks.
 fn with(spec: &Value, path: &str, value: &Value) -> Value {
     let mut spec = spec.clone();
+    if value.is_null() {
+        return spec;
+    }
     let mut place = &mut spec;
     for name in path.split('.') {
         place = match name.strip_suffix("[]") {

@@ -10,6 +10,7 @@ mod warnings;
 use serde_json::{Value, json};
 
 use super::{
+    compare,
     finding::{Effect, Finding, Findings},
     report,
     tree::Tree,
@@ -44,13 +45,8 @@ fn tree(objects: &[Value]) -> Tree {
     tree
 }
 
-/// Plans without a cluster.
-fn compare(base: Tree, new: Tree, namespace: &str) -> Findings {
-    super::compare(base, new, namespace, None)
-}
-
 fn plan(base: &[Value], new: &[Value]) -> Findings {
-    compare(tree(base), tree(new), "default")
+    compare(tree(base), tree(new), "default", None)
 }
 
 /// The effects, without the plain list of changed fields. A mistake counts once, even if it breaks several rules.
