@@ -34,6 +34,12 @@ impl Clusters {
         self.0.new.get(&id_of(object)).map(|item| &item.object)
     }
 
+    /// Whether the Cluster of an object is the same on both sides, or on neither.
+    pub(super) fn is_unchanged(&self, object: &impl Declares) -> bool {
+        let id = id_of(object);
+        self.0.old.get(&id).map(|item| &item.spec) == self.0.new.get(&id).map(|item| &item.spec)
+    }
+
     /// The gate of an object whose Cluster the change removes.
     pub(super) fn removed(&self, object: &impl Declares) -> Option<ClusterGate> {
         let is_removed = self.before(object).is_some() && self.after(object).is_none();

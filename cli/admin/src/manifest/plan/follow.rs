@@ -34,8 +34,8 @@ struct Follower<'a> {
     /// The files of all appliers.
     covered: BTreeSet<PathBuf>,
     seen: BTreeSet<ObjectId>,
-    /// For each applier, what the plan cannot evaluate, and the objects that decide that too.
-    unknown: Vec<(Opaque, Vec<Value>)>,
+    /// What the plan cannot evaluate of the appliers, each with its key and references to the objects that decide it too.
+    unknown: Vec<(String, Opaque, Vec<Value>)>,
 }
 
 pub(super) fn read(side: Side<'_>) -> Result<Tree, CliError> {
@@ -158,8 +158,10 @@ impl Follower<'_> {
         if applier.tool == Tool::Flux {
             tree.retain(&|object| !object.is_local_config());
         }
-        let mut references = self.substitute(applier, &id, &mut tree);
-        references.push(applier.source_ref().clone());
+        let (unread, uses_variables) = self.substitute(applier, &id, &mut tree);
+        let mut sources = Opaque::unread(&document.at, format!("a source of the variables of {id}"));
+        (sources.matters, sources.hides_objects, sources.applier) = (uses_variables, false, Some(id.clone()));
+        self.unknown.push((format!("variables of {id}"), sources, unread));
         for object in tree.all_mut() {
             object.applier = Some(id.clone());
             if let Some(namespace) = applier.spec()["destination"]["namespace"].as_str() {
@@ -171,15 +173,13 @@ impl Follower<'_> {
             let why = if is_remote { "are in no local folder" } else { "need a build" };
             (format!("{id}, whose manifests {why},"), json!([appliers::essence(applier.spec()), unbuilt]))
         } else {
-            (
-                format!("the source, the destination or a source of variables of {id}"),
-                applier.unfollowed_fields(),
-            )
+            (format!("the source, the destination or a build option of {id}"), applier.unfollowed_fields())
         };
         let matters = hides_objects || !tree.is_empty() || appliers_of(&tree).next().is_some();
+        let key = id.to_string();
         let opaque =
             Opaque { at: document.at.clone(), what, content, matters, hides_objects, applier: Some(id) };
-        self.unknown.push((opaque, references));
+        self.unknown.push((key, opaque, vec![applier.source_ref().clone()]));
         let inner = appliers_of(&tree).cloned().collect();
         self.applied.append(tree);
         Ok(inner)
@@ -200,11 +200,11 @@ impl Follower<'_> {
         })
     }
 
-    /// Returns the references to the sources of variables that cannot be read, if a Tidemill object may depend on them.
-    fn substitute(&self, applier: Applier<'_>, id: &ObjectId, tree: &mut Tree) -> Vec<Value> {
+    /// Returns the references to the sources of variables that cannot be read, and whether a Tidemill object has variables.
+    fn substitute(&self, applier: Applier<'_>, id: &ObjectId, tree: &mut Tree) -> (Vec<Value>, bool) {
         let post_build = &applier.spec()["postBuild"];
         if post_build.is_null() && self.given.is_empty() {
-            return Vec::new();
+            return (Vec::new(), false);
         }
         // The manifests overrule the flags, or the flags would hide a change of theirs.
         let mut variables = self.given.clone();
@@ -225,12 +225,12 @@ impl Follower<'_> {
         for document in &mut tree.related {
             substitution.apply(document);
         }
-        if is_used { unread } else { Vec::new() }
+        (unread, is_used)
     }
 
     fn finish(mut self) -> Tree {
         let mut tree = Tree::default();
-        for (mut opaque, references) in std::mem::take(&mut self.unknown) {
+        for (key, mut opaque, references) in std::mem::take(&mut self.unknown) {
             let Some(id) = opaque.applier.clone() else { continue };
             let referred = references.iter().map(|reference| {
                 let object =
@@ -238,7 +238,7 @@ impl Follower<'_> {
                 json!([reference, appliers::essence(&object["spec"]), object["data"], object["stringData"]])
             });
             opaque.content = json!([opaque.content.take(), referred.collect::<Vec<_>>()]);
-            tree.opaque.insert(id.to_string(), opaque);
+            tree.opaque.insert(key, opaque);
         }
         let substitution = Substitution { variables: self.given, is_complete: true };
         for (_, mut part) in self.named.into_iter().filter(|(file, _)| !self.covered.contains(file)) {

@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value, json};
 use tidemill_cli_common::{error::CliError, output};
 
-use super::{edits::Edits, tree::items, variables};
+use super::{edits::Edits, patch::Patch, tree::items, variables};
 use crate::manifest::{documents, folders::KUSTOMIZATIONS, read};
 
 /// The fields that list files and folders.
 const LISTS: [&str; 3] = ["resources", "bases", "components"];
+/// The fields that list patches, in the order in which they apply.
+const PATCHES: [&str; 3] = ["patchesStrategicMerge", "patches", "patchesJson6902"];
 /// The fields that change neither the name nor the spec of a Tidemill object.
 const HARMLESS: [&str; 15] = [
     "apiVersion",
@@ -87,6 +89,11 @@ impl Kustomization {
         transformers.retain(|field, value| !HARMLESS.contains(&field.as_str()) && !is_empty(value));
         let mut edits = Edits::of(&value);
         edits.patches = patches(folder, &value)?;
+        let is_for_others =
+            |entry: &Value| Patch::parse(entry).is_ok_and(|all| all.iter().all(Patch::is_for_other_kind));
+        if edits.patches.iter().all(is_for_others) {
+            transformers.retain(|field, _| !PATCHES.contains(&field.as_str()));
+        }
         let generated = config_maps(folder, &value)?;
         Ok(Some(Self { at: name, resources, remote, generated, edits, transformers }))
     }
@@ -103,7 +110,7 @@ fn text_of(folder: &Path, file: &str) -> Result<String, CliError> {
 /// The patches in all three spellings, each with its text in `patch`.
 fn patches(folder: &Path, kustomization: &Value) -> Result<Vec<Value>, CliError> {
     let mut all = Vec::new();
-    for field in ["patchesStrategicMerge", "patches", "patchesJson6902"] {
+    for field in PATCHES {
         for entry in items(&kustomization[field]) {
             let text = match entry.as_str().or_else(|| entry["path"].as_str()) {
                 Some(inline) if inline.contains('\n') => inline.into(),

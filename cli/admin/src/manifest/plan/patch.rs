@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::glob;
+use crate::manifest::kind::Kind;
 
 /// Bytes of a value that an operation copies. Copying a value into itself doubles it.
 const MAX_COPY_BYTES: usize = 1 << 20;
@@ -33,6 +34,12 @@ impl Patch {
             patches.push(Self { target, body });
         }
         Ok(patches)
+    }
+
+    /// Whether its target is one kind that is not Tidemill's.
+    pub(super) fn is_for_other_kind(&self) -> bool {
+        let is_name = |kind: &str| !kind.is_empty() && kind.chars().all(|c| c.is_ascii_alphanumeric());
+        self.target["kind"].as_str().is_some_and(|kind| is_name(kind) && Kind::of(kind).is_none())
     }
 
     /// Changes the object if it is a target. One that the patch deletes becomes null.

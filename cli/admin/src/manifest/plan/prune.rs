@@ -186,8 +186,15 @@ impl Pruning {
             if old.applier.is_some() && !matches!(fate, Fate::Stays) {
                 lost.extend(names(old));
             }
+            let is_out_of_sight = old.applier.as_ref().is_some_and(|owner| {
+                tree.opaque.get(&owner.to_string()).is_some_and(|opaque| opaque.hides_objects)
+            });
             let origin = || Origin { id: id.clone(), at: old.at.clone() };
             match fate {
+                // Its applier may still have it, and has a finding that says so.
+                Fate::Deleted(None) if is_out_of_sight => {
+                    pruning.kept.insert(id);
+                }
                 Fate::Stays | Fate::Deleted(None) => {}
                 Fate::Deleted(Some(reason)) => drop(pruning.deleted.insert(id.clone(), (origin(), reason))),
                 Fate::Kept(why) => {
@@ -281,13 +288,15 @@ fn report_opaque(base: &Tree, tree: &Tree, sides: &Sides<'_>, findings: &mut Fin
                 sides.old.get(id).and_then(|document| Applier::of(document)).is_some_and(Applier::cascades);
             sides.gone.contains(id) && cascades && old.hides_objects
         };
-        let happens = match (tree.opaque.get(key), &old.applier) {
+        let new = tree.opaque.get(key);
+        let happens = match (new, &old.applier) {
             (_, Some(id)) if is_deleted(id) => "is removed",
             (Some(new), _) if new.content != old.content => "changes",
             (None, None) => "changes or is removed",
             _ => continue,
         };
-        let message = format!("{} {happens}, and the plan cannot tell what that deletes", old.what);
+        let what = &new.filter(|new| new.hides_objects).unwrap_or(old).what;
+        let message = format!("{what} {happens}, and the plan cannot tell what that deletes");
         findings.add_for_file(&old.at, Effect::UnknownDeletion, message);
     }
 }

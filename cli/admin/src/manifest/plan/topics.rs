@@ -100,7 +100,12 @@ fn apply(
     if findings.add_if_blocked(&new.origin, &plan.verdict) {
         return;
     }
-    let Some(after) = applied(&new.object, cluster) else { return };
+    // Most Topics of a repository stay as they are, and planning one is costly.
+    let is_same = old.is_some_and(|old| {
+        old.origin.id == new.origin.id && old.spec == new.spec && clusters.is_unchanged(&new.object)
+    });
+    let after = if is_same { before.clone() } else { applied(&new.object, cluster) };
+    let Some(after) = after else { return };
     let invalid = tidemill_topic_config::apply(TopicConfig::default(), &after.config).err();
     let refusal =
         invalid.map(|error| error.message).or_else(|| readers.refusal(&new.object, before.as_ref(), &after));

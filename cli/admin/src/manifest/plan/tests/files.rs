@@ -98,8 +98,12 @@ fn a_mistake_is_neither_skipped_nor_taken_for_a_deletion() {
         good.replace("metadata:\n", "metadata:\n  partitions: 3\n"),
         format!("{good}---\n{good}"),
     ] {
-        assert_eq!(effects(&compare(tree(&good), tree(&wrong), "default")), [Effect::Invalid], "{wrong}");
+        assert_eq!(
+            effects(&compare(tree(&good), tree(&wrong), "default", None)),
+            [Effect::Invalid],
+            "{wrong}"
+        );
     }
-    let repair = compare(tree(&good.replace("{name: c}", "{name: c")), tree(&good), "default");
+    let repair = compare(tree(&good.replace("{name: c}", "{name: c")), tree(&good), "default", None);
     assert_eq!(effects(&repair), [Effect::UnknownDeletion, Effect::Created]);
 }

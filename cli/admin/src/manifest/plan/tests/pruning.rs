@@ -48,7 +48,7 @@ fn check_with(variables: &Variables, base: Files<'_>, new: Files<'_>, expected: 
         }
         Tree::of(Side { paths: &[dir.path().to_owned()], other: &[], is_base, variables }).unwrap()
     });
-    let findings = compare(base, new, "default");
+    let findings = compare(base, new, "default", None);
     assert_eq!(effects(&findings), expected, "{}", report::text(&findings));
 }
 
@@ -156,6 +156,19 @@ fn the_patches_of_flux_apply() {
 }
 
 #[test]
+fn a_kustomization_may_patch_other_kinds() {
+    let patching = |kind: &str| {
+        format!(
+            "resources: [shop, ns.yaml]\npatches: [{{target: {{kind: {kind}}}, patch: '$patch: delete'}}]"
+        )
+    };
+    let (file, namespace) = ("kustomization.yaml", ("ns.yaml", NAMESPACE));
+    let base = [(file, "resources: [shop, ns.yaml]"), namespace];
+    check(&base, &[(file, &patching("Deployment")), namespace], &[]);
+    check(&base, &[(file, &patching("Namespace")), namespace], &[TopicDeleted]);
+}
+
+#[test]
 fn variables_come_from_defaults_manifests_and_flags() {
     let (open, with_default) = (orders("", "${KEEP}"), orders("", "${KEEP:=7d}"));
     let short = Variables::from([("KEEP".to_owned(), "1d".to_owned())]);
@@ -180,6 +193,9 @@ fn variables_come_from_defaults_manifests_and_flags() {
         &[RecordsDeleted],
     );
     check(&[("f.yaml", &reading)], &[("f.yaml", &reading), (FILE, &with_default)], &[UnknownDeletion]);
+    let other = reading.replace("values", "others");
+    check(&[("f.yaml", &reading)], &[("f.yaml", &other)], &[]);
+    check(&[("f.yaml", &reading), (FILE, &open)], &[("f.yaml", &other), (FILE, &open)], &[UnknownDeletion]);
 }
 
 #[test]
@@ -187,6 +203,11 @@ fn what_cannot_be_read_passes_only_while_it_stays_the_same() {
     let remote = flux("teams", "path: ./teams, prune: true");
     check(&[("f.yaml", &remote)], &[("f.yaml", &remote)], &[]);
     check(&[("f.yaml", &remote)], &[], &[UnknownDeletion]);
+    check(
+        &[("f.yaml", &remote.replace("./teams", "./shop"))],
+        &[("f.yaml", &remote), (FILE, "")],
+        &[UnknownDeletion],
+    );
     let listing = |tag: &str| format!("resources: [shop, 'https://example.com/topics?ref={tag}']");
     let file = "kustomization.yaml";
     check(&[(file, &listing("v1"))], &[(file, &listing("v1"))], &[]);

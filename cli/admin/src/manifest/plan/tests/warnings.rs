@@ -18,12 +18,12 @@ fn with_bookies(replicas: u32) -> Value {
 fn an_empty_base_is_a_warning_in_every_format() {
     let dir = tempfile::tempdir().unwrap();
     let new = [topic("data/a", json!({}))];
-    let findings = compare(Tree::read(&[dir.path().to_owned()]).unwrap(), tree(&new), "default");
+    let findings = compare(Tree::read(&[dir.path().to_owned()]).unwrap(), tree(&new), "default", None);
     assert_eq!(effects(&findings), [EmptyBase, Created]);
     assert!(report::text(&findings).contains("\nThe base is empty"));
     assert!(markdown::document(&findings).contains("\n**The base is empty"));
     assert_eq!(report::json(&findings)["findings"][0]["effect"], "EmptyBase");
-    assert_eq!(effects(&compare(Tree::read(&[]).unwrap(), tree(&new), "default")), [Created]);
+    assert_eq!(effects(&compare(Tree::read(&[]).unwrap(), tree(&new), "default", None)), [Created]);
 }
 
 #[test]
