@@ -118,7 +118,9 @@ impl Hold {
         } else {
             let is_source = |key: &str| key == tidemill_queue::keys::TOPICS;
             let unlimited: Settings = settings.iter().filter(|(key, _)| is_source(key)).collect();
-            ("queue", tidemill_queue::deletions_under(&Settings::default(), name, &unlimited, settings))
+            // The stored settings include the effect of policies.
+            let [unlimited, restored] = [&unlimited, settings].map(tidemill_queue::Options::stored);
+            ("queue", tidemill_queue::deletions(name, &unlimited, &restored))
         };
         Some(Self {
             object: Object::Group(group.name.clone()),
@@ -131,7 +133,7 @@ impl Hold {
 
     fn effect(&self) -> String {
         let each: Vec<String> = self.deletions.iter().map(|d| format!("{} {}", d.key, d.reason)).collect();
-        if each.is_empty() { "its own settings delete nothing".to_owned() } else { each.join("; ") }
+        if each.is_empty() { "its settings delete nothing".to_owned() } else { each.join("; ") }
     }
 }
 

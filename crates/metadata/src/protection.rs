@@ -35,7 +35,7 @@ impl State {
         Err(Rejection::FeatureLevel { needed: PROTECTION_LEVEL, level: self.counters.feature_level })
     }
 
-    fn topic_named(&self, name: &str) -> Option<&TopicRecord> {
+    pub(crate) fn topic_named(&self, name: &str) -> Option<&TopicRecord> {
         self.topic(*self.names.get(&TopicName::new(name).ok()?)?)
     }
 

@@ -281,7 +281,9 @@ impl Planner<'_> {
             _ if is_frozen => exists("it is not adopted while its promotion is requested"),
             (Some(_), _) => exists("it is writable; set read.only=true on it to fail back"),
             _ if topic.partitions > source.partitions => exists("it has more partitions than the source's"),
-            _ => exists("it has been in use; delete it, or exclude it from the mirror"),
+            _ => exists(
+                "it has been in use; exclude it from the mirror, or delete it if you do not need its records",
+            ),
         }
     }
 }

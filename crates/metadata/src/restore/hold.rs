@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemill_types::hold::{HOLD_LEVEL, Holds, RESTORE_HOLD};
 use tidemill_types::meta::{Change, MAX_BATCH, Rejection};
-use tidemill_types::{GroupName, Settings, TopicId, TopicRecord};
+use tidemill_types::{GroupMode, GroupName, GroupRecord, Settings, TopicId, TopicRecord};
 
 use crate::State;
 use crate::reject::{conflict, invalid};
@@ -105,6 +105,18 @@ impl State {
     pub(crate) fn keep_hold(&self, new: &mut Settings, stored: Option<&Settings>) {
         if self.knows_holds() && new.get(RESTORE_HOLD).is_some() {
             new.copy_hold(stored.unwrap_or(&Settings::default()));
+        }
+    }
+
+    /// A new queue on a topic that a rebuild has found may be one that was lost, so the backup's policies must not empty it.
+    pub(crate) fn inherit_hold(&self, group: &mut GroupRecord) {
+        let is_queue = group.config.mode != GroupMode::Stream && !group.is_temporary();
+        if is_queue
+            && self.knows_holds()
+            && self.group(&group.name).is_none()
+            && let Some(topic) = self.topic_named(group.name.as_str()).filter(|t| t.config.is_unknown())
+        {
+            group.config.settings.copy_hold(&topic.config.settings);
         }
     }
 

@@ -125,9 +125,13 @@ fn a_declaration_confirms_no_limit_that_it_does_not_name() -> Result<()> {
         "queue create capped",
         "policy set cap ^capped max-length=5",
         &format!("admin metadata export {backup}"),
+        "policy delete cap",
+        "queue create capped-later",
     ] {
         cluster.ok(line)?;
     }
+    let messages = "m\n".repeat(8);
+    cluster.attempt("queue send capped-later", &messages)?.ok()?;
     cluster.kill_all()?;
     fs::remove_dir_all(cluster.data().join("meta-0"))?;
     cluster.set_args(&[&listener, "--restore-metadata", &backup]);
@@ -139,11 +143,15 @@ fn a_declaration_confirms_no_limit_that_it_does_not_name() -> Result<()> {
     create_if_missing(&cluster, "limited", v1::IfExists::MatchNamed)?;
     create_if_missing(&cluster, "plain", v1::IfExists::Keep)?;
     cluster.ok("queue create capped")?;
-    assert_eq!(held(&cluster)?, ["brief", "capped", "limited", "plain"]);
+    cluster.ok("queue create capped-later")?;
+    assert_eq!(held(&cluster)?, ["brief", "capped", "capped-later", "limited", "plain"]);
+    assert_eq!(take(&cluster, "capped-later", 8)?, messages);
+    let list = cluster.ok("admin hold list")?;
+    assert!(list.lines().any(|row| row.starts_with("capped ") && row.contains("queue.max.length")), "{list}");
 
     create_through_sqs(sqs, BRIEF)?;
     create_if_missing(&cluster, "plain", v1::IfExists::MatchNamed)?;
     cluster.ok("queue create limited --max-length 10")?;
-    assert_eq!(held(&cluster)?, ["capped"]);
+    assert_eq!(held(&cluster)?, ["capped", "capped-later"]);
     Ok(())
 }

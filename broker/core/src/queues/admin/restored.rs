@@ -73,6 +73,12 @@ impl QueueAdmin {
         })
     }
 
+    /// Whether the `actual` settings and the policies remove messages that the `declared` settings alone would keep.
+    pub(super) fn removes_more(&self, name: &GroupName, declared: &Settings, actual: &Settings) -> bool {
+        let actual = with_policies(&self.catalog.virtual_hosts(), name, actual);
+        !deletions(name.as_str(), &Options::stored(declared), &Options::stored(&actual)).is_empty()
+    }
+
     /// Ends the hold of the queue `name`, unless it would then remove messages that a new queue with the `declared` settings and
     /// these `overrides` of its topic would keep. Applications declare without anybody watching, so a declaration confirms no
     /// limit or policy of the backup that it does not name.
@@ -85,8 +91,7 @@ impl QueueAdmin {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let queue = self.catalog.stored_definition(name)?;
-            let actual = with_policies(&self.catalog.virtual_hosts(), name, &queue.record.config.settings);
-            if !deletions(name.as_str(), &Options::stored(declared), &Options::stored(&actual)).is_empty() {
+            if self.removes_more(name, declared, &queue.record.config.settings) {
                 return Ok(());
             }
             if let Some(topic) = self.catalog.held_own_topic(name) {

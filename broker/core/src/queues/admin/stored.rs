@@ -217,7 +217,9 @@ impl QueueAdmin {
                 self.declare_held(ctx, &name, held, &spec).await?;
             }
             if old.is_none() {
-                if has_own_topic {
+                // A queue that is created before its topic is reclaimed inherits the topic's hold.
+                let stays_held = has_own_topic && self.removes_more(&name, &spec.settings, &spec.settings);
+                if has_own_topic && !stays_held {
                     self.reclaim_topic(ctx, &spec.name, &spec.topic_config).await?;
                 }
                 match self
@@ -236,6 +238,9 @@ impl QueueAdmin {
                         None => return Err(e),
                     },
                     Ok(_) => {}
+                }
+                if stays_held {
+                    self.reclaim_topic(ctx, &spec.name, &spec.topic_config).await?;
                 }
             }
             self.metadata.refresh_metadata(ctx).await?;
