@@ -1014,6 +1014,16 @@ spec:
         for: 5m
         labels:
           severity: warning
+      - alert: TidemillRestoreHoldRemains
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillrestoreholdremains
+          summary: Some topics or queues are still held a day after a restore, so their
+            limits delete nothing.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_restore_hold_age_seconds)
+          > 86400
+        for: 5m
+        labels:
+          severity: warning
       - alert: TidemillMirrorIsBehind
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillmirrorisbehind
