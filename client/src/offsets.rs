@@ -1,6 +1,10 @@
 //! Offsets of partitions: earliest, latest, by time.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::join_all;
 use tidemill_proto::v1::{self, list_offsets_partition};
@@ -166,16 +170,17 @@ pub(crate) async fn ask(
         Ok(Err(status)) => return all(ClientError::from_status(what, &status)),
         Ok(Ok(answer)) => answer.into_inner(),
     };
-    let mut by_name: HashMap<(&str, u32), &v1::ListedOffset> = HashMap::new();
+    // Several queries can name one partition. Their results are in the order of the request.
+    let mut by_name: HashMap<(&str, u32), VecDeque<&v1::ListedOffset>> = HashMap::new();
     for o in &answer.offsets {
-        by_name.insert((o.topic.as_str(), o.partition), o);
+        by_name.entry((o.topic.as_str(), o.partition)).or_default().push_back(o);
     }
     items
         .iter()
         .map(|i| {
             let q = &queries[*i];
             let what = format!("list offsets of {}/{}", q.topic, q.partition);
-            let result = match by_name.get(&(&*q.topic, q.partition)) {
+            let result = match by_name.get_mut(&(&*q.topic, q.partition)).and_then(VecDeque::pop_front) {
                 None => Err(ClientError::new(
                     ErrorCode::Internal,
                     format!("{what}: the partition is missing from the response"),

@@ -50,11 +50,8 @@ async fn offsets_follow_the_owner() {
     }
     let queries =
         [query(1, At::Latest), query(0, At::Latest), query(0, At::Earliest), query(0, At::Timestamp(1))];
-    let found = client.list_offsets(&queries[..2]).await.unwrap();
-    assert_eq!(found.iter().map(|f| f.offset).collect::<Vec<_>>(), [Some(0), Some(9)]);
-    let found = client.list_offsets(&queries[2..3]).await.unwrap();
-    assert_eq!(found[0].offset, Some(3));
-    assert_eq!(client.list_offsets(&queries[3..]).await.unwrap()[0].offset, None);
+    let found = client.list_offsets(&queries).await.unwrap();
+    assert_eq!(found.iter().map(|f| f.offset).collect::<Vec<_>>(), [Some(0), Some(9), Some(3), None]);
     let far = client.list_offsets(&[query(7, At::Latest)]).await.unwrap_err();
     assert_eq!(far.code, Some(ErrorCode::UnknownPartition));
 }

@@ -139,7 +139,7 @@ async fn of_topic(
     part: Part,
 ) -> Result<(u64, u64), ClientError> {
     let topic: Arc<str> = name.into();
-    // One request can ask only once about each partition.
+    // The starts are read before the ends, so that retention cannot move a start past its end in between.
     let list = async |at: At| {
         let query = |partition| OffsetQuery { topic: topic.clone(), partition, at };
         client.list_offsets(&(0..partitions).map(query).collect::<Vec<_>>()).await
