@@ -5,7 +5,11 @@ use std::collections::HashMap;
 use tidemill_client::v1;
 use tidemill_crd::{Topic, plan::GroupWish};
 use tidemill_queue::{Options, keys};
-use tidemill_types::{Settings, setting::sentence};
+use tidemill_runtime::defaults::OFFSETS_RETENTION;
+use tidemill_types::{
+    Settings,
+    setting::{Deletion, is_lower, sentence},
+};
 
 use super::{
     finding::{Effect, Findings, Origin},
@@ -41,12 +45,25 @@ pub(super) fn of_topic(
     }
 }
 
-/// A new ConsumerGroup always takes over the queue with its name.
-pub(super) fn of_queue(origin: &Origin, after: &GroupWish, findings: &mut Findings) {
-    let settings: Settings = after.settings.iter().collect();
+/// What a queue's settings delete, compared with a queue that has none.
+pub(super) fn limits(queue: &GroupWish) -> Vec<Deletion> {
+    let settings: Settings = queue.settings.iter().collect();
     let lenient: Settings = settings.iter().filter(|(key, _)| *key == keys::TOPICS).collect();
-    let deleting =
-        tidemill_queue::deletions(&after.name, &Options::stored(&lenient), &Options::stored(&settings));
+    tidemill_queue::deletions(&queue.name, &Options::stored(&lenient), &Options::stored(&settings))
+}
+
+/// How long brokers keep the offsets of a group that nobody has declared, unless they are configured otherwise, in ms.
+pub(super) fn default_offsets_retention_ms() -> Option<u64> {
+    u64::try_from(OFFSETS_RETENTION.as_millis()).ok()
+}
+
+/// A new ConsumerGroup always takes over the group or queue with its name.
+pub(super) fn of_queue(origin: &Origin, after: &GroupWish, findings: &mut Findings) {
+    if is_lower(after.offsets_retention_ms, default_offsets_retention_ms()) {
+        let message = format!("if clients already use group {}, it loses its offsets sooner", after.name);
+        findings.add(origin, Effect::Advice, message).is_guess = true;
+    }
+    let deleting = limits(after);
     if !deleting.is_empty() {
         let message = format!("if clients already use queue {}, {}", after.name, sentence(&deleting));
         findings.add(origin, Effect::Advice, message).is_guess = true;

@@ -204,6 +204,12 @@ impl<'a> Applier<'a> {
         }
     }
 
+    /// Whether every sync deletes its objects and creates them again.
+    pub(super) fn replaces(self) -> bool {
+        let options = items(&self.spec()["syncPolicy"]["syncOptions"]);
+        ["Force=true", "Replace=true"].iter().all(|wanted| options.iter().any(|option| option == wanted))
+    }
+
     /// Whether it deletes an object that leaves its manifests. A manual sync of Argo CD can always do so.
     pub(super) fn prunes(self) -> bool {
         self.tool != Tool::Flux || self.spec()["prune"] != false
@@ -230,12 +236,7 @@ impl Source<'_> {
         }
         let is_listed = |field: &str| {
             let patterns = self.directory[field].as_str().filter(|patterns| !patterns.is_empty())?;
-            Some(
-                patterns
-                    .trim_matches(['{', '}'])
-                    .split(',')
-                    .any(|pattern| glob::matches(pattern.trim(), &path)),
-            )
+            Some(glob::matches_with_braces(patterns, &path))
         };
         (is_yaml || path.ends_with(".json"))
             && (self.directory["recurse"] == true || !path.contains('/'))

@@ -13,6 +13,7 @@ use tidemill_cli_common::error::CliError;
 use super::{
     appliers::{self, Applier, Source, Tool},
     finding::ObjectId,
+    generators,
     tree::{Document, Opaque, Side, Tree, items},
     variables::{self, Substitution, Variables},
     walk::{self, File, Walk},
@@ -81,6 +82,20 @@ fn appliers_of(tree: &Tree) -> impl Iterator<Item = &Document> {
     tree.related.iter().filter(|document| Applier::of(document).is_some())
 }
 
+/// The options with which files in an Application's folder override its source. Image updaters write the images there.
+fn source_overrides(folder: &Path, application: &str) -> Result<Vec<Value>, CliError> {
+    let mut found = Vec::new();
+    for name in [".argocd-source.yaml".to_owned(), format!(".argocd-source-{application}.yaml")] {
+        let text = walk::optional_text(&folder.join(name))?;
+        let mut options: Value = serde_saphyr::from_str(&text).unwrap_or_else(|_| text.as_str().into());
+        if let Some(kustomize) = options.get_mut("kustomize").and_then(Value::as_object_mut) {
+            kustomize.remove("images");
+        }
+        found.extend((!text.is_empty() && options != json!({"kustomize": {}})).then_some(options));
+    }
+    Ok(found)
+}
+
 impl Follower<'_> {
     /// An applier can edit the appliers in its folder, so it comes before them.
     fn follow_all(&mut self) -> Result<(), CliError> {
@@ -108,19 +123,21 @@ impl Follower<'_> {
     }
 
     /// `None` if the source is not in this repository.
-    fn files(&mut self, applier: Applier<'_>, source: &Source<'_>) -> Result<Option<Vec<File>>, CliError> {
-        let Some(path) = source.path.map(|path| Path::new(path.trim_start_matches('/'))) else {
-            return Ok(None);
-        };
+    fn folder(&self, applier: Applier<'_>, source: &Source<'_>) -> Option<PathBuf> {
+        let path = Path::new(source.path?.trim_start_matches('/'));
         let is_inside =
             path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
         // Every repository has a root, so that path does not show which one is meant.
         let is_root = path.components().all(|part| part == Component::CurDir);
         if !is_inside || (is_root && applier.source_ref()["name"] != OWN_REPOSITORY) {
-            return Ok(None);
+            return None;
         }
         let mut folders = self.roots.iter().map(|root| root.join(path).components().collect::<PathBuf>());
-        let Some(folder) = folders.find(|folder| folder.is_dir()) else { return Ok(None) };
+        folders.find(|folder| folder.is_dir())
+    }
+
+    fn files(&mut self, applier: Applier<'_>, source: &Source<'_>) -> Result<Option<Vec<File>>, CliError> {
+        let Some(folder) = self.folder(applier, source) else { return Ok(None) };
         let mut files = self.walk.list(std::slice::from_ref(&folder))?;
         files.retain(|file| source.selects(file, &folder));
         Ok(Some(files))
@@ -134,7 +151,14 @@ impl Follower<'_> {
             return Ok(Vec::new());
         }
         let (mut tree, mut unbuilt, mut is_remote) = (Tree::default(), Vec::new(), false);
+        let mut overrides = Vec::new();
         for source in applier.sources() {
+            if let Some(folder) = self.folder(applier, &source).filter(|_| applier.tool == Tool::Argo) {
+                match source_overrides(&folder, &id.name) {
+                    Ok(found) => overrides.extend(found),
+                    Err(error) => self.walk.fail(error)?,
+                }
+            }
             let files = self.files(applier, &source)?;
             is_remote |= files.is_none() && source.may_hold_objects;
             for file in files.unwrap_or_default() {
@@ -162,8 +186,10 @@ impl Follower<'_> {
         let mut sources = Opaque::unread(&document.at, format!("a source of the variables of {id}"));
         (sources.matters, sources.hides_objects, sources.applier) = (uses_variables, false, Some(id.clone()));
         self.unknown.push((format!("variables of {id}"), sources, unread));
+        let files = self.named.iter().map(|(file, _)| file.as_path());
+        tree.related.extend(generators::applications(document, &self.roots, &files.collect::<Vec<_>>()));
         for object in tree.all_mut() {
-            object.applier = Some(id.clone());
+            (object.applier, object.is_replaced) = (Some(id.clone()), applier.replaces());
             if let Some(namespace) = applier.spec()["destination"]["namespace"].as_str() {
                 object.set_default_namespace(namespace);
             }
@@ -175,6 +201,7 @@ impl Follower<'_> {
         } else {
             (format!("the source, the destination or a build option of {id}"), applier.unfollowed_fields())
         };
+        let content = json!([content, overrides]);
         let matters = hides_objects || !tree.is_empty() || appliers_of(&tree).next().is_some();
         let key = id.to_string();
         let opaque =
@@ -206,8 +233,7 @@ impl Follower<'_> {
         if post_build.is_null() && self.given.is_empty() {
             return (Vec::new(), false);
         }
-        // The manifests overrule the flags, or the flags would hide a change of theirs.
-        let mut variables = self.given.clone();
+        let mut variables = Variables::new();
         let mut unread = Vec::new();
         for reference in items(&post_build["substituteFrom"]) {
             match self.find(reference, &id.namespace).filter(|_| reference["kind"] == "ConfigMap") {
@@ -216,6 +242,10 @@ impl Follower<'_> {
             }
         }
         variables.extend(variables::of_map(&post_build["substitute"]));
+        // The flags stand only for what cannot be read, or they would hide a change of the manifests.
+        if post_build.is_null() || !unread.is_empty() {
+            variables = self.given.clone().into_iter().chain(variables).collect();
+        }
         let substitution =
             Substitution { variables: &variables, is_complete: unread.is_empty() || !self.given.is_empty() };
         let mut is_used = false;

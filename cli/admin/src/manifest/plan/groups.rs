@@ -72,7 +72,7 @@ fn run(group: &ConsumerGroup, gate: ClusterGate, stored: Option<GroupSeen>, dele
 }
 
 /// The group that exists once the object is applied.
-fn applied(group: &ConsumerGroup) -> GroupSeen {
+pub(super) fn applied(group: &ConsumerGroup) -> GroupSeen {
     let mut seen = GroupSeen { claim: Some(steps::claim()), ..GroupSeen::default() };
     for action in run(group, ClusterGate::Open, None, false).actions {
         match action {

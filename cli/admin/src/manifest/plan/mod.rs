@@ -25,7 +25,9 @@ mod exchanges;
 mod exposure;
 mod fields;
 mod finding;
+mod first_queues;
 mod follow;
+mod generators;
 mod glob;
 mod groups;
 mod key_patterns;
@@ -153,10 +155,15 @@ fn compare(base: Tree, new: Tree, namespace: &str, connection: Option<&Connectio
     let protected = protection::Protected::new(&topics, &groups, &clusters);
     topics::plan(&topics, &groups, &clusters, &protected, &mut findings);
     groups::plan(&groups, &clusters, &protected, &mut findings);
-    exchanges::plan(&objects.of_kind("Exchange", &mut findings), &clusters, &mut findings);
+    first_queues::plan(&groups, &topics, &mut findings);
+    let exchanges = objects.of_kind("Exchange", &mut findings);
+    exchanges::plan(&exchanges, &clusters, &mut findings);
+    references::to_exchanges(&groups, &exchanges, &mut findings);
     mirrors::plan(&objects.of_kind("Mirror", &mut findings), &clusters, &mut findings);
     schemas::plan(&schemas, &clusters, &mut findings);
-    users::plan(&objects.of_kind("User", &mut findings), &clusters, &mut findings);
+    let users = objects.of_kind("User", &mut findings);
+    users::plan(&users, &clusters, &mut findings);
+    references::to_credentials(&users, &objects.pruning.credentials, &mut findings);
     if let Some(connection) = connection {
         let manifests = live::Manifests { clusters: &clusters, topics: &topics, groups: &groups };
         live::compare(connection, manifests, &mut findings);

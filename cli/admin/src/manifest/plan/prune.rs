@@ -29,6 +29,8 @@ pub(super) struct Pruning {
     /// The Tidemill objects that stay although their manifests are removed.
     pub(super) kept: BTreeSet<ObjectId>,
     pub(super) storage: Vec<Storage>,
+    /// The Secrets and ServiceAccounts that are deleted.
+    pub(super) credentials: Vec<ObjectId>,
 }
 
 enum Fate {
@@ -60,7 +62,9 @@ fn cluster_scoped(kind: &str, name: String) -> ObjectId {
 fn why_short_lived(document: &Document) -> Option<&'static str> {
     if ["argocd.argoproj.io/hook", "helm.sh/hook"].iter().any(|key| document.annotation(key).is_some()) {
         Some("It becomes a hook, which is deleted during a sync.")
-    } else if has_sync_option(document, "Force=true") && has_sync_option(document, "Replace=true") {
+    } else if document.is_replaced
+        || (has_sync_option(document, "Force=true") && has_sync_option(document, "Replace=true"))
+    {
         Some("Its sync options make Argo CD delete it and create it again.")
     } else {
         None
@@ -72,7 +76,7 @@ fn why_left_out(document: &Document) -> Option<&'static str> {
     if document.is_local_config() {
         Some("kustomize leaves it out, because it is marked as local-config.")
     } else {
-        document.is_ignored.then_some("A .sourceignore file hides it from Flux.")
+        document.hidden
     }
 }
 
@@ -228,6 +232,7 @@ impl Pruning {
         let name = &id.name;
         match id.kind.as_str() {
             "PersistentVolumeClaim" => self.storage.push(Storage::Claim(name.clone())),
+            "Secret" | "ServiceAccount" => self.credentials.push(id.clone()),
             "Namespace" => {
                 self.storage.push(Storage::Namespace(name.clone()));
                 if base.documents.iter().any(|document| points_to_unseen(document, name, base)) {

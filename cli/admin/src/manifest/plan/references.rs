@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_crd::{ConsumerGroup, Schema, Topic, plan::Declares, topic::SchemaValidation};
+use tidemill_crd::{ConsumerGroup, Exchange, Schema, Topic, User, plan::Declares, topic::SchemaValidation};
 
 use super::{
     clusters::Clusters,
-    finding::{Effect, Findings},
+    finding::{Effect, Findings, ObjectId},
     objects::Change,
     prune::Storage,
 };
@@ -37,6 +37,52 @@ pub(super) fn to_storage(clusters: &Clusters, removed: &[Storage], findings: &mu
                 Storage::Namespace(_) | Storage::Claim(_) => continue,
             };
             findings.add(&cluster.origin, Effect::StorageRemoved, message);
+        }
+    }
+}
+
+/// Reports the removed ServiceAccounts and Secrets with which a user logs in.
+pub(super) fn to_credentials(users: &Change<User>, removed: &[ObjectId], findings: &mut Findings) {
+    for (id, new) in &users.new {
+        let account = new.object.spec.service_account_name.as_ref().map(|name| ("ServiceAccount", name));
+        let secret = new.object.password().map(|password| ("Secret", &password.secret_name));
+        for (kind, name) in account.into_iter().chain(secret) {
+            let is_removed = |other: &ObjectId| {
+                other.kind == kind
+                    && other.name == *name
+                    && (other.namespace.is_empty() || other.namespace == id.namespace)
+            };
+            if removed.iter().any(is_removed) {
+                let message = format!(
+                    "the {kind} {name} is removed, with which user {} logs in",
+                    new.object.username()
+                );
+                // The last password stays in effect.
+                let effect = if kind == "Secret" { Effect::UnknownReference } else { Effect::AccessLost };
+                findings.add(&new.origin, effect, message);
+            }
+        }
+    }
+}
+
+/// Reports an undeclared exchange that becomes a queue's dead-letter exchange, if the manifests declare other exchanges.
+pub(super) fn to_exchanges(
+    groups: &Change<ConsumerGroup>,
+    exchanges: &Change<Exchange>,
+    findings: &mut Findings,
+) {
+    let known = declared(exchanges);
+    let exchange_of = |group: &ConsumerGroup| group.spec.delivery.as_ref()?.dead_letter_exchange.clone();
+    for (id, new) in groups.new.iter().filter(|_| !known.is_empty()) {
+        let before = groups.old.get(id).and_then(|old| exchange_of(&old.object));
+        if let Some(name) =
+            exchange_of(&new.object).filter(|name| !name.is_empty() && Some(name) != before.as_ref())
+            && !known.contains(&(new.object.cluster_key(), name.clone()))
+        {
+            let message = format!(
+                "its dead letters go to exchange {name}, which no Exchange among the manifests declares"
+            );
+            findings.add(&new.origin, Effect::UnknownReference, message);
         }
     }
 }

@@ -10,12 +10,13 @@ use crate::manifest::{documents, kind::Kind};
 
 /// An `apiVersion` with this in it is ours, or a misspelling that must not be skipped.
 const GROUP_STEM: &str = "tidemil";
-/// The groups and kinds of other projects that can delete Tidemill's objects, or give them values.
-const RELATED: [(&str, &str); 12] = [
+/// The groups and kinds of other projects that can delete Tidemill's objects, or give them values or credentials.
+const RELATED: [(&str, &str); 13] = [
     ("v1", "Namespace"),
     ("v1", "PersistentVolumeClaim"),
     ("v1", "ConfigMap"),
     ("v1", "Secret"),
+    ("v1", "ServiceAccount"),
     ("apiextensions.k8s.io", "CustomResourceDefinition"),
     ("kustomize.toolkit.fluxcd.io", "Kustomization"),
     ("helm.toolkit.fluxcd.io", "HelmRelease"),
@@ -28,6 +29,8 @@ const RELATED: [(&str, &str); 12] = [
 /// A file with one of these may have an object that deletes others.
 const SIGNS_OF_PRUNING: [&str; 4] =
     ["kind: Namespace", "kustomize.toolkit.fluxcd.io/v", "argoproj.io/v", "s.tidemill.dev"];
+/// The start of the text that stands for a file in Git LFS.
+const LFS_POINTER: &str = "version https://git-lfs";
 
 /// An object as it would be applied.
 #[derive(Clone, Debug, Default)]
@@ -39,8 +42,10 @@ pub(super) struct Document {
     pub(super) applier: Option<ObjectId>,
     /// A variable that it needs, and whose value is unknown.
     pub(super) unresolved: Option<String>,
-    /// Whether a `.sourceignore` file hides it from Flux.
-    pub(super) is_ignored: bool,
+    /// Why Flux or Argo CD does not read its file.
+    pub(super) hidden: Option<&'static str>,
+    /// Whether its Application deletes it and creates it again at every sync.
+    pub(super) is_replaced: bool,
 }
 
 impl Document {
@@ -159,6 +164,10 @@ impl Tree {
         let is_strict = is_strict || mentions_our_api(text);
         let may_prune = SIGNS_OF_PRUNING.iter().any(|sign| text.contains(sign));
         for (at, parsed) in found {
+            if text.starts_with(LFS_POINTER) {
+                let what = "this file, whose content Git LFS has not fetched,".to_owned();
+                self.opaque.insert(text.to_owned(), Opaque::unread(&at, what));
+            }
             match parsed {
                 Ok(value) if is_ours(&value) => {
                     self.documents.push(Document { at, value, ..Document::default() });

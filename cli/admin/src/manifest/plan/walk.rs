@@ -115,7 +115,7 @@ fn limit(count: usize, most: usize, what: &str) -> Result<(), CliError> {
         .help("name only the folders that have Tidemill's manifests"))
 }
 
-fn optional_text(path: &Path) -> Result<String, CliError> {
+pub(super) fn optional_text(path: &Path) -> Result<String, CliError> {
     if path.is_file() { Ok(read::content(path)?.1) } else { Ok(String::new()) }
 }
 
@@ -268,7 +268,10 @@ impl Walk {
         let mut tree = Tree::default();
         tree.add(split(&name, &text), &text, file.is_named);
         if file.real.is_file() && self.is_ignored(&file.real)? {
-            tree.all_mut().for_each(|document| document.is_ignored = true);
+            tree.all_mut()
+                .for_each(|document| document.hidden = Some("A .sourceignore file hides it from Flux."));
+        } else if text.contains("+argocd:skip-file-rendering") {
+            tree.all_mut().for_each(|document| document.hidden = Some("Its file tells Argo CD to skip it."));
         }
         self.parsed.insert(file.real.clone(), tree.clone());
         Ok(tree)

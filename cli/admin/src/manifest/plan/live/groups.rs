@@ -1,6 +1,6 @@
 //! Plans each ConsumerGroup against the group or queue that the cluster really has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_client::{Client, ClientError, ErrorCode, v1};
@@ -19,12 +19,15 @@ use tidemill_types::{
 
 use super::{
     Comparison,
-    counts::{Measure, plural},
+    counts::{Measure, Part, plural},
     observation::{Observations, Role},
-    topics::owner_of,
+    state::State,
+    topics::{is_on, owner_of},
 };
 use crate::{
-    manifest::plan::{finding::Effect, key_patterns, objects::Item, steps},
+    manifest::plan::{
+        adoption, finding::Effect, first_queues, key_patterns, objects::Item, readers::topics_of, steps,
+    },
     queue::losses,
 };
 
@@ -72,7 +75,9 @@ pub(super) async fn compare(
     let visible = owners.keys().copied().filter(|name| comparison.state.shows(ResourceKind::Group, name));
     let groups: BTreeMap<&str, Option<Live>> =
         stream::iter(visible).map(|name| describe(client, name)).buffered(AT_ONCE).try_collect().await?;
+    let read: BTreeSet<&String> = comparison.state.queues.values().flat_map(|queue| &queue.topics).collect();
     for new in applied {
+        first_queue(new, &comparison.state, &read, seen);
         let name = new.object.group_name();
         match (groups.get(name), owners.get(name)) {
             (Some(Some(live)), Some(owners)) => {
@@ -117,14 +122,19 @@ fn apply(
         let message = format!("{}: {}", plan.verdict.reason, plan.verdict.message);
         seen.add(&new.origin, Effect::Rejected, Role::Separate(message));
     }
-    let mut is_known = true;
     for action in &plan.actions {
         match (action, queue) {
             (GroupAction::Declare { wish: spec, .. }, Some(queue)) => declare_queue(new, queue, spec, seen),
             (GroupAction::Declare { wish: spec, .. }, None) => {
                 // The cluster does not show how long an undeclared group keeps its offsets.
-                let stored = live.seen.config.as_ref().and_then(|config| config.offsets_retention_ms);
-                is_known = live.committed == 0 || !is_lower(spec.offsets_retention_ms, stored);
+                let stored = live.seen.config.as_ref().map(|config| config.offsets_retention_ms);
+                let assumed = stored.unwrap_or_else(adoption::default_offsets_retention_ms);
+                if live.committed > 0 && is_lower(spec.offsets_retention_ms, assumed) {
+                    let message = format!("group {name} loses its offsets sooner while it has no members");
+                    seen.add(&new.origin, Effect::OffsetsReset, Role::Confirm(message))
+                        .details
+                        .push(live.progress(name));
+                }
             }
             (GroupAction::Reset { shown, .. }, _) if live.committed > 0 => {
                 let message =
@@ -136,8 +146,19 @@ fn apply(
             _ => {}
         }
     }
-    if is_known {
-        seen.known.insert(new.origin.id.clone());
+    seen.known.insert(new.origin.id.clone());
+}
+
+/// Counts what a queue deletes in the topics that it is the first to read.
+fn first_queue(new: &Item<ConsumerGroup>, state: &State, read: &BTreeSet<&String>, seen: &mut Observations) {
+    for name in topics_of(&new.object).iter().filter(|name| !read.contains(name)) {
+        if let Some(topic) =
+            state.topics.topics.get(name).filter(|topic| is_on(&topic.config, "delete.on.ack"))
+            && let Some(message) = first_queues::loss(&new.object, name)
+        {
+            let observation = seen.add(&new.origin, Effect::RecordsDeleted, Role::Confirm(message));
+            observation.measures.push(Measure::topic(topic, Part::Unknown));
+        }
     }
 }
 

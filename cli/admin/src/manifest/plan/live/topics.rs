@@ -117,7 +117,7 @@ fn absent(item: &Item<Topic>, effect: Effect, seen: &mut Observations) {
     observation.records = Some(0);
 }
 
-fn is_on(settings: &HashMap<String, String>, key: &str) -> bool {
+pub(super) fn is_on(settings: &HashMap<String, String>, key: &str) -> bool {
     settings.get(key).is_some_and(|value| value == "true")
 }
 

@@ -138,6 +138,42 @@ fn an_application_deletes_with_its_finalizer() {
         &[TopicDeleted],
     );
     check(&[(file, &plain)], &[(file, &application("", "targetRevision: other"))], &[UnknownDeletion]);
+    check(&[(file, &plain)], &[(file, &application("", "directory: {include: '*.{yaml,yml}'}"))], &[]);
+    let replacing =
+        plain.replace("spec: {", "spec: {syncPolicy: {syncOptions: [Force=true, Replace=true]}, ");
+    check(&[(file, &plain)], &[(file, &replacing)], &[TopicDeleted]);
+    let skipped = format!("# +argocd:skip-file-rendering\n{}", orders("", "7d"));
+    check(&[(file, &plain)], &[(file, &plain), (FILE, &skipped)], &[TopicDeleted]);
+    for (options, expected) in [("{namePrefix: a-}", &[UnknownDeletion][..]), ("{images: [web]}", &[])] {
+        let options = format!("kustomize: {options}");
+        check(&[(file, &plain)], &[(file, &plain), ("shop/.argocd-source.yaml", &options)], expected);
+    }
+}
+
+#[test]
+fn an_application_set_deletes_the_objects_of_a_renamed_folder() {
+    let set = (
+        "set.yaml",
+        "apiVersion: argoproj.io/v1alpha1\nkind: ApplicationSet\nmetadata: {name: teams}\n\
+         spec: {generators: [{git: {directories: [{path: '*'}]}}], \
+         template: {metadata: {name: '{{path.basename}}'}, spec: {source: {path: '{{ path }}'}}}}\n",
+    );
+    let topic = orders("", "7d");
+    check(&[set], &[set], &[]);
+    check(&[set], &[set, ("web/a.yaml", &topic.replace("orders", "visits"))], &[Created]);
+    check(&[set], &[set, (FILE, ""), ("store/orders.yaml", &topic)], &[TopicDeleted]);
+}
+
+#[test]
+fn a_user_needs_its_service_account() {
+    let user = (
+        "user.yaml",
+        "apiVersion: tidemill.dev/v1alpha1\nkind: User\nmetadata: {name: app, namespace: shop}\n\
+         spec: {clusterRef: {name: main, namespace: data}, serviceAccountName: app}\n",
+    );
+    let account = "apiVersion: v1\nkind: ServiceAccount\nmetadata: {name: app, namespace: shop}\n";
+    check(&[user, ("account.yaml", account)], &[user], &[AccessLost]);
+    check(&[user, ("account.yaml", &account.replace("shop", "web"))], &[user], &[]);
 }
 
 #[test]
@@ -192,6 +228,14 @@ fn variables_come_from_defaults_manifests_and_flags() {
         &[(FILE, &open), ("f.yaml", &shorter)],
         &[RecordsDeleted],
     );
+    let flag = Variables::from([("KEEP".to_owned(), "30d".to_owned())]);
+    let without = long.replace("KEEP", "OTHER");
+    check_with(
+        &flag,
+        &[(FILE, &with_default), ("f.yaml", &long)],
+        &[(FILE, &with_default), ("f.yaml", &without)],
+        &[RecordsDeleted],
+    );
     check(&[("f.yaml", &reading)], &[("f.yaml", &reading), (FILE, &with_default)], &[UnknownDeletion]);
     let other = reading.replace("values", "others");
     check(&[("f.yaml", &reading)], &[("f.yaml", &other)], &[]);
@@ -214,6 +258,7 @@ fn what_cannot_be_read_passes_only_while_it_stays_the_same() {
     check(&[(file, &listing("v1"))], &[(file, &listing("v2"))], &[UnknownDeletion]);
     check(&[(file, "resources: [shop, missing.yaml]")], &[(file, "resources: [shop]")], &[UnknownDeletion]);
     check(&[("ns.yaml", &NAMESPACE.replace('}', ""))], &[], &[UnknownDeletion]);
+    check(&[("large.yaml", "version https://git-lfs.github.com/spec/v1\nsize 9\n")], &[], &[UnknownDeletion]);
 }
 
 #[test]

@@ -135,3 +135,16 @@ fn an_unknown_key_names_the_command_of_its_role() {
     let document = markdown::document(&plan(&[], &[cluster(json!({"config": {"broker.roll-byte": "1"}}))]));
     assert!(document.contains("unknown key: `tidemill broker --help` lists"), "{document}");
 }
+
+#[test]
+fn the_first_queue_of_a_topic_that_deletes_on_ack_deletes_what_it_skips() {
+    let jobs = topic("data/jobs", json!({"deleteOnAck": true}));
+    let queue = |id: &str, start: &str| {
+        object("ConsumerGroup", id, json!({"mode": "Queue", "topics": ["jobs"], "startAt": start}))
+    };
+    let (early, late) = (queue("data/early", "earliest"), queue("data/late", "latest"));
+    let base = [jobs.clone()];
+    check(&base, &[jobs.clone(), late.clone()], &[RecordsDeleted, Created]);
+    check(&base, &[jobs.clone(), early.clone()], &[Created]);
+    check(&[jobs.clone(), early.clone()], &[jobs, early, late], &[Created]);
+}

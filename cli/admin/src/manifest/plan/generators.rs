@@ -1,0 +1,80 @@
+//! The Applications that an ApplicationSet of Argo CD generates for the folders of its repository.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
+
+use serde_json::{Value, json};
+
+use super::{
+    glob,
+    tree::{Document, items},
+};
+
+/// `files` are the manifests, whose folders are the candidates. A template with other parameters than the path generates nothing.
+pub(super) fn applications(set: &Document, roots: &[PathBuf], files: &[&Path]) -> Vec<Document> {
+    if set.value["kind"] != "ApplicationSet" {
+        return Vec::new();
+    }
+    let folders: BTreeSet<&str> = files
+        .iter()
+        .filter_map(|file| roots.iter().find_map(|root| file.strip_prefix(root).ok()))
+        .flat_map(|file| file.ancestors().skip(1))
+        .filter_map(|folder| folder.to_str().filter(|folder| !folder.is_empty()))
+        .collect();
+    let generators = items(&set.value["spec"]["generators"]);
+    let is_generated =
+        |folder: &&str| generators.iter().any(|g| selects(items(&g["git"]["directories"]), folder));
+    let values =
+        folders.into_iter().filter(is_generated).filter_map(|folder| application(&set.value, folder));
+    values.map(|value| Document { at: set.at.clone(), value, ..Document::default() }).collect()
+}
+
+/// An exclusion wins over any other entry, and `*` does not match a slash.
+fn selects(directories: &[Value], folder: &str) -> bool {
+    let fits = |entry: &&Value| {
+        let pattern = entry["path"].as_str().unwrap_or_default();
+        pattern.split('/').count() == folder.split('/').count()
+            && pattern.split('/').zip(folder.split('/')).all(|(part, name)| glob::matches(part, name))
+    };
+    let mut fitting = directories.iter().filter(fits).peekable();
+    fitting.peek().is_some() && fitting.all(|entry| entry["exclude"] != true)
+}
+
+fn application(set: &Value, folder: &str) -> Option<Value> {
+    let template = &set["spec"]["template"];
+    let (mut name, mut spec) = (template["metadata"]["name"].clone(), template["spec"].clone());
+    fill(&mut name, folder)?;
+    fill(&mut spec, folder)?;
+    let is_preserved = set["spec"]["syncPolicy"]["preserveResourcesOnDeletion"] == true;
+    let finalizers = Vec::from_iter((!is_preserved).then_some("resources-finalizer.argocd.argoproj.io"));
+    let metadata = json!({"name": name, "namespace": set["metadata"]["namespace"], "finalizers": finalizers});
+    Some(json!({"apiVersion": set["apiVersion"], "kind": "Application", "metadata": metadata, "spec": spec}))
+}
+
+fn fill(value: &mut Value, folder: &str) -> Option<()> {
+    match value {
+        Value::Object(map) => map.values_mut().try_for_each(|value| fill(value, folder)),
+        Value::Array(list) => list.iter_mut().try_for_each(|value| fill(value, folder)),
+        Value::String(text) => {
+            let mut parts = text.split("{{");
+            let mut filled = parts.next()?.to_owned();
+            for part in parts {
+                let (parameter, rest) = part.split_once("}}")?;
+                filled += match parameter.trim() {
+                    "path" | ".path.path" => folder,
+                    "path.basename"
+                    | ".path.basename"
+                    | "path.basenameNormalized"
+                    | ".path.basenameNormalized" => folder.rsplit('/').next()?,
+                    _ => return None,
+                };
+                filled += rest;
+            }
+            *text = filled;
+            Some(())
+        }
+        _ => Some(()),
+    }
+}
