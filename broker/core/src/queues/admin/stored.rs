@@ -222,11 +222,13 @@ impl QueueAdmin {
                 if has_own_topic && !stays_held {
                     self.reclaim_topic(ctx, &spec.name, &spec.topic_config).await?;
                 }
-                match self
-                    .configs
-                    .configure_group(ctx, name.clone(), Some(Version(0)), Some(config.clone()))
-                    .await
-                {
+                let (version, new) = (Some(Version(0)), Some(config.clone()));
+                let stored = if stays_held {
+                    self.configs.replace_config(ctx, name.clone(), version, new)
+                } else {
+                    self.configs.configure_group(ctx, name.clone(), version, new)
+                };
+                match stored.await {
                     Err(e) if e.code() != ErrorCode::Conflict => return Err(e),
                     // Another request was faster.
                     Err(e) => match self.groups.group_config(ctx, &name).await? {
