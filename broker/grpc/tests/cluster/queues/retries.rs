@@ -72,6 +72,9 @@ async fn only_retries_succeed(p: &Pair, writes: [Write; 4], expected: &str) {
         let send = async || node.write(Write::Send(node.publisher().await), "x").await.err();
         eventually(expected, async || send().await.filter(|e| subcode::<()>(Err(e.clone())) == expected))
             .await;
+    }
+    // A write can pass through the other broker, so both must know the limit first.
+    for node in [&p.a, &p.b] {
         for (offset, how) in (0..).zip(writes) {
             assert_eq!(node.write(how, "a").await, Ok(offset), "{how:?} with {expected}");
         }
