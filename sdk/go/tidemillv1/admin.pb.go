@@ -2641,7 +2641,8 @@ type OffloadStatus struct {
 	Healthy bool `protobuf:"varint,2,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	// The store's own error, if the last check failed.
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
-	// "Available", "AccessDenied", "BucketNotFound", "PrefixInUse", "Unreachable", "FeatureLevelTooLow" or "NotProbed".
+	// "Available", "AccessDenied", "BucketNotFound", "PrefixInUse", "Unreachable", "FeatureLevelTooLow", "NotProbed",
+	// "WaitingForBucket" or "Drill".
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Time of the newest catalog in milliseconds since the Unix epoch, or 0 if there is none.
 	CatalogMs int64 `protobuf:"varint,5,opt,name=catalog_ms,json=catalogMs,proto3" json:"catalog_ms,omitempty"`

@@ -19,13 +19,13 @@ pub(super) type Variables = BTreeMap<String, String>;
 /// The flags that give values to variables.
 #[derive(Debug, Args)]
 pub(super) struct VariableArgs {
-    /// Value of a Flux variable that the manifests do not set. Can be repeated.
+    /// Value of a Flux variable that the manifests do not set. Can be repeated. [default: none]
     #[arg(long = "var", value_name = "NAME=VALUE", value_parser = assignment)]
     values: Vec<(String, String)>,
-    /// File with values of Flux variables: NAME=VALUE lines, a YAML map or a ConfigMap. Can be repeated.
+    /// File with values of Flux variables: NAME=VALUE lines, a YAML map or a ConfigMap. Can be repeated. [default: none]
     #[arg(long, value_name = "FILE")]
     var_file: Vec<PathBuf>,
-    /// Replaces --var-file for the base, so that a change of the values is planned too.
+    /// Replaces --var-file for the base, so that a change of the values is planned too. [default: that of --var-file]
     #[arg(long, value_name = "FILE")]
     base_var_file: Vec<PathBuf>,
 }
