@@ -115,6 +115,7 @@ mod tests {
             feature_level: 1,
             degraded: Vec::new(),
             repair: None,
+            placement: None,
             warnings: None,
         }
     }

@@ -47,5 +47,5 @@ pub use operate::{MemberChange, MetaStatus, VoterInfo};
 pub use read::Progress;
 pub use session::{ConfirmedTime, Lost, QuorumTime, RenewalReport, ReportSource, Session};
 pub use survivor::{EXPORT_MEMBER, Unconfirmed};
-pub use tidemill_proto::meta::RepairStatus;
+pub use tidemill_proto::meta::{CapacityReport, DrainStatus, PlacementStatus, RepairStatus};
 pub use view::{Changed, MetaEvents, MetaMirror, MetaTable, TopicsEvent, TopicsWatch, ViewEvent};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_proto::meta::{
-    ChangeMembersRequest, InitializeRequest, LeaderHint, RepairStatus, StatusRequest, StatusResponse, Voter,
+    ChangeMembersRequest, InitializeRequest, LeaderHint, PlacementStatus, RepairStatus, StatusRequest, StatusResponse, Voter,
     change_members_request::Change, change_members_response::Outcome,
 };
 use tidemill_types::{
@@ -67,6 +67,8 @@ pub struct MetaStatus {
     pub degraded: Vec<(MemberId, u32)>,
     /// The leader's: copies to be made.
     pub repair: Option<RepairStatus>,
+    /// The leader's, once it has checked: the drains of all bookies, and the moves that balance them.
+    pub placement: Option<PlacementStatus>,
     /// The leader's, once it has checked: a reason and a message for each node or zone that holds a quorum.
     pub warnings: Option<Vec<(String, String)>>,
 }
@@ -140,16 +142,23 @@ impl MetaClient {
 
     /// The leader's [`MetaStatus::warnings`], without waiting for members that are down. `None` if no member has them.
     pub fn warnings(&self) -> BoxFuture<'_, Option<Vec<(String, String)>>> {
-        Box::pin(async move {
-            let addresses = self.inner.quorum.addresses();
-            let mut responses: FuturesUnordered<_> = addresses.iter().map(|a| self.status_of(a)).collect();
-            while let Some(response) = responses.next().await {
-                if let Ok(MetaStatus { warnings: Some(warnings), .. }) = response {
-                    return Some(warnings);
-                }
+        Box::pin(async move { self.first_status(|status| status.warnings.is_some()).await?.warnings })
+    }
+
+    /// The leader's [`MetaStatus::placement`], without waiting for members that are down. `None` if no member has it.
+    pub fn placement(&self) -> BoxFuture<'_, Option<PlacementStatus>> {
+        Box::pin(async move { self.first_status(|status| status.placement.is_some()).await?.placement })
+    }
+
+    async fn first_status(&self, fits: fn(&MetaStatus) -> bool) -> Option<MetaStatus> {
+        let addresses = self.inner.quorum.addresses();
+        let mut responses: FuturesUnordered<_> = addresses.iter().map(|a| self.status_of(a)).collect();
+        while let Some(response) = responses.next().await {
+            if let Some(status) = response.ok().filter(fits) {
+                return Some(status);
             }
-            None
-        })
+        }
+        None
     }
 
     /// The status of every member whose address is configured or known, and of the other voters that respond.
@@ -274,6 +283,7 @@ impl From<StatusResponse> for MetaStatus {
                 .collect(),
             warnings: r.spread.map(|s| s.warnings.into_iter().map(|w| (w.reason, w.message)).collect()),
             repair: r.repair,
+            placement: r.placement,
         }
     }
 }

@@ -23,6 +23,8 @@ use crate::{
 const EXAMPLES: usize = 100;
 /// How long a bookie may take to report its disk space.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the quorum's leader may take to report the drains. They are left out after that.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Asks all live bookies about their disks concurrently. One that does not respond within a second is left out.
 pub(crate) async fn ask_for_disks(
@@ -208,7 +210,16 @@ impl Admin {
     /// The pages are read one after another, so the totals are approximate. The quorum's own count decides a retirement.
     async fn usage(&self, ctx: &RequestContext, bookie: Member) -> Result<BookieUsage, RequestError> {
         let id = bookie.id;
-        let mut usage = BookieUsage { bookie, references: 0, ledgers: 0, bytes: 0, examples: Vec::new() };
+        let placement = ctx.deadline.at_most(LEADER_TIMEOUT).bound(self.metadata.client().placement()).await;
+        let drains = placement.ok().flatten().unwrap_or_default().drains;
+        // Right after a change of state, the leader's figures are those of the state before.
+        let is_draining = bookie.state == BookieState::Draining;
+        let drain = drains
+            .into_iter()
+            .find(|drain| drain.bookie == id.0.as_bytes() && drain.draining == is_draining)
+            .filter(|_| !matches!(bookie.state, BookieState::Lost | BookieState::Retired));
+        let mut usage =
+            BookieUsage { bookie, references: 0, ledgers: 0, bytes: 0, examples: Vec::new(), drain };
         let visit = |r: LedgerRecord| {
             usage.ledgers += 1;
             usage.references += r.fragments.iter().filter(|f| f.ensemble.contains(&id)).count() as u64;

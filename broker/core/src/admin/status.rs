@@ -64,6 +64,11 @@ impl Admin {
                 partitions_without_owner,
                 quorum_time_ms: info.wall_ms,
                 repair: reports.iter().find_map(|(_, s)| s.as_ref()?.repair),
+                drains: reports
+                    .iter()
+                    .find_map(|(_, s)| s.as_ref()?.placement.as_ref())
+                    .map(|placement| placement.drains.clone())
+                    .unwrap_or_default(),
                 quorum: quorum(&reports),
             })
         })
@@ -131,6 +136,7 @@ mod tests {
             feature_level: 1,
             degraded: Vec::new(),
             repair: None,
+            placement: None,
             warnings: None,
         }
     }

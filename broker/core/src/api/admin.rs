@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use tidemill_ledger::Holds;
-use tidemill_meta_client::RepairStatus;
+use tidemill_meta_client::{DrainStatus, RepairStatus};
 use tidemill_partition_log::{CompactionStatus, LogState};
 use tidemill_types::{
     BookieId, ClusterId, Epoch, LedgerId, LedgerRecord, Member, MemberId, Offset, TopicRecord,
@@ -124,6 +124,8 @@ pub struct BookieUsage {
     pub bytes: u64,
     /// The first of these ledgers, each with the name of its topic.
     pub examples: Vec<(LedgerRecord, String)>,
+    /// The progress of its drain, or the estimate for one, if the quorum's leader reports it.
+    pub drain: Option<DrainStatus>,
 }
 
 /// The state of a whole cluster.
@@ -147,6 +149,8 @@ pub struct ClusterStatus {
     pub quorum_time_ms: i64,
     /// Reported by the quorum's leader.
     pub repair: Option<RepairStatus>,
+    /// The progress or the estimate of each bookie's drain, also from the leader.
+    pub drains: Vec<DrainStatus>,
     /// The members of the metadata quorum.
     pub quorum: Vec<QuorumMember>,
 }

@@ -69,6 +69,7 @@ pub(crate) fn bookie_usage(u: BookieUsage) -> v1::BookieNeeds {
         named: u.references,
         ledgers: u.ledgers,
         bytes: u.bytes,
+        drain: u.drain.map(member::drain),
         needs: u.examples.into_iter().map(need).collect(),
     }
 }

@@ -51,6 +51,7 @@ pub(crate) fn cluster_status(s: ClusterStatus) -> v1::ClusterStatusResponse {
         quorum_time_ms: s.quorum_time_ms,
         quorum: quorum.collect(),
         offload: None,
+        drains: s.drains.into_iter().map(drain).collect(),
         repair: s.repair.map(|r| v1::RepairStatus {
             ledgers: r.ledgers,
             oldest_ms: r.oldest_ms,
@@ -61,6 +62,22 @@ pub(crate) fn cluster_status(s: ClusterStatus) -> v1::ClusterStatusResponse {
             unlinked: r.unlinked,
             divergent: r.divergent,
         }),
+    }
+}
+
+pub(crate) fn drain(d: tidemill_proto::meta::DrainStatus) -> v1::DrainStatus {
+    v1::DrainStatus {
+        bookie: uuid::Uuid::from_slice(&d.bookie).map(|id| id.to_string()).unwrap_or_default(),
+        name: d.name,
+        draining: d.draining,
+        ledgers: d.ledgers,
+        remaining_bytes: d.remaining_bytes,
+        offloaded_bytes: d.offloaded_bytes,
+        moved_bytes: d.moved_bytes,
+        remaining_ms: d.remaining_ms,
+        bytes_per_second: d.bytes_per_second,
+        measured: d.measured,
+        stalled: d.stalled,
     }
 }
 
